@@ -7,7 +7,7 @@ PYTHON ?=
 INSTALLED := .venv/.installed
 RUNTIME := .venv/.installed-runtime
 PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
-LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
+LINUX_IMAGE := .venv/bin/python -m linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
 .PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \

@@ -29,7 +29,6 @@ from coordinator.events import (
     TxnCompleted,
     WorkId,
 )
-from coordinator.groups.reconciler import VmReconciler
 from coordinator.history import tombstone_limit
 from coordinator.leadership import hello_checks, leading, staleness
 from coordinator.leadership.db_copy import DbReplicator
@@ -58,6 +57,7 @@ from coordinator.txn.plan_errors import partly_applied
 from coordinator.txn.space import SpaceMonitor
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Committed, Dropped, Failed, Outcome, TermLost
+from coordinator.vms.reconciler import VmReconciler
 from protocol.messages import (
     FromAgent,
     Hello,

@@ -3,18 +3,6 @@
 from dataclasses import dataclass
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
-from coordinator.groups.operations import (
-    ConfigureGroup,
-    InjectFailure,
-    Relocate,
-    StartVmGroup,
-    hashable,
-)
-from coordinator.groups.reconfigure import ChangeDefaultPaths, Reconfigure, Rename, Reregister
-from coordinator.groups.roles import AddRole, RemoveRole
-from coordinator.groups.saving import Discard, Save, TakeOffline
-from coordinator.groups.transfers import EndTransfer, Export, Import
 from coordinator.membership.clearing import Clear
 from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
@@ -108,6 +96,18 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, RequestPlan
 from coordinator.validation.reservations import RequestClear
 from coordinator.validation.runner import validation_plan
+from coordinator.vms.group_operations import (
+    ConfigureGroup,
+    InjectFailure,
+    Relocate,
+    StartVmGroup,
+    hashable,
+)
+from coordinator.vms.lifecycle import Create, Remove, TurnOff, TurnOn
+from coordinator.vms.reconfigure import ChangeDefaultPaths, Reconfigure, Rename, Reregister
+from coordinator.vms.roles import AddRole, RemoveRole
+from coordinator.vms.saving import Discard, Save, TakeOffline
+from coordinator.vms.transfers import EndTransfer, Export, Import
 
 CANCELLED = "an operator cancelled it"
 

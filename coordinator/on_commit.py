@@ -3,19 +3,7 @@
 from coordinator.actions import PublishProgress
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
-from coordinator.groups.operations import InjectFailure, Relocate, StartVmGroup, find_resource
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
-from coordinator.groups.reconciler import VmReconciler
-from coordinator.groups.saving import (
-    ConsumeSavedState,
-    Discard,
-    RecordSaveFailure,
-    Save,
-    TakeOffline,
-)
-from coordinator.groups.stops import RecordStopped
-from coordinator.groups.transfers import Export, Import
 from coordinator.membership.clearing import Clear, NodeClearer
 from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
@@ -40,6 +28,18 @@ from coordinator.txn.plan_errors import PlanErrors
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.validation import runner
 from coordinator.validation.reservations import RequestClear, ReservationClearer
+from coordinator.vms.group_operations import InjectFailure, Relocate, StartVmGroup, find_resource
+from coordinator.vms.lifecycle import Create, Remove, TurnOff, TurnOn
+from coordinator.vms.reconciler import VmReconciler
+from coordinator.vms.saving import (
+    ConsumeSavedState,
+    Discard,
+    RecordSaveFailure,
+    Save,
+    TakeOffline,
+)
+from coordinator.vms.stops import RecordStopped
+from coordinator.vms.transfers import Export, Import
 from protocol.messages import Evicted, InstallationChanged, Measured, ProposeView, Welcome
 from protocol.names import AttemptId, Decision, NodeName, ViewNumber, VmName
 

@@ -3,8 +3,6 @@
 from coordinator.actions import Send
 from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
-from coordinator.groups.lifecycle import RecordStarted
-from coordinator.groups.reconciler import VmReconciler
 from coordinator.leadership import hello_checks
 from coordinator.membership import views
 from coordinator.migration.orchestrator import Orchestrator
@@ -12,6 +10,8 @@ from coordinator.on_commit import CommitHooks
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.changes import ChangeCursor
 from coordinator.txn.context import CoreContext
+from coordinator.vms.lifecycle import RecordStarted
+from coordinator.vms.reconciler import VmReconciler
 from protocol.messages import (
     ACCEPTS_DELTA,
     AttemptAbandoned,

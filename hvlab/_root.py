@@ -13,7 +13,18 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-PACKAGES = ("agent", "cli", "console", "coordinator", "hvlab", "lab", "protocol", "san", "shell")
+PACKAGES = (
+    "agent",
+    "cli",
+    "console",
+    "coordinator",
+    "hvlab",
+    "lab",
+    "linux_image",
+    "protocol",
+    "san",
+    "shell",
+)
 
 _HERE = Path(__file__).resolve().parent
 _PRIVATE = _HERE / "_packages"

@@ -13,9 +13,9 @@ from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
-from lab.fabric.layout import Fabric, Ports
-from lab.fabric.loopback import Loopback
 from lab.home import Home, LabRecord
+from lab.net.fabric.layout import Fabric, Ports
+from lab.net.fabric.loopback import Loopback
 from lab.polling import until
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, parse_topology

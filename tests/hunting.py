@@ -15,11 +15,11 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.matrix import cell_runner
-from lab.matrix.cells import CELLS, Cell
-from lab.scenarios.execution import run_simulated
-from lab.scenarios.expectations import Verdict
-from lab.simulation.runners import rare_seeds, seeds, storage_seeds
+from lab.verify.matrix import cell_runner
+from lab.verify.matrix.cells import CELLS, Cell
+from lab.verify.scenarios.execution import run_simulated
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.simulation.runners import rare_seeds, seeds, storage_seeds
 from tests import mutants
 
 Mutant = Callable[[], AbstractContextManager[None]]

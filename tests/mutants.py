@@ -27,9 +27,9 @@ from coordinator.store.interface import Indefinite
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import TxnWriter, WriteSet
-from lab.simulation import guest as simguest
-from lab.simulation import migration as simmigration
-from lab.simulation import vms as simvms
+from lab.verify.simulation import guest as simguest
+from lab.verify.simulation import migration as simmigration
+from lab.verify.simulation import vms as simvms
 from protocol.messages import Decided
 from protocol.names import Decision, VoteConfig
 from san import logical_unit

@@ -16,13 +16,23 @@ import typer
 import cli.errors
 from lab import command_reference, diagrams
 from lab.__main__ import program
-from lab.checker import invariants, record
+from lab.verify.checker import invariants, record
 from protocol import errors
 from protocol.messages import Message
 from protocol.schema import wire_tag
 
 ROOT = Path(__file__).parent.parent
-PACKAGES = ("agent", "cli", "console", "coordinator", "hvlab", "lab", "protocol", "san")
+PACKAGES = (
+    "agent",
+    "cli",
+    "console",
+    "coordinator",
+    "hvlab",
+    "lab",
+    "linux_image",
+    "protocol",
+    "san",
+)
 DOCS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("compose/*.md")])
 README = ROOT / "README.md"
 INDEX = ROOT / "docs/README.md"

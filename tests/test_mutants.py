@@ -5,10 +5,10 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab.matrix.cells import Cell
-from lab.matrix.moments import Moment
-from lab.simulation.cluster import SimCluster
-from lab.simulation.invariants.votes import Violation
+from lab.verify.matrix.cells import Cell
+from lab.verify.matrix.moments import Moment
+from lab.verify.simulation.cluster import SimCluster
+from lab.verify.simulation.invariants.votes import Violation
 from tests import drills, hunting, mutants, vote_drills
 
 Drill = Callable[[], SimCluster]

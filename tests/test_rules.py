@@ -16,15 +16,16 @@ ROOT = Path(__file__).parent.parent
 
 MAY_IMPORT = {
     "protocol": set[str](),
-    "agent": {"protocol"},
+    "linux_image": {"protocol"},
+    "agent": {"protocol", "linux_image"},
     "coordinator": {"protocol"},
     "san": {"protocol"},
-    "cli": {"protocol"},
+    "cli": {"protocol", "linux_image"},
     "console": {"protocol", "cli"},
     "hvlab": set[str](),
-    "lab": {"protocol", "agent", "coordinator", "san", "cli", "console", "hvlab"},
+    "lab": {"protocol", "linux_image", "agent", "coordinator", "san", "cli", "console", "hvlab"},
 }
-PURE = {"protocol", "agent", "coordinator", "san", "cli"}
+PURE = {"protocol", "linux_image", "agent", "coordinator", "san", "cli"}
 # The rest of the console is a web server.
 PURE_IN_CONSOLE = ("console/model", "console/views")
 IO_MODULES = {
@@ -107,7 +108,7 @@ def forbidden_imports(module: Module) -> Iterator[str]:
         forbidden |= {"nicegui"}
     if pure:
         forbidden |= IO_MODULES
-    if package in {"agent", "protocol"}:
+    if package in {"agent", "protocol", "linux_image"}:
         forbidden |= TOO_HEAVY_FOR_AGENT
     for name in sorted(imports(module)):
         if (path, name) == ENTRY_POINT:
@@ -119,11 +120,11 @@ def forbidden_imports(module: Module) -> Iterator[str]:
 
 def checker_imports(module: Module) -> Iterator[str]:
     """The record checker is independent of the code that it checks, and does no I/O."""
-    if not module.path.is_relative_to("lab/checker"):
+    if not module.path.is_relative_to("lab/verify/checker"):
         return
     for name in sorted(imports(module)):
         if name.split(".")[0] in (MAY_IMPORT.keys() - {"lab"}) | IO_MODULES or (
-            name.startswith("lab.") and not name.startswith("lab.checker.")
+            name.startswith("lab.") and not name.startswith("lab.verify.checker.")
         ):
             yield f"{module.path} must not import {name}"
 
@@ -309,9 +310,9 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (forbidden_imports, "coordinator/core.py", "from .io import store"),
     (forbidden_imports, "coordinator/core.py", "from coordinator.io.store import Store"),
     (forbidden_imports, "coordinator/plan/core.py", "from ..io import store"),
-    (checker_imports, "lab/checker/copies.py", "from agent.vm.holds import may_run"),
-    (checker_imports, "lab/checker/copies.py", "from lab.simulation import checker"),
-    (checker_imports, "lab/checker/copies.py", "import time"),
+    (checker_imports, "lab/verify/checker/copies.py", "from agent.vm.holds import may_run"),
+    (checker_imports, "lab/verify/checker/copies.py", "from lab.verify.simulation import checker"),
+    (checker_imports, "lab/verify/checker/copies.py", "import time"),
     (sleeps_and_mocks, "tests/test_x.py", "from unittest import mock"),
     (sleeps_and_mocks, "tests/test_x.py", "from unittest.mock import patch"),
     (sleeps_and_mocks, "tests/test_x.py", "def test_x(mocker): ..."),
@@ -344,7 +345,7 @@ VALID_EXAMPLES = {
     "agent/io/driver.py": "import asyncio, time\nfrom agent.io import pages\nimport protocol.io",
     "coordinator/__main__.py": "import os\nfrom coordinator.io import driver",
     "lab/demo.py": "import time, agent, coordinator, cli",
-    "lab/checker/copies.py": "import json, pydantic\nfrom lab.checker.record import Line",
+    "lab/verify/checker/copies.py": "import json, pydantic\nfrom lab.verify.checker import record",
     "tests/test_x.py": "import asyncio\nasync def test_x():\n    await asyncio.sleep(0)\n"
     "    check_wave()\ndef test_y():\n    with pytest.raises(ValueError): f()",
     "notes.md": "see https://example.org",
@@ -380,7 +381,7 @@ def test_undocumented_or_unpinned_dependency_is_rejected(tmp_path: Path) -> None
     (tmp_path / "requirements.lock").write_text("rich==15.0.1 \\\nruff==0.17.6 \\\n")
     (tmp_path / "docs/reference/dependencies.md").write_text("| rich | tables |\n| typer | CLI |\n")
     (tmp_path / "docs/concepts/architecture.md").write_text(
-        "protocol/ agent/ coordinator/ hvlab/ lab/"
+        "protocol/ linux_image/ agent/ coordinator/ hvlab/ lab/"
     )
 
     assert undocumented(tmp_path) == [

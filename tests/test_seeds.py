@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from agent.membership.heartbeat import ONE_REQUEST_THRESHOLD_MIN, SINGLE_SENDS_MAX
-from lab.simulation.runners.chaos import CELLS, random_config
-from lab.simulation.runners.seeds import (
+from lab.verify.simulation.runners.chaos import CELLS, random_config
+from lab.verify.simulation.runners.seeds import (
     LONG_SEED_COUNT,
     Report,
     SeedRunner,
@@ -27,7 +27,7 @@ from lab.simulation.runners.seeds import (
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
 import sys
-from lab.simulation.runners.seeds import run_seed
+from lab.verify.simulation.runners.seeds import run_seed
 print(run_seed(int(sys.argv[1])).fingerprint)
 """
 RUNS_ALL = bool(os.environ.get("HVLAB_TEST_ALL_SEEDS"))

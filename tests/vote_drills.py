@@ -6,11 +6,11 @@ Each depends on one safety rule and raises `Violation` if that rule is broken.
 from coordinator import requests
 from coordinator.requests import CreateVm
 from coordinator.store.interface import Row
-from lab.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
-from lab.simulation.faults.catalog import Cut, cut_from_coordinators
-from lab.simulation.invariants.votes import Violation
-from lab.simulation.runners.partitions import cuts_between
-from lab.simulation.witness import witness_path
+from lab.verify.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
+from lab.verify.simulation.faults.catalog import Cut, cut_from_coordinators
+from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.runners.partitions import cuts_between
+from lab.verify.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode, Timing
 from tests.drills import ONE, SPEC, THREE, TWO, VM, assert_recovers
 

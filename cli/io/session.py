@@ -116,8 +116,8 @@ class LiveSession:
             opened.write(text)
 
     async def require_linux_image(self) -> None:
-        from protocol.linux_image.io.cache import require_image  # deferred: rarely needed
-        from protocol.linux_image.recipe import ImageError
+        from linux_image.io.cache import require_image  # deferred: rarely needed
+        from linux_image.recipe import ImageError
 
         if self.options.api is None and (self.options.lab or not os.environ.get("HVLAB_API")):
             try:

@@ -5,10 +5,8 @@ from dataclasses import dataclass, field, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import vm_checks
 from coordinator.groups.ownership import group_puts
 from coordinator.groups.placement import best_node, eligible_nodes
-from coordinator.groups.saving import offline_row
 from coordinator.requests import Declined, FailbackMode
 from coordinator.resources import core_groups
 from coordinator.storage.vm import requirements
@@ -16,6 +14,8 @@ from coordinator.store import ids
 from coordinator.store.rows import Drain, NodeRow, VmRow, node_key, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.vms import vm_checks
+from coordinator.vms.saving import offline_row
 from protocol.names import NodeName, NodeState, VmName
 
 OBSTACLES_MAX = 3

@@ -4,12 +4,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from coordinator.groups import capabilities, holding, processors
-from coordinator.groups.operations import already_moving
 from coordinator.groups.placement import (
     best_node,
     free_bytes,
 )
-from coordinator.groups.vm_checks import check_accepts_vms, insufficient_memory, no_node_with_memory
 from coordinator.migration import options
 from coordinator.preconditions import attempts_involving, unknown_node, unknown_vm
 from coordinator.requests import Declined
@@ -17,6 +15,8 @@ from coordinator.storage.vm import files, requirements
 from coordinator.storage.vm.requirements import check_source
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
+from coordinator.vms.group_operations import already_moving
+from coordinator.vms.vm_checks import check_accepts_vms, insufficient_memory, no_node_with_memory
 from protocol.errors import Refused
 from protocol.migration_options import MigrationOptions
 from protocol.names import POLICIES, NodeName, VmName

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.groups import capabilities, processors, vm_checks
+from coordinator.groups import capabilities, processors
 from coordinator.groups.placement import best_node
 from coordinator.membership.pauses import remaining_vms
 from coordinator.migration import admission, options
@@ -28,6 +28,7 @@ from coordinator.store.rows import AttemptRow, VmRow, attempt_key
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.vms import vm_checks
 from protocol.messages import PathEstimate, SampleWrites, Window, WritesForecast
 from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName, VmName

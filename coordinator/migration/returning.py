@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.groups import vm_checks
 from coordinator.groups.placement import Candidates
 from coordinator.migration import admission, queue
 from coordinator.migration.attempts import Open
@@ -15,6 +14,7 @@ from coordinator.store.rows import Drain, NodeRow, VmRow, node_key
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
+from coordinator.vms import vm_checks
 from protocol.names import NodeName, Verify, VmName
 
 PATIENCE_S = 10.0

@@ -11,10 +11,8 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import capabilities, operations, processors
-from coordinator.groups.lifecycle import TurnOn
+from coordinator.groups import capabilities, processors
 from coordinator.groups.ownership import group_puts
-from coordinator.groups.saving import TakeOffline, offline_row
 from coordinator.requests import Declined
 from coordinator.resources import core_groups
 from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
@@ -25,6 +23,9 @@ from coordinator.store.group_rows import CONFIGURATION, MACHINE, group_key
 from coordinator.store.rows import CLUSTER, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
+from coordinator.vms import group_operations as operations
+from coordinator.vms.lifecycle import TurnOn
+from coordinator.vms.saving import TakeOffline, offline_row
 from protocol.disks import DiskRole
 from protocol.names import NodeName, VmName, WitnessKind
 from protocol.naming import resolve

@@ -12,7 +12,6 @@ from coordinator import preconditions
 from coordinator.config import Network
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import vm_checks
 from coordinator.groups.placement import accepts_groups
 from coordinator.networks.networks import current_networks
 from coordinator.networks.vm_addresses import client_network
@@ -25,6 +24,7 @@ from coordinator.store.group_properties import GROUP, Text, validate_settings
 from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.vms import vm_checks
 from protocol.disks import DiskRole
 from protocol.names import NodeName, View
 

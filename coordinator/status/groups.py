@@ -6,8 +6,6 @@ from functools import cached_property
 from ipaddress import IPv4Network
 from typing import Any
 
-from coordinator.groups import groups
-from coordinator.groups.stops import KINDS
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
 from coordinator.resources import core_groups
@@ -23,6 +21,8 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import AttemptRow, ClusterRow, VmRow
 from coordinator.txn.state import CoreState
+from coordinator.vms import groups
+from coordinator.vms.stops import KINDS
 from protocol.disks import DiskRole
 from protocol.names import AttemptId, NodeName, Outcome, ResourceState, Step, VmName, WitnessKind
 from protocol.naming import name_key, resolve

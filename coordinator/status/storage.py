@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from typing import Any
 
-from coordinator.groups.groups import DISK_STATES
 from coordinator.quorum.arbitration import holders
 from coordinator.storage.disks import fencing, offline, queries
 from coordinator.storage.vm import delete_cleanup, usage, vhds
@@ -12,6 +11,7 @@ from coordinator.store import ids
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from coordinator.vms.groups import DISK_STATES
 from protocol.disks import DiskContent, DiskRole, DiskStatus, VolumeAccess, VolumeMode
 from protocol.names import Decision, NodeName, ResourceState
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups.groups import group_state, reason, resources, vm_state
 from coordinator.store.changes import ChangeCursor
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import CLUSTER, VmRow
 from coordinator.txn.state import CoreState
+from coordinator.vms.groups import group_state, reason, resources, vm_state
 from protocol.names import GroupState, Incarnation, NodeName, ResourceState, VmName
 
 Data = dict[str, Any]

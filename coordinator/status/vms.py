@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from ipaddress import IPv4Address
 from typing import Any, NamedTuple
 
-from coordinator.groups.groups import vm_state
 from coordinator.status.storage import storage_move, transfer, vm_files
 from coordinator.storage.vm import requirements
 from coordinator.storage.vm.memory import saves_on_stop
@@ -12,6 +11,7 @@ from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
+from coordinator.vms.groups import vm_state
 from protocol.names import Hold, LinuxGuest, ResourceState
 from protocol.vm_switch import service_endpoints
 

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from coordinator.groups.groups import groups_data
 from coordinator.networks.networks import current_networks, networks_data
 from coordinator.requests import Declined
 from coordinator.status.quorum import quorum_data
@@ -11,6 +10,7 @@ from coordinator.storage.disks import queries
 from coordinator.txn.state import CoreState
 from coordinator.validation.advice import configuration_warnings
 from coordinator.validation.facts import Facts, NodeFacts
+from coordinator.vms.groups import groups_data
 from protocol.disks import DiskId
 from protocol.names import NodeName
 from protocol.suggestions import unknown_name_message

@@ -37,8 +37,8 @@ from lab.bench.migration import (
 from lab.bench.migration.migrations import MigrationSample, measure_migrations
 from lab.bench.migration.page_path import format_spread
 from lab.bench.migration.run_goals import measure_goals
-from lab.bench.report import Section, Table, as_rich, from_rich
 from lab.bench.storage import guest_io, initiators, redirected
+from lab.report.page import Section, Table, as_rich, from_rich
 from protocol.units import exact_size, plural
 
 FAILOVER_ROUNDS_MAX = 3

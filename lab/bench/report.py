@@ -1,24 +1,13 @@
-"""A self-contained HTML report with tables and plots."""
+"""The tables and plots of a comparison of migrations."""
 
-import os
-import platform
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from collections.abc import Callable
 
-import rich.table
-
-from lab.bench import plots
 from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.bench.stats import Spread
-from lab.bench.templating import render
 from lab.bench.testbed import Measurement
-from lab.process.procfs import machine_memory_bytes
-from protocol.io.realtime import can_boost
-
-COLOURED_WORDS = ("held", "missed", "pass", "fail", "inconclusive")
-"""A cell that starts with one of these words is coloured."""
+from lab.report import plots
+from lab.report.page import Section, Table
 
 Figure = Callable[[Measurement], float | None]
 COLUMNS: tuple[tuple[str, Figure, float], ...] = (
@@ -40,74 +29,6 @@ CAPTION = (
     "first on the target, which for QEMU includes a 5 ms heartbeat interval; stolen: CPU steal "
     "time."
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Table:
-    """A table of text.
-
-    In a wider table, a two-cell row is a name and the reason its result is missing.
-    """
-
-    title: str
-    columns: Sequence[str]
-    rows: Sequence[Sequence[str]]
-    caption: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class Section:
-    """A report section. `pictures` holds (SVG, caption) pairs."""
-
-    title: str
-    about: str
-    tables: Sequence[Table] = ()
-    pictures: Sequence[tuple[str, str]] = ()
-    remarks: Sequence[str] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Machine:
-    """The machine and its load at the start of the run."""
-
-    text: str
-    load: tuple[float, float, float]
-    began: str = field(default_factory=lambda: datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"))
-
-    @classmethod
-    def current(cls) -> "Machine":
-        gib = machine_memory_bytes() / (1 << 30)
-        text = (
-            f"{os.cpu_count()} processors, {gib:.0f} GiB, {platform.system()}"
-            f" {platform.release().split('-')[0]}, Python {platform.python_version()},"
-            f" real-time priority {'allowed' if can_boost() else 'not allowed'}"
-        )
-        return cls(text, os.getloadavg())
-
-    def __str__(self) -> str:
-        load = ", ".join(f"{figure:.2f}" for figure in self.load)
-        return f"{self.began}: {self.text}; load average at start: {load}"
-
-
-def from_rich(table: rich.table.Table) -> Table:
-    """Convert a rich table to a report table."""
-    columns = [str(column.header) for column in table.columns]
-    rows = zip(*(map(str, column.cells) for column in table.columns), strict=True)
-    return Table(str(table.title or ""), columns, list(rows), str(table.caption or ""))
-
-
-def as_rich(table: Table) -> rich.table.Table:
-    """Convert a report table to a rich table, listing missing results in the caption."""
-    shown = rich.table.Table(title=table.title, caption_justify="left")
-    for number, heading in enumerate(table.columns):
-        shown.add_column(heading, justify="right" if number else "left")
-    missing = [row for row in table.rows if len(row) == 2 < len(table.columns)]
-    for row in table.rows:
-        if row not in missing:
-            shown.add_row(*row)
-    notes = [table.caption, *(f"{name}: {reason}" for name, reason in missing)]
-    shown.caption = "\n".join(note for note in notes if note)
-    return shown
 
 
 def brief_table(result: ComparisonResult) -> Table:
@@ -180,21 +101,3 @@ def comparison_section(result: ComparisonResult) -> Section:
 def _plot_data(run: Measurement) -> dict[str, object]:
     names = ("total_s", "whole_s", "prepare_s", "blackout_s", "rounds", "predicted")
     return {name: getattr(run, name) for name in names}
-
-
-def render_page(
-    title: str,
-    machine: Machine,
-    command: str,
-    sections: Sequence[Section],
-    template: str = "bench/report.html",
-) -> str:
-    """Render a self-contained HTML report. Another `template` must extend the default one."""
-    return render(
-        template,
-        title=title,
-        machine=machine,
-        command=command,
-        sections=sections,
-        marked=COLOURED_WORDS,
-    )

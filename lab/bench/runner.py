@@ -20,8 +20,9 @@ from lab.bench.migration.comparisons import BY_NAME, COMPARISONS, MARKING_COMPAR
 from lab.bench.migration.page_path import CHUNK_BYTES
 from lab.bench.migration.run_goals import NAMES
 from lab.bench.parts import Note, PartResult, run_part
-from lab.bench.report import Machine, as_rich, brief_table, comparison_section, render_page
+from lab.bench.report import brief_table, comparison_section
 from lab.process.interrupts import interrupt_on_termination
+from lab.report.page import Machine, as_rich, render_page
 from protocol.units import parse_size
 
 TITLE = "hvlab benchmark results"

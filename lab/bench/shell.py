@@ -13,10 +13,10 @@ from typing import Any
 from cli.pwsh.io.launch import OFFLINE, prepare
 from hvlab._root import child_environment
 from lab.bench.cluster import scale
-from lab.bench.report import Table
 from lab.bench.stats import Spread, format_number
 from lab.errors import LabError
 from lab.home import Home
+from lab.report.page import Table
 
 ROUNDS_MAX = 5
 START_RATIO_MAX = 3.0

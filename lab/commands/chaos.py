@@ -16,9 +16,9 @@ from lab.commands.labs import cancel_on_signals, home, print_json, progress_prin
 from lab.home import Home
 
 if TYPE_CHECKING:
-    from lab.chaos.live_runs import LiveEnvironment
-    from lab.chaos.result import ChaosResult
-    from lab.fabric.layout import Fabric
+    from lab.net.fabric.layout import Fabric
+    from lab.verify.chaos.live_runs import LiveEnvironment
+    from lab.verify.chaos.result import ChaosResult
 
 SEED_RANGE = 1_000_000
 """Without --seed, the seed is drawn from this range."""
@@ -101,10 +101,10 @@ def chaos(
 
     Exit codes: 0 all invariants held, 1 one was violated, 4 a fault may not have taken effect.
     """
-    from lab.chaos import campaign  # deferred: slow to import
-    from lab.chaos.summary import format_summary, summarize
-    from lab.scenarios.execution import SIMULATED, find_fabric
-    from lab.scenarios.results import EXIT_CODES, worst_verdict
+    from lab.verify.chaos import campaign  # deferred: slow to import
+    from lab.verify.chaos.summary import format_summary, summarize
+    from lab.verify.scenarios.execution import SIMULATED, find_fabric
+    from lab.verify.scenarios.results import EXIT_CODES, worst_verdict
 
     note = progress_printer(as_json)
     if storage:
@@ -172,8 +172,8 @@ def run_storage(
     as_json: bool,
 ) -> int:
     """Run the storage rounds on a lab in `where`, print the result and return the exit code."""
-    from lab.chaos.storage.rounds import run_storage_chaos, summary_lines
-    from lab.scenarios.results import EXIT_CODES
+    from lab.verify.chaos.storage.rounds import run_storage_chaos, summary_lines
+    from lab.verify.scenarios.results import EXIT_CODES
 
     with lab_environment(lab_home, fabric, note) as environment:
         outcome = run(cancel_on_signals(run_storage_chaos(seed, rounds, environment)))
@@ -192,7 +192,7 @@ def save_failure(
     note: Callable[[str], None],
 ) -> Path:
     """Shrink the failing run, save it as a scenario, and return the file's path."""
-    from lab.chaos import campaign
+    from lab.verify.chaos import campaign
 
     schedule, summary = run(
         cancel_on_signals(campaign.shrink_failure(chaos_run, environment, tries))
@@ -208,8 +208,8 @@ def run_simulated(
     """Run the simulated seeds with a progress bar, since there may be thousands."""
     from rich.console import Console
 
-    from lab.chaos import campaign
-    from lab.simulation.runners.display import collect_reports
+    from lab.verify.chaos import campaign
+    from lab.verify.simulation.runners.display import collect_reports
 
     at_once = processes or len(os.sched_getaffinity(0))
     count, runs = campaign.run_simulated_campaign(seed, minutes, at_once)
@@ -222,9 +222,9 @@ def lab_environment(
     lab_home: Home, backend: "Fabric", note: Callable[[str], None]
 ) -> "Iterator[LiveEnvironment]":
     """Yield an environment whose labs are stopped when this process ends, even if it is killed."""
-    from lab.chaos.guard import guarded
-    from lab.chaos.live_runs import LiveEnvironment
     from lab.process.reaper import reaping
+    from lab.verify.chaos.guard import guarded
+    from lab.verify.chaos.live_runs import LiveEnvironment
 
     with guarded(lab_home), reaping(lab_home) as reaper:
         yield LiveEnvironment(lab_home, backend, reaper.register, note, cancel_on_signals)

@@ -15,14 +15,14 @@ from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.io.client import Client as Api
 from cli.io.runner import run
 from cli.session import Json, Lab, examples
-from lab.clients.access import VmAccess, find_access
 from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.net.clients.access import VmAccess, find_access
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.clients.clients import ServiceClient
+    from lab.net.clients.clients import ServiceClient
 
 CONNECTIONS_MAX = 1000
 MAX_ERRORS_SHOWN = 3
@@ -82,7 +82,7 @@ def client(
 
 def exec_in_namespace(host: str, argv: list[str]) -> NoReturn:
     """Replace this process with `argv`, in the network namespace `host`."""
-    from lab.netns.namespaces import enter
+    from lab.net.netns.namespaces import enter
 
     enter(host)
     try:
@@ -101,8 +101,8 @@ async def run_clients(
     note: Callable[[str], None] = lambda line: None,
 ) -> Data:
     """Run the clients. Return their results and the VM's migrations during that time."""
-    from lab.clients.clients import close, run_load
-    from lab.netns.namespaces import run_in_namespace
+    from lab.net.clients.clients import close, run_load
+    from lab.net.netns.namespaces import run_in_namespace
 
     access = await find_access(record, url, vm)
     if access.is_linux:
@@ -148,9 +148,9 @@ async def run_clients(
 
 
 def _open_clients(protocol: Protocol, access: VmAccess, count: int) -> "Sequence[ServiceClient]":
-    from lab.clients.clients import open_tcp_clients
-    from lab.clients.datagrams import open_udp_clients
-    from lab.clients.dialects import LINES, WEB
+    from lab.net.clients.clients import open_tcp_clients
+    from lab.net.clients.datagrams import open_udp_clients
+    from lab.net.clients.dialects import LINES, WEB
     from protocol.vm_switch import client_port
 
     dialect = WEB if protocol is Protocol.HTTP else LINES
@@ -215,7 +215,7 @@ def ssh(
     The session survives live migrations. The exit code is that of COMMAND, or 255 if the
     connection is lost.
     """
-    from lab.clients.ssh import wait_for_ssh
+    from lab.net.clients.ssh import wait_for_ssh
 
     note = partial(typer.echo, err=True)
     target = run(wait_for_ssh(enter_lab(lab), find_api(lab), name, timeout, note, _cluster(ctx)))
@@ -228,7 +228,7 @@ def console(ctx: typer.Context, name: Name, lab: Lab = None) -> None:
     Recent output is shown first. Ctrl-] disconnects. With piped input, the command ends when the
     input has ended and the guest is silent.
     """
-    from lab.clients.terminal import attach_terminal
+    from lab.net.clients.terminal import attach_terminal
 
     run(attach_terminal(enter_lab(lab), find_api(lab), name, _cluster(ctx)))
 

@@ -9,7 +9,7 @@ from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
 from lab.deploy.tokens import token_path
 from lab.errors import LabError
-from lab.fabric.layout import COMPOSE
+from lab.net.fabric.layout import COMPOSE
 from protocol.auth.io.secret_file import create_secret_file
 
 secret = typer.Typer(

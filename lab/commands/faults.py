@@ -284,7 +284,7 @@ def link_fault(
 
     `slower` is (bytes per second, delay in seconds).
     """
-    from lab.wires import faults as network_faults
+    from lab.net.wires import faults as network_faults
 
     if word in ("cut", "heal") and way == "both" and not (peer or kind or port):
         refuse_in_container(word, target, network, storage=False)

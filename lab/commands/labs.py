@@ -25,8 +25,8 @@ from cli.session import Json, examples
 from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import WINRM_HOST, Home, LabRecord, find_record
+from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.procfs import boot_id
-from lab.vmswitch.config import NAME as VM_SWITCH
 from protocol.io.log_rotation import old_log
 from protocol.naming import resolve
 from protocol.units import plural
@@ -68,7 +68,7 @@ def enter_lab(name: str | None) -> LabRecord:
     if record.boot_id != boot_id():
         return record.without_processes()
     if record.fabric == "netns":
-        from lab.netns.rootless import join
+        from lab.net.netns.rootless import join
 
         join(record)
     return record
@@ -264,7 +264,7 @@ def up(
     if was_running:
         enter_lab(spec.name)
     elif rootless:
-        from lab.netns.rootless import create_user_namespace
+        from lab.net.netns.rootless import create_user_namespace
 
         create_user_namespace()
     resumes = not fresh and home().has_data(spec.name)
@@ -421,14 +421,14 @@ def _describe(folder: Path) -> dict[str, Any]:
 def is_in_other_namespace(record: LabRecord) -> bool:
     if record.fabric != "netns" or record.boot_id != boot_id():
         return False
-    from lab.netns.rootless import is_in_other_user_namespace
+    from lab.net.netns.rootless import is_in_other_user_namespace
 
     return is_in_other_user_namespace(record)
 
 
 def clear_stale_networks() -> list[str]:
     """Remove the networks that interrupted starts left behind. Return a message for each."""
-    from lab.fabric.registry import FABRICS
+    from lab.net.fabric.registry import FABRICS
 
     return [line for fabric in FABRICS.values() for line in fabric().clear(home())]
 

@@ -11,8 +11,8 @@ import typer
 from cli.errors import NoLinuxImage
 from cli.session import Json, examples
 from lab.commands.labs import print_json
-from protocol.linux_image.io.cache import LinuxImage, build_image, image_folder, read_image
-from protocol.linux_image.recipe import PACKAGES, ImageError
+from linux_image.io.cache import LinuxImage, build_image, image_folder, read_image
+from linux_image.recipe import PACKAGES, ImageError
 
 group = typer.Typer(no_args_is_help=True, help="Build the image of the built-in Linux guest.")
 Folder = Annotated[

@@ -18,8 +18,8 @@ from lab.commands.labs import cancel_on_signals, home, print_json, progress_prin
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.scenarios.results import ScenarioResult
-    from lab.simulation.cluster import ClusterHook
+    from lab.verify.scenarios.results import ScenarioResult
+    from lab.verify.simulation.cluster import ClusterHook
 
 
 def play(
@@ -61,8 +61,8 @@ def play(
 
     Exit codes: 0 all passed, 1 one failed, 4 one was inconclusive.
     """
-    from lab.recording.simulated import recording
-    from lab.scenarios.results import EXIT_CODES, as_junit, worst_verdict
+    from lab.verify.recording.simulated import recording
+    from lab.verify.scenarios.results import EXIT_CODES, as_junit, worst_verdict
 
     if record is not None and (fabric != "simulated" or len(scripts) > 1):
         raise UsageError(
@@ -74,8 +74,8 @@ def play(
     if junit is not None:
         reports.append((junit, as_junit))
     if html is not None:
-        from lab.bench.report import Machine
-        from lab.scenarios.report import render_report
+        from lab.report.page import Machine
+        from lab.verify.scenarios.report import render_report
 
         reports.append((html, partial(render_report, Machine.current(), shlex.join(sys.argv))))
     finished_runs = []
@@ -114,9 +114,9 @@ def run_scripts(
 
     All are validated before the first one runs.
     """
-    from lab.fabric.layout import COMPOSE
+    from lab.net.fabric.layout import COMPOSE
     from lab.process.reaper import reaping
-    from lab.scenarios import execution as playing  # deferred: slow to import
+    from lab.verify.scenarios import execution as playing  # deferred: slow to import
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)
     for path in scripts:

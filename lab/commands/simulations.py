@@ -98,8 +98,8 @@ def _run_seeds(
     console: rich.console.Console,
 ) -> bool:
     """Replay one seed in detail, or run a range of seeds. Return whether all passed."""
-    from lab.recording.simulated import recording
-    from lab.simulation.runners import rare_seeds, seeds, storage_seeds
+    from lab.verify.recording.simulated import recording
+    from lab.verify.simulation.runners import rare_seeds, seeds, storage_seeds
 
     seed_count = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, seeds)
     if seed is not None and count is None:
@@ -110,8 +110,8 @@ def _run_seeds(
 
 
 def _run_exhaustive(console: rich.console.Console) -> bool:
-    from lab.matrix.runner import all_passed, run_matrix
-    from lab.simulation.runners.tables import run_partitions
+    from lab.verify.matrix.runner import all_passed, run_matrix
+    from lab.verify.simulation.runners.tables import run_partitions
 
     return all([run_partitions(2, console), all_passed(run_matrix(console=console))])
 
@@ -119,9 +119,9 @@ def _run_exhaustive(console: rich.console.Console) -> bool:
 def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     """Run the fault matrix and write the requested reports. Return whether it passed."""
     check_folders(html)
-    from lab.bench.report import Machine
-    from lab.matrix import report
-    from lab.matrix.runner import all_passed, run_matrix
+    from lab.report.page import Machine
+    from lab.verify.matrix import report
+    from lab.verify.matrix.runner import all_passed, run_matrix
 
     machine, began = Machine.current(), time.monotonic()
     seed_count = run_matrix(seed, console=rich.console.Console(stderr=as_json))

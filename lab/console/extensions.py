@@ -8,10 +8,10 @@ from console.frame.registry import Extension
 from console.live import terminal
 from console.live.extension import install
 from console.live.faults import FaultBackend
-from lab.clients.serial_console import SerialConsole
 from lab.console.docker_faults import DockerFaults
 from lab.console.lab_faults import LabFaults
 from lab.home import LabRecord
+from lab.net.clients.serial_console import SerialConsole
 
 DEFAULT_PROJECT = "hvlab"
 

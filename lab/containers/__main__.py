@@ -30,7 +30,7 @@ from lab.containers.docker import (
 from lab.containers.engine import Engine
 from lab.containers.walkthrough import Walkthrough, api_urls, console_url
 from lab.errors import LabError
-from lab.fabric.layout import COMPOSE
+from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import TERMINATION_SIGNALS, uninterrupted
 
 CONTAINERS = "lab.containers"

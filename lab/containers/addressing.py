@@ -5,7 +5,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from lab.errors import LabError
-from lab.fabric.layout import DEFAULT_PORTS, Layout
+from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.topology.networks import Wire, addresses, hosts_on, nic
 from lab.topology.san import SAN
 from lab.topology.topology import Topology

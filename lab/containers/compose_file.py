@@ -26,10 +26,10 @@ from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
 from lab.deploy.tokens import secret_path
 from lab.errors import LabError
-from lab.fabric.layout import Layout
 from lab.faults.clock_control import clock_path
 from lab.home import witness_path
-from lab.netns.naming import OPERATORS
+from lab.net.fabric.layout import Layout
+from lab.net.netns.naming import OPERATORS
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
 from protocol.tokens import TOKEN_VARIABLE

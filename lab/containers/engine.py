@@ -20,7 +20,7 @@ from lab.containers.docker import is_engine_running, run_command, succeeds
 from lab.containers.fabric import check_capabilities
 from lab.errors import LabError
 from lab.home import locked
-from lab.netns.namespaces import enter, run_in_namespace
+from lab.net.netns.namespaces import enter, run_in_namespace
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 
 PACKAGES = ("docker.io", "docker-compose")

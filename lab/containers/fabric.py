@@ -10,9 +10,9 @@ from lab.containers.addressing import auxiliary_subnets, build_layout, unsupport
 from lab.containers.compose_file import LAB_LABEL
 from lab.containers.docker import check_engine, list_labelled, remove, run_command
 from lab.errors import LabError, TopologyError
-from lab.fabric.layout import COMPOSE, Layout
 from lab.home import Home
-from lab.netns.namespaces import missing_capabilities
+from lab.net.fabric.layout import COMPOSE, Layout
+from lab.net.netns.namespaces import missing_capabilities
 from lab.topology.topology import Topology
 from protocol.units import plural
 

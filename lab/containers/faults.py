@@ -11,11 +11,11 @@ from functools import partial
 from cli.errors import Inconclusive
 from lab.containers.docker import run_command
 from lab.containers.launch import call_engine, container, project
-from lab.fabric.layout import DEFAULT_PORTS
 from lab.home import LabRecord
-from lab.netns import records
-from lab.netns.cuts import Cut, rules
-from lab.netns.namespaces import run_in_namespace, run_in_thread
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns import records
+from lab.net.netns.cuts import Cut, rules
+from lab.net.netns.namespaces import run_in_namespace, run_in_thread
 from lab.process.procfs import is_running
 from protocol.units import plural
 
@@ -48,7 +48,7 @@ async def _change_connections(record: LabRecord, node: str, command: str) -> Non
 
 def rewire(record: LabRecord, cuts: Iterable[Cut]) -> None:
     """Replace the active cuts with `cuts`."""
-    from lab.netns import nftables  # deferred: imports the netlink library
+    from lab.net.netns import nftables  # deferred: imports the netlink library
 
     ports = dict(_ports(record))
     wanted = rules(cuts, DEFAULT_PORTS, lambda *of: ports.get(of, MISSING_PORT))

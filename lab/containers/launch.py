@@ -14,7 +14,6 @@ from lab.containers.docker import compose_files, list_labelled, remove, run_comm
 from lab.deploy.san import lun_ids, requested_portals, target_name
 from lab.deploy.tokens import ensure_cluster_secret
 from lab.errors import LabError, StartFailed
-from lab.fabric.layout import COMPOSE, Layout
 from lab.faults.clock_control import create_clock
 from lab.home import (
     CoordinatorRecord,
@@ -25,6 +24,7 @@ from lab.home import (
     StoreRecord,
     write_record,
 )
+from lab.net.fabric.layout import COMPOSE, Layout
 from lab.polling import Poll
 from lab.process.procfs import Process, all_processes, boot_id
 from lab.topology.san import SAN, witness_lun

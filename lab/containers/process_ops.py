@@ -12,10 +12,10 @@ from typing import TypeVar
 from lab.containers.docker import run_command
 from lab.containers.faults import reapply_cuts
 from lab.containers.launch import call_engine, container, wait_for_programs
-from lab.fabric.layout import COMPOSE
 from lab.faults import process_ops
 from lab.faults.process_ops import ProcessOperation, find_program
 from lab.home import LabRecord, NodeRecord, ProgramRecord, update_record
+from lab.net.fabric.layout import COMPOSE
 from lab.process.procfs import Process, stat
 
 READY_TIMEOUT_S = 30.0

@@ -24,7 +24,7 @@ from lab.containers.docker import (
     topology_path,
 )
 from lab.errors import LabError
-from lab.fabric.layout import DEFAULT_PORTS
+from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.polling import until
 from lab.topology.topology import load_topology
 from protocol.tokens import TOKEN_VARIABLE

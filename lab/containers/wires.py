@@ -11,8 +11,8 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from lab.fabric.layout import DEFAULT_PORTS
-from lab.netns.shaping import Shape, shape
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns.shaping import Shape, shape
 from lab.topology.networks import Queue, nic
 from lab.topology.topology import Topology
 
@@ -44,7 +44,7 @@ def parse_shape(arg: str) -> tuple[str, Shape]:
 def main(argv: Sequence[str]) -> NoReturn:
     from pyroute2 import IPRoute
 
-    from lab.netns.provision import shape_interface
+    from lab.net.netns.provision import shape_interface
 
     end = argv.index("--")
     with IPRoute() as kernel:

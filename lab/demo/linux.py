@@ -11,13 +11,13 @@ from itertools import pairwise
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.vm.qemu.io.probe import probe_linux
 from cli.errors import NoLinuxImage
-from lab.clients.ssh import wait_for_ssh
 from lab.demo.checks import Check, evaluate
 from lab.demo.driver import Data, DemoDriver
 from lab.errors import LabError
+from lab.net.clients.ssh import wait_for_ssh
 from lab.polling import until
+from linux_image.io.cache import require_image
 from protocol.errors import ClusterError
-from protocol.linux_image.io.cache import require_image
 from protocol.units import format_ms
 
 VM, MEMORY = "web01", "256MiB"

@@ -36,10 +36,10 @@ from lab.deploy.form_cluster import bring_up, keep_logs
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
+from lab.net.vmswitch.config import running_switch
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Topology, builtin
-from lab.vmswitch.config import running_switch
 from protocol.names import Step as MigrationStep
 
 STEPS_TIMEOUT_S = 80.0

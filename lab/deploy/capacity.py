@@ -4,7 +4,7 @@ import contextlib
 import os
 from pathlib import Path
 
-from lab.relay.plan import relayed_networks
+from lab.net.relay.plan import relayed_networks
 from lab.topology.heartbeat_load import Overload, check_heartbeat_load
 from lab.topology.topology import Topology
 

@@ -16,19 +16,19 @@ from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError, UnknownFabric
-from lab.fabric.layout import COMPOSE
-from lab.fabric.registry import FABRICS
 from lab.home import PROVISIONING, Home, LabRecord, find_record, locked, witness_path
+from lab.net.fabric.layout import COMPOSE
+from lab.net.fabric.registry import FABRICS
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
+from linux_image.io.cache import require_image
+from linux_image.recipe import ImageError
 from protocol.disks import DiskId
 from protocol.disks import witness_path as disk_path
-from protocol.linux_image.io.cache import require_image
-from protocol.linux_image.recipe import ImageError
 from protocol.units import exact_size
 
 Note = Callable[[str], None]

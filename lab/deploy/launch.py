@@ -17,7 +17,6 @@ from lab.deploy import san as san_launching
 from lab.deploy.relay import RELAY, relay_argv, relay_record
 from lab.deploy.tokens import ensure_cluster_secret, secret_path, token_options
 from lab.errors import StartFailed
-from lab.fabric.layout import Layout
 from lab.faults.clock_control import create_clock
 from lab.home import (
     CoordinatorRecord,
@@ -27,14 +26,15 @@ from lab.home import (
     StoreRecord,
     write_record,
 )
+from lab.net.fabric.layout import Layout
+from lab.net.relay import plan as relay_plan
+from lab.net.vmswitch.config import GuestNetwork, write_networks
 from lab.process.procfs import boot_id
 from lab.process.spawn import SpawnedProcess, kill, spawn, wait_until_ready
-from lab.relay import plan as relay_plan
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.installation import agent_options
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
-from lab.vmswitch.config import GuestNetwork, write_networks
 
 STARTS_PER_TIMEOUT = 16
 """Processes that start together share the processors, so more than these get more time."""

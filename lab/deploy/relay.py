@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from lab.home import LabRecord, RelayRecord
+from lab.net.relay.plan import VmNetwork
 from lab.process.spawn import SpawnedProcess
-from lab.relay.plan import VmNetwork
 
 RELAY = "relay"
 

@@ -20,16 +20,16 @@ from lab.deploy.launch import Launch
 from lab.deploy.leaders import leading_api
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
-from lab.fabric.layout import COMPOSE
-from lab.fabric.registry import FABRICS
 from lab.faults import witness_folders
 from lab.home import PROVISIONING, Home, LabRecord, already_running, find_record, locked
+from lab.net.fabric.layout import COMPOSE
+from lab.net.fabric.registry import FABRICS
+from lab.net.wires import faults as network_faults
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology, dump_topology, parse_topology
-from lab.wires import faults as network_faults
 
 RECOVERY_TIMEOUT_S = 45.0
 POLL_INTERVAL_S = 0.1

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from lab.errors import StartFailed
-from lab.fabric.layout import Layout
 from lab.home import SanRecord
+from lab.net.fabric.layout import Layout
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
 

@@ -15,8 +15,6 @@ from lab.deploy.etcd import until_healthy
 from lab.deploy.launch import Launch, Programs
 from lab.deploy.winrm import restart_endpoint, start_endpoints
 from lab.errors import LabError, StartFailed
-from lab.fabric.layout import COMPOSE, Fabric
-from lab.fabric.registry import FABRICS
 from lab.faults.clock_control import create_clock, open_clock
 from lab.home import (
     CoordinatorRecord,
@@ -32,7 +30,10 @@ from lab.home import (
     locked,
     update_record,
 )
-from lab.netns.namespaces import list_namespaces
+from lab.net.fabric.layout import COMPOSE, Fabric
+from lab.net.fabric.registry import FABRICS
+from lab.net.netns.namespaces import list_namespaces
+from lab.net.vmswitch.config import running_switch
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import (
     Process,
@@ -45,7 +46,6 @@ from lab.process.procfs import (
 from lab.process.spawn import kill, spawn, terminate, wait_until_ready
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology
-from lab.vmswitch.config import running_switch
 
 COORDINATOR = "coordinator"
 PROGRAMS = Programs()

@@ -4,8 +4,8 @@ import json
 import sys
 from pathlib import Path
 
-from lab.fabric.layout import Layout
-from lab.vmswitch.config import socket_path
+from lab.net.fabric.layout import Layout
+from lab.net.vmswitch.config import socket_path
 
 
 def agent_options(layout: Layout, node: str, folder: Path) -> tuple[str, ...]:

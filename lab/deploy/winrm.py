@@ -10,8 +10,8 @@ from pathlib import Path
 from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.deploy.tokens import create_secret
 from lab.errors import LabError, StartFailed
-from lab.fabric.loopback import first_in_use
 from lab.home import WINRM_HOST, EndpointRecord, Home, LabRecord, update_record
+from lab.net.fabric.loopback import first_in_use
 from lab.process.procfs import is_running
 from lab.process.spawn import SpawnedProcess, kill, spawn, terminate, wait_until_ready
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from lab.deploy import etcd, san
 from lab.deploy.launch import Programs
-from lab.fabric.layout import DEFAULT_PORTS, Layout
 from lab.hosts import manifest as files
 from lab.hosts.manifest import FOLDER, Program
+from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.hosts import addresses_of, host_of, networks_needed
 from lab.topology.san import SAN

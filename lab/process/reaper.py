@@ -13,8 +13,8 @@ from pathlib import Path
 from cli.io.runner import run
 from lab.deploy.supervisor import stop_lab
 from lab.errors import LabError
-from lab.fabric.registry import FABRICS
 from lab.home import Home, find_record, locked
+from lab.net.fabric.registry import FABRICS
 from lab.process.interrupts import uninterrupted
 
 KEEP = ":keep"

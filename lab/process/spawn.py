@@ -13,7 +13,7 @@ from typing import IO, Any
 
 from hvlab._root import ROOT, child_environment
 from lab.errors import LabError, StartFailed
-from lab.netns.namespaces import run_in_namespace
+from lab.net.netns.namespaces import run_in_namespace
 from lab.process import fork_server
 from lab.process.procfs import Process, descendants, is_running, send_signal, stat
 

@@ -5,7 +5,7 @@ import hmac
 from collections.abc import Collection, Iterable
 
 from lab.home import WINRM_USER
-from lab.netns.cuts import Cut
+from lab.net.netns.cuts import Cut
 from lab.topology.topology import Topology
 
 WINRM_PORT = 5985

@@ -1,6 +1,1 @@
-"""The image of the built-in Linux guest: a kernel and an initramfs made from Debian's packages.
-
-Start with io/cache.py, which finds the image or has io/build.py make it. recipe.py lists what goes
-in, and rc.sh is the guest's boot script. The package is here because agents, the CLI and the lab
-all need the image.
-"""
+"""The released path of the command that builds the image. The code is in `linux_image/`."""

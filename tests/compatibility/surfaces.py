@@ -42,8 +42,6 @@ from coordinator.migration.machine import State
 from lab.__main__ import program
 from lab.bench.linux.clients import GuestLost
 from lab.bench.testbed import NotAvailable
-from lab.chaos.live import InvariantViolated
-from lab.checker.record import KINDS
 from lab.errors import (
     LabError,
     LabExists,
@@ -56,14 +54,16 @@ from lab.errors import (
     UnknownNode,
 )
 from lab.faults.catalog import CATALOG
-from lab.matrix.cell_runner import CellResult, Verdict
-from lab.matrix.cells import CELLS
-from lab.matrix.report import to_json
-from lab.scenarios.execution import Diverged
-from lab.scenarios.live.triggers import TriggerMissed
-from lab.simulation.faults.catalog import FAULTS
-from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.topology import builtin_names, topology_schema
+from lab.verify.chaos.live import InvariantViolated
+from lab.verify.checker.record import KINDS
+from lab.verify.matrix.cell_runner import CellResult, Verdict
+from lab.verify.matrix.cells import CELLS
+from lab.verify.matrix.report import to_json
+from lab.verify.scenarios.execution import Diverged
+from lab.verify.scenarios.live.triggers import TriggerMissed
+from lab.verify.simulation.faults.catalog import FAULTS
+from lab.verify.simulation.faults.storage import STORAGE_FAULTS
 from lab.winrm.inventory import Connection, build_inventory
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions

@@ -23,9 +23,9 @@ from coordinator.history.summary import SUMMARY, Summary
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
-from lab.checker.record import read_record, serialize_line
 from lab.home import read_record as read_lab
 from lab.topology.topology import load_topology
+from lab.verify.checker.record import read_record, serialize_line
 from protocol.names import DEVICE_STATE_BYTES
 from san.reservation_record import read_record as read_reservations
 from san.reservation_record import write_record as write_reservations

@@ -28,6 +28,7 @@ LAYERS = (
     "history",
     "quorum",
     "groups",
+    "vms",
     "resources",
     "membership",
     "migration",
@@ -46,9 +47,9 @@ LAYERS = (
 
 # (importer, imported): why the import may point upward.
 EXCEPTIONS = {
-    ("coordinator.storage.disks.reconciler", "coordinator.groups.reconciler"): (
+    ("coordinator.storage.disks.reconciler", "coordinator.vms.reconciler"): (
         "The disk reconciler calls the VM reconciler to start or fail a VM when its disk changes"
-        " state. It belongs with the disk modules that it drives, and groups depend on those."
+        " state. It belongs with the disk modules that it drives, and VMs depend on those."
     ),
 }
 

@@ -130,9 +130,9 @@ Processor compatibility:
       - tests/coordinator/groups/test_processors.py::test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them
   - claim: The setting also makes it easier to move a highly available VM, or to restore one on different hardware.
     tests:
-      - tests/coordinator/groups/test_saving.py::test_saved_memory_goes_on_only_with_the_processor_that_it_was_given
-      - tests/coordinator/groups/test_saving.py::test_that_of_a_compatible_vm_goes_on_with_an_older_one
-      - tests/coordinator/groups/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
+      - tests/coordinator/vms/test_saving.py::test_saved_memory_goes_on_only_with_the_processor_that_it_was_given
+      - tests/coordinator/vms/test_saving.py::test_that_of_a_compatible_vm_goes_on_with_an_older_one
+      - tests/coordinator/vms/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
 
 Steps for implementing live migration:
   - claim: Performed in order, the steps lead to a live migration.
@@ -213,7 +213,7 @@ Configure Cluster Shared Volumes:
   - claim: The nodes coordinate their access, so that the disk stays consistent.
     tests:
       - tests/agent/storage/csv/io/test_random_operations.py::test_what_was_acknowledged_is_there_whatever_happened
-      - tests/lab/simulation/runners/test_storage_seeds.py::test_seeds_keep_every_promise_about_shared_storage
+      - tests/lab/verify/simulation/runners/test_storage_seeds.py::test_seeds_keep_every_promise_about_shared_storage
   - claim: Every other cluster disk is owned by one node at a time.
     tests:
       - tests/coordinator/storage/disks/test_reconciler.py::test_a_disk_that_all_nodes_see_becomes_available_storage_and_has_one_owner

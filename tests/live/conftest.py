@@ -7,7 +7,7 @@ import pytest
 
 from cli.errors import EXIT_OK
 from lab.home import Home
-from lab.netns import records
+from lab.net.netns import records
 from lab.process.fork_server import use_fork_server
 from tests.live.bad_lab import TOPOLOGY, Bad
 

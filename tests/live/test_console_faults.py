@@ -6,7 +6,7 @@ from console.live.faults import FaultError, Observed, Target, TargetKind
 from lab.cluster import make_topology, running_cluster
 from lab.console.lab_faults import NO_RELAY, LabFaults
 from lab.home import Home
-from lab.netns import records
+from lab.net.netns import records
 from tests.live.cluster import live_cluster
 
 NODE2 = Target(TargetKind.NODE, "node2")

@@ -11,8 +11,8 @@ from lab.faults.interface import injected
 from lab.faults.live import create_fault
 from lab.faults.roles import resolve_targets
 from lab.home import Home
-from lab.netns import records
-from lab.wires import faults as network_faults
+from lab.net.netns import records
+from lab.net.wires import faults as network_faults
 
 STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stalled-readers")
 """None of them lasts as long as a lease, or hurts whoever has one."""

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from protocol.linux_image.io.cache import VARIABLE, require_image
+from linux_image.io.cache import VARIABLE, require_image
 from tests.live.cli import ROOT, WITHIN_S, Cli
 from tests.support.needs import needs_linux_guest
 from tests.support.unprivileged import unprivileged

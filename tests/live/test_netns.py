@@ -16,19 +16,19 @@ from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
 from lab.home import Home
-from lab.netns import records
-from lab.netns.fabric import NetnsFabric
-from lab.netns.namespaces import (
+from lab.net.netns import records
+from lab.net.netns.fabric import NetnsFabric
+from lab.net.netns.namespaces import (
     FOLDER,
     identity,
     list_namespaces,
     remove_namespace,
     run_in_namespace,
 )
-from lab.netns.provision import used_interfaces_and_routes
+from lab.net.netns.provision import used_interfaces_and_routes
+from lab.net.wires import faults as network_faults
 from lab.process.procfs import is_running
 from lab.process.spawn import kill, spawn
-from lab.wires import faults as network_faults
 from tests.live.wires import WIRES, made, needs_rights, wires
 
 pytestmark = [needs_rights, pytest.mark.slow]
@@ -71,8 +71,8 @@ KILLED_IN_ITS_START = """
 import os, signal, sys
 from pathlib import Path
 from lab.home import Home
-from lab.netns import provision
-from lab.netns.fabric import NetnsFabric
+from lab.net.netns import provision
+from lab.net.netns.fabric import NetnsFabric
 from lab.topology.topology import parse_topology
 begun, lives = provision._configure_host, [1]
 def host(*args):
@@ -114,7 +114,7 @@ import asyncio, os, signal, sys
 from pathlib import Path
 from lab.home import Home
 from lab.deploy.launch import Programs
-from lab.netns.fabric import NetnsFabric
+from lab.net.netns.fabric import NetnsFabric
 from lab.deploy.supervisor import start_lab
 from lab.topology.topology import parse_topology
 from tests.live.test_netns import PROGRAMS

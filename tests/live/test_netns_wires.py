@@ -8,16 +8,16 @@ import time
 
 import pytest
 
-from lab.fabric.layout import DEFAULT_PORTS
 from lab.home import Home
-from lab.links.impairment import Impairment
-from lab.netns import records
-from lab.netns.cuts import Cut, rules
-from lab.netns.nftables import replace
-from lab.netns.plan import port_of
-from lab.relay.plan import PROBE_PORT
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.links.impairment import Impairment
+from lab.net.netns import records
+from lab.net.netns.cuts import Cut, rules
+from lab.net.netns.nftables import replace
+from lab.net.netns.plan import port_of
+from lab.net.relay.plan import PROBE_PORT
+from lab.net.wires.probing import Endpoint, Probe
 from lab.topology.topology import Topology
-from lab.wires.probing import Endpoint, Probe
 from tests.live.wires import connected, filled, made, needs_rights, received, socket_in, wires
 
 pytestmark = [needs_rights, pytest.mark.slow]

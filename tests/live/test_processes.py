@@ -21,9 +21,9 @@ from lab.deploy.supervisor import (
     stop_lab,
 )
 from lab.errors import LabError, LabExists, LabRunning, StartFailed, UnknownNode
-from lab.fabric.layout import Ports
-from lab.fabric.loopback import Loopback
 from lab.home import Home, LabRecord, locked
+from lab.net.fabric.layout import Ports
+from lab.net.fabric.loopback import Loopback
 from lab.process.procfs import descendants, is_running
 from lab.process.procfs import stat as process_stat
 from lab.process.reaper import Reaper, reap_orphans
@@ -285,8 +285,8 @@ async def test_a_lab_outlives_its_launcher_and_can_still_print(home: Home) -> No
     script = f"""
 import asyncio, sys
 from lab.home import Home
-from lab.fabric.layout import Ports
-from lab.fabric.loopback import Loopback
+from lab.net.fabric.layout import Ports
+from lab.net.fabric.loopback import Loopback
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab
 from lab.topology.topology import parse_topology

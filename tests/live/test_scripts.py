@@ -9,12 +9,12 @@ import pytest
 
 from agent.guests import MAX_STEP_PAGES
 from lab.cluster import ANY_PORT
-from lab.fabric.layout import Fabric
 from lab.home import Home
-from lab.netns.fabric import NetnsFabric
-from lab.scenarios.execution import run_live, run_simulated
-from lab.scenarios.lab_state import LabState
-from lab.scenarios.live.runner import AT_END, Checkpoint
+from lab.net.fabric.layout import Fabric
+from lab.net.netns.fabric import NetnsFabric
+from lab.verify.scenarios.execution import run_live, run_simulated
+from lab.verify.scenarios.lab_state import LabState
+from lab.verify.scenarios.live.runner import AT_END, Checkpoint
 from tests.live.frozen import Frozen
 from tests.live.wires import needs_rights
 

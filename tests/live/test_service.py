@@ -15,14 +15,14 @@ from typing import Any
 
 import pytest
 
-from lab.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.cluster import Cluster, running_cluster
 from lab.commands.clients import run_clients
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.home import Home
-from lab.netns.fabric import NetnsFabric
-from lab.netns.namespaces import run_in_namespace
+from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
+from lab.net.netns.fabric import NetnsFabric
+from lab.net.netns.namespaces import run_in_namespace
 from lab.polling import until
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights

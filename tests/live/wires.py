@@ -9,10 +9,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab.fabric.layout import Layout
 from lab.home import Home
-from lab.netns.fabric import NetnsFabric
-from lab.netns.namespaces import missing_capabilities, run_in_namespace
+from lab.net.fabric.layout import Layout
+from lab.net.netns.fabric import NetnsFabric
+from lab.net.netns.namespaces import missing_capabilities, run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 
 needs_rights = pytest.mark.skipif(

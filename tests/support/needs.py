@@ -4,7 +4,7 @@ import pytest
 
 from agent.memory.io.dirty_tracker import probe_kernel
 from lab.doctor import is_installed
-from protocol.linux_image.io.cache import find_image
+from linux_image.io.cache import find_image
 
 _TRACKING_PROBLEM = probe_kernel()
 needs_kernel_tracking = pytest.mark.skipif(

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Iterable
 from http import HTTPStatus
 
-from coordinator.groups.stops import KINDS
 from coordinator.history.retention import migration_retention
 from coordinator.io.api.pacing import Pacer
 from coordinator.io.api.route import Reply, error, to_reply
@@ -15,6 +14,7 @@ from coordinator.resources import core_groups
 from coordinator.status.lookup import vms_near
 from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.vm_table import CLUSTERED
+from coordinator.vms.stops import KINDS
 from protocol.suggestions import unknown_name_message
 
 REQUEST_TIMEOUT_S = 60.0

@@ -5,7 +5,6 @@ reports.
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups.reconciler import VmReconciler
 from coordinator.storage.disks import balance, fencing, offline, queries, quorum_disk
 from coordinator.storage.disks.fence_override import OverrideFence
 from coordinator.storage.disks.node_sync import (
@@ -35,6 +34,7 @@ from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
+from coordinator.vms.reconciler import VmReconciler
 from protocol.disks import GENERATION_LAST, DiskId, DiskRole, FenceTarget
 from protocol.messages import (
     DiskFenced,

@@ -31,7 +31,7 @@ from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
 from lab.polling import until
-from lab.recording.worker_probe import WorkerProbe, all_workers
+from lab.verify.recording.worker_probe import WorkerProbe, all_workers
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
 from protocol.units import plural

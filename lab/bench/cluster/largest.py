@@ -24,7 +24,7 @@ from lab.cluster import Cluster
 from lab.deploy.supervisor import kill_node
 from lab.polling import until
 from lab.process.procfs import descendants
-from lab.recording.worker_probe import cpu_s, pss_bytes
+from lab.verify.recording.worker_probe import cpu_s, pss_bytes
 from protocol.io.clock import boottime
 
 FULL = Size(real=64, synthetic=0, vms=8000, networks=3, seconds=600.0, slices=5)

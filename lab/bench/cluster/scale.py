@@ -20,8 +20,8 @@ from lab.deploy.tokens import secret_path
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants
-from lab.recording.worker_probe import cpu_s, pss_bytes
 from lab.topology.topology import Topology, parse_topology
+from lab.verify.recording.worker_probe import cpu_s, pss_bytes
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret
 from protocol.io.clock import boottime

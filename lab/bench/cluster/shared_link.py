@@ -25,7 +25,7 @@ from lab.bench.cluster.heartbeats import (
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
 from lab.home import Home
-from lab.netns.fabric import NetnsFabric
+from lab.net.netns.fabric import NetnsFabric
 from lab.topology.topology import Topology, find_topology
 from protocol.io.clock import boottime
 

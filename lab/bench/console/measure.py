@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from lab.bench.cluster import scale
 from lab.bench.console.browser import Tab, chromium, console_tab
-from lab.bench.report import Table
 from lab.bench.stats import Spread, format_number
 from lab.bench.testbed import (
     CREATE_TIMEOUT_S,
@@ -29,6 +28,7 @@ from lab.bench.testbed import (
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
 from lab.home import Home
+from lab.report.page import Table
 from protocol.units import exact_size, plural
 
 if TYPE_CHECKING:

@@ -20,8 +20,8 @@ from lab.bench.qemu.qmp import read_version
 from lab.bench.testbed import HEADROOM_BYTES, NODES
 from lab.cluster import make_topology, running_cluster
 from lab.home import Home
-from protocol.linux_image.io.cache import require_image
-from protocol.linux_image.recipe import ImageError
+from linux_image.io.cache import require_image
+from linux_image.recipe import ImageError
 from protocol.units import exact_size, plural
 from protocol.workload import LINUX_IMAGE_BYTES_MIN
 

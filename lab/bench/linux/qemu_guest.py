@@ -22,11 +22,11 @@ from lab.bench.qemu.driver import OWN_NETWORK
 from lab.bench.qemu.guests import can_use_own_network
 from lab.bench.qemu.qmp import QemuConfig
 from lab.bench.testbed import MIGRATION_TIMEOUT_S
+from lab.net.vmswitch import dhcp
+from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
 from lab.polling import until
-from lab.vmswitch import dhcp
-from lab.vmswitch.io.gateway import GUEST_SUBNET, Gateway
+from linux_image.io.cache import LinuxImage
 from protocol.io.kernel import die_with_parent
-from protocol.linux_image.io.cache import LinuxImage
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
 from protocol.vm_switch import SERVICES, guest_address, mac_address
 from protocol.workload import LINUX_WORKLOAD

@@ -6,8 +6,8 @@ from typing import Any
 
 from lab.bench.migration.goals import Goal, GoalResult
 from lab.bench.qemu.qmp import MULTIFD, QemuConfig
-from lab.bench.report import Table
 from lab.bench.stats import Spread
+from lab.report.page import Table
 
 IDLE, REDIS = LOADS = ("idle", "redis")
 

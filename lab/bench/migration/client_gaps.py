@@ -14,11 +14,11 @@ from pathlib import Path
 from lab.bench.migration.goals import Goal, GoalResult
 from lab.bench.stats import Spread, percentile
 from lab.bench.testbed import MIGRATION_TIMEOUT_S, NODES
-from lab.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.home import Home
-from lab.netns.fabric import NetnsFabric
-from lab.netns.namespaces import run_in_namespace
+from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
+from lab.net.netns.fabric import NetnsFabric
+from lab.net.netns.namespaces import run_in_namespace
 from lab.topology.topology import Topology
 
 VM, MEMORY, SWITCH = "bench", "64MiB", "external"

@@ -15,15 +15,15 @@ from typing import Any
 
 import psutil
 
-from lab.bench import plots
 from lab.bench.migration.comparisons import Case
-from lab.bench.report import Section, Table
 from lab.bench.stats import Spread, format_number, ratios
 from lab.bench.testbed import NODES, MigrationLab, MigrationLabManager
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.process.interrupts import shielding_children
 from lab.process.procfs import descendants
+from lab.report import plots
+from lab.report.page import Section, Table
 
 MB = 1e6
 WIRE_BYTES_PER_S = 118e6

@@ -19,11 +19,11 @@ from lab.bench.stats import Spread, format_number
 from lab.bench.testbed import HEADROOM_BYTES, NODES, MigrationLab
 from lab.cluster import ANY_PORT, make_topology, running_cluster
 from lab.errors import LabError
-from lab.fabric.layout import Fabric
 from lab.home import Home
-from lab.links.randomness import SEGMENT_BYTES
-from lab.netns.fabric import NetnsFabric
-from lab.relay.network import SEGMENT_HEADERS_BYTES
+from lab.net.fabric.layout import Fabric
+from lab.net.links.randomness import SEGMENT_BYTES
+from lab.net.netns.fabric import NetnsFabric
+from lab.net.relay.network import SEGMENT_HEADERS_BYTES
 from lab.topology.topology import Topology
 from protocol.names import PAGE_BYTES
 from protocol.units import exact_size

@@ -13,9 +13,10 @@ from lab.bench.migration import client_gaps, comparison_runner, growth, page_pat
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.bench.migration.goals import COMPARISONS, Goal, GoalResult
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
-from lab.bench.report import Section, Table, comparison_section
+from lab.bench.report import comparison_section
 from lab.bench.stats import Spread
 from lab.errors import LabError
+from lab.report.page import Section, Table
 from protocol.io.clock import boottime
 
 Note = Callable[[str], None]

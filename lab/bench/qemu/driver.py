@@ -31,7 +31,7 @@ from lab.bench.qemu.qmp import (
 from lab.errors import LabError
 from lab.polling import Poll
 from lab.process.procfs import Process, stat
-from lab.recording.worker_probe import cpu_s
+from lab.verify.recording.worker_probe import cpu_s
 from protocol.io.clock import boottime
 
 BEATS_BEFORE, BEATS_AFTER = 60, 40

@@ -11,8 +11,8 @@ from typing import Self
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
 from lab.bench.qemu.qmp import QemuConfig, QemuLoad, read_version
 from lab.errors import LabError
-from protocol.linux_image.io.cache import find_image
-from protocol.linux_image.recipe import ImageError
+from linux_image.io.cache import find_image
+from linux_image.recipe import ImageError
 
 PROGRAM = "qemu-system-x86_64"
 PACKAGES = "qemu-system-x86 (10 or newer: Debian has it in bookworm-backports), gcc, iproute2"

@@ -22,8 +22,8 @@ from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
 from lab.polling import until
-from lab.recording.worker_probe import WorkerProbe, workers
 from lab.topology.topology import Topology, parse_topology
+from lab.verify.recording.worker_probe import WorkerProbe, workers
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
 from protocol.units import plural

@@ -11,7 +11,7 @@ import struct
 
 from agent.io.state_dir import read_record
 from lab.home import LabRecord
-from lab.netns import records
+from lab.net.netns import records
 from lab.topology.topology import load_topology
 from lab.winrm import access
 from lab.winrm.faults import FaultKind, WsmanFault

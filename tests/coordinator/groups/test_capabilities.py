@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups import vm_checks
 from coordinator.groups.ownership import choose_node, unplaced_reason
-from coordinator.groups.stops import RecordStopped
 from coordinator.migration import admission
 from coordinator.requests import CreateVm
 from coordinator.store.rows import vm_key
 from coordinator.store.serialization import read_spec, spec_data
+from coordinator.vms import vm_checks
+from coordinator.vms.stops import RecordStopped
 from protocol.names import POWERED_OFF, Fill, LinuxGuest, VmSpec, Workload
 from protocol.workload import LINUX_WORKLOAD
 from tests.coordinator.stage import SQL, WEB, A, B, C, Stage

@@ -3,11 +3,11 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Create, TurnOn
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch, choose_node
 from coordinator.migration.attempts import Commit, Open
 from coordinator.requests import CreateVm, Declined
 from coordinator.txn.writer import Plan
+from coordinator.vms.lifecycle import Create, TurnOn
 from protocol.names import Decision, Epoch, Outcome, Verify, VmName
 from tests.coordinator.ground import MIB, spec
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, C, Stage, ids_of, life, rows_of

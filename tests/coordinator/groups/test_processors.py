@@ -7,7 +7,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import TurnOn
 from coordinator.groups.ownership import FailOver
 from coordinator.groups.processors import (
     Similarity,
@@ -15,11 +14,12 @@ from coordinator.groups.processors import (
     is_compatible,
     with_host_processor,
 )
-from coordinator.groups.reconfigure import Reconfigure
 from coordinator.migration import admission
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.migration.estimates import check_target, default_target
 from coordinator.requests import Declined, SetVm
+from coordinator.vms.lifecycle import TurnOn
+from coordinator.vms.reconfigure import Reconfigure
 from protocol.names import NodeName, VmName
 from protocol.processors import PROCESSORS, Processor
 from tests.coordinator.ground import spec

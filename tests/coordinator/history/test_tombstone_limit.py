@@ -1,7 +1,6 @@
 """Old tombstones are deleted, and the epoch floor protects what they protected."""
 
 from coordinator.events import RequestId
-from coordinator.groups.reconfigure import Rename
 from coordinator.history.tombstone_limit import TOMBSTONES_MAX, DeleteOldTombstones
 from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.leadership.db_import import import_plans
@@ -13,6 +12,7 @@ from coordinator.store.disk_rows import DiskTombstone, disk_tombstone_key
 from coordinator.store.interface import Put, Txn
 from coordinator.store.rows import COUNTER, CounterRow
 from coordinator.store.tombstones import DeletedRow, EvictedRow, deleted_key, evicted_key
+from coordinator.vms.reconfigure import Rename
 from protocol.disks import DiskContent, DiskStatus
 from tests.coordinator.driver import another
 from tests.coordinator.ground import spec

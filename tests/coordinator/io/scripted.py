@@ -18,7 +18,7 @@ from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
 from coordinator.store.interface import Store
 from lab import polling
-from lab.simulation.store import InstantStore
+from lab.verify.simulation.store import InstantStore
 from protocol.errors import PeerUnreachable
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.io.clock import boottime

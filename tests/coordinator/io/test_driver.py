@@ -8,7 +8,7 @@ import structlog
 
 from coordinator.io.driver import UNSENT_MESSAGES_MAX
 from coordinator.store.interface import Result, Txn
-from lab.simulation.store import InstantStore
+from lab.verify.simulation.store import InstantStore
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.link import open_link
 from protocol.messages import Ping, Welcome

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from coordinator.groups import vm_checks
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
+from coordinator.vms import vm_checks
 from protocol.names import Decision, NodeName, Verify, VmName
 from tests.coordinator.ground import MIB
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, Stage

@@ -2,11 +2,11 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups import vm_checks
 from coordinator.groups.ownership import choose_node, unplaced_reason
 from coordinator.migration import admission
 from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
+from coordinator.vms import vm_checks
 from tests.coordinator.ground import spec
 from tests.coordinator.stage import SQL, WEB, A, B, C, Stage
 

@@ -6,14 +6,14 @@ from random import Random
 import pytest
 
 from coordinator.follower_core import FollowerCore
-from coordinator.groups.groups import vm_state
 from coordinator.leadership.leading import Phase
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import ALL, VmTable
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import CLUSTER, attempt_key, vm_key
-from lab.simulation.runners.seeds import LONG_SEED_COUNT, SeedRunner
+from coordinator.vms.groups import vm_state
+from lab.verify.simulation.runners.seeds import LONG_SEED_COUNT, SeedRunner
 from protocol.disks import DiskRole
 from protocol.names import ResourceState
 from tests.coordinator.driver import config

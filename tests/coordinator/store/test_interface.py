@@ -26,7 +26,7 @@ from coordinator.store.interface import (
     Txn,
 )
 from coordinator.store.io.sqlite import SqliteStore
-from lab.simulation.store import InstantStore
+from lab.verify.simulation.store import InstantStore
 from protocol.errors import StoreError
 
 KEYS = ("attempt/1", "attempt/2", "event/1", "vm/a", "vm/b", "vm/ü", "vmx")

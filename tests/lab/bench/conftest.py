@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.bench import plots
+from lab.report import plots
 
 
 @pytest.fixture(scope="session")

@@ -10,17 +10,9 @@ from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult, as_data
 from lab.bench.migration.comparisons import BY_NAME
 from lab.bench.migration.goals import FORECASTS
-from lab.bench.report import (
-    Machine,
-    Section,
-    Table,
-    as_rich,
-    brief_table,
-    comparison_section,
-    comparison_table,
-    render_page,
-)
+from lab.bench.report import brief_table, comparison_section, comparison_table
 from lab.bench.testbed import Measurement
+from lab.report.page import Machine, Section, Table, as_rich, render_page
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 pytestmark = pytest.mark.usefixtures("_fonts")

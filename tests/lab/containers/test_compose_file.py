@@ -17,8 +17,8 @@ from lab.containers.stores import NETWORK
 from lab.containers.wires import parse_shape, shaping_args
 from lab.deploy.san import lun_ids
 from lab.errors import LabError
-from lab.fabric.layout import DEFAULT_PORTS
-from lab.netns.shaping import shape
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns.shaping import shape
 from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology
 
 ROOT = Path(__file__).parent.parent.parent.parent

@@ -16,8 +16,8 @@ from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.status.snapshot import build_snapshot
 from lab.containers.compose_file import API
-from lab.fabric.layout import DEFAULT_PORTS
-from lab.netns.naming import OPERATORS
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns.naming import OPERATORS
 from tests.coordinator.stage import Stage
 
 FOLDER = Path(__file__).parents[3] / "compose"

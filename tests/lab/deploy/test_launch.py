@@ -9,9 +9,9 @@ from lab.deploy import san as san_launching
 from lab.deploy.form_cluster import cluster_request
 from lab.deploy.launch import Programs
 from lab.errors import StartFailed
-from lab.fabric.layout import Ports
-from lab.fabric.loopback import lay_out
 from lab.home import SanRecord
+from lab.net.fabric.layout import Ports
+from lab.net.fabric.loopback import lay_out
 from lab.topology.topology import parse_topology
 
 LAB = """\

@@ -33,7 +33,7 @@ def test_whoever_ends_a_program_twice_at_once_lets_it_clear_away_all_the_same() 
 
 POOL = """
 import sys, time
-from lab.simulation.runners.display import worker_pool
+from lab.verify.simulation.runners.display import worker_pool
 try:
     with worker_pool(2) as pool:
         print("started", flush=True)

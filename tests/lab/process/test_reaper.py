@@ -2,8 +2,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.fabric.loopback import Loopback
 from lab.home import Home
+from lab.net.fabric.loopback import Loopback
 from lab.process.reaper import Reaper
 from lab.topology.topology import parse_topology
 

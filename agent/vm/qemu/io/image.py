@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import NamedTuple
 
-from protocol.linux_image.io.cache import require_image
+from linux_image.io.cache import require_image
 from protocol.names import LinuxGuest
 
 

@@ -3,7 +3,6 @@
 from http import HTTPStatus
 from typing import Any
 
-from coordinator.groups.stops import KINDS
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.listing import list_groups, list_resources
 from coordinator.io.api.route import Call, Reply, Route
@@ -21,6 +20,7 @@ from coordinator.requests import (
     SwitchResource,
 )
 from coordinator.store.group_rows import CONFIGURATION
+from coordinator.vms.stops import KINDS
 from protocol.names import NodeName, VmName
 
 OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED

@@ -3,7 +3,7 @@
 import asyncio
 
 from coordinator.io.api.loading import LOAD_TIMEOUT_S
-from lab.simulation.store import InstantStore
+from lab.verify.simulation.store import InstantStore
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator
 
 

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from agent.storage.csvfs.paths import fold_case
-from coordinator.groups import vm_checks
 from coordinator.requests import (
     Accepted,
     CancelStorageMove,
@@ -15,6 +14,7 @@ from coordinator.requests import (
     MoveVmStorage,
 )
 from coordinator.storage.vm import files, namesakes
+from coordinator.vms import vm_checks
 from protocol.names import VmDisk
 from tests.coordinator.storage.stories import SQL, V1, A, on_volume
 from tests.coordinator.storage.vm.test_delete_cleanup import with_deleted

@@ -6,14 +6,14 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Create, TurnOn
 from coordinator.groups.ownership import PlaceVm
-from coordinator.groups.stops import RecordStopped
 from coordinator.requests import CreateVm
 from coordinator.storage.vm import requirements
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.writer import Plan, WriteSet
+from coordinator.vms.lifecycle import Create, TurnOn
+from coordinator.vms.stops import RecordStopped
 from protocol.disks import (
     DiskContent,
     DiskId,

@@ -10,7 +10,7 @@ from lab.bench.migration.client_gaps import (
     topology,
     wait_row,
 )
-from lab.clients.clients import Client
+from lab.net.clients.clients import Client
 
 
 def test_a_wait_is_held_against_the_blackout_of_its_own_migration() -> None:

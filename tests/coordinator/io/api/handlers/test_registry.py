@@ -6,7 +6,7 @@ from typing import Any
 
 from coordinator.io.api.event_stream import EventStream
 from coordinator.io.api.handlers.registry import Handlers, routes
-from lab.simulation.store import InstantStore
+from lab.verify.simulation.store import InstantStore
 from protocol.names import Timing
 
 ROOT = Path(__file__).parents[5]

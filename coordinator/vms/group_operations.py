@@ -1,0 +1,333 @@
+"""Plans for groups and resources: change settings, move a group, inject a failure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups import capabilities, processors
+from coordinator.groups.ownership import nodes_cleaning_up
+from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
+from coordinator.requests import Declined, MoveType
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import saves_on_stop
+from coordinator.store.group_properties import GROUP, RESOURCE, Value, validate_settings
+from coordinator.store.group_rows import (
+    CONFIGURATION,
+    MACHINE,
+    GroupRow,
+    ResourceRow,
+    Settings,
+    group_key,
+)
+from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.vms import saving, vm_checks
+from coordinator.vms.lifecycle import TurnOn
+from coordinator.vms.stops import KINDS
+from protocol.names import NodeName, VmName
+from protocol.naming import resolve
+from protocol.suggestions import unknown_name_message
+
+COLD_MOVE = "it is stopped here and cold-started there; to keep it running, live migrate it"
+
+
+def find_group(state: CoreState, group: VmName) -> VmRow | Declined:
+    """Return the VM of a group. A VM that is not clustered has none."""
+    vm = state.cache.vms.get(group)
+    if vm is not None:
+        return vm if vm.clustered else saving.not_clustered(vm)
+    names = (*state.cache.vms, *vm_checks.CORE_GROUPS)
+    message = unknown_name_message("group", group, names, "specify an existing group")
+    return Declined(404, "unknown-group", message)
+
+
+def already_moving(vm: VmRow) -> Declined:
+    message = f"Group {vm.name} is moving to another node: wait until it is Online."
+    return Declined(409, "vm-pending", message)
+
+
+def unknown_resource(state: CoreState, name: str) -> Declined:
+    names = [f"{kind} {vm}" for vm in state.cache.vms for kind in KINDS.values()]
+    names += [row.name for row in queries.sorted_disks(state)]
+    message = unknown_name_message("resource", name, names, "specify an existing resource")
+    return Declined(404, "unknown-resource", message)
+
+
+def find_resource(state: CoreState, name: str) -> tuple[VmRow, str] | None:
+    """Resolve a resource name, case-insensitively, to its VM and its part of the group."""
+    for part in (CONFIGURATION, MACHINE):
+        prefix = f"{KINDS[part]} "
+        if not name.lower().startswith(prefix.lower()):
+            continue
+        wanted = name[len(prefix) :]
+        vm = state.cache.vms.get(VmName(resolve(wanted, state.cache.spellings_of(wanted))))
+        if vm is not None and vm.clustered:
+            return vm, part
+    return None
+
+
+def hashable(settings: tuple[tuple[str, Any], ...]) -> tuple[tuple[str, Any], ...]:
+    """Convert list values to tuples, because plans must be hashable."""
+    return tuple((name, tuple(v) if isinstance(v, list) else v) for name, v in settings)
+
+
+def with_settings(known: Settings, more: Mapping[str, Value]) -> Settings:
+    return tuple(sorted({**dict(known), **more}.items()))
+
+
+def _format_settings(settings: Mapping[str, Value]) -> str:
+    plain = {name: list(v) if isinstance(v, tuple) else v for name, v in settings.items()}
+    return ", ".join(f"{name} = {value}" for name, value in plain.items())
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigureGroup(RequestPlan):
+    """`(Get-ClusterGroup X).Setting = value`: apply the settings atomically."""
+
+    request: RequestId
+    group: VmName
+    settings: tuple[tuple[str, Any], ...]
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = find_group(core_state, self.group)
+        if isinstance(vm, Declined):
+            return vm
+        found = validate_settings(GROUP, self.settings, core_state.cache.nodes, f"Group {vm.name}")
+        if isinstance(found, Declined):
+            return found
+        if found.get("PersistentState") == 1 and not vm.on:
+            message = f"Group {vm.name} is off: start it to set its PersistentState to 1."
+            return Declined(409, "group-off", message)
+        row = core_state.cache.group(vm.name)
+        changed = replace(row, settings=with_settings(row.settings, found))
+        if "PreferredOwners" in found and core_state.committed_view is not None:
+            # Preferred owners that are already members trigger failback only after they rejoin.
+            incarnations = (
+                core_state.committed_view.incarnation_of(node) for node in changed.preferred
+            )
+            changed = replace(
+                changed,
+                passed=tuple(
+                    incarnation for incarnation in incarnations if incarnation is not None
+                ),
+            )
+        return WriteSet(
+            read_set=(vm_key(vm.name),),
+            puts=((group_key(vm.name), changed.data()),),
+            log_entries=(
+                entries.group_configured(vm.name, f"Group {vm.name}", _format_settings(found)),
+            ),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"group": self.group, "settings": state.cache.group(self.group).effective_settings()}
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigureResource(RequestPlan):
+    """`(Get-ClusterResource X).Setting = value`: apply the settings atomically."""
+
+    request: RequestId
+    resource: str
+    settings: tuple[tuple[str, Any], ...]
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        named = find_resource(core_state, self.resource)
+        if named is None:
+            return unknown_resource(core_state, self.resource)
+        vm, part = named
+        name = f"{KINDS[part]} {vm.name}"
+        found = validate_settings(
+            RESOURCE, self.settings, core_state.cache.nodes, f"Resource {name}"
+        )
+        if isinstance(found, Declined):
+            return found
+        row = core_state.cache.group(vm.name)
+        resource: ResourceRow = getattr(row, part)
+        resource = replace(resource, settings=with_settings(resource.settings, found))
+        period, retry = (resource.number(n) for n in ("RestartPeriod", "RetryPeriodOnFailure"))
+        if retry < period:
+            message = (
+                f"RetryPeriodOnFailure ({retry} ms) must be at least RestartPeriod ({period} ms)."
+            )
+            return Declined(422, "out-of-range", message)
+        changed = with_part(row, part, resource)
+        return WriteSet(
+            read_set=(vm_key(vm.name),),
+            puts=((group_key(vm.name), changed.data()),),
+            log_entries=(
+                entries.group_configured(vm.name, f"Resource {name}", _format_settings(found)),
+            ),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        named = find_resource(state, self.resource)
+        if named is None:
+            return {"resource": self.resource}
+        vm, part = named
+        resource: ResourceRow = getattr(state.cache.group(vm.name), part)
+        return {"resource": f"{KINDS[part]} {vm.name}", "settings": resource.effective_settings()}
+
+
+def with_part(row: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
+    if part == CONFIGURATION:
+        return replace(row, configuration=resource)
+    return replace(row, machine=resource)
+
+
+@dataclass(frozen=True, slots=True)
+class StartVmGroup(RequestPlan):
+    """Start-ClusterGroup: start the VM of a group."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is not None and not vm.clustered:
+            return saving.not_clustered(vm)
+        return TurnOn(self.request, self.vm).prepare(core_state)
+
+
+@dataclass(frozen=True, slots=True)
+class Relocate(RequestPlan):
+    """Move-ClusterGroup: take a group offline and bring it online on another node.
+
+    Depending on `type`, or else on its OfflineAction, a running VM is saved and resumed (quick
+    migration) or stopped and cold-started.
+    """
+
+    request: RequestId
+    group: VmName
+    node: NodeName | None
+    type: MoveType | None = None
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = find_group(core_state, self.group)
+        if isinstance(vm, Declined):
+            return vm
+        if refusal := preconditions.check_vm_idle(vm) or self._check_type(core_state, vm):
+            return refusal
+        if self.type is not None and vm.live and vm.on:
+            vm = replace(vm, saves=self.type is MoveType.QUICK)
+        node = self._target(core_state, vm)
+        if isinstance(node, Declined):
+            return node
+        group = core_state.cache.group(vm.name)
+        if vm.live:
+            is_saved = saves_on_stop(vm, group)
+            detail = "it is saved here and resumed there" if is_saved else COLD_MOVE
+            row, group = vm, replace(group, move_to=node if vm.on else None)
+        else:
+            detail = "it was not running"
+            row = replace(vm, owner=node, waiting="")
+            group = replace(group, move_to=node if vm.on and not vm.failed else None)
+        log_entry = entries.group_moved(vm.name, vm.owner, node, detail)
+        return WriteSet(
+            read_set=(VIEW,),
+            puts=((vm_key(vm.name), row.data()), (group_key(vm.name), group.data())),
+            log_entries=(log_entry,),
+        )
+
+    def _check_type(self, state: CoreState, vm: VmRow) -> Declined | None:
+        if self.type is None or not (vm.live and vm.on):
+            return None
+        if state.cache.group(vm.name).move_to is not None:
+            return already_moving(vm)
+        if self.type is MoveType.QUICK and not vm.spec.home:
+            message = (
+                f"VM {vm.name} has no shared storage for its saved state, so a quick migration is "
+                "not possible: live migrate it, or move it with the type TurnOff."
+            )
+            return Declined(409, "not-highly-available", message)
+        return None
+
+    def _target(self, state: CoreState, vm: VmRow) -> NodeName | Declined:
+        group, size = state.cache.group(vm.name), vm.spec.memory_bytes
+        if vm.live and not vm.on:
+            message = f"Group {vm.name} is going offline: wait until it is Offline, then move it."
+            return Declined(409, "vm-pending", message)
+        if self.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
+            return refusal
+        avoid = nodes_cleaning_up(state, vm.name) | {vm.owner}
+        is_saved = vm.live and saves_on_stop(vm, group)
+        if is_saved:
+            avoid |= processors.incompatible_nodes(state, vm.spec)
+        if self.node is None:
+            if reason := capabilities.missing_linux_reason(state, vm.spec, vm.owner):
+                return Declined(409, "no-linux", f"Group {vm.name} cannot move: {reason}.")
+            return best_node(
+                state, size, avoid, None, group, soon=True
+            ) or vm_checks.no_node_with_memory(state, size)
+        if self.node not in state.cache.nodes:
+            return preconditions.unknown_node(state, self.node)
+        if self.node == vm.owner:
+            message = f"Group {vm.name} is already on node {vm.owner}: choose another node."
+            return Declined(409, "same-node", message)
+        if refusal := vm_checks.check_accepts_vms(state, self.node):
+            return refusal
+        if refusal := capabilities.check(state, self.node, vm.name, vm.spec):
+            return refusal
+        resumes = is_saved or vm.spec.saved is not None
+        if resumes and (refusal := processors.check(state, self.node, vm)):
+            return refusal
+        if not group.is_possible_owner(self.node):
+            message = f"Node {self.node} is not a possible owner of the resources of {vm.name}."
+            return Declined(409, "not-possible-owner", message)
+        if not requirements.may_run(state, self.node, vm.spec, soon=True):
+            cause = requirements.start_blocker(state, vm.spec) or (
+                f"node {self.node} cannot reach {', '.join(vm.spec.volumes)}, where it has files"
+            )
+            message = f"Group {vm.name} cannot move now: {cause}. See hvlab csv show."
+            return Declined(409, "volume-offline", message)
+        rules = without_anti_affinity(group)
+        if self.node not in eligible_nodes(state, size, rules, avoid, soon=True):
+            return vm_checks.insufficient_memory(state, self.node, size)
+        return self.node
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        vm, group = state.cache.vms[self.group], state.cache.group(self.group)
+        detail = "cold" if vm.live else "at rest"
+        detail = "saved" if vm.live and saves_on_stop(vm, group) else detail
+        return {
+            "group": vm.name,
+            "from": vm.owner,
+            "node": group.move_to or vm.owner,
+            "how": detail,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class InjectFailure(RequestPlan):
+    """Test-ClusterResourceFailure: have the owner terminate the VM, then apply its policy."""
+
+    request: RequestId
+    resource: str
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        named = find_resource(core_state, self.resource)
+        if named is None:
+            return unknown_resource(core_state, self.resource)
+        vm, _ = named
+        if not (vm.on and vm.live):
+            message = f"Resource {self.resource} is not online: start group {vm.name} first."
+            return Declined(409, "vm-off", message)
+        if refusal := preconditions.check_vm_idle(vm):
+            return refusal
+        if core_state.agents.by_incarnation(vm.owner, vm.owner_incarnation) is None:
+            message = (
+                f"Node {vm.owner}, which runs {vm.name}, is not connected: wait for it to "
+                "reconnect."
+            )
+            return Declined(409, "node-unreachable", message)
+        return WriteSet(read_set=(vm_key(vm.name),))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        named = find_resource(state, self.resource)
+        node = None if named is None else named[0].owner
+        return {"resource": self.resource, "node": node}

@@ -1,0 +1,212 @@
+"""Presents a VM as a cluster group with dependent resources."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from coordinator.groups.holding import is_stopped_with_cluster
+from coordinator.groups.restarting import failover_limit
+from coordinator.groups.starts import was_starting
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import group_disks
+from coordinator.storage.vm.memory import saves_on_stop
+from coordinator.store.disk_rows import DiskState
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow, ResourceRow
+from coordinator.store.rows import VmRow
+from coordinator.txn.state import CoreState
+from coordinator.vms.stops import KINDS
+from protocol.names import GroupState, ResourceState, VmName
+
+PROVIDERS = {CONFIGURATION: (), MACHINE: (CONFIGURATION,)}
+"""The resources that each resource depends on. The group's disks come online before both."""
+
+DISK_STATES = {
+    DiskState.OFFLINE: ResourceState.OFFLINE,
+    DiskState.PENDING: ResourceState.ONLINE_PENDING,
+    DiskState.ONLINE: ResourceState.ONLINE,
+    DiskState.RELEASING: ResourceState.OFFLINE_PENDING,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Resource:
+    name: str
+    kind: str
+    state: ResourceState
+    depends_on: tuple[str, ...] = ()
+
+    def data(self) -> dict[str, Any]:
+        return {
+            "name": self.name,
+            "type": self.kind,
+            "state": self.state.value,
+            "depends_on": list(self.depends_on),
+        }
+
+
+def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
+    """Return the state of the VM resource, from its row and its owner's latest report."""
+    if vm.failed:
+        return ResourceState.FAILED
+    if not vm.on or is_stopped_with_cluster(state, vm):
+        return ResourceState.OFFLINE_PENDING if vm.live else ResourceState.OFFLINE
+    if not vm.live:
+        return ResourceState.OFFLINE if vm.waiting else ResourceState.ONLINE_PENDING
+    if (
+        vm.owner
+        and vm.owner_incarnation
+        and state.is_out_of_contact(vm.owner, vm.owner_incarnation)
+    ):
+        return ResourceState.UNKNOWN
+    group = state.cache.groups.get(vm.name)
+    if group is not None and group.move_to is not None:
+        return ResourceState.OFFLINE_PENDING
+    owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
+    if owner is None:
+        # The owner is not connected. Its guests run while it has a lease, and then stop on their
+        # own.
+        return ResourceState.ONLINE_PENDING if was_starting(state, vm) else ResourceState.ONLINE
+    if state.is_split or state.lacks_lease(owner):
+        return ResourceState.ONLINE_PENDING  # the guest is paused until its node has a lease
+    attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
+    if attempt is not None and attempt.target_incarnation == vm.owner_incarnation:
+        return ResourceState.ONLINE  # it just migrated here, so it need not start
+    return (
+        ResourceState.ONLINE if owner.is_online(vm.name, vm.epoch) else ResourceState.ONLINE_PENDING
+    )
+
+
+def online_order(providers: dict[str, tuple[str, ...]] = PROVIDERS) -> list[str]:
+    """Sort resources topologically, breaking ties by name. The offline order is the reverse."""
+    done: list[str] = []
+    left = dict(providers)
+    while left:
+        ready = sorted(name for name, needs in left.items() if set(needs) <= set(done))
+        if not ready:
+            names = ", ".join(sorted(left))
+            raise ValueError(f"these resources have a circular dependency: {names}")
+        done += ready
+        for name in ready:
+            del left[name]
+    return done
+
+
+ORDER = online_order()
+
+
+def resources(vm: VmName, state: ResourceState) -> tuple[Resource, ...]:
+    """Return the VM's resources in online order. The configuration is online unless it is off."""
+    states = {
+        MACHINE: state,
+        CONFIGURATION: state
+        if state in (ResourceState.OFFLINE, ResourceState.UNKNOWN)
+        else ResourceState.ONLINE,
+    }
+    return tuple(
+        Resource(
+            f"{KINDS[part]} {vm}",
+            KINDS[part],
+            states[part],
+            tuple(f"{KINDS[needed]} {vm}" for needed in PROVIDERS[part]),
+        )
+        for part in ORDER
+    )
+
+
+def disk_resources(state: CoreState, row: VmRow) -> list[dict[str, Any]]:
+    """Return the group's Physical Disk resources, which come online first."""
+    return [
+        {
+            **Resource(disk.name, "Physical Disk", DISK_STATES[disk.state]).data(),
+            "group": row.name,
+            "owner": disk.owner or row.owner,
+            "settings": {},
+            "possible_owners": sorted(node for _, _, node in queries.candidates(state, disk)),
+            "restarts": 0,
+            "reason": disk.reason,
+        }
+        for disk in group_disks.rows_of(state, row.spec)
+    ]
+
+
+def group_state(states: Sequence[ResourceState]) -> GroupState:
+    """Combine resource states: Failed wins, then Unknown, then Pending. No resources: Offline."""
+    if ResourceState.FAILED in states:
+        return GroupState.FAILED
+    if ResourceState.UNKNOWN in states:
+        return GroupState.UNKNOWN
+    if {ResourceState.ONLINE_PENDING, ResourceState.OFFLINE_PENDING} & set(states):
+        return GroupState.PENDING
+    online = states.count(ResourceState.ONLINE)
+    if online == 0:
+        return GroupState.OFFLINE
+    return GroupState.ONLINE if online == len(states) else GroupState.PARTIAL_ONLINE
+
+
+# ---- Status data
+
+
+def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
+    """Return a group's state, effective settings and failure counters as plain data."""
+    group = core_state.cache.group(row.name)
+    parts = resource_data(core_state, row)
+    state = group_state([ResourceState(part["state"]) for part in parts])
+    return {
+        "name": row.name,
+        "state": state.value,
+        "owner": row.owner,
+        "epoch": row.epoch,
+        "resources": list(parts),
+        "settings": {**group.effective_settings(), "PersistentState": persistent_state(row, group)},
+        "preferred_owners": list(group.preferred),
+        "reason": reason(row, group),
+        "moving_to": group.move_to,
+        "wish": "on" if row.on else "off",
+        "failovers": group.failovers,
+        "failover_limit": failover_limit(group, len(core_state.cache.nodes)),
+        "retry_at": group.retry_at if row.failed else None,
+    }
+
+
+def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
+    group, nodes = state.cache.group(row.name), sorted(state.cache.nodes)
+    found = disk_resources(state, row)
+    providers = [part["name"] for part in found]
+    for part, resource in zip(ORDER, resources(row.name, vm_state(state, row)), strict=True):
+        resource_row: ResourceRow = getattr(group, part)
+        found.append(
+            {
+                **resource.data(),
+                "depends_on": [*(providers if part == CONFIGURATION else ()), *resource.depends_on],
+                "group": row.name,
+                "owner": row.owner,
+                "settings": resource_row.effective_settings(),
+                "possible_owners": list(resource_row.names("PossibleOwners")) or nodes,
+                "restarts": resource_row.restarts,
+                "reason": reason(row, group) if part == MACHINE else "",
+            }
+        )
+    return tuple(found)
+
+
+def groups_data(state: CoreState) -> list[dict[str, Any]]:
+    return [group_data(state, row) for _, row in sorted(state.cache.vms.items()) if row.clustered]
+
+
+def persistent_state(row: VmRow, group: GroupRow) -> int:
+    """Return 1 if the group restarts after a cold start: it should be on, and that is allowed."""
+    return int(row.on and bool(group.number("PersistentState")))
+
+
+def reason(row: VmRow, group: GroupRow) -> str:
+    if row.failed or row.waiting:
+        return row.failed or row.waiting
+    if group.move_to is not None:
+        is_saved = saves_on_stop(row, group)
+        detail = (
+            "it is saved here and resumed there"
+            if is_saved
+            else "it is stopped here and cold-started there"
+        )
+        return f"moving to {group.move_to}: {detail}"
+    return ""

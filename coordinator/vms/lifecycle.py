@@ -1,0 +1,317 @@
+"""VM lifecycle plans: create, delete, start and stop. Each is a single transaction."""
+
+from dataclasses import dataclass, replace
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups import capabilities, processors
+from coordinator.groups.ownership import (
+    assign_owner,
+    choose_node,
+    group_puts,
+    mark_placed,
+    nodes_cleaning_up,
+    unplaced_reason,
+)
+from coordinator.groups.placement import free_bytes
+from coordinator.groups.restarting import reset_failures
+from coordinator.networks.vm_addresses import with_address
+from coordinator.requests import CreateVm, Declined
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import delete_cleanup, files, namesakes, requirements, vhds
+from coordinator.storage.vm.moves import moved_spec, with_created_disks
+from coordinator.storage.volumes.placement import assign_volume
+from coordinator.store.disk_rows import disk_key
+from coordinator.store.group_rows import GroupRow, group_key
+from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
+from coordinator.store.tombstones import deleted_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.vms import create_on_disk, vm_checks
+from protocol.names import DiskFile, Epoch, NodeName, VmDisk, VmName, VmSpec
+
+
+def no_cluster() -> Declined:
+    message = "There is no cluster yet: form one first."
+    return Declined(409, "no-cluster", message)
+
+
+def clear_persistent_state(group: GroupRow) -> GroupRow:
+    """Remove any explicit PersistentState, which a start or stop sets implicitly."""
+    kept = tuple(pair for pair in group.settings if pair[0] != "PersistentState")
+    return replace(group, settings=kept)
+
+
+def _tombstone_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
+    return (deleted_key(vm),) if vm in state.cache.deleted else ()
+
+
+def group_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
+    return (group_key(vm),) if vm in state.cache.groups else ()
+
+
+def _check_tombstones(state: CoreState, vm: VmName) -> Declined | None:
+    for earlier in namesakes.tombstones(state, vm):
+        if refusal := delete_cleanup.check_name_reusable(state, earlier):
+            return refusal
+    return None
+
+
+def _in_own_folder(state: CoreState, vm: VmName, spec: VmSpec) -> VmSpec:
+    """Return `spec` with a free folder, and a free path for each disk that has none."""
+    folder = namesakes.choose_folder(state, vm)
+    paths = files.default_paths(state, folder)
+    disks = tuple(disk if disk.path else replace(disk, path=next(paths)) for disk in spec.disks)
+    return replace(spec, disks=disks, folder="" if folder == vm else folder)
+
+
+def _attachments(state: CoreState, body: CreateVm) -> dict[str, VmDisk] | Declined:
+    """Return the detached disks that the new VM takes, by the keys of their rows."""
+    disks = {}
+    for path in body.attach:
+        found = vhds.find_attachable(state, path)
+        if isinstance(found, Declined):
+            return found
+        row, vhd = found
+        if not queries.is_csv(row):
+            return queries.unknown_volume(state, row.volume)
+        disks[vhd.key] = vhds.as_attached(state, row, vhd)
+    return disks
+
+
+def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> VmRow:
+    # Nodes and volumes reject epochs they have seen, including those of an earlier VM.
+    epoch = max(namesakes.highest_epoch(state, name) for name in {body.vm, spec.folder_of(body.vm)})
+    row = VmRow(body.vm, spec, node, epoch=epoch, created_at=state.wall)
+    return replace(row, clustered=body.clustered, notes=body.notes)
+
+
+@dataclass(frozen=True, slots=True)
+class Create(RequestPlan):
+    """Create a VM, by default with a group and two resources, and optionally start it."""
+
+    request: RequestId
+    body: CreateVm
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        body = self.body
+        if core_state.cache.cluster is None:
+            return no_cluster()
+        refusal = vm_checks.check_vm_name(body.vm) or vm_checks.check_name_free(core_state, body.vm)
+        if refusal is not None:
+            return refusal
+        attached = _attachments(core_state, body)
+        if isinstance(attached, Declined):
+            return attached
+        whole = replace(body.spec, disks=(*attached.values(), *body.spec.disks))
+        if refusal := vm_checks.check_spec(core_state, whole) or files.check_location(body):
+            return refusal
+        spec = with_address(core_state, _in_own_folder(core_state, body.vm, body.spec))
+        if isinstance(spec, Declined):
+            return spec
+        body = replace(body, spec=spec)
+        if refusal := _check_tombstones(core_state, body.vm):
+            return refusal
+        if body.disk:
+            return self._on_disk(core_state, body)
+        return self._on_volumes(core_state, body, attached)
+
+    def _on_volumes(
+        self, state: CoreState, body: CreateVm, attached: dict[str, VmDisk]
+    ) -> WriteSet | Declined:
+        """Create the VM on shared volumes, or locally. Attached disks come before new ones."""
+        spec: VmSpec | Declined
+        if attached and not body.spec.home:
+            spec = moved_spec(body.spec, next(iter(attached.values())).volume)
+        else:
+            spec = body.spec if body.local else assign_volume(state, body.spec)
+        if isinstance(spec, Declined):
+            return spec
+        if refusal := files.check_volumes(state, body.vm, spec, body.start):
+            return refusal
+        spec = replace(spec, disks=(*attached.values(), *spec.disks))
+        if body.start and attached and (refusal := files.check_start(state, spec)):
+            return refusal
+        node = vm_checks.node_for_new_vm(state, replace(body, spec=spec))
+        if isinstance(node, Declined):
+            return node
+        row = _new_row(state, body, spec, node)
+        log_entries = [
+            (entries.group_created if row.clustered else entries.vm_created)(body.vm, node)
+        ]
+        if body.start:
+            row = assign_owner(state, row, node)
+            log_entries.append(entries.group_coming_online(body.vm, node, row.epoch))
+        return WriteSet(
+            read_set=(VIEW, node_key(node), *requirements.keys_for(state, row.spec)),
+            puts=((vm_key(body.vm), row.data()),),
+            deletes=(*_tombstone_keys(state, body.vm), *attached),
+            log_entries=tuple(log_entries),
+        )
+
+    def _on_disk(self, state: CoreState, body: CreateVm) -> WriteSet | Declined:
+        """Create the VM on a disk from Available Storage. It starts once the disk is online."""
+        disk = create_on_disk.resolve_disk(state, body)
+        if isinstance(disk, Declined):
+            return disk
+        node = create_on_disk.choose_node(state, body, disk)
+        if isinstance(node, Declined):
+            return node
+        spec = create_on_disk.spec_on_disk(body.spec, disk)
+        row = replace(_new_row(state, body, spec, node), on=body.start)
+        taken = create_on_disk.assign_to_group(state, disk, node)
+        group = replace(state.cache.group(body.vm), move_to=node if body.start else None)
+        log_entries = (
+            entries.group_created(body.vm, node),
+            entries.disk_joined_group(disk.name, body.vm),
+        )
+        return WriteSet(
+            read_set=(VIEW, node_key(node)),
+            puts=(
+                (vm_key(body.vm), row.data()),
+                (disk_key(disk.id), taken.data()),
+                *group_puts(state, group),
+            ),
+            deletes=_tombstone_keys(state, body.vm),
+            log_entries=log_entries,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Remove(RequestPlan):
+    """Delete a VM that is off, and its group. Its files are removed afterwards.
+
+    With `keep_disks`, its virtual disks are detached first.
+    """
+
+    request: RequestId
+    vm: VmName
+    keep_disks: bool = False
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if not vm.is_off:
+            message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
+            return Declined(409, "vm-on", message)
+        if refusal := preconditions.check_vm_idle(vm):
+            return refusal
+        if vm.spec.saved is not None and vm.spec.saved.node:
+            message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
+            return Declined(409, "vm-saved", message)
+        puts = []
+        if self.keep_disks:
+            puts = [put for disk in vm.spec.disks for put in vhds.detach_puts(core_state, vm, disk)]
+            vm = replace(vm, spec=replace(vm.spec, disks=()))
+        make_entry = entries.group_deleted if vm.clustered else entries.vm_deleted
+        return WriteSet(
+            puts=(*puts, *delete_cleanup.removal_puts(core_state, vm)),
+            deletes=(vm_key(vm.name), *group_keys(core_state, vm.name)),
+            log_entries=(make_entry(vm.name, vm.owner),),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class TurnOn(RequestPlan):
+    """Start a VM on its current owner if possible, otherwise on a node chosen by placement."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if vm.on and not vm.failed:
+            message = f"VM {vm.name} is already on."
+            return Declined(409, "vm-on", message)
+        if refusal := preconditions.check_no_transfer(vm) or requirements.check_no_missing_disks(
+            vm
+        ):
+            return refusal
+        wanted = replace(vm, on=True, failed="", waiting="")
+        group = clear_persistent_state(reset_failures(core_state.cache.group(vm.name)))
+        if vm.live:
+            # It is still stopping, and restarts once it has stopped.
+            return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
+        busy = vm.owner in nodes_cleaning_up(core_state, vm.name)
+        stays = not busy and vm_checks.check_accepts_vms(core_state, vm.owner) is None
+        owner_fits = (
+            stays and free_bytes(core_state, vm.owner) >= 0 and group.is_possible_owner(vm.owner)
+        )
+        owner_fits = owner_fits and requirements.may_run(core_state, vm.owner, vm.spec)
+        owner_fits = owner_fits and processors.fits(core_state, vm.owner, vm)
+        owner_fits = owner_fits and not capabilities.linux_problem(core_state, vm.owner, vm.spec)
+        node = vm.owner if owner_fits else choose_node(core_state, wanted)
+        if node is None and (refusal := processors.check_saved(core_state, vm)):
+            return refusal
+        if node is None and (reason := capabilities.missing_linux_reason(core_state, vm.spec)):
+            return Declined(409, "no-linux", f"VM {vm.name} cannot start: {reason}.")
+        if node is None:
+            message = (
+                f"VM {vm.name} cannot start: {unplaced_reason(core_state, vm)}. Free up resources "
+                "or add a node."
+            )
+            storage_blocked = vm.spec.volumes and (
+                requirements.start_blocker(core_state, vm.spec)
+                or not any(
+                    requirements.has_access(core_state, n, vm.spec) for n in core_state.cache.nodes
+                )
+            )
+            return Declined(409, "volume-offline" if storage_blocked else "no-memory", message)
+        row = assign_owner(core_state, wanted, node)
+        log_entry = entries.group_coming_online(vm.name, node, row.epoch)
+        puts = (
+            (vm_key(vm.name), row.data()),
+            *group_puts(core_state, mark_placed(core_state, group)),
+        )
+        read_set = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=read_set, puts=puts, log_entries=(log_entry,))
+
+
+@dataclass(frozen=True, slots=True)
+class RecordStarted(InternalPlan):
+    """Record that the VM is online. From now on its virtual disks must exist."""
+
+    vm: VmName
+    node: NodeName
+    epoch: Epoch
+
+    def prepare(self, core_state: CoreState) -> WriteSet:
+        online = WriteSet(log_entries=(entries.group_online(self.vm, self.node, self.epoch),))
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None or not vm.live or vm.epoch != self.epoch:
+            return online
+        if all(disk.file is DiskFile.CREATED for disk in vm.spec.disks):
+            return online
+        row = replace(vm, spec=with_created_disks(vm.spec))
+        return replace(online, puts=((vm_key(vm.name), row.data()),))
+
+
+@dataclass(frozen=True, slots=True)
+class TurnOff(RequestPlan):
+    """Set the desired state to off. The stop command is repeated until the owner confirms."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if not vm.on and not (vm.live and vm.saves):
+            message = f"VM {vm.name} is already off or stopping."
+            return Declined(409, "vm-off", message)
+        if refusal := preconditions.check_vm_idle(vm):
+            return refusal
+        row = replace(vm, on=False, failed="", waiting="", saves=False)
+        log_entry = entries.group_going_offline(vm.name, vm.owner, vm.epoch)
+        group = replace(
+            clear_persistent_state(core_state.cache.group(vm.name)), move_to=None, retry_at=None
+        )
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
+            log_entries=(log_entry,),
+        )

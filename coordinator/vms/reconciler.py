@@ -1,0 +1,307 @@
+"""The VM reconciler: drives each VM to the desired state in its row, despite lost messages."""
+
+from collections.abc import Iterable
+
+from coordinator.connectivity.agents import Agent
+from coordinator.groups import health, holding
+from coordinator.groups.monitor import Failure, HealthMonitor
+from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
+from coordinator.groups.starts import StartLimiter, is_starting
+from coordinator.storage.vm import group_disks
+from coordinator.storage.vm.memory import saves_on_stop
+from coordinator.store.group_rows import MACHINE
+from coordinator.store.rows import VmRow
+from coordinator.txn.context import CoreContext
+from coordinator.vms.saving import ConsumeSavedState, RecordSaveFailure
+from coordinator.vms.stops import Deadlocked, RecordStopped, Retry
+from coordinator.vms.transfer_reconciler import TransferReconciler
+from coordinator.vms.worklist import Worklist
+from protocol.messages import (
+    DropState,
+    FailVm,
+    SaveVm,
+    StartVm,
+    StopVm,
+    VmNotSaved,
+    VmReport,
+    VmRestored,
+    VmStarted,
+    VmStopped,
+)
+from protocol.names import Epoch, Incarnation, VmName
+
+START_RETRY_S = 2.0
+"""Time allowed for a node to report a VM before the start command is resent."""
+
+
+class VmReconciler:
+    """Compares rows with agent reports, resends idempotent commands and queues plans."""
+
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
+        self.transfers = TransferReconciler(context)
+        self.reset()
+
+    def reset(self) -> None:
+        """Discard all observations after a loss of leadership, as they will be stale."""
+        self._starts = StartLimiter()
+        self._monitor = HealthMonitor(self._context.state)
+        self._worklist = Worklist()
+        self._idle_guests: set[VmName] = set()
+        """The running VMs that are settled, and whose health checks are therefore skipped."""
+
+        self._swept_at = float("-inf")
+
+    def reconcile_all(self) -> None:
+        """Reconcile all VMs, which takes work only for those that are not settled."""
+        state = self._context.state
+        due = self._worklist.due(state)
+        self._starts.recount(state, due)
+        self.reconcile_many(due)
+        self._swept_at = state.now
+
+    def reconcile_many(self, vms: Iterable[VmName]) -> None:
+        """Reconcile VMs by priority and name, which is the order in which they restart."""
+        for vm in self._context.state.by_priority(vms):
+            self.reconcile_vm(vm)
+
+    def reconcile_vm(self, vm: VmName) -> None:
+        row = self._context.state.cache.vms.get(vm)
+        if row is None:
+            self._monitor.forget(vm)
+            self._idle_guests.discard(vm)
+            self._worklist.mark(vm, is_settled=True)
+        else:
+            self.reconcile(row)
+
+    def reconcile(self, row: VmRow) -> None:
+        if row.name in self._idle_guests:
+            self._idle_guests.remove(row.name)
+            self._monitor.catch_up(row.name, self._swept_at)
+        if row.live:
+            self._reconcile_live(row)
+            is_settled = row.name in self._idle_guests
+        else:
+            self._monitor.forget(row.name)
+            self.transfers.reconcile(row)
+            self._restart_if_due(row)
+            is_settled = not self._is_awaiting_start(row) and not (
+                row.transfer is not None and row.transfer.is_open
+            )
+        self._worklist.mark(row.name, is_settled)
+
+    def _is_awaiting_start(self, row: VmRow) -> bool:
+        """Return whether a VM that is not live will be placed or retried without a request."""
+        state = self._context.state
+        if not row.on or holding.may_not_start(state, row):
+            return False
+        return not row.failed or state.cache.group(row.name).retry_at is not None
+
+    def _reconcile_live(self, row: VmRow) -> None:
+        state, writer = self._context.state, self._context.writer
+        incarnation = row.owner_incarnation
+        assert incarnation is not None, "a live VM has an owner"
+        if not state.in_committed_view(row.owner, incarnation):
+            writer.put(FailOver(row.name, incarnation))
+            return
+        agent = state.agents.by_incarnation(row.owner, incarnation)
+        if agent is None or self._is_migrating(row.name, incarnation):
+            self._monitor.forget(row.name)
+            return
+        if self._must_stop(row) and saves_on_stop(row, state.cache.group(row.name)):
+            self._save(agent, row)
+        elif self._must_stop(row):
+            self.stop(agent, row.name, row.epoch)
+            self._check_deadlock(row, agent)
+        elif (failure := self._monitor.pending_failure(row)) is not None:
+            self._terminate(agent, row, failure)
+            self._check_deadlock(row, agent)
+        elif not agent.has_vm(row.name, row.epoch) and not group_disks.is_ready(state, row):
+            self._monitor.forget(row.name)  # its disks must come online first
+        elif not agent.has_vm(row.name, row.epoch) and self._may_send_start(agent, row):
+            self._start(agent, row)
+        elif agent.is_operator_paused(row.name, row.epoch):
+            self._resume_saved(agent, row)
+        else:
+            self._check_health(row, agent)
+
+    def _restart_if_due(self, row: VmRow) -> None:
+        if holding.may_not_start(self._context.state, row):
+            return
+        if row.on and not row.failed:
+            self._context.writer.put(PlaceVm(row.name))
+        elif row.on:
+            group = self._context.state.cache.groups.get(row.name)
+            retry_at = None if group is None else group.retry_at
+            if retry_at is not None and self._context.state.wall >= retry_at:
+                self._context.writer.put(Retry(row.name))
+
+    def _must_stop(self, row: VmRow) -> bool:
+        """Return whether the VM must stop here: it is off or moved, or its service stops."""
+        if not row.on or holding.is_stopped_with_cluster(self._context.state, row):
+            return True
+        cache = self._context.state.cache
+        group, node = cache.groups.get(row.name), cache.nodes.get(row.owner)
+        return (group is not None and group.move_to is not None) or (
+            node is not None and node.stopped
+        )
+
+    # ---- Health
+
+    def _check_health(self, row: VmRow, agent: Agent) -> None:
+        if self._starts.is_queued(row.owner, row.name):
+            self._monitor.forget(row.name)
+            return
+        failure = self._monitor.check(row, agent, stopping=False)
+        if isinstance(failure, Failure):
+            self._terminate(agent, row, failure)
+        elif (
+            not health.makes_steps(row.spec.workload)
+            and agent.has_vm(row.name, row.epoch)
+            and agent.is_online(row.name, row.epoch)
+        ):
+            self._idle_guests.add(row.name)  # it cannot fail a check while it is reported
+
+    def _check_deadlock(self, row: VmRow, agent: Agent) -> None:
+        stuck = self._monitor.check(row, agent, stopping=True)
+        if stuck is not None and not isinstance(stuck, Failure):
+            self._context.writer.put(Deadlocked(row.name, agent.incarnation, stuck.after_s))
+
+    def fail(self, vm: VmName, part: str, reason: str) -> None:
+        """Mark a resource as failed, so that its owner is told to terminate the VM."""
+        row = self._context.state.cache.vms.get(vm)
+        if row is not None and row.live and row.owner_incarnation is not None:
+            self._monitor.record_failure(
+                row, Failure(row.owner_incarnation, row.epoch, part, reason)
+            )
+            self.reconcile(row)
+
+    def _terminate(self, agent: Agent, row: VmRow, failure: Failure) -> None:
+        state = self._context.state
+        self._context.send(
+            agent,
+            FailVm(self._context.cluster, state.term, agent.incarnation, row.name, failure.epoch),
+        )
+
+    # ---- Starting and stopping
+
+    def _may_send_start(self, agent: Agent, row: VmRow) -> bool:
+        epoch, at = agent.start_requests.get(row.name, (None, 0.0))
+        if epoch == row.epoch and self._context.state.now - at < START_RETRY_S:
+            return False
+        return self._starts.try_acquire(row.owner, row.name)
+
+    def _start(self, agent: Agent, row: VmRow) -> None:
+        state = self._context.state
+        agent.start_requests[row.name] = (row.epoch, state.now)
+        message = StartVm(
+            self._context.cluster, state.term, agent.incarnation, row.name, row.epoch, row.spec
+        )
+        self._context.send(agent, message)
+
+    def _save(self, agent: Agent, row: VmRow) -> None:
+        """Send a save command. Saving can take long, so only the node applies a timeout."""
+        head = self._context.cluster, self._context.state.term, agent.incarnation
+        self._context.send(agent, SaveVm(*head, row.name, row.epoch))
+
+    def _resume_saved(self, agent: Agent, row: VmRow) -> None:
+        """Resume a guest restored from saved state, after recording that state as consumed."""
+        if row.spec.saved is not None:
+            self._context.writer.put(ConsumeSavedState(row.name, agent.incarnation, row.epoch))
+        elif self._may_send_start(agent, row):
+            self._start(agent, row)
+
+    def on_saved_state_consumed(self, vm: VmName) -> None:
+        """Tell the owner to resume the guest, now that its saved state is recorded as consumed."""
+        row = self._context.state.cache.vms[vm]
+        agent = self._context.state.agents.by_incarnation(row.owner, row.owner_incarnation)
+        if agent is not None:
+            self._start(agent, row)
+
+    def on_saved_state_discarded(self, vm: VmName) -> None:
+        """Tell the owner to delete the saved state. If it cannot, the next save overwrites it."""
+        row = self._context.state.cache.vms[vm]
+        agent = self._context.state.agents.by_node(row.owner)
+        if agent is not None and agent.welcomed:
+            head = self._context.cluster, self._context.state.term, agent.incarnation
+            self._context.send(agent, DropState(*head, row.name, row.spec))
+
+    def _start_next(self, agent: Agent, vm: VmName) -> None:
+        """Free the start slot of `vm` and reconcile the next queued VM on that node."""
+        next_vm = self._starts.release(agent.node, vm)
+        if next_vm is not None:
+            self.reconcile_vm(next_vm)
+
+    def stop(self, agent: Agent, vm: VmName, epoch: Epoch) -> None:
+        message = StopVm(
+            self._context.cluster, self._context.state.term, agent.incarnation, vm, epoch
+        )
+        self._context.send(agent, message)
+
+    def on_attempt_closed(self, vm: VmName) -> None:
+        """Delay start commands after a migration closes, as the owner's report may predate it."""
+        state = self._context.state
+        row = state.cache.vms.get(vm)
+        if row is None:
+            return
+        owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
+        if owner is not None:
+            owner.start_requests[vm] = (row.epoch, state.now)
+
+    def _is_migrating(self, vm: VmName, incarnation: Incarnation) -> bool:
+        """Return whether this incarnation is part of an unclosed migration of the VM."""
+        return any(
+            attempt.vm == vm
+            and incarnation in (attempt.source_incarnation, attempt.target_incarnation)
+            for attempt in self._context.state.cache.unclosed.values()
+        )
+
+    # ---- Agent messages
+
+    def on_report(self, agent: Agent, report: VmReport) -> None:
+        """Handle a reported VM: stop it if the agent no longer owns it, and catch up on epochs."""
+        row = self._context.state.cache.vms.get(report.vm)
+        if row is not None and row.live and row.owner_incarnation == agent.incarnation:
+            if report.epoch > row.epoch:
+                self._context.writer.put(RaiseEpoch(row.name, report.epoch))
+            return
+        if self._is_migrating(report.vm, agent.incarnation):
+            return
+        if row is not None and report.epoch > row.epoch:
+            self._context.writer.put(RaiseEpoch(row.name, report.epoch))
+        self.stop(agent, report.vm, report.epoch)
+
+    def on_started(self, agent: Agent, message: VmStarted) -> bool:
+        """Record a start. Return whether it is the first report of a start that was requested."""
+        row = self._context.state.cache.vms.get(message.vm)
+        if row is None or row.owner_incarnation != agent.incarnation or row.epoch != message.epoch:
+            return False
+        known = agent.online.get(message.vm) == message.epoch
+        agent.on_vm_started(message.vm, message.epoch)
+        self._start_next(agent, message.vm)
+        return not known and message.vm in agent.start_requests
+
+    def on_restored(self, agent: Agent, message: VmRestored) -> None:
+        self._context.writer.put(
+            ConsumeSavedState(message.vm, agent.incarnation, message.epoch), urgent=True
+        )
+        self._start_next(agent, message.vm)
+
+    def on_save_failed(self, agent: Agent, message: VmNotSaved) -> None:
+        self._context.writer.put(
+            RecordSaveFailure(message.vm, agent.incarnation, message.epoch, message.reason)
+        )
+
+    def on_stopped(self, agent: Agent, message: VmStopped) -> None:
+        row = self._context.state.cache.vms.get(message.vm)
+        has_run = row is not None and not is_starting(agent, row)
+        agent.on_vm_stopped(message.vm, message.epoch)
+        part, reason = MACHINE, message.reason
+        failure = self._monitor.stop_cause(message.vm, agent.incarnation, message.epoch)
+        if failure is not None:
+            part, reason = failure.part, failure.reason
+        stopped = RecordStopped(
+            message.vm, agent.incarnation, message.epoch, reason, part, message.saved, has_run
+        )
+        self._context.writer.put(stopped)
+        self._start_next(agent, message.vm)

@@ -1,0 +1,221 @@
+"""Plans that change a VM's settings, name or node while it is off, and a node's default paths."""
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups import capabilities, processors
+from coordinator.groups.placement import free_bytes
+from coordinator.networks.vm_addresses import NEEDS_ADDRESS
+from coordinator.requests import Declined, SetDefaultPaths, SetVm
+from coordinator.storage.vm import files, namesakes, requirements
+from coordinator.store.group_rows import group_key
+from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
+from coordinator.store.tombstones import deleted_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.vms import vm_checks
+from coordinator.vms.group_operations import Relocate
+from coordinator.vms.lifecycle import group_keys
+from protocol.names import NodeName, VmName
+from protocol.units import exact_size, format_size
+from protocol.workload import SERVICE_BYTES_MIN
+
+
+@dataclass(frozen=True, slots=True)
+class Reconfigure(RequestPlan):
+    """Apply all given settings or none. They take effect at the VM's next start.
+
+    A setting that keeps its value is accepted in any state.
+    """
+
+    request: RequestId
+    body: SetVm
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        body = self.body
+        vm = core_state.cache.vms.get(body.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, body.vm)
+        spec = replace(
+            vm.spec,
+            **_given(
+                memory_bytes=body.memory_bytes, switch=body.switch, compatible=body.compatible
+            ),
+        )
+        row = replace(
+            vm, spec=spec, **_given(notes=body.notes, processor_count=body.processor_count)
+        )
+        refusal = (
+            self._check_state(core_state, vm, row)
+            or _check_memory(core_state, vm, row)
+            or _check_switch(core_state, vm, row)
+        )
+        if refusal is not None:
+            return refusal
+        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", _describe(body))
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
+
+    def _check_state(self, state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
+        changes = (
+            (old.spec.memory_bytes != new.spec.memory_bytes, "its memory", False),
+            (old.processor_count != new.processor_count, "its processors", False),
+            (self.body.compatible is not None, "its processor compatibility", False),
+            (old.spec.switch != new.spec.switch, "its switch", True),
+        )
+        for is_changed, subject, may_be_saved in changes:
+            if is_changed:
+                found = preconditions.vm_to_change(state, old.name, subject, may_be_saved)
+                return found if isinstance(found, Declined) else None
+        return None
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"vm": self.body.vm}
+
+
+def _given(**settings: Any) -> dict[str, Any]:
+    return {name: value for name, value in settings.items() if value is not None}
+
+
+def _describe(body: SetVm) -> str:
+    changes = _given(
+        memory=None if body.memory_bytes is None else exact_size(body.memory_bytes),
+        switch=None if body.switch is None else body.switch or "none",
+        compatible=None if body.compatible is None else "on" if body.compatible else "off",
+        processor_count=body.processor_count,
+        notes=None if body.notes is None else repr(body.notes[:80]),
+    )
+    return ", ".join(f"{name} = {value}" for name, value in changes.items())
+
+
+def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
+    size, before = new.spec.memory_bytes, old.spec.memory_bytes
+    if size == before:
+        return None
+    if refusal := vm_checks.check_spec(state, new.spec):
+        return refusal
+    if new.spec.workload.name == "service" and size < SERVICE_BYTES_MIN:
+        message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
+        return Declined(422, "bad-memory", message)
+    # A VM that is off has its memory set aside on its owner.
+    available = free_bytes(state, old.owner) + before
+    if size > max(before, available):
+        message = (
+            f"Node {old.owner} has {format_size(max(0, available))} of memory for VM {old.name}, "
+            f"but {format_size(size)} is needed: move the VM to another node or free up memory."
+        )
+        return Declined(409, "no-memory", message)
+    return None
+
+
+def _check_switch(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
+    if new.spec.switch == old.spec.switch:
+        return None
+    if new.spec.workload.name == "service" and not new.spec.switch:
+        return Declined(422, "no-address", f"{NEEDS_ADDRESS}, so the VM must keep a switch.")
+    if (node := requirements.pinned_node(state, new)) is not None:
+        return capabilities.check(state, node, new.name, new.spec)
+    return capabilities.check_anywhere(state, new.name, new.spec)
+
+
+@dataclass(frozen=True, slots=True)
+class Rename(RequestPlan):
+    """Rename a VM that is off, with its group. Its folder keeps its name, as on Windows."""
+
+    request: RequestId
+    vm: VmName
+    name: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = preconditions.vm_to_change(core_state, self.vm, "its name", may_be_saved=True)
+        if isinstance(vm, Declined):
+            return vm
+        refusal = (
+            vm_checks.check_vm_name(self.name)
+            or vm_checks.check_name_free(core_state, self.name, other_than=vm.name)
+            or preconditions.check_no_migration(core_state, vm)
+        )
+        if refusal is not None:
+            return refusal
+        if self.name == vm.name:
+            return WriteSet(read_set=(vm_key(vm.name),))
+        # Nodes reject epochs that they have seen under the new name, and under the old one.
+        epoch = max(vm.epoch, namesakes.highest_epoch(core_state, self.name))
+        spec = replace(vm.spec, folder="" if vm.folder == self.name else vm.folder)
+        row = replace(vm, name=self.name, spec=spec, epoch=epoch)
+        puts = [
+            (vm_key(row.name), row.data()),
+            (deleted_key(vm.name), namesakes.tombstone(core_state, vm.name).data()),
+        ]
+        if (group := core_state.cache.groups.get(vm.name)) is not None:
+            puts.append((group_key(row.name), replace(group, name=row.name).data()))
+        return WriteSet(
+            puts=tuple(puts),
+            deletes=(vm_key(vm.name), *group_keys(core_state, vm.name)),
+            log_entries=(entries.vm_renamed(vm.name, row.name, row.owner),),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"vm": self.name}
+
+
+@dataclass(frozen=True, slots=True)
+class Reregister(RequestPlan):
+    """Move-VM of a VM that is off or saved: only its owner changes."""
+
+    request: RequestId
+    vm: VmName
+    node: NodeName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = preconditions.vm_to_change(core_state, self.vm, "its node", may_be_saved=True)
+        if isinstance(vm, Declined):
+            return vm
+        if vm.clustered:
+            return Relocate(self.request, vm.name, self.node).prepare(core_state)
+        if self.node == vm.owner:
+            message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
+            return Declined(409, "same-node", message)
+        refusal = (
+            requirements.check_may_migrate(core_state, vm, self.node)
+            or vm_checks.check_accepts_vms(core_state, self.node)
+            or capabilities.check(core_state, self.node, vm.name, vm.spec)
+            or files.check_node_access(core_state, self.node, vm.spec)
+            or (processors.check(core_state, self.node, vm) if vm.spec.saved else None)
+        )
+        if refusal is not None:
+            return refusal
+        if free_bytes(core_state, self.node) < vm.spec.memory_bytes:
+            return vm_checks.insufficient_memory(core_state, self.node, vm.spec.memory_bytes)
+        return WriteSet(
+            read_set=(VIEW,),
+            puts=((vm_key(vm.name), replace(vm, owner=self.node).data()),),
+            log_entries=(
+                entries.group_configured(vm.name, f"VM {vm.name}", f"node = {self.node}"),
+            ),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"vm": self.vm}
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeDefaultPaths(RequestPlan):
+    """Record the folders that New-VM and New-VHD use on a node when they are given none."""
+
+    request: RequestId
+    body: SetDefaultPaths
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        body = self.body
+        node = core_state.cache.nodes.get(body.node)
+        if node is None:
+            return preconditions.unknown_node(core_state, body.node)
+        row = replace(node, **_given(vm_path=body.vm_path, vhd_path=body.vhd_path))
+        return WriteSet(puts=((node_key(row.name), row.data()),))
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        row = state.cache.nodes[self.body.node]
+        return {"node": row.name, "vm_path": row.vm_path, "vhd_path": row.vhd_path}

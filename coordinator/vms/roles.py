@@ -1,0 +1,162 @@
+"""Plans that make a VM highly available, or remove its role and keep the VM."""
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups import processors
+from coordinator.groups.placement import free_bytes
+from coordinator.networks import switches
+from coordinator.requests import Declined
+from coordinator.storage.vm import files, group_disks, requirements
+from coordinator.store.rows import VmRow, vm_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.vms.lifecycle import group_keys
+from protocol.names import NodeName, VmName
+from protocol.units import format_size
+
+SUCCESS, WARNING = "Success", "Warning"
+
+
+@dataclass(frozen=True, slots=True)
+class AddRole(RequestPlan):
+    """Add-ClusterVirtualMachineRole: make a VM a cluster group. It may be running."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if requirements.is_local(core_state, vm.spec):
+            message = (
+                f"VM {vm.name} cannot be made highly available: its files are on local storage of "
+                f"node {vm.owner}, which other nodes cannot reach. Move them to a shared volume "
+                "first (`vm move-storage`)."
+            )
+            return Declined(409, "local-storage", message)
+        if vm.clustered:
+            return Declined(409, "already-clustered", f"VM {vm.name} is highly available already.")
+        if refusal := preconditions.check_no_transfer(vm):
+            return refusal
+        return WriteSet(
+            puts=((vm_key(vm.name), replace(vm, clustered=True).data()),),
+            log_entries=(entries.role_added(vm.name, vm.owner),),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return report(state, state.cache.vms[self.vm])
+
+
+def report(state: CoreState, vm: VmRow) -> dict[str, Any]:
+    """Return the findings on whether the VM can fail over and migrate to the other nodes."""
+    others = set(state.cache.nodes) - {vm.owner}
+    absent = {node for node in others if state.agents.by_node(node) is None}
+    present, spec = others - absent, vm.spec
+    volumes, size = ", ".join(spec.volumes), format_size(spec.memory_bytes)
+    checks = [
+        _check("Role", f"Group {vm.name} was created with its two resources on node {vm.owner}."),
+        _check(
+            "Nodes",
+            "All other nodes are connected.",
+            absent,
+            "Not connected, and so not checked",
+        )
+        if others
+        else _warning("Nodes", "The cluster has no other node to fail over to."),
+        _check(
+            "Storage",
+            f"Its files are on {volumes}, which the other nodes can reach."
+            if volumes
+            else "The cluster has no shared volumes, so the VM has no files to reach.",
+            present & files.nodes_without_access(state, spec),
+            f"It cannot run on nodes that do not reach {volumes}",
+        ),
+        _check(
+            "Network",
+            f"The other nodes have the virtual switch {spec.switch!r}."
+            if spec.switch
+            else "It is connected to no virtual switch.",
+            present & switches.nodes_without_switch(state, spec),
+            f"It cannot run on nodes without the virtual switch {spec.switch!r}",
+        ),
+        _check(
+            "Processor",
+            "The other nodes offer the processor features that it uses.",
+            present & processors.incompatible_nodes(state, _as_started(state, vm).spec),
+            "It can fail over but not migrate to nodes with other processor features",
+        ),
+        _check(
+            "Memory",
+            f"The other nodes have {size} of memory free.",
+            {node for node in present if free_bytes(state, node) < spec.memory_bytes},
+            f"It cannot run on nodes without {size} of memory free",
+        ),
+    ]
+    if spec.saved is not None and spec.saved.node:
+        text = f"Its saved state is on node {spec.saved.node}, so it must resume there first."
+        checks.append(_warning("Saved state", text))
+    result = WARNING if any(check["result"] == WARNING for check in checks) else SUCCESS
+    return {"vm": vm.name, "result": result, "checks": checks}
+
+
+def _as_started(state: CoreState, vm: VmRow) -> VmRow:
+    """Return the VM with the processor that it has, or would get on its owner."""
+    agent = state.agents.by_node(vm.owner)
+    if vm.live or vm.spec.saved is not None or agent is None:
+        return vm
+    return replace(vm, spec=processors.with_host_processor(vm.spec, agent.hello.processor))
+
+
+def _check(
+    name: str, success: str, failing: set[NodeName] | None = None, problem: str = ""
+) -> dict[str, str]:
+    if failing:
+        return _warning(name, f"{problem}: {', '.join(sorted(failing))}.")
+    return {"name": name, "result": SUCCESS, "message": success}
+
+
+def _warning(name: str, message: str) -> dict[str, str]:
+    return {"name": name, "result": WARNING, "message": message}
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveRole(RequestPlan):
+    """Remove-ClusterGroup: delete the group and its settings. The VM stays, running or not."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if not vm.clustered:
+            message = f"VM {vm.name} is not a cluster group: it has no role to remove."
+            return Declined(409, "not-clustered", message)
+        if disks := group_disks.rows_of(core_state, vm.spec):
+            message = (
+                f"The files of VM {vm.name} are on {disks[0].name}, which belongs to its group: "
+                "export the VM and import it onto a shared volume first."
+            )
+            return Declined(409, "dedicated-disk", message)
+        refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_migration(
+            core_state, vm
+        )
+        if refusal is not None:
+            return refusal
+        if (target := core_state.cache.group(vm.name).move_to) is not None:
+            message = f"Group {vm.name} is moving to node {target}: wait until it is there."
+            return Declined(409, "vm-busy", message)
+        return WriteSet(
+            puts=((vm_key(vm.name), replace(vm, clustered=False).data()),),
+            deletes=group_keys(core_state, vm.name),
+            log_entries=(entries.role_removed(vm.name, vm.owner),),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"vm": self.vm}

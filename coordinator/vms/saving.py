@@ -1,0 +1,180 @@
+"""Saved state: a guest's memory is written to a file and resumed from it at most once.
+
+The row refers to the file from when it is complete until a guest is about to resume from it. Before
+that point a start can be interrupted and repeated from the same memory. After it the file must not
+be used again, because the guest's disks move on.
+"""
+
+from dataclasses import dataclass, replace
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups import holding
+from coordinator.groups.ownership import group_puts
+from coordinator.requests import Declined
+from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import saves_on_stop
+from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.vms.lifecycle import TurnOff, clear_persistent_state
+from protocol.names import Epoch, Incarnation, VmName
+
+
+def not_clustered(vm: VmRow) -> Declined:
+    message = (
+        f"VM {vm.name} is not clustered, so it has no group: make it highly available with "
+        "`hvlab vm make-ha`."
+    )
+    return Declined(404, "unknown-group", message)
+
+
+@dataclass(frozen=True, slots=True)
+class Save(RequestPlan):
+    """Request a save. The command is repeated until the owner reports the result."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if refusal := _check_running(core_state, vm):
+            return refusal
+        row = replace(vm, on=False, waiting="", saves=True)
+        group = replace(
+            clear_persistent_state(core_state.cache.group(vm.name)), move_to=None, retry_at=None
+        )
+        log_entry = entries.save_started(vm.name, vm.owner, vm.epoch)
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
+            log_entries=(log_entry,),
+        )
+
+
+def _check_running(state: CoreState, vm: VmRow) -> Declined | None:
+    if not (vm.on and vm.live) or vm.failed:
+        message = f"VM {vm.name} is not running, so there is no memory to save: start it first."
+        return Declined(409, "vm-off", message)
+    if refusal := preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+        return refusal
+    owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
+    if owner is None:
+        return preconditions.source_unreachable(vm)
+    if not owner.is_online(vm.name, vm.epoch):
+        message = f"VM {vm.name} is not online yet: wait until it is Online, then save it."
+        return Declined(409, "vm-pending", message)
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class TakeOffline(RequestPlan):
+    """Stop-ClusterGroup: save or turn off the VM, according to its OfflineAction."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is not None and not vm.clustered:
+            return not_clustered(vm)
+        group = core_state.cache.group(self.vm)
+        if vm is not None and not vm.on and group.configuration_online_at == vm.epoch:
+            offline = replace(group, configuration_online_at=None)
+            return WriteSet(puts=tuple(group_puts(core_state, offline)))
+        if (
+            vm is not None
+            and saves_on_stop(vm, core_state.cache.group(vm.name))
+            and _check_running(core_state, vm) is None
+        ):
+            return Save(self.request, self.vm).prepare(core_state)
+        return TurnOff(self.request, self.vm).prepare(core_state)
+
+
+def offline_row(state: CoreState, vm: VmRow) -> VmRow:
+    """Return the row of a VM that goes offline by its OfflineAction."""
+    saves = saves_on_stop(vm, state.cache.group(vm.name)) and _check_running(state, vm) is None
+    return replace(vm, on=False, failed="", waiting="", saves=saves if vm.live else None)
+
+
+@dataclass(frozen=True, slots=True)
+class RecordSaveFailure(InternalPlan):
+    """Record a failed save. The VM keeps running, unless it has to go offline anyway."""
+
+    vm: VmName
+    incarnation: Incarnation
+    epoch: Epoch
+    reason: str
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None or not _is_live_at(vm, self.incarnation, self.epoch) or vm.saves is False:
+            return None
+        group, stays = core_state.cache.group(vm.name), not _must_go_offline(core_state, vm)
+        row = replace(vm, on=True, saves=None) if stays else replace(vm, saves=False)
+        log_entry = entries.save_failed(vm.name, vm.owner, vm.epoch, self.reason, stays)
+        puts = (
+            (vm_key(vm.name), row.data()),
+            *group_puts(core_state, replace(group, move_to=None)),
+        )
+        return WriteSet(puts=puts, log_entries=(log_entry,))
+
+
+def _must_go_offline(state: CoreState, vm: VmRow) -> bool:
+    """Return whether an operator stops the VM's node, cluster or disk, or drains it by force."""
+    node = state.cache.nodes.get(vm.owner)
+    if node is not None and (node.stopped or (node.draining and node.drain and node.drain.force)):
+        return True
+    disks = requirements.rows_for(state, vm.spec)
+    return holding.is_stopped_with_cluster(state, vm) or any(d and d.offline for d in disks)
+
+
+@dataclass(frozen=True, slots=True)
+class ConsumeSavedState(InternalPlan):
+    """Mark the saved state as consumed once the owner has loaded it, so that the guest may run."""
+
+    vm: VmName
+    incarnation: Incarnation
+    epoch: Epoch
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None or vm.spec.saved is None or not _is_live_at(vm, self.incarnation, self.epoch):
+            return None
+        if not vm.on or not core_state.in_committed_view(vm.owner, self.incarnation):
+            return None  # it is stopped before it resumes, so the file stays valid
+        row = replace(vm, spec=replace(vm.spec, saved=None))
+        log_entry = entries.saved_state_restored(vm.name, vm.owner, vm.epoch)
+        return WriteSet(
+            read_set=(VIEW,), puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,)
+        )
+
+
+def _is_live_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
+    return vm.live and (vm.owner_incarnation, vm.epoch) == (incarnation, epoch)
+
+
+@dataclass(frozen=True, slots=True)
+class Discard(RequestPlan):
+    """Discard the saved state, so that the next start is a cold start."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if vm.spec.saved is None:
+            message = f"VM {vm.name} has no saved state: there is nothing to discard."
+            return Declined(409, "not-saved", message)
+        if vm.live or (vm.on and not vm.failed):
+            message = f"VM {vm.name} is resuming from its saved state: stop it first."
+            return Declined(409, "vm-on", message)
+        if refusal := preconditions.check_no_transfer(vm):
+            return refusal
+        row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
+        log_entry = entries.saved_state_discarded(vm.name, vm.owner)
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))

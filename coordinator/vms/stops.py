@@ -1,0 +1,182 @@
+"""Plans that record a VM's stop, retry a failed group, or report a stop that hangs."""
+
+from dataclasses import dataclass, replace
+
+from coordinator.eventlog import entries
+from coordinator.eventlog.entries import LogEntry, MemoryFate
+from coordinator.groups import holding
+from coordinator.groups.ownership import (
+    Puts,
+    assign_owner,
+    group_puts,
+    mark_placed,
+    nodes_cleaning_up,
+    release_vm,
+)
+from coordinator.groups.placement import next_node
+from coordinator.groups.restarting import Remedy, decide_remedy, reset_restarts
+from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import memory_fate
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
+from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
+from coordinator.vms.lifecycle import clear_persistent_state
+from protocol.names import POWERED_OFF, Epoch, Incarnation, NodeName, SavedState, VmName
+
+KINDS = {
+    MACHINE: "Virtual Machine",
+    CONFIGURATION: "Virtual Machine Configuration",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class RecordStopped(InternalPlan):
+    """Record the owner's confirmation that the VM will never run there again at this epoch.
+
+    A non-empty `reason` makes it a failure of resource `part`, unless it is `POWERED_OFF`. `saved`
+    means that the memory is in a file. Without `has_run`, the VM was still starting.
+    """
+
+    vm: VmName
+    incarnation: Incarnation
+    epoch: Epoch
+    reason: str
+    part: str = MACHINE
+    saved: bool = False
+    has_run: bool = True
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
+            return None
+        if self.epoch < vm.epoch:
+            # This confirms a stop from before the current start, so the VM may be running there
+            # now.
+            return None
+        row, puts, log_entries = release_vm(core_state, vm, "the VM stopped on the source")
+        group = core_state.cache.group(vm.name)
+        is_saved = self.saved and vm.saves is not False
+        is_intact = is_saved or (self.reason == POWERED_OFF and not vm.saves)
+        fate = None if is_intact else memory_fate(vm, group, self.has_run, bool(self.reason))
+        if vm.on and self.reason == POWERED_OFF:
+            row = replace(row, on=False)
+            offline = replace(clear_persistent_state(group), move_to=None, retry_at=None)
+            more_puts = group_puts(core_state, offline)
+            more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
+        elif vm.on and self.reason and group.move_to is None:
+            row, more_puts, more_entries = self._handle_failure(core_state, row, group, fate)
+        else:
+            # If it should still be on, it is being moved, its node is stopping, or it was started
+            # again before the stop was confirmed.
+            more_puts = []
+            more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch, fate)]
+        if is_saved:
+            node = NodeName("") if vm.spec.home else vm.owner
+            row = replace(row, spec=replace(row.spec, saved=SavedState(self.epoch, node)))
+            more_entries.append(entries.save_completed(vm.name, vm.owner, vm.epoch))
+        elif fate is MemoryFate.LOST and (vm.saves or not self.reason):
+            more_entries.append(entries.save_interrupted(vm.name, vm.owner, vm.epoch, self.reason))
+        puts += more_puts
+        log_entries += more_entries
+        puts.append((vm_key(vm.name), row.data()))
+        read_set = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=read_set, puts=tuple(puts), log_entries=tuple(log_entries))
+
+    def _handle_failure(
+        self, state: CoreState, vm: VmRow, group: GroupRow, fate: MemoryFate | None
+    ) -> tuple[VmRow, Puts, list[LogEntry]]:
+        kind = KINDS[self.part]
+        log_entries = [
+            entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind, fate)
+        ]
+        cleaning, size = nodes_cleaning_up(state, vm.name), vm.spec.memory_bytes
+        other = next_node(state, size, group, vm.owner, cleaning)
+        # No node is eligible while a volume recovers, which must not leave the group failed.
+        rows = requirements.rows_for(state, vm.spec)
+        has_other = other is not None or any(
+            row is not None and requirements.is_recovering(state, row) for row in rows
+        )
+        verdict = decide_remedy(group, self.part, has_other, len(state.cache.nodes), state.wall)
+        match verdict.remedy:
+            case Remedy.STAY_FAILED:
+                log_entries.append(entries.group_failed(vm.name, vm.owner, verdict.why))
+                return (
+                    replace(vm, failed=self.reason),
+                    group_puts(state, verdict.group),
+                    log_entries,
+                )
+            case Remedy.FAIL_OVER if other is None:
+                return vm, group_puts(state, verdict.group), log_entries  # placed once it recovers
+            case Remedy.FAIL_OVER:
+                assert other is not None
+                log_entries.append(entries.group_failing_over(vm.name, vm.owner, other))
+                # A separate transaction assigns it, after this one has recorded that it is not
+                # live.
+                return vm, group_puts(state, replace(verdict.group, move_to=other)), log_entries
+            case Remedy.RESTART if vm.owner in cleaning or not _may_restart(state, vm):
+                return vm, group_puts(state, verdict.group), log_entries
+            case Remedy.RESTART:
+                row = assign_owner(state, vm, vm.owner)
+                log_entries.append(entries.group_coming_online(vm.name, vm.owner, row.epoch))
+                return row, group_puts(state, mark_placed(state, verdict.group)), log_entries
+
+
+def _may_restart(state: CoreState, vm: VmRow) -> bool:
+    """Return whether the VM may restart in place. Its node may be paused, but not stopping."""
+    node, agent = state.cache.nodes.get(vm.owner), state.agents.by_node(vm.owner)
+    return (
+        node is not None
+        and not node.stopped
+        and not holding.may_not_start(state, vm)
+        and agent is not None
+        and agent.welcomed
+        and state.may_own(vm.owner, agent.incarnation)
+        and state.cache.group(vm.name).is_possible_owner(vm.owner)
+        and requirements.may_run(state, vm.owner, vm.spec)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Retry(InternalPlan):
+    """Retry a failed group on any eligible node, after RetryPeriodOnFailure."""
+
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm, group = core_state.cache.vms.get(self.vm), core_state.cache.group(self.vm)
+        if vm is None or not vm.on or not vm.failed or vm.live:
+            return None
+        if group.retry_at is None or core_state.wall < group.retry_at:
+            return None
+        row = replace(vm, failed="")
+        return WriteSet(
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, reset_restarts(group))),
+            log_entries=(entries.group_retried(vm.name, vm.owner),),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Deadlocked(InternalPlan):
+    """Report that the owner has not confirmed a stop within DeadlockTimeout.
+
+    The VM cannot start elsewhere until the owner confirms or a view without it is committed.
+    """
+
+    vm: VmName
+    incarnation: Incarnation
+    after_s: float
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
+            return None
+        reason = (
+            f"node {vm.owner} has not acknowledged the stop for {self.after_s:g} s; the VM cannot "
+            f"start elsewhere until node {vm.owner} does so or is removed from the membership"
+        )
+        if vm.waiting == reason:
+            return None
+        row = replace(vm, waiting=reason)
+        log_entries = entries.resource_deadlocked(vm.name, vm.owner, vm.epoch, reason)
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=log_entries)

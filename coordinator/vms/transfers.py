@@ -1,0 +1,159 @@
+"""Plans that start and end VM exports and imports.
+
+The files are copied to or from a folder outside the cluster. The VM stays off or saved meanwhile.
+"""
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups.processors import with_host_processor
+from coordinator.requests import CreateVm, Declined
+from coordinator.storage.vm import delete_cleanup, requirements
+from coordinator.storage.vm.moves import with_created_disks
+from coordinator.store.group_rows import group_key
+from coordinator.store.rows import VmRow, vm_key
+from coordinator.store.transfer_rows import Transfer
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.vms.lifecycle import Create
+from protocol.names import NO_VOLUME, Epoch, NodeName, Outcome, SavedState, VmName
+from protocol.processors import PROCESSORS
+from protocol.vm_files import FILE_IN_THE_WAY
+
+
+def _answer(state: CoreState, vm: VmName) -> dict[str, Any]:
+    row = state.cache.vms.get(vm)
+    return {"vm": vm, "transfer": 0 if row is None or row.transfer is None else row.transfer.number}
+
+
+@dataclass(frozen=True, slots=True)
+class Export(RequestPlan):
+    """Start copying all files of a VM that is off to a new folder."""
+
+    request: RequestId
+    vm: VmName
+    folder: str
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None:
+            return preconditions.unknown_vm(core_state, self.vm)
+        if not vm.is_off:
+            message = f"VM {vm.name} is not off: save it or stop it, then export it."
+            return Declined(409, "vm-on", message)
+        if refusal := preconditions.check_vm_idle(vm) or requirements.check_no_missing_disks(vm):
+            return refusal
+        agent = requirements.choose_copier(core_state, vm)
+        if isinstance(agent, Declined):
+            return agent
+        fields = (
+            requirements.next_transfer_number(core_state),
+            self.folder,
+            False,
+            agent.node,
+            agent.incarnation,
+            core_state.wall,
+        )
+        log_entry = entries.transfer_started(vm.name, agent.node, self.folder, False)
+        row = replace(vm, on=False, transfer=Transfer(*fields))
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return _answer(state, self.vm)
+
+
+@dataclass(frozen=True, slots=True)
+class Import(RequestPlan):
+    """Create a VM from the files in `folder`. `saved` is the epoch of its saved state, if any."""
+
+    request: RequestId
+    body: CreateVm
+    folder: str
+    processor: str = ""
+    saved: Epoch | None = None
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if self.body.attach:
+            message = "An import brings its own virtual disks: attach others afterwards."
+            return Declined(422, "bad-path", message)
+        write_set = Create(self.request, replace(self.body, start=False)).prepare(core_state)
+        if isinstance(write_set, Declined):
+            return write_set
+        key = vm_key(self.body.vm)
+        created = VmRow.read(dict(write_set.puts)[key])
+        row = self._with_saved_state(created)
+        agent = requirements.choose_copier(core_state, row)
+        if isinstance(agent, Declined):
+            return agent
+        fields = (
+            requirements.next_transfer_number(core_state),
+            self.folder,
+            True,
+            agent.node,
+            agent.incarnation,
+            core_state.wall,
+        )
+        row = replace(row, owner=agent.node, transfer=Transfer(*fields))
+        puts = tuple((k, row.data() if k == key else value) for k, value in write_set.puts)
+        log_entry = entries.transfer_started(row.name, agent.node, self.folder, True)
+        return replace(write_set, puts=puts, log_entries=(*write_set.log_entries, log_entry))
+
+    def _with_saved_state(self, row: VmRow) -> VmRow:
+        """Attach the imported saved state, with the processor that it was saved on."""
+        given = PROCESSORS.get(self.processor)
+        if self.saved is None:
+            return row
+        spec = row.spec if given is None else with_host_processor(row.spec, given)
+        node = NodeName("") if spec.home else row.owner
+        return replace(row, spec=replace(spec, saved=SavedState(self.saved, node)))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return _answer(state, self.body.vm)
+
+
+@dataclass(frozen=True, slots=True)
+class EndTransfer(RequestPlan):
+    """End a transfer, or the open one if `number` is None. A failed import deletes its VM."""
+
+    vm: VmName
+    number: int | None
+    reason: str = ""
+    cancelled: bool = False
+    request: RequestId | None = None
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
+        vm = core_state.cache.vms.get(self.vm)
+        transfer = None if vm is None else vm.transfer
+        if vm is None or transfer is None or not transfer.is_open:
+            return None if self.request is None else self._no_transfer()
+        if self.number not in (None, transfer.number):
+            return None
+        done = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
+        ended = replace(
+            transfer,
+            outcome=done if self.reason else Outcome.COMPLETED,
+            reason=self.reason,
+            ended_at=core_state.wall,
+        )
+        log_entry = entries.transfer_ended(
+            vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
+        )
+        if transfer.inwards and self.reason:
+            if FILE_IN_THE_WAY in self.reason:  # the import has written nothing
+                vm = replace(vm, spec=replace(vm.spec, home=NO_VOLUME, disks=()))
+            puts = tuple(delete_cleanup.removal_puts(core_state, vm))
+            group = (group_key(vm.name),) if vm.name in core_state.cache.groups else ()
+            return WriteSet(puts=puts, deletes=(vm_key(vm.name), *group), log_entries=(log_entry,))
+        spec = with_created_disks(vm.spec) if transfer.inwards else vm.spec
+        puts = ((vm_key(vm.name), replace(vm, spec=spec, transfer=ended).data()),)
+        return WriteSet(puts=puts, log_entries=(log_entry,))
+
+    def _no_transfer(self) -> Declined:
+        message = f"VM {self.vm} is not being exported or imported: there is nothing to cancel."
+        return Declined(409, "no-transfer", message)
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return _answer(state, self.vm)

@@ -1,1 +1,0 @@
-"""Entry point of `make chaos-storage`. The code is in `lab.chaos.storage`."""

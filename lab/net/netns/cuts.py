@@ -1,0 +1,114 @@
+"""Link faults (cuts) and the packet filter rules that implement them.
+
+A cut applies to one host's link: outbound, inbound or both; for all peers or one; for all traffic,
+one traffic class or one port.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from lab.net.fabric.layout import Ports
+from lab.net.netns.shaping import TCP, UDP, ports_of
+from lab.topology.networks import TrafficClass
+
+Direction = Literal["both", "out", "in"]
+PortLookup = Callable[[str, str], str]
+"""Maps (host, network) to the name of the switch port."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cut:
+    """A fault that drops or slows traffic. `way` is the direction as seen from `host`."""
+
+    host: str
+    network: str
+    peer: str = ""
+    way: Direction = "both"
+    kind: str = ""
+    """A traffic class; empty for all."""
+
+    port: int = 0
+    """Source or destination port; 0 for all."""
+
+    share: float = 1.0
+    """The fraction of packets to drop; below 1 for packet loss."""
+
+    rate_bytes_per_s: int = 0
+    delay_s: float = 0.0
+    """If a rate or a delay is set, traffic is throttled or delayed instead of dropped."""
+
+    @property
+    def slowdown(self) -> str:
+        """The kind of slowdown: "rate", "delay", or empty if the cut drops packets."""
+        return "rate" if self.rate_bytes_per_s else "delay" if self.delay_s else ""
+
+    @classmethod
+    def from_dict(cls, data: dict[str, Any]) -> "Cut":
+        return cls(**data)
+
+    def covers(self, other: "Cut") -> bool:
+        """Return whether healing this cut also heals `other`. Unset fields match anything."""
+        return (
+            (self.host, self.network) == (other.host, other.network)
+            and self.peer in ("", other.peer)
+            and self.way in ("both", other.way)
+            and self.kind in ("", other.kind)
+            and self.port in (0, other.port)
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rule:
+    """A filter rule that drops or marks a share of the packets that match all its set fields."""
+
+    in_port: str = ""
+    out_port: str = ""
+    transport: int = 0
+    source_port: int = 0
+    target_port: int = 0
+    share: float = 1.0
+    mark: int = 0
+    """The mark that diverts the packet to the relay and identifies its path; 0 to drop it."""
+
+
+def with_cut(cuts: Iterable[Cut], cut: Cut) -> tuple[Cut, ...]:
+    """Return `cuts` plus `cut`, which replaces those of the same kind that it covers."""
+    return (*(one for one in cuts if one.slowdown != cut.slowdown or not cut.covers(one)), cut)
+
+
+def without_covered(cuts: Iterable[Cut], heal: Cut) -> tuple[Cut, ...]:
+    return tuple(one for one in cuts if not heal.covers(one))
+
+
+def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortLookup) -> tuple[Rule, ...]:
+    """Return the rules for `cuts`, highest drop probability first."""
+    in_order = sorted(cuts, key=lambda cut: -cut.share)
+    return tuple(rule for cut in in_order for rule in _rules(cut, ports, port_of))
+
+
+def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
+    host_port = port_of(cut.host, cut.network)
+    peer_port = port_of(cut.peer, cut.network) if cut.peer else ""
+    for direction, start, end in (("out", host_port, peer_port), ("in", peer_port, host_port)):
+        if cut.way not in ("both", direction):
+            continue
+        for transport, port in _endpoints(cut, ports):
+            ends = [(port, 0), (0, port)] if port else [(0, 0)]
+            for source, target in ends:
+                yield Rule(
+                    in_port=start,
+                    out_port=end,
+                    transport=transport,
+                    source_port=source,
+                    target_port=target,
+                    share=cut.share,
+                )
+
+
+def _endpoints(cut: Cut, ports: Ports) -> tuple[tuple[int, int], ...]:
+    """Return the (transport, port) pairs that a cut matches; (0, 0) matches everything."""
+    if cut.kind:
+        transport, port = ports_of(TrafficClass(cut.kind), ports)
+        return ((transport, port),) if cut.port in (0, port) else ((transport, cut.port),)
+    return ((TCP, cut.port), (UDP, cut.port)) if cut.port else ((0, 0),)

@@ -1,0 +1,185 @@
+"""Install nftables rules in a lab's switch, atomically and synchronously, through netlink."""
+
+import contextlib
+import struct
+from collections.abc import Sequence
+from typing import Any
+
+from pyroute2.netlink import NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST
+from pyroute2.netlink.exceptions import NetlinkError
+from pyroute2.netlink.nfnetlink import NFNL_SUBSYS_NFTABLES, nfgen_msg
+from pyroute2.netlink.nfnetlink.nftsocket import (
+    NFPROTO_BRIDGE,
+    NFPROTO_NETDEV,
+    NFT_MSG_DELRULE,
+    NFT_MSG_NEWCHAIN,
+    NFT_MSG_NEWRULE,
+    nft_chain_msg,
+    nft_contains_expr,
+    nft_rule_msg,
+)
+from pyroute2.nftables.expressions import genex, verdict
+from pyroute2.nftables.main import NFTables
+
+from lab.net.netns.cuts import Rule
+from lab.net.netns.namespaces import run_in_namespace
+
+TABLE, CHAIN = "hvlab", "wires"
+REDIRECT_TABLE = "hvlab-detour"
+"""The table of egress rules on the switch ports."""
+
+ACCEPT, DROP = 1, 0
+BEGIN, COMMIT = 0x10, 0x11
+"""The message types that delimit an atomic batch."""
+
+META_MARK, META_INPUT_NAME, META_OUTPUT_NAME, META_TRANSPORT, META_RANDOM = 3, 6, 7, 16, 24
+TRANSPORT_HEADER = 2
+EQUAL, UNEQUAL, LESS = 0, 1, 2
+REGISTER = 1
+NAME_BYTES = 16
+HOOK_EGRESS = 1
+
+# pyroute2 0.9 declares a `fwd` attribute with a type that it lacks. We do not use that attribute.
+nft_contains_expr.nft_expr.nft_fwd.u32 = nft_contains_expr.nft_expr.uint32
+
+
+def prepare(switch: str) -> None:
+    """Create the chain that filters everything the namespace's bridges forward."""
+
+    def add() -> None:
+        with _nftables() as nftables:
+            nftables.table("add", name=TABLE)
+            nftables.chain(
+                "add", table=TABLE, name=CHAIN, hook="forward", type="filter", policy=ACCEPT
+            )
+
+    run_in_namespace(switch, add)
+
+
+def replace(switch: str, rules: tuple[Rule, ...]) -> int:
+    """Replace all rules atomically and return how many the kernel then reports."""
+
+    def swap() -> int:
+        location = [("NFTA_RULE_TABLE", TABLE), ("NFTA_RULE_CHAIN", CHAIN)]
+        delete_all = _message(NFPROTO_BRIDGE, nft_rule_msg, NFT_MSG_DELRULE, NLM_F_ACK, location)
+        added = [_new_rule_message(NFPROTO_BRIDGE, location, _expressions(rule)) for rule in rules]
+        with _nftables() as nftables:
+            _commit(nftables, delete_all, *added)
+            installed = nftables.get_rules()
+        return sum(rule.get_attr("NFTA_RULE_TABLE") == TABLE for rule in installed)
+
+    return run_in_namespace(switch, swap)
+
+
+def divert(ports: Sequence[str], towards: int) -> None:
+    """Redirect marked frames that leave through `ports` to the interface with index `towards`.
+
+    Replaces any earlier redirection. Applies to the current namespace.
+    """
+    location = [("NFTA_RULE_TABLE", REDIRECT_TABLE), ("NFTA_RULE_CHAIN", CHAIN)]
+    devices = [("NFTA_DEVICE_NAME", port) for port in ports]
+    hook = [
+        ("NFTA_HOOK_HOOKNUM", HOOK_EGRESS),
+        ("NFTA_HOOK_PRIORITY", 0),
+        ("NFTA_HOOK_DEVS", {"attrs": devices}),
+    ]
+    chain = [
+        ("NFTA_CHAIN_TABLE", REDIRECT_TABLE),
+        ("NFTA_CHAIN_NAME", CHAIN),
+        ("NFTA_CHAIN_TYPE", "filter"),
+        ("NFTA_CHAIN_POLICY", ACCEPT),
+        ("NFTA_CHAIN_HOOK", {"attrs": hook}),
+    ]
+    items = [
+        *_meta(META_MARK, UNEQUAL, bytes(4)),
+        _load_immediate(towards),
+        genex("fwd", {"sreg_dev": REGISTER}),
+    ]
+    family, flags = NFPROTO_NETDEV, NLM_F_ACK | NLM_F_CREATE
+    new_chain = _message(family, nft_chain_msg, NFT_MSG_NEWCHAIN, flags, chain)
+    with NFTables(nfgen_family=family) as nftables:
+        with contextlib.suppress(NetlinkError):  # the table usually does not exist
+            nftables.table("del", name=REDIRECT_TABLE)
+        nftables.table("add", name=REDIRECT_TABLE)
+        _commit(nftables, new_chain, _new_rule_message(family, location, items))
+
+
+def _nftables() -> Any:
+    return NFTables(nfgen_family=NFPROTO_BRIDGE)
+
+
+def _commit(nftables: Any, *messages: Any) -> None:
+    """Send the messages as one atomic batch. On NetlinkError none of them was applied."""
+    core = nftables.asyncore
+
+    async def send() -> None:
+        async for _ in core.nlm_request_batch(
+            [_batch_delimiter(BEGIN), *messages, _batch_delimiter(COMMIT)]
+        ):
+            pass
+
+    core.event_loop.run_until_complete(send())
+
+
+def _new_rule_message(family: int, location: list[tuple[str, str]], expressions: list[Any]) -> Any:
+    flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_APPEND
+    items = [*location, ("NFTA_RULE_EXPRESSIONS", expressions)]
+    return _message(family, nft_rule_msg, NFT_MSG_NEWRULE, flags, items)
+
+
+def _message(
+    family: int, message_type: Any, kind: int, flags: int, attributes: Sequence[tuple[str, Any]]
+) -> Any:
+    message = message_type()
+    message["nfgen_family"] = family
+    message["attrs"] = list(attributes)
+    message["header"]["type"] = (NFNL_SUBSYS_NFTABLES << 8) | kind
+    message["header"]["flags"] = flags | NLM_F_REQUEST
+    return message
+
+
+def _batch_delimiter(kind: int) -> Any:
+    message = nfgen_msg()
+    message["res_id"] = NFNL_SUBSYS_NFTABLES
+    message["header"]["type"] = kind
+    message["header"]["flags"] = NLM_F_REQUEST
+    return message
+
+
+def _expressions(rule: Rule) -> list[Any]:
+    """Return a rule's nftables expressions: a load and a compare per field, then the action."""
+    items: list[Any] = []
+    for key, name in ((META_INPUT_NAME, rule.in_port), (META_OUTPUT_NAME, rule.out_port)):
+        if name:
+            items += _meta(key, EQUAL, name.encode().ljust(NAME_BYTES, b"\0"))
+    if rule.transport:
+        items += _meta(META_TRANSPORT, EQUAL, bytes([rule.transport]))
+    for offset, port in ((0, rule.source_port), (2, rule.target_port)):
+        if port:
+            load = {"dreg": REGISTER, "base": TRANSPORT_HEADER, "offset": offset, "len": 2}
+            items += [genex("payload", load), _compare(EQUAL, struct.pack(">H", port))]
+    if rule.share < 1.0:
+        # The comparison is bytewise, but byte order does not matter for a random number.
+        items += _meta(META_RANDOM, LESS, struct.pack(">I", int(rule.share * 2**32)))
+    if rule.mark:
+        return [
+            *items,
+            _load_immediate(rule.mark),
+            genex("meta", {"key": META_MARK, "sreg": REGISTER}),
+        ]
+    return [*items, *verdict(DROP)]
+
+
+def _load_immediate(value: int) -> Any:
+    """Return an expression that loads `value` into the register in host byte order."""
+    data = {"attrs": [("NFTA_DATA_VALUE", struct.pack("=I", value))]}
+    return genex("immediate", {"dreg": REGISTER, "data": data})
+
+
+def _meta(key: int, operator: int, value: bytes) -> list[Any]:
+    return [genex("meta", {"key": key, "dreg": REGISTER}), _compare(operator, value)]
+
+
+def _compare(operator: int, value: bytes) -> Any:
+    data = {"attrs": [("NFTA_DATA_VALUE", value)]}
+    return genex("cmp", {"sreg": REGISTER, "op": operator, "data": data})

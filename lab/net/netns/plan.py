@@ -1,0 +1,199 @@
+"""The kernel objects that a topology needs: namespaces, bridges, veth pairs and addresses.
+
+Planning has no side effects and needs no privileges.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from lab.net.fabric.layout import Layout, Ports
+from lab.net.netns import naming
+from lab.net.netns.naming import OPERATORS, OPERATORS_NUMBER, Names
+from lab.net.netns.shaping import RATE_MAX, Shape, shape
+from lab.net.vmswitch.config import GuestNetwork
+from lab.topology.networks import addresses, hosts_on, nic
+from lab.topology.san import SAN
+from lab.topology.topology import Topology
+from protocol.units import exact_bit_rate
+
+MTU = 1500
+OPERATORS_PREFIX = 24
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Nic:
+    """A veth pair from a host's namespace to a bridge port in the switch."""
+
+    host: str
+    network: str
+    namespace: str
+    name: str
+    address: str
+    """In CIDR notation."""
+
+    mtu: int
+    port: str
+    bridge: str
+    shape: Shape | None = None
+    """Applies to both ends; None for no rate limit."""
+
+    loss: float = 0.0
+    """The fraction of the host's outbound packets to drop."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bridge:
+    """The bridge of one network, in the switch namespace."""
+
+    name: str
+    mtu: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """Everything to create for one lab, in creation order."""
+
+    switch: str
+    mark: str
+    """The alias set on each of the lab's interfaces to show ownership."""
+
+    namespaces: tuple[str, ...]
+    """The hosts' namespaces, without the switch's."""
+
+    bridges: tuple[Bridge, ...]
+    nics: tuple[Nic, ...]
+    outside: Nic
+    """The operator network's interface in the launcher's namespace."""
+
+
+def hosts(topology: Topology) -> tuple[str, ...]:
+    """Return the hosts that get a namespace. Their order determines the port numbers."""
+    san = () if topology.san is None else (SAN,)
+    return (*topology.nodes, *topology.all_coordinators, *san)
+
+
+def unsupported_reason(topology: Topology) -> str | None:
+    """Return why this fabric cannot implement the topology, or None if it can."""
+    for name, network in topology.networks.items():
+        if network.duplex == "half":
+            return _unsupported(f"network {name!r}", "half duplex")
+        for host in hosts_on(topology, name):
+            wire = nic(topology, host, name)
+            subject = f"the NIC of {host!r} on {name!r}"
+            if wire.rate is not None and wire.rate > RATE_MAX:
+                return _unsupported(subject, f"rates above {exact_bit_rate(RATE_MAX)}")
+    return None
+
+
+def _unsupported(subject: str, feature: str) -> str:
+    return (
+        f"{subject}: the netns fabric does not support {feature}; use --fabric loopback, or "
+        "remove the setting"
+    )
+
+
+def port_of(topology: Topology, host: str, network: str) -> str:
+    return naming.port(hosts(topology).index(host) + 1, list(topology.networks).index(network) + 1)
+
+
+def plan(topology: Topology, names: Names, mark: str, operators: str, ports: Ports) -> Plan:
+    """Return the lab's plan. `operators` is the first three octets of the operator subnet."""
+    all_hosts = hosts(topology)
+    return Plan(
+        switch=names.switch,
+        mark=mark,
+        namespaces=tuple(map(names.namespace, all_hosts)),
+        bridges=(
+            *(
+                Bridge(name=network, mtu=max(one.mtu for one in nics))
+                for network, nics in _nics_by_network(topology, names, ports)
+            ),
+            Bridge(name=OPERATORS, mtu=MTU),
+        ),
+        nics=(
+            *(one for _, nics in _nics_by_network(topology, names, ports) for one in nics),
+            *_operator_nics(topology, names, operators),
+        ),
+        outside=Nic(
+            host="",
+            network=OPERATORS,
+            namespace="",
+            name=names.outside,
+            address=f"{operators}.1/{OPERATORS_PREFIX}",
+            mtu=MTU,
+            port=naming.port(0, OPERATORS_NUMBER),
+            bridge=OPERATORS,
+        ),
+    )
+
+
+def _nics_by_network(
+    topology: Topology, names: Names, ports: Ports
+) -> Iterator[tuple[str, Sequence[Nic]]]:
+    for network, spec in topology.networks.items():
+        assigned = addresses(topology, network)
+        nics = []
+        for host, address in assigned.items():
+            wire = nic(topology, host, network)
+            mtu = wire.mtu or MTU
+            nics.append(
+                Nic(
+                    host=host,
+                    network=network,
+                    namespace=names.namespace(host),
+                    name=naming.nic_name(network),
+                    address=f"{address}/{spec.subnet.prefixlen}",
+                    mtu=mtu,
+                    port=port_of(topology, host, network),
+                    bridge=network,
+                    shape=None if not wire.rate else shape(wire.rate, spec.classes, mtu, ports),
+                    loss=wire.loss or 0.0,
+                )
+            )
+        yield network, nics
+
+
+def _operator_nics(topology: Topology, names: Names, operators: str) -> Iterator[Nic]:
+    for number, one in enumerate(topology.all_coordinators, start=2):
+        yield Nic(
+            host=one,
+            network=OPERATORS,
+            namespace=names.namespace(one),
+            name=OPERATORS,
+            address=f"{operators}.{number}/{OPERATORS_PREFIX}",
+            mtu=MTU,
+            port=naming.port(hosts(topology).index(one) + 1, OPERATORS_NUMBER),
+            bridge=OPERATORS,
+        )
+
+
+def layout_of(topology: Topology, net_plan: Plan, ports: Ports) -> Layout:
+    """Return the addresses and namespaces that the launcher needs."""
+    assigned: dict[str, dict[str, str]] = {host: {} for host in hosts(topology)}
+    for one in net_plan.nics:
+        assigned[one.host][one.network] = one.address.partition("/")[0]
+    api = {one: assigned[one].pop(OPERATORS) for one in topology.all_coordinators}
+    spaces = dict(zip(hosts(topology), net_plan.namespaces, strict=True))
+    guests = {
+        network: GuestNetwork(
+            name=network,
+            subnet=str(topology.networks[network].subnet),
+            address=address,
+            behind=address,
+            port=ports.frames,
+            namespace=spaces[coordinator],
+            bridge_namespace=net_plan.switch,
+        )
+        for coordinator in reversed([*topology.all_coordinators])  # the first on a network wins
+        for network, address in assigned[coordinator].items()
+    }
+    return Layout(
+        nodes={name: assigned[name] for name in topology.nodes},
+        coordinators={name: assigned[name] for name in topology.all_coordinators},
+        api_addresses=api,
+        loop=net_plan.outside.address.partition("/")[0],
+        ports=ports,
+        san=assigned.get(SAN, {}),
+        namespaces=spaces,
+        guests=guests,
+    )

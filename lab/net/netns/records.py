@@ -1,0 +1,89 @@
+"""Records of what the `netns` fabric has created. Clean-up removes only what is recorded.
+
+```text
+HOME/netns/TAG.json          written before anything is created, removed after everything is gone
+HOME/labs/NAME/cuts.json     the active link faults of a running lab
+```
+"""
+
+import contextlib
+import dataclasses
+import hashlib
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.home import Home
+from lab.net.netns.cuts import Cut
+from lab.net.netns.naming import Names
+
+MARK_DIGITS = 12
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Allocation:
+    """The kernel objects reserved for one lab, whether or not they have been created yet."""
+
+    lab: str
+    tag: str
+    boot_id: str
+    operators: str
+    """The first three octets of the operator subnet."""
+
+    namespaces: tuple[str, ...]
+
+    @property
+    def names(self) -> Names:
+        return Names(self.tag)
+
+
+def mark(home: Home, lab: str, tag: str) -> str:
+    """Return the interface alias that identifies the lab and its home."""
+    home_hash = hashlib.sha256(str(home.root).encode()).hexdigest()[:MARK_DIGITS]
+    return f"hvlab:{tag}:{lab}:{home_hash}"
+
+
+def folder(home: Home) -> Path:
+    return home.root / "netns"
+
+
+def write(home: Home, allocation: Allocation) -> None:
+    _write_atomically(folder(home) / f"{allocation.tag}.json", dataclasses.asdict(allocation))
+
+
+def delete(home: Home, allocation: Allocation) -> None:
+    (folder(home) / f"{allocation.tag}.json").unlink(missing_ok=True)
+
+
+def read_all(home: Home) -> Iterator[Allocation]:
+    """Yield the allocations of this home's labs. Unreadable files are skipped and left in place."""
+    for path in sorted(folder(home).glob("*.json")):
+        with contextlib.suppress(OSError, ValueError, TypeError, KeyError):
+            data = json.loads(path.read_text(encoding="utf-8"))
+            allocation = Allocation(**{**data, "namespaces": tuple(data["namespaces"])})
+            if path.stem == allocation.tag and all(
+                map(allocation.names.owns, allocation.namespaces)
+            ):
+                yield allocation
+
+
+def find_by_lab(home: Home, lab: str) -> Allocation | None:
+    return next((allocation for allocation in read_all(home) if allocation.lab == lab), None)
+
+
+def cuts(state_dir: Path) -> tuple[Cut, ...]:
+    with contextlib.suppress(FileNotFoundError):
+        text = (state_dir / "cuts.json").read_text(encoding="utf-8")
+        return tuple(Cut.from_dict(data) for data in json.loads(text))
+    return ()
+
+
+def write_cuts(state_dir: Path, active: tuple[Cut, ...]) -> None:
+    _write_atomically(state_dir / "cuts.json", [dataclasses.asdict(cut) for cut in active])
+
+
+def _write_atomically(path: Path, data: object) -> None:
+    temporary = path.with_suffix(".json.new")
+    temporary.write_text(json.dumps(data), encoding="utf-8")
+    temporary.replace(path)

@@ -1,0 +1,44 @@
+"""Divert marked frames to the relay with a veth pair and a rule. Runs in the switch namespace."""
+
+import errno
+
+from pyroute2 import IPRoute
+from pyroute2.netlink.exceptions import NetlinkError
+
+from lab.errors import LabError
+from lab.net.netns import nftables
+from lab.net.netns.namespaces import run_in_thread
+
+
+def create_veth_pair(one: str, other: str, mtu: int) -> None:
+    """Create a veth pair, replacing one left by a relay that failed to start."""
+
+    def make() -> None:
+        with IPRoute() as kernel:
+            for index in kernel.link_lookup(ifname=one):
+                kernel.link("del", index=index)
+            kernel.link("add", ifname=one, kind="veth", peer={"ifname": other})
+            for name in (one, other):
+                index = kernel.link_lookup(ifname=name)[0]
+                kernel.link("set", index=index, mtu=mtu, state="up")
+
+    run_in_thread(make)
+
+
+def divert(ports: tuple[str, ...], towards: str) -> None:
+    """Redirect marked frames that leave through `ports` to the interface `towards`."""
+
+    def make() -> None:
+        with IPRoute() as kernel:
+            index = kernel.link_lookup(ifname=towards)[0]
+        nftables.divert(ports, index)
+
+    try:
+        run_in_thread(make)
+    except NetlinkError as exc:
+        if exc.code not in (errno.EOPNOTSUPP, errno.ENOENT):
+            raise
+        raise LabError(
+            "this kernel cannot redirect frames: delays on the netns fabric need Linux 5.16 with "
+            "NETFILTER_EGRESS; use --fabric loopback"
+        ) from exc

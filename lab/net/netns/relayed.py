@@ -1,0 +1,110 @@
+"""Decide which paths are diverted through the relay, and the marks that identify their frames.
+
+The kernel handles rate limits, cuts and loss. The relay adds what not every kernel supports, mainly
+delay, and rate limits between two specific hosts. All other frames stay in the kernel.
+"""
+
+from collections.abc import Iterable, Mapping
+
+from lab.net.fabric.layout import DEFAULT_PORTS, Ports
+from lab.net.netns.cuts import Cut, Rule
+from lab.net.netns.naming import port_index
+from lab.net.netns.plan import port_of
+from lab.net.netns.shaping import TCP, ports_of
+from lab.net.relay.faults import Fault, NetworkPath, faults_of
+from lab.net.relay.network import NetworkModel
+from lab.net.relay.plan import RATE_BYTES_PER_S_MAX, Listener
+from lab.topology.networks import TrafficClass, nic
+from lab.topology.topology import Topology
+from protocol.units import exact_bit_rate
+
+KERNEL_SETTINGS = {"rate": None, "loss": None}
+"""Overrides that clear the NIC settings that the kernel implements."""
+
+SENDER_SHIFT = 16
+
+
+def relay_topology(topology: Topology) -> Topology:
+    """Return the topology without the link settings that the kernel implements."""
+    networks = {
+        name: network.model_copy(update={**KERNEL_SETTINGS, "classes": {}})
+        for name, network in topology.networks.items()
+    }
+    nodes = {
+        name: node.model_copy(
+            update={
+                "networks": {on: nic.model_copy(update=KERNEL_SETTINGS) for on, nic in nics.items()}
+            }
+        )
+        if isinstance(nics := node.networks, Mapping)
+        else node
+        for name, node in topology.nodes.items()
+    }
+    return topology.model_copy(update={"networks": networks, "nodes": nodes})
+
+
+def is_relayed(cut: Cut) -> bool:
+    """Return whether the relay implements `cut`. The kernel limits the rate of a whole NIC."""
+    return cut.slowdown == "delay" or (cut.slowdown == "rate" and bool(cut.peer))
+
+
+def faults(cuts: Iterable[Cut], ports: Ports) -> list[Fault]:
+    """Convert cuts to per-path faults, whether the kernel or the relay implements them."""
+    known = class_listeners(ports)
+    return [fault for cut in cuts for fault in faults_of(cut, known)]
+
+
+def class_listeners(ports: Ports) -> list[Listener]:
+    """Return address-less listeners that only map ports to traffic classes."""
+    class_ports = {kind: ports_of(kind, ports) for kind in TrafficClass}
+    no_address = {"network": "", "host": "", "address": "", "behind": ""}
+    return [
+        Listener(**no_address, port=port, kind=kind, is_stream=transport == TCP)
+        for kind, (transport, port) in class_ports.items()
+    ]
+
+
+def relayed_paths(topology: Topology, cuts: Iterable[Cut], ports: Ports) -> tuple[NetworkPath, ...]:
+    """Return the paths that must go through the relay."""
+    wires = NetworkModel(relay_topology(topology))
+    wires.set_faults(faults(filter(is_relayed, cuts), ports), 0.0)
+    return tuple(
+        path for path in wires.paths() if not all(link.is_clean for link in wires.links(path))
+    )
+
+
+def mark(topology: Topology, path: NetworkPath) -> int:
+    """Return a path's non-zero 32-bit mark, made of its source and destination port indexes."""
+    start, end = (
+        port_index(port_of(topology, host, path.network)) for host in (path.sender, path.receiver)
+    )
+    return start << SENDER_SHIFT | end
+
+
+def rules(topology: Topology, paths: Iterable[NetworkPath]) -> tuple[Rule, ...]:
+    """Return the switch rules that mark the frames on these paths."""
+    return tuple(
+        Rule(
+            in_port=port_of(topology, path.sender, path.network),
+            out_port=port_of(topology, path.receiver, path.network),
+            mark=mark(topology, path),
+        )
+        for path in paths
+    )
+
+
+def rate_warnings(topology: Topology) -> tuple[str, ...]:
+    """Return a warning for each network that is faster than the relay can forward."""
+    found = []
+    paths = relayed_paths(topology, (), DEFAULT_PORTS)
+    for network in dict.fromkeys(path.network for path in paths):
+        senders = {path.sender for path in paths if path.network == network}
+        wans = [site.wan.rate for site in topology.sites.values()]
+        rates = [nic(topology, sender, network).rate for sender in senders]
+        fastest = max(rate or 0 for rate in (*rates, *wans))
+        if fastest > RATE_BYTES_PER_S_MAX:
+            found.append(
+                f"{network}: {exact_bit_rate(fastest)} exceeds what the netns fabric can forward "
+                f"with delay, about {exact_bit_rate(RATE_BYTES_PER_S_MAX)}"
+            )
+    return tuple(found)

@@ -1,0 +1,107 @@
+"""Run the `netns` fabric without root, inside a user namespace.
+
+The user namespace owns a mount namespace with a private /run, and a network namespace that stands
+in for the host and holds the lab's external interface. They last as long as any of the lab's
+programs. Later commands join them, which only a single-threaded process can do.
+"""
+
+import ctypes
+import os
+from pathlib import Path
+
+from lab.errors import LabError
+from lab.home import LabRecord
+from lab.net.netns.namespaces import CLONE_NEWNET, FOLDER, run_in_thread
+from lab.process.procfs import is_running
+
+CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000
+MS_REC, MS_PRIVATE = 0x4000, 0x40000
+OUTSIDE = FOLDER / "outside"
+"""The network namespace that stands in for the host."""
+
+
+def create_user_namespace() -> None:
+    """Make this process root in a new user namespace."""
+    user, group = os.geteuid(), os.getegid()
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.unshare(CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET):
+        raise LabError(
+            f"cannot create a user namespace ({os.strerror(ctypes.get_errno())}): start the lab "
+            "as root without --rootless, or use --fabric loopback"
+        )
+    _write_proc("setgroups", "deny")
+    _write_proc("uid_map", f"0 {user} 1")
+    _write_proc("gid_map", f"0 {group} 1")
+    _mount(libc, b"none", b"/", None, MS_REC | MS_PRIVATE)
+    _mount(libc, b"hvlab", b"/run", b"tmpfs", 0)
+    FOLDER.mkdir()
+    from pyroute2 import netns
+
+    netns.attach(OUTSIDE.name, "self")
+    run_in_thread(_enable_loopback)
+
+
+def _enable_loopback() -> None:
+    """The etcd members run in this namespace, and reach each other through its loopback."""
+    from pyroute2 import IPRoute
+
+    with IPRoute() as kernel:
+        kernel.link("set", ifname="lo", state="up")
+
+
+def join(record: LabRecord) -> None:
+    """Join the lab's namespaces if it is rootless and still running."""
+    pid = next((process.pid for process in record.processes if is_running(process)), None)
+    if pid is None or _shares_user_namespace(pid):
+        return
+    for kind, flag in (("user", CLONE_NEWUSER), ("mnt", CLONE_NEWNS)):
+        _enter(Path(f"/proc/{pid}/ns/{kind}"), flag, record)
+    _enter(OUTSIDE, CLONE_NEWNET, record)
+
+
+def is_in_other_user_namespace(record: LabRecord) -> bool:
+    """Return whether the lab runs in a different user namespace than this process."""
+    return any(
+        is_running(process) and not _shares_user_namespace(process.pid)
+        for process in record.processes
+    )
+
+
+def _shares_user_namespace(pid: int) -> bool:
+    try:
+        return os.path.samestat(
+            Path(f"/proc/{pid}/ns/user").stat(), Path("/proc/self/ns/user").stat()
+        )
+    except OSError:
+        return True  # it has exited or belongs to another user: nothing to join
+
+
+def _enter(path: Path, kind: int, record: LabRecord) -> None:
+    file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        if ctypes.CDLL(None, use_errno=True).setns(file, kind):
+            raise LabError(
+                f"cannot enter the namespaces of lab {record.name!r} "
+                f"({os.strerror(ctypes.get_errno())}): run the command as the user who started "
+                "the lab"
+            )
+    finally:
+        os.close(file)
+
+
+def _write_proc(file: str, content: str) -> None:
+    try:
+        Path(f"/proc/self/{file}").write_text(content, encoding="ascii")
+    except OSError as exc:
+        raise LabError(
+            f"cannot become root in a user namespace ({file}: {exc.strerror}): start the lab as "
+            "root without --rootless, or use --fabric loopback"
+        ) from exc
+
+
+def _mount(libc: ctypes.CDLL, source: bytes, target: bytes, kind: bytes | None, flags: int) -> None:
+    if libc.mount(source, target, kind, flags, None):
+        raise LabError(
+            f"cannot mount {target.decode()} ({os.strerror(ctypes.get_errno())}): "
+            "start the lab as root without --rootless, or use --fabric loopback"
+        )

@@ -1,0 +1,131 @@
+"""Translate a topology's rates and traffic classes into HTB parameters.
+
+Each end of a link shapes what it sends: the NIC the host's outbound traffic, the switch port its
+inbound traffic. Packets are classified by source or destination port.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from lab.net.fabric.layout import Ports
+from lab.topology.networks import PRIORITY_MAX, Queue, TrafficClass
+
+TCP, UDP = 6, 17
+ETHERTYPE_IP, ETHERTYPE_ARP = 0x0800, 0x0806
+RATE_MAX = 34 * 10**9 // 8
+"""Bytes per second: the highest rate that fits HTB's netlink interface."""
+
+BURST_S_MAX = 250
+"""The longest burst, in seconds at its rate, that fits that interface."""
+
+RATE_MIN = 250
+"""Bytes per second: the lowest rate at which a burst of the largest packets still fits."""
+
+PACKET_MAX = 65536
+"""The largest unsegmented (GSO) packet, in bytes."""
+
+ROOT_MINOR, FIRST_MINOR, DEFAULT_MINOR = 0x1, 0x10, 0x7F
+PACKET_S = 0.0005
+"""Target transmission time of one packet, so that heartbeats do not wait behind long ones."""
+
+BURST_S = 0.001
+"""The burst allowed after an idle period, as transmission time. Timers are no more precise."""
+
+QUEUE_S = 0.05
+QUEUE_PACKETS_MIN = 128
+QUEUE_PACKETS_MAX = 1000
+DEFAULT_RATE_DIVISOR = 1000
+"""A class without a minimum gets the link rate divided by this, since HTB needs a non-zero rate."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShapedClass:
+    """An HTB leaf class, with its guaranteed rate and its ceiling in bytes per second."""
+
+    minor: int
+    guaranteed_rate: int
+    ceiling: int
+    prio: int
+    """0 is the highest priority."""
+
+    quantum: int
+    burst: int
+    queue_packets: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Match:
+    """A filter for class `minor`: by transport and either port, or by ethertype alone."""
+
+    minor: int
+    ethertype: int = ETHERTYPE_IP
+    transport: int = 0
+    port: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Shape:
+    """The shaping configuration of one sending interface."""
+
+    rate: int
+    burst: int
+    packet_bytes: int
+    """The largest unsegmented packet that the interface accepts."""
+
+    classes: tuple[ShapedClass, ...]
+    matches: tuple[Match, ...]
+
+    @property
+    def default_minor(self) -> int:
+        """The class of unmatched packets."""
+        return self.classes[-1].minor
+
+
+def ports_of(kind: TrafficClass, ports: Ports) -> tuple[int, int]:
+    """Return the transport and port that identify a traffic class."""
+    return {
+        TrafficClass.HEARTBEAT: (UDP, ports.heartbeat),
+        TrafficClass.STORAGE: (TCP, ports.iscsi),
+        TrafficClass.CSV: (TCP, ports.csv),
+        TrafficClass.MIGRATION: (TCP, ports.migration),
+        TrafficClass.CLIENT: (TCP, ports.api),
+        TrafficClass.MANAGEMENT: (TCP, ports.control),
+    }[kind]
+
+
+def shape(rate: int, queues: Mapping[str, Queue], mtu: int, ports: Ports) -> Shape:
+    """Return the shape for `rate` bytes per second. Without `queues` there is a single FIFO."""
+    packet = max(2 * mtu + 512, min(PACKET_MAX, int(rate * PACKET_S)))
+    burst = max(2 * packet, int(rate * BURST_S))
+    classes, matches = [], []
+    for number, kind in enumerate(TrafficClass if queues else ()):
+        minor = FIRST_MINOR + number
+        classes.append(_leaf(minor, queues.get(kind.value, Queue()), rate, packet, burst))
+        transport, port = ports_of(kind, ports)
+        matches.append(Match(minor=minor, transport=transport, port=port))
+    classes.append(_leaf(DEFAULT_MINOR, Queue(), rate, packet, burst))
+    first = min(classes, key=lambda leaf: (leaf.prio, -leaf.guaranteed_rate))
+    # ARP must not wait behind other traffic.
+    matches.append(Match(minor=first.minor, ethertype=ETHERTYPE_ARP))
+    return Shape(
+        rate=rate,
+        burst=burst,
+        packet_bytes=packet,
+        classes=tuple(classes),
+        matches=tuple(matches) if queues else (),
+    )
+
+
+def _leaf(minor: int, queue: Queue, rate: int, packet: int, burst: int) -> ShapedClass:
+    floor = burst // BURST_S_MAX + 1
+    ceiling = max(floor, min(rate, queue.maximum or rate))
+    return ShapedClass(
+        minor=minor,
+        guaranteed_rate=min(ceiling, max(floor, queue.minimum or rate // DEFAULT_RATE_DIVISOR)),
+        ceiling=ceiling,
+        prio=PRIORITY_MAX - (queue.priority or 0),
+        # HTB sends at least one packet per turn, so a smaller quantum would distort the weights.
+        quantum=(queue.weight or 1) * PACKET_MAX,
+        burst=burst,
+        queue_packets=max(QUEUE_PACKETS_MIN, min(QUEUE_PACKETS_MAX, int(rate * QUEUE_S / packet))),
+    )

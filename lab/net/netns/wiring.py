@@ -1,0 +1,95 @@
+"""Compute the kernel and relay configuration for a lab's links under a set of faults."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+
+from lab.net.fabric.layout import Ports
+from lab.net.netns.cuts import Cut, Rule, rules
+from lab.net.netns.plan import Nic, Plan, port_of
+from lab.net.netns.relayed import class_listeners, faults, is_relayed, relayed_paths
+from lab.net.netns.relayed import rules as detour_rules
+from lab.net.netns.shaping import RATE_MAX, Shape, shape
+from lab.net.relay.faults import Fault, NetworkPath, classes_of
+from lab.topology.networks import Queue
+from lab.topology.topology import Topology
+
+
+@dataclass(frozen=True, slots=True)
+class LinkEnd:
+    """The sending end of a link: an interface in a namespace."""
+
+    namespace: str
+    interface: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LinkConfig:
+    """The complete link configuration at one point in time."""
+
+    rules: tuple[Rule, ...]
+    """The switch's filter rules, in order."""
+
+    shapes: Mapping[LinkEnd, Shape | None]
+    """The shape of each end; None for no rate limit."""
+
+    detours: tuple[NetworkPath, ...]
+    """The paths whose frames go through the relay."""
+
+    faults: tuple[Fault, ...]
+    """The faults that the relay applies in addition to the topology's settings."""
+
+
+def link_config(
+    topology: Topology, net_plan: Plan, cuts: Iterable[Cut], ports: Ports
+) -> LinkConfig:
+    cuts = tuple(cuts)
+    relayed = relayed_paths(topology, cuts, ports)
+    dropped = (*(one for one in cuts if not one.slowdown), *losses(net_plan))
+    return LinkConfig(
+        rules=(
+            *rules(dropped, ports, lambda host, network: port_of(topology, host, network)),
+            *detour_rules(topology, relayed),
+        ),
+        shapes=dict(_shapes(topology, net_plan, cuts, ports)),
+        detours=relayed,
+        faults=tuple(faults(filter(is_relayed, cuts), ports)),
+    )
+
+
+def losses(net_plan: Plan) -> tuple[Cut, ...]:
+    """Return the topology's own packet loss as outbound cuts."""
+    return tuple(
+        Cut(host=nic.host, network=nic.network, way="out", share=nic.loss)
+        for nic in net_plan.nics
+        if nic.loss
+    )
+
+
+def _shapes(
+    topology: Topology, net_plan: Plan, cuts: tuple[Cut, ...], ports: Ports
+) -> Iterator[tuple[LinkEnd, Shape | None]]:
+    throttles = [cut for cut in cuts if cut.slowdown == "rate" and not is_relayed(cut)]
+    for nic in net_plan.nics:
+        ends = {"out": LinkEnd(nic.namespace, nic.name), "in": LinkEnd(net_plan.switch, nic.port)}
+        for direction, end in ends.items():
+            matching = [
+                cut
+                for cut in throttles
+                if (cut.host, cut.network) == (nic.host, nic.network)
+                and cut.way in ("both", direction)
+            ]
+            yield end, _throttled_shape(topology, nic, matching, ports) if matching else nic.shape
+
+
+def _throttled_shape(topology: Topology, nic: Nic, cuts: list[Cut], ports: Ports) -> Shape:
+    """Return a NIC's shape with the cuts' rate limits applied to the whole link or to classes."""
+    rate = nic.shape.rate if nic.shape else RATE_MAX
+    queues = dict(topology.networks[nic.network].classes)
+    for cut in cuts:
+        if not cut.kind and not cut.port:
+            rate = min(rate, cut.rate_bytes_per_s)
+        for kind in classes_of(cut, class_listeners(ports)) if cut.kind or cut.port else ():
+            queue = queues.get(kind.value, Queue())
+            ceiling = min(queue.maximum or RATE_MAX, cut.rate_bytes_per_s)
+            queues[kind.value] = queue.model_copy(update={"maximum": ceiling})
+    return shape(rate, queues, nic.mtu, ports)

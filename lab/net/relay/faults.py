@@ -1,0 +1,106 @@
+"""Link faults injected with `hvlab fault`, applied on top of the topology's settings."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from lab.net.links.impairment import CLEAN, Impairment
+from lab.net.netns.cuts import Cut
+from lab.net.relay.plan import Listener
+from lab.topology.networks import TrafficClass
+
+
+@dataclass(frozen=True, slots=True)
+class NetworkPath:
+    """The directed path from one host to another on a network."""
+
+    network: str
+    sender: str
+    receiver: str
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """An impairment of all matching paths. An empty sender or receiver matches any host."""
+
+    network: str
+    sender: str
+    receiver: str
+    impairment: Impairment
+    kinds: tuple[TrafficClass, ...] = ()
+    """The affected classes; empty for the whole link, whose rate all classes share."""
+
+    def matches(self, path: NetworkPath) -> bool:
+        return (
+            self.network == path.network
+            and self.sender in ("", path.sender)
+            and self.receiver in ("", path.receiver)
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class PathImpairment:
+    """The combined effect of all faults on one path."""
+
+    all_classes: Impairment = CLEAN
+    by_class: Mapping[TrafficClass, Impairment] = field(default_factory=dict)
+
+
+def classes_of(cut: Cut, listeners: Iterable[Listener]) -> tuple[TrafficClass, ...]:
+    """Return the traffic classes that match the cut's port and class; either may be unset."""
+    by_port = {listener.kind for listener in listeners if cut.port in (0, listener.port)}
+    return tuple(kind for kind in TrafficClass if kind in by_port and cut.kind in ("", kind.value))
+
+
+def faults_of(cut: Cut, listeners: Iterable[Listener]) -> Iterator[Fault]:
+    """Yield one fault for each direction of the cut."""
+    kinds = classes_of(cut, listeners) if cut.port or cut.kind else ()
+    if not kinds and (cut.port or cut.kind):
+        return  # no class matches, and empty `kinds` would mean all of them
+    if cut.rate_bytes_per_s or cut.delay_s:
+        impairment = Impairment(cut.rate_bytes_per_s, cut.delay_s)
+    else:
+        impairment = Impairment(cut=True) if cut.share >= 1 else Impairment(loss=cut.share)
+    if cut.way in ("both", "out"):
+        yield Fault(cut.network, cut.host, cut.peer, impairment, kinds)
+    if cut.way in ("both", "in"):
+        yield Fault(cut.network, cut.peer, cut.host, impairment, kinds)
+
+
+def impairments_by_path(
+    faults: Iterable[Fault], paths: Iterable[NetworkPath]
+) -> dict[NetworkPath, PathImpairment]:
+    """Return the combined impairment of each affected path."""
+    found: dict[NetworkPath, PathImpairment] = {}
+    faults = tuple(faults)
+    for path in paths:
+        matching = [fault for fault in faults if fault.matches(path)]
+        if not matching:
+            continue
+        all_classes = CLEAN
+        for fault in matching:
+            all_classes = all_classes if fault.kinds else all_classes.combine(fault.impairment)
+        by_class: dict[TrafficClass, Impairment] = {}
+        for fault in matching:
+            for kind in fault.kinds:
+                by_class[kind] = by_class.get(kind, all_classes).combine(fault.impairment)
+        found[path] = PathImpairment(all_classes, by_class)
+    return found
+
+
+def dump(faults: Iterable[Fault]) -> list[dict[str, Any]]:
+    return [{**asdict(fault), "kinds": [kind.value for kind in fault.kinds]} for fault in faults]
+
+
+def load(rows: Iterable[dict[str, Any]]) -> list[Fault]:
+    """Parse dumped faults. Raises ValueError, KeyError or TypeError for an invalid row."""
+    return [
+        Fault(
+            network=str(row["network"]),
+            sender=str(row["sender"]),
+            receiver=str(row["receiver"]),
+            impairment=Impairment(**row["impairment"]),
+            kinds=tuple(map(TrafficClass, row["kinds"])),
+        )
+        for row in rows
+    ]

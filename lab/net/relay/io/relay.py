@@ -1,0 +1,139 @@
+"""The relay server: its listeners, its network model and its control socket.
+
+Requests and replies are single lines of JSON. `{"do": "hurt", "faults": [...]}` replaces the active
+faults, and `{"do": "counters"}` returns the packet counters.
+"""
+
+import asyncio
+import contextlib
+import dataclasses
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from lab.net.netns.relayed import relay_topology
+from lab.net.relay.faults import load
+from lab.net.relay.io.datagrams import UdpProxy
+from lab.net.relay.io.frames import FrameForwarder
+from lab.net.relay.io.streams import TcpAcceptor
+from lab.net.relay.io.switch import Switch
+from lab.net.relay.io.vm_ports import VmPorts
+from lab.net.relay.network import NetworkModel
+from lab.net.relay.plan import Listener, VmNetwork
+from protocol.io.owner_gate import OwnerGate
+from protocol.io.unix_path import short_path
+
+if TYPE_CHECKING:
+    from lab.topology.topology import Topology
+
+REQUEST_BYTES_MAX = 64 * 1024
+
+
+class Relay:
+    """A lab's listeners, the links between them and the virtual switches of its VMs.
+
+    If `listeners` is None, it forwards the frames that the netns switch diverts to it.
+    """
+
+    def __init__(
+        self,
+        topology: "Topology",
+        listeners: list[Listener] | None,
+        seed: str = "",
+        vm_networks: Sequence[VmNetwork] = (),
+    ) -> None:
+        in_switch = listeners is None
+        modelled = relay_topology(topology) if in_switch else topology
+        self.switch = Switch(NetworkModel(modelled, seed, are_counted=not in_switch))
+        self._frames = FrameForwarder(topology, self.switch) if in_switch else None
+        self._udp_proxies: list[UdpProxy] = []
+        self._acceptors: list[TcpAcceptor] = []
+        listeners, gate = listeners or [], OwnerGate()
+        for network in dict.fromkeys(listener.network for listener in listeners):
+            on_network = [listener for listener in listeners if listener.network == network]
+            hosts = {listener.behind: (listener.host, listener.address) for listener in on_network}
+            self._udp_proxies.append(UdpProxy(on_network, self.switch))
+            self._acceptors += [
+                TcpAcceptor(listener, hosts, self.switch, gate)
+                for listener in on_network
+                if listener.is_stream
+            ]
+        self._vm_ports = [VmPorts(network) for network in vm_networks]
+        self._server: asyncio.Server | None = None
+
+    async def open(self, control: Path) -> None:
+        if self._frames is not None:
+            self._frames.open()
+        for proxy in self._udp_proxies:
+            await proxy.open()
+        for acceptor in self._acceptors:
+            await acceptor.open()
+        for ports in self._vm_ports:
+            await ports.open()
+        with short_path(control) as path:
+            self._server = await asyncio.start_unix_server(
+                self._serve, path, limit=REQUEST_BYTES_MAX
+            )
+
+    async def close(self) -> None:
+        if self._server is not None:
+            self._server.close()
+        if self._frames is not None:
+            self._frames.close()
+        for proxy in self._udp_proxies:
+            proxy.close()
+        for acceptor in self._acceptors:
+            await acceptor.close()
+        for ports in self._vm_ports:
+            await ports.close()
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.suppress(ConnectionError, asyncio.LimitOverrunError, ValueError):
+            while line := await reader.readline():
+                writer.write(json.dumps(self.handle_request(line)).encode() + b"\n")
+                await writer.drain()
+        writer.close()
+
+    def handle_request(self, line: bytes) -> dict[str, Any]:
+        """Return the reply to a request line. For an invalid request it has an `error` key."""
+        try:
+            return self._dispatch(json.loads(line))
+        except (ValueError, KeyError, TypeError, AttributeError) as exc:
+            return {"error": f"invalid relay request: {exc}"}
+
+    def _dispatch(self, request: dict[str, Any]) -> dict[str, Any]:
+        match request["do"]:
+            case "hurt":
+                faults = load(request["faults"])
+                path_count = self.switch.wires.set_faults(faults, self.switch.now())
+                self.switch.deliver_due()
+                return {"ways": path_count}
+            case "counters":
+                totals = {"delivered": self.switch.delivered, "late": self.switch.late}
+                return {**totals, "wires": self._counter_rows()}
+            case other:
+                raise ValueError(f"unknown operation {other!r}: expected hurt or counters")
+
+    def _counter_rows(self) -> list[dict[str, Any]]:
+        return [
+            {
+                **{"network": network, "host": host, "way": direction, "kind": kind.value},
+                **dataclasses.asdict(counters),
+            }
+            for network, host, direction, kind, counters in self.switch.wires.nic_counters()
+        ]
+
+
+async def send_request(control: Path, request: dict[str, Any]) -> dict[str, Any]:
+    """Send a request to the relay at `control`. Raises ValueError if it replies with an error."""
+    with short_path(control) as path:
+        reader, writer = await asyncio.open_unix_connection(path, limit=1 << 22)
+    try:
+        writer.write(json.dumps(request).encode() + b"\n")
+        reply: dict[str, Any] = json.loads(await reader.readline())
+    finally:
+        writer.close()
+    if "error" in reply:
+        raise ValueError(reply["error"])
+    return reply

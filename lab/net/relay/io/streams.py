@@ -1,0 +1,289 @@
+"""The relay's TCP proxy.
+
+The relay terminates the client's connection and opens another to the backend. On an unimpaired path
+it splices the two. Otherwise data passes through the network model in chunks, with backpressure
+when too much is in flight.
+"""
+
+import asyncio
+import collections
+import collections.abc
+import contextlib
+import socket
+import struct
+from dataclasses import dataclass
+
+from lab.net.links.link import Delivery
+from lab.net.links.randomness import SEGMENT_BYTES
+from lab.net.relay.faults import NetworkPath
+from lab.net.relay.io.splicing import Splice, wait_readable, wait_writable
+from lab.net.relay.io.switch import Switch
+from lab.net.relay.network import SEGMENT_HEADERS_BYTES
+from lab.net.relay.plan import RATE_BYTES_PER_S_MAX, Listener
+from protocol.io.owner_gate import OwnerGate
+
+CHUNK_S = 0.001
+"""The transmission time of one chunk, and thus the wait of a higher-priority packet behind it."""
+
+CHUNK_BYTES_MIN, CHUNK_BYTES_MAX = 4 * SEGMENT_BYTES, 176 * SEGMENT_BYTES
+IN_FLIGHT_BYTES_MIN, IN_FLIGHT_BYTES_MAX = 1 << 20, 32 << 20
+"""Bounds on the bytes in flight, like a socket buffer: enough for a long link, but finite."""
+
+CONNECT_TIMEOUT_S = 10.0
+SPLICES_PER_STEP = 16
+RESET = struct.pack("ii", 1, 0)
+
+
+@dataclass(slots=True, eq=False)
+class Reset:
+    """A connection reset in flight."""
+
+    connection: "Connection"
+
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
+        del content, delivery
+        self.connection.abort()
+
+
+@dataclass(slots=True, eq=False)
+class Handshake:
+    """A handshake packet in flight."""
+
+    delivered: asyncio.Event
+
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
+        del content, delivery
+        self.delivered.set()
+
+
+class Pump:
+    """One direction of a connection."""
+
+    def __init__(
+        self,
+        path: NetworkPath,
+        listener: Listener,
+        source: socket.socket,
+        sink: socket.socket,
+        switch: Switch,
+    ) -> None:
+        self.path, self._kind, self._switch = path, listener.kind, switch
+        self._source, self._sink = source, sink
+        self._out: collections.deque[memoryview] = collections.deque()
+        self._changed = asyncio.Event()
+        self._in_flight_bytes = 0
+        self._is_eof = False
+
+    async def run(self) -> None:
+        """Forward until the source reaches EOF and all data has been delivered."""
+        splice = Splice(self._source, self._sink)
+        writing = asyncio.ensure_future(self._write())
+        try:
+            while await self._step(splice):
+                pass
+            self._offer(b"")  # EOF follows the data through the links
+            await writing
+        finally:
+            writing.cancel()
+            splice.close()
+            for link in self._switch.wires.links(self.path):
+                link.forget(self)
+
+    async def _step(self, splice: Splice) -> bool:
+        """Forward the data that the source has available. Return False at EOF."""
+        if not self._in_flight_bytes and self._switch.wires.is_clean(self.path, self._kind):
+            for _ in range(SPLICES_PER_STEP):
+                moved = await splice.move()
+                if moved == 0:
+                    return False
+                if moved < 0:
+                    await wait_readable(self._source)
+                    return True
+                self._switch.wires.count_bypassed(self.path, self._kind, moved)
+            await asyncio.sleep(0)
+            return True
+        impairment = self._switch.wires.path_impairment(self.path, self._kind)
+        rate = impairment.rate_bytes_per_s
+        bandwidth_delay_bytes = int(2 * (rate or RATE_BYTES_PER_S_MAX) * impairment.delay_s)
+        while self._in_flight_bytes >= min(
+            max(IN_FLIGHT_BYTES_MIN, bandwidth_delay_bytes), IN_FLIGHT_BYTES_MAX
+        ):
+            self._changed.clear()
+            await self._changed.wait()
+        chunk_bytes = int(rate * CHUNK_S) if rate else CHUNK_BYTES_MAX
+        try:
+            content = self._source.recv(min(max(chunk_bytes, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX))
+        except BlockingIOError:
+            await wait_readable(self._source)
+            return True
+        if content:
+            self._offer(content)
+        return bool(content)
+
+    def _offer(self, content: bytes) -> None:
+        self._in_flight_bytes += len(content)
+        headers_bytes = SEGMENT_HEADERS_BYTES * -(-len(content) // SEGMENT_BYTES)
+        self._switch.send(
+            self.path, content, self, headers_bytes, kind=self._kind, flow=self, is_stream=True
+        )
+
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
+        """Queue delivered data for the sink. Empty `content` means EOF."""
+        del delivery
+        if content:
+            self._out.append(memoryview(content))
+        else:
+            self._is_eof = True
+        self._changed.set()
+
+    async def _write(self) -> None:
+        while self._out or not self._is_eof:
+            if not self._out:
+                self._changed.clear()
+                await self._changed.wait()
+                continue
+            try:
+                sent = self._sink.send(self._out[0])
+            except BlockingIOError:
+                await wait_writable(self._sink)
+                continue
+            self._in_flight_bytes -= sent
+            rest = self._out.popleft()[sent:]
+            if rest:
+                self._out.appendleft(rest)
+            self._changed.set()
+        self._sink.shutdown(socket.SHUT_WR)
+
+
+class Connection:
+    """A proxied connection: the client's socket and the relay's socket to the backend."""
+
+    def __init__(
+        self, listener: Listener, sender: str, source_address: str, switch: Switch
+    ) -> None:
+        self.path = NetworkPath(listener.network, sender, listener.host)
+        self._back = NetworkPath(listener.network, listener.host, sender)
+        self._listener, self._source_address, self._switch = listener, source_address, switch
+        self._socks: list[socket.socket] = []
+        self._task: asyncio.Task[None] | None = None
+
+    async def run(self, client: socket.socket) -> None:
+        """Connect to the backend from the sender's address and forward until the connection
+        ends.
+        """
+        self._task = asyncio.current_task()
+        server = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+        self._socks = [client, server]
+        try:
+            for sock in self._socks:
+                sock.setblocking(False)
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            server.setsockopt(socket.IPPROTO_IP, socket.IP_BIND_ADDRESS_NO_PORT, 1)
+            server.bind((self._source_address, 0))
+            await self._handshake()
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                address = (self._listener.behind, self._listener.port)
+                await asyncio.get_running_loop().sock_connect(server, address)
+            await self._pump_both(client, server)
+        except (OSError, TimeoutError):
+            await self._send_reset()
+        finally:
+            for sock in self._socks:
+                sock.close()
+
+    async def _handshake(self) -> None:
+        """Simulate the handshake, so that the backend sees no connection unless both directions
+        work.
+        """
+        for path in (self.path, self._back):
+            handshake = Handshake(asyncio.Event())
+            fields = {"kind": self._listener.kind, "flow": handshake, "is_stream": True}
+            self._switch.send(path, b"", handshake, SEGMENT_HEADERS_BYTES, **fields)
+            await handshake.delivered.wait()
+
+    async def _pump_both(self, client: socket.socket, server: socket.socket) -> None:
+        pumps = (
+            Pump(self.path, self._listener, client, server, self._switch),
+            Pump(self._back, self._listener, server, client, self._switch),
+        )
+        tasks = [asyncio.ensure_future(pump.run()) for pump in pumps]
+        try:
+            await asyncio.gather(*tasks)
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _send_reset(self) -> None:
+        """Send a reset through the links and wait for it.
+
+        It does not arrive while the path is cut.
+        """
+        reset = Reset(self)
+        self._reset_delivered = asyncio.Event()
+        self._switch.send(
+            self.path,
+            b"",
+            reset,
+            SEGMENT_HEADERS_BYTES,
+            kind=self._listener.kind,
+            flow=reset,
+            is_stream=True,
+        )
+        await self._reset_delivered.wait()
+
+    def abort(self) -> None:
+        """Reset both sockets."""
+        for sock in self._socks:
+            with contextlib.suppress(OSError):
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
+        self._reset_delivered.set()
+
+
+class TcpAcceptor:
+    """Accepts TCP connections for one listener."""
+
+    def __init__(
+        self,
+        listener: Listener,
+        addresses: dict[str, tuple[str, str]],
+        switch: Switch,
+        gate: OwnerGate,
+    ) -> None:
+        """`addresses` maps each backend address to the host's name and its relay-owned address."""
+        self._listener, self._addresses, self._switch = listener, addresses, switch
+        self._gate = gate
+        self._sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def open(self) -> None:
+        self._sock.setblocking(False)
+        self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self._sock.bind((self._listener.address, self._listener.port))
+        self._sock.listen(128)
+        self._spawn(self._accept())
+
+    def _spawn(self, work: "collections.abc.Coroutine[object, object, None]") -> None:
+        task = asyncio.ensure_future(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _accept(self) -> None:
+        while True:
+            client, peer = await asyncio.get_running_loop().sock_accept(self._sock)
+            known = self._addresses.get(peer[0])
+            # The backend will see the relay as its peer, so it cannot check the user itself.
+            if known is None or not self._gate.admits(peer, client.getsockname()):
+                client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
+                client.close()
+                continue
+            sender, source_address = known
+            self._spawn(
+                Connection(self._listener, sender, source_address, self._switch).run(client)
+            )
+
+    async def close(self) -> None:
+        for task in tuple(self._tasks):
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        self._sock.close()

@@ -1,0 +1,171 @@
+"""The uplink on the loopback fabric: QEMU's user-mode network stack, without a machine.
+
+It listens on the VM's address in 127/8 and forwards the connections of the lab's owner to the
+guest. It runs restricted, so the guest cannot open a connection through it.
+"""
+
+import contextlib
+import errno
+import logging
+import os
+import socket
+import stat
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from ipaddress import IPv4Network
+
+from agent.vm.qemu.io.probe import find_qemu
+from lab.net.vmswitch.forwarding import is_syn
+from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
+from protocol.io.owner_gate import OwnerGate
+from protocol.vm_switch import SERVICES, client_port, guest_address
+
+GUEST_SUBNET = IPv4Network("10.127.0.0/16")
+BACKLOG = 512
+_BUFFER_BYTES = 4 << 20
+
+log = logging.getLogger(__name__)
+
+
+def gateway_arguments(address: str, frames_fd: int) -> list[str]:
+    """Return QEMU's options for the gateway of the VM at `address`."""
+    forwards = (
+        f"hostfwd=tcp:{address}:{client_port(port)}-{guest_address(address)}:{port}"
+        for port in SERVICES.values()
+    )
+    stack = f"user,id=user,restrict=on,ipv6=off,net={GUEST_SUBNET},host={GUEST_SUBNET[1]}"
+    return [
+        *("-machine", "none", "-nodefaults", "-no-user-config", "-display", "none"),
+        *("-netdev", ",".join((stack, *forwards))),
+        *("-netdev", f"dgram,id=switch,local.type=fd,local.str={frames_fd}"),
+        *("-netdev", "hubport,id=a,hubid=0,netdev=user"),
+        *("-netdev", "hubport,id=b,hubid=0,netdev=switch"),
+    ]
+
+
+class Gateway:
+    """The gateway process of one VM. `frames` is its Ethernet link. Raises OSError."""
+
+    def __init__(self, address: str) -> None:
+        program = find_qemu()
+        if program is None:
+            raise OSError(errno.ENOENT, "QEMU is not installed")
+        self._has_backlog = False
+        self._gate = OwnerGate()
+        self._checked: set[int] = set()
+        with contextlib.ExitStack() as cleanup:
+            self._errors = cleanup.enter_context(tempfile.TemporaryFile())
+            self.frames, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+            cleanup.enter_context(self.frames)
+            with theirs:
+                for end in (self.frames, theirs):
+                    end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _BUFFER_BYTES)
+                self._process = subprocess.Popen(
+                    [program, *gateway_arguments(address, theirs.fileno())],
+                    stdin=subprocess.DEVNULL,
+                    stderr=self._errors,
+                    pass_fds=[theirs.fileno()],
+                    preexec_fn=die_with_parent,
+                )
+            cleanup.pop_all()
+
+    def failure(self) -> str:
+        """Return why the process has exited, or "" while it runs."""
+        if self._process.poll() is None:
+            self._raise_backlog()
+            return ""
+        self._errors.seek(0)
+        lines = self._errors.read().decode(errors="replace").strip().splitlines()
+        return lines[-1] if lines else f"exit status {self._process.returncode}"
+
+    def _raise_backlog(self) -> None:
+        """Enlarge the accept queues of the forwarded ports, once they are open.
+
+        libslirp listens with a backlog of 1, so clients that connect together would wait seconds
+        for their retransmitted SYNs.
+        """
+        if self._has_backlog:
+            return
+        count = 0
+        with contextlib.suppress(OSError):
+            for inode, fd in self._sockets().items():
+                with self._borrow(inode, fd) as sock:
+                    if sock is not None and _is_listener(sock):
+                        sock.listen(BACKLOG)
+                        count += 1
+        self._has_backlog = count >= len(SERVICES)
+
+    def screen(self, frames: list[bytes]) -> list[bytes]:
+        """Return those of the gateway's frames that may go to the guest.
+
+        libslirp accepts a client, sends the guest a SYN, and reads from the client only once the
+        guest has answered. So other users' connections are reset before a SYN passes. The guest
+        sees such a connection open and close without data.
+        """
+        if any(map(is_syn, frames)):
+            try:
+                self._reset_other_users()
+            except OSError as error:
+                log.error("dropped a connection, as its user cannot be checked: %s", error)
+                return [frame for frame in frames if not is_syn(frame)]
+        return frames
+
+    def _reset_other_users(self) -> None:
+        """Check every new socket: a SYN does not say which client address it stands for."""
+        sockets = self._sockets()
+        for inode in sockets.keys() - self._checked:
+            with self._borrow(inode, sockets[inode]) as sock:
+                if sock is not None and _is_client(sock) and not self._admits(sock):
+                    disconnect(sock.fileno())
+        self._checked = set(sockets)
+
+    def _admits(self, sock: socket.socket) -> bool:
+        try:
+            return self._gate.admits(sock.getpeername(), sock.getsockname())
+        except OSError:  # the client has reset it, but its data could still be read
+            return False
+
+    def _sockets(self) -> dict[int, int]:
+        """Return the descriptors of the process's sockets, by inode."""
+        found = {}
+        with os.scandir(f"/proc/{self._process.pid}/fd") as entries:
+            for entry in entries:
+                with contextlib.suppress(FileNotFoundError):  # just closed
+                    if stat.S_ISSOCK((status := entry.stat()).st_mode):
+                        found[status.st_ino] = int(entry.name)
+        return found
+
+    @contextlib.contextmanager
+    def _borrow(self, inode: int, fd: int) -> Iterator[socket.socket | None]:
+        """Yield a copy of one of the process's sockets, or None if it has closed that since."""
+        with contextlib.ExitStack() as cleanup:
+            pidfd, sock = pidfd_open(self._process.pid), None
+            cleanup.callback(os.close, pidfd)
+            try:
+                copy = pidfd_getfd(pidfd, fd)
+            except OSError as error:
+                if error.errno != errno.EBADF:
+                    raise
+            else:
+                cleanup.callback(os.close, copy)
+                if os.fstat(copy).st_ino == inode:
+                    sock = socket.socket(fileno=copy)
+                    cleanup.callback(sock.detach)
+            yield sock
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        self._errors.close()
+        self.frames.close()
+
+
+def _is_listener(sock: socket.socket) -> bool:
+    return bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+
+
+def _is_client(sock: socket.socket) -> bool:
+    return (sock.family, sock.type) == (socket.AF_INET, socket.SOCK_STREAM) and not _is_listener(
+        sock
+    )

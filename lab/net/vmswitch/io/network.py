@@ -1,0 +1,166 @@
+"""The Ethernet segment of one network's Linux guests, with its uplink to the lab."""
+
+import asyncio
+import contextlib
+import logging
+import socket
+from collections.abc import Callable
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+
+from lab.net.vmswitch import dhcp
+from lab.net.vmswitch.config import GuestNetwork
+from lab.net.vmswitch.forwarding import ARP, IPV4, is_group, may_forward
+from lab.net.vmswitch.io.bridge import open_bridge_port
+from lab.net.vmswitch.io.gateway import GUEST_SUBNET, Gateway
+from lab.net.vmswitch.io.links import GuestPort
+from protocol.errors import BadFrame
+from protocol.vm_switch import PAYLOAD_BYTES_MAX, Attach, guest_address, mac_address
+
+IDLE_TIMEOUT_S = 60.0
+"""A gateway ends, and with it its clients' connections, when its VM has no worker for this long."""
+
+READ_BATCH = 64
+
+log = logging.getLogger(__name__)
+
+
+class Uplink:
+    """A datagram socket that carries frames to and from the lab's clients."""
+
+    def __init__(self, sock: socket.socket, deliver: Callable[[list[bytes]], None]) -> None:
+        self._sock, self._deliver = sock, deliver
+        sock.setblocking(False)
+        asyncio.get_running_loop().add_reader(sock, self._on_readable)
+
+    def send(self, frame: bytes) -> None:
+        with contextlib.suppress(OSError):  # the queue is full: drop it, as any switch would
+            self._sock.send(frame)
+
+    def _on_readable(self) -> None:
+        frames = []
+        with contextlib.suppress(OSError):
+            for _ in range(READ_BATCH):
+                frames.append(self._sock.recv(PAYLOAD_BYTES_MAX))
+        self._deliver([frame for frame in frames if frame[12:14] in (IPV4, ARP)])
+
+    def close(self) -> None:
+        asyncio.get_running_loop().remove_reader(self._sock)
+        self._sock.close()
+
+
+class AdapterPort(GuestPort):
+    """One VM's network adapter. On the loopback fabric it has a gateway of its own."""
+
+    def __init__(self, segment: "Segment", address: str) -> None:
+        super().__init__()
+        self.mac = mac_address(address)
+        self._segment, self._address = segment, address
+        self._name = ""
+        self._gateway: tuple[Gateway, Uplink] | None = None
+        self._idle_since: float | None = None
+
+    def on_attached(self, attach: Attach) -> None:
+        log.info("%r attached on %r at epoch %d", attach.vm, attach.node, attach.epoch)
+        self._name = attach.vm
+        if attach.is_boot:  # the clients of the previous boot must not wait for their timeouts
+            self.close_gateway()
+        self._open_gateway()
+
+    def on_output(self, payload: bytes) -> None:
+        segment = self._segment
+        if dhcp.is_request(payload):
+            if reply := dhcp.reply_to(payload, segment.settings(self._address, self._name)):
+                self.deliver([reply])
+        elif may_forward(payload, self.mac, segment.guest_subnet):
+            uplink = segment.uplink if self._gateway is None else self._gateway[1]
+            if segment.forward_to_guests(payload, self) and uplink is not None:
+                uplink.send(payload)
+
+    def deliver(self, frames: list[bytes]) -> None:
+        for frame in frames:
+            self.offer(frame)
+        self.flush()
+
+    def maintain(self, now: float) -> None:
+        """Replace a gateway that has exited, and end one that has been idle for too long."""
+        if self._gateway is not None and (problem := self._gateway[0].failure()):
+            log.error("the gateway of %r has exited: %s", self._name, problem)
+            self.close_gateway()
+        if self.link_count:
+            self._idle_since = None
+            self._open_gateway()
+        elif self._idle_since is None:
+            self._idle_since = now
+        elif now > self._idle_since + IDLE_TIMEOUT_S:
+            self.close_gateway()
+
+    def _open_gateway(self) -> None:
+        if self._gateway is None and self._segment.is_forwarded:
+            try:
+                gateway = Gateway(self._address)
+            except OSError as error:
+                log.error("cannot start the gateway of %r: %s", self._name, error)
+            else:
+                uplink = Uplink(gateway.frames, lambda frames: self.deliver(gateway.screen(frames)))
+                self._gateway = gateway, uplink
+
+    def close_gateway(self) -> None:
+        if self._gateway is not None:
+            gateway, uplink = self._gateway
+            self._gateway = None
+            uplink.close()
+            gateway.close()
+
+
+class Segment:
+    """Switches frames between the guests of one network and their uplink."""
+
+    def __init__(self, network: GuestNetwork, authorized_key: Callable[[], str]) -> None:
+        self._network, self._authorized_key = network, authorized_key
+        self._subnet = IPv4Network(network.subnet)
+        self.is_forwarded = self._subnet.is_loopback
+        self.guest_subnet = GUEST_SUBNET if self.is_forwarded else self._subnet
+        self.uplink: Uplink | None = None
+        self.ports: dict[bytes, AdapterPort] = {}
+
+    def port_at(self, address: str) -> AdapterPort:
+        """Return a VM's port. Raises BadFrame for an address outside the subnet, or OSError."""
+        try:
+            is_ours = IPv4Address(address) in self._subnet
+        except ValueError:
+            is_ours = False
+        if not is_ours:
+            raise BadFrame(f"{address[:40]!r} is not a VM address in {self._subnet}")
+        if self.uplink is None and self._network.bridge_namespace:
+            sock = open_bridge_port(self._network.bridge_namespace, self._network.name)
+            self.uplink = Uplink(sock, self._from_bridge)
+        if (mac := mac_address(address)) not in self.ports:
+            self.ports[mac] = AdapterPort(self, address)
+        return self.ports[mac]
+
+    def settings(self, address: str, name: str) -> dhcp.GuestSettings:
+        interface = IPv4Interface((guest_address(address), self.guest_subnet.prefixlen))
+        server = self.guest_subnet[1] if self.is_forwarded else IPv4Address(self._network.address)
+        return dhcp.GuestSettings(interface, server, name, self._authorized_key())
+
+    def forward_to_guests(self, frame: bytes, sender: AdapterPort | None) -> bool:
+        """Deliver a frame to the guests that it is for. Return whether it is for others too."""
+        destination = frame[:6]
+        if (port := self.ports.get(destination)) is not None:
+            port.deliver([frame])
+            return False
+        if is_group(destination):
+            for port in self.ports.values():
+                if port is not sender:
+                    port.deliver([frame])
+        return True
+
+    def _from_bridge(self, frames: list[bytes]) -> None:
+        for frame in frames:
+            self.forward_to_guests(frame, None)
+
+    def close(self) -> None:
+        if self.uplink is not None:
+            self.uplink.close()
+        for port in self.ports.values():
+            port.close_gateway()

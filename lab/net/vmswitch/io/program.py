@@ -1,0 +1,152 @@
+"""The VM switch's listeners and main loop."""
+
+import asyncio
+import contextlib
+import logging
+import signal
+import socket
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from functools import partial
+from ipaddress import IPv4Network
+from pathlib import Path
+
+import uvloop
+
+from lab.errors import LabError
+from lab.home import find_record
+from lab.net.netns.namespaces import run_in_namespace
+from lab.net.vmswitch.config import GuestNetwork, read_networks, socket_path
+from lab.net.vmswitch.io.consoles import ConsolePort
+from lab.net.vmswitch.io.links import read_messages, serve_worker
+from lab.net.vmswitch.io.network import Segment
+from lab.net.vmswitch.ssh_key import ensure_key, public_path
+from protocol.errors import BadFrame, ProtocolError
+from protocol.io.owner_gate import OwnerGate
+from protocol.io.unix_path import short_path
+from protocol.vm_switch import Attach, Watch
+
+MAINTENANCE_INTERVAL_S = 1.0
+
+log = logging.getLogger(__name__)
+
+
+class VmSwitch:
+    """A TCP listener for the frames of each network, and a UNIX socket for all consoles."""
+
+    def __init__(self, networks: Sequence[GuestNetwork], authorized_key: Callable[[], str]) -> None:
+        self._segments = {network: Segment(network, authorized_key) for network in networks}
+        self._consoles: defaultdict[str, ConsolePort] = defaultdict(ConsolePort)
+        self._servers: list[asyncio.Server] = []
+        self._links: dict[asyncio.StreamWriter, asyncio.Task[None] | None] = {}
+
+    async def open(self, consoles: Path) -> list[int]:
+        """Start listening, and return the TCP port of each network. Raises OSError."""
+        ports = []
+        for network, segment in self._segments.items():
+            listen = partial(socket.create_server, (network.behind, network.port))
+            sock = run_in_namespace(network.namespace, listen)
+            ports.append(sock.getsockname()[1])
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # links inherit it
+            # On netns, workers connect from the nodes' namespaces.
+            gate = OwnerGate([IPv4Network(network.subnet)] if network.namespace else [])
+            serve = partial(self._serve_frames, gate, segment)
+            self._servers.append(await asyncio.start_server(serve, sock=sock))
+        sock = _bind_unix(consoles)
+        self._servers.append(await asyncio.start_server(partial(self._serve, None), sock=sock))
+        return ports
+
+    async def _serve_frames(
+        self,
+        gate: OwnerGate,
+        segment: Segment,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+    ) -> None:
+        if gate.admits_transport(writer.transport):
+            await self._serve(segment, reader, writer)
+        else:
+            writer.transport.abort()
+
+    async def _serve(
+        self, segment: Segment | None, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        """Serve one connection: for the frames of `segment`, or else for a console."""
+        self._links[writer] = asyncio.current_task()
+        messages = read_messages(reader)
+        try:
+            match await anext(messages, None):
+                case Attach(address) as first:
+                    port = self._consoles[address] if segment is None else segment.port_at(address)
+                    await serve_worker(first, messages, writer, port)
+                case Watch(address) if segment is None:
+                    await self._consoles[address].serve_terminal(messages, writer)
+                case None:
+                    pass
+                case other:
+                    raise BadFrame(f"a link must not start with {type(other).__name__}")
+        except ConnectionError:
+            pass
+        except (ProtocolError, OSError) as error:
+            log.warning("closed a link: %s", error)
+        finally:
+            writer.close()
+            del self._links[writer]
+
+    def maintain(self) -> None:
+        now = asyncio.get_running_loop().time()
+        for segment in self._segments.values():
+            for port in segment.ports.values():
+                port.maintain(now)
+
+    async def close(self) -> None:
+        for server in self._servers:
+            server.close()
+        for writer in self._links:
+            writer.transport.abort()
+        await asyncio.gather(*filter(None, self._links.values()))
+        for segment in self._segments.values():
+            segment.close()
+
+
+def _bind_unix(path: Path) -> socket.socket:
+    path.unlink(missing_ok=True)
+    sock = socket.socket(socket.AF_UNIX)
+    with short_path(path) as address:
+        sock.bind(address)
+    return sock
+
+
+def run(folder: Path) -> int:
+    """Serve the lab in `folder` until it stops or SIGTERM arrives. Return the exit status."""
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    try:
+        uvloop.run(_serve_lab(folder))
+    except (LabError, OSError, ValueError) as error:
+        log.error("cannot run: %s", error)
+        return 1
+    return 0
+
+
+async def _serve_lab(folder: Path) -> None:
+    stop = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    switch = VmSwitch(read_networks(folder), partial(_authorized_key, folder))
+    try:
+        await switch.open(socket_path(folder))
+        while not stop.is_set() and (lab := find_record(folder)) and lab.is_running():
+            switch.maintain()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(MAINTENANCE_INTERVAL_S):
+                    await stop.wait()
+    finally:
+        await switch.close()
+
+
+def _authorized_key(folder: Path) -> str:
+    try:
+        return public_path(ensure_key(folder)).read_text(encoding="ascii").strip()
+    except (LabError, OSError) as error:
+        log.warning("the guest gets no ssh key: %s", error)
+        return ""

@@ -1,0 +1,220 @@
+"""Link faults for `hvlab fault cut`, `packet-loss`, `slow` and `heal`.
+
+They are applied as kernel rules on the netns and container fabrics, and in the relay on loopback.
+"""
+
+import json
+from collections.abc import Callable
+from dataclasses import asdict, replace
+from pathlib import Path
+
+from lab.errors import LabError, UnknownNode
+from lab.home import LabRecord, locked
+from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS
+from lab.net.netns import records
+from lab.net.netns import relayed as detours
+from lab.net.netns.cuts import Cut, Direction, with_cut, without_covered
+from lab.net.netns.plan import hosts
+from lab.net.netns.shaping import RATE_MIN
+from lab.net.relay.client import request_relay
+from lab.net.relay.faults import Fault, classes_of, dump, faults_of
+from lab.net.relay.plan import Listener, load
+from lab.topology.marked_yaml import did_you_mean
+from lab.topology.networks import CLASSES, hosts_on
+from lab.topology.topology import load_topology
+from protocol.units import exact_bit_rate
+
+NETNS = "netns"
+DIRECTIONS = ("both", "out", "in")
+
+
+def build_cuts(
+    record: LabRecord,
+    host: str,
+    *,
+    network: str | None = None,
+    peer: str | None = None,
+    way: str = "both",
+    kind: str | None = None,
+    port: int | None = None,
+    share: float = 1.0,
+) -> tuple[Cut, ...]:
+    """Validate the arguments and return one cut for each matching network.
+
+    Raises LabError if invalid.
+    """
+    if not _has_rules(record) and not record.relays:
+        raise LabError(
+            f"links of lab {record.name!r} cannot be cut or slowed: start it with hvlab up "
+            f"--relay, or with --fabric {NETNS}"
+        )
+    topology = load_topology(record.topology_path)
+    for name in (host, *((peer,) if peer else ())):
+        if name not in hosts(topology):
+            known = ", ".join(hosts(topology))
+            raise UnknownNode(f"lab {record.name!r} has no host {name!r}: its hosts are {known}")
+    if peer == host:
+        raise LabError(f"{host} has no link to itself: name another node, or omit --peer")
+    if network is not None and network not in topology.networks:
+        raise LabError(f"unknown network {network!r}: {did_you_mean(network, topology.networks)}")
+    if kind is not None and kind not in CLASSES:
+        raise LabError(f"unknown traffic class {kind!r}: {did_you_mean(kind, CLASSES)}")
+    if way not in DIRECTIONS:
+        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, DIRECTIONS)}")
+    found = [
+        net
+        for net in (topology.networks if network is None else (network,))
+        if host in hosts_on(topology, net) and (not peer or peer in hosts_on(topology, net))
+    ]
+    if not found:
+        others = f" in common with {peer}" if peer else ""
+        raise LabError(f"{host} has no matching network{others}: there is nothing to cut")
+    chosen: Direction = "out" if way == "out" else "in" if way == "in" else "both"
+    return tuple(
+        Cut(
+            host=host,
+            network=net,
+            peer=peer or "",
+            way=chosen,
+            kind=kind or "",
+            port=port or 0,
+            share=share,
+        )
+        for net in found
+    )
+
+
+def build_slowdowns(
+    record: LabRecord, where: tuple[Cut, ...], rate_bytes_per_s: int, delay_s: float
+) -> tuple[Cut, ...]:
+    """Return faults that limit the rate of these links, add a delay, or both, as separate
+    faults.
+    """
+    if record.fabric == NETNS and 0 < rate_bytes_per_s < RATE_MIN:
+        raise LabError(
+            f"{exact_bit_rate(rate_bytes_per_s)} is below the minimum rate of the {NETNS} fabric: "
+            f"choose at least {exact_bit_rate(RATE_MIN)}"
+        )
+    rates = [replace(one, rate_bytes_per_s=rate_bytes_per_s) for one in where if rate_bytes_per_s]
+    return (*rates, *(replace(one, delay_s=delay_s) for one in where if delay_s))
+
+
+def cut(record: LabRecord, added: tuple[Cut, ...]) -> tuple[Cut, ...]:
+    """Add faults, and return all that are now active."""
+    _check_applicable(record, added)
+
+    def change(active: tuple[Cut, ...]) -> tuple[Cut, ...]:
+        for one in added:
+            active = with_cut(active, one)
+        return active
+
+    return _update_cuts(record, change)
+
+
+def heal(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
+    """Remove faults, and return all that are still active."""
+
+    def change(active: tuple[Cut, ...]) -> tuple[Cut, ...]:
+        for one in removed:
+            active = without_covered(active, one)
+        return active
+
+    return _update_cuts(record, change)
+
+
+def remove(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
+    """Remove exactly these faults, and none that they merely cover. Return those still active."""
+    return _update_cuts(record, lambda active: tuple(one for one in active if one not in removed))
+
+
+def heal_all(record: LabRecord) -> tuple[Cut, ...]:
+    return _update_cuts(record, lambda _now: ())
+
+
+def _has_rules(record: LabRecord) -> bool:
+    """Return whether the fabric can drop packets with kernel rules."""
+    return record.fabric == NETNS or record.fabric == COMPOSE
+
+
+def _check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
+    """Raise LabError unless all cuts can be applied.
+
+    On loopback, only relayed traffic can be affected.
+    """
+    if record.fabric == COMPOSE and any(one.slowdown for one in cuts):
+        raise LabError("links between containers can be cut but not slowed: use --fabric netns")
+    if not _has_rules(record):
+        relayed = record.relays[0].networks
+        if direct := [one.network for one in cuts if one.network not in relayed]:
+            other = f"choose --network {relayed[0]}, or " if relayed else ""
+            raise LabError(
+                f"lab {record.name!r} has no relay on {', '.join(direct)}: {other}start the lab "
+                "with hvlab up --relay"
+            )
+    by_class = [one for one in cuts if one.slowdown or not _has_rules(record)]
+    if any(one.port and not classes_of(one, listeners(record)) for one in by_class):
+        of_class = f" for {cuts[0].kind} traffic" if cuts[0].kind else ""
+        raise LabError(
+            f"no program of the lab listens on port {cuts[0].port}{of_class}: use --class without "
+            "--port"
+        )
+
+
+def _update_cuts(
+    record: LabRecord, change: Callable[[tuple[Cut, ...]], tuple[Cut, ...]]
+) -> tuple[Cut, ...]:
+    with locked(_lock_path(record)):
+        before = records.cuts(record.state_dir)
+        after = change(before)
+        if record.fabric == NETNS:
+            from lab.net.netns.rewiring import rewire  # imported late: it loads the netlink library
+
+            rewire(record, before, after)
+        elif record.fabric == COMPOSE:
+            from lab.containers.faults import rewire as rewire_containers
+
+            rewire_containers(record, after)
+        else:
+            _set_in_relay(record, after)
+        records.write_cuts(record.state_dir, after)
+    return after
+
+
+def _set_in_relay(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
+    request_relay(record, {"do": "hurt", "faults": dump(link_faults(record, cuts))})
+
+
+def link_faults(record: LabRecord, cuts: tuple[Cut, ...]) -> list[Fault]:
+    """Translate cuts into faults on the links between hosts."""
+    known = listeners(record)
+    return [fault for one in cuts for fault in faults_of(one, known)]
+
+
+def listeners(record: LabRecord) -> list[Listener]:
+    """Return the listeners whose ports identify the traffic classes; none on loopback without a
+    relay.
+    """
+    if record.fabric == NETNS:
+        return detours.class_listeners(DEFAULT_PORTS)
+    if not record.relays:
+        return []
+    return load(json.loads((record.state_dir / "relay.json").read_text(encoding="utf-8")))
+
+
+def _lock_path(record: LabRecord) -> Path:
+    return record.state_dir / "cuts.lock"
+
+
+def describe_cut(one: Cut) -> str:
+    """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
+    direction = {"both": "with", "out": "to", "in": "from"}[one.way]
+    scope = (f", class {one.kind}" if one.kind else "") + (f", port {one.port}" if one.port else "")
+    share = "" if one.share >= 1.0 else f", {one.share * 100:g}% of packets"
+    rate = f", limited to {exact_bit_rate(one.rate_bytes_per_s)}" if one.rate_bytes_per_s else ""
+    delay = f", delayed by {one.delay_s * 1000:g} ms" if one.delay_s else ""
+    where = f"{one.host} {direction} {one.peer or 'all hosts'} on {one.network}"
+    return f"{where}{scope}{share}{rate}{delay}"
+
+
+def cuts_as_data(active: tuple[Cut, ...]) -> list[dict[str, object]]:
+    return [asdict(one) for one in active]

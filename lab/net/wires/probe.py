@@ -1,0 +1,161 @@
+"""Selection of the links to measure, and comparison of each measurement with the link's
+settings.
+"""
+
+import os
+import time
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from lab.errors import LabError
+from lab.home import LabRecord
+from lab.net.links.impairment import CLEAN
+from lab.net.links.measured import Measured, compare_with_settings, starved_processes
+from lab.net.netns import records
+from lab.net.relay.client import request_relay
+from lab.net.relay.faults import NetworkPath
+from lab.net.relay.network import NetworkModel
+from lab.net.relay.plan import PROBES
+from lab.net.wires import faults as network_faults
+from lab.net.wires.probing import Endpoint, Probe
+from lab.process.procfs import run_queue_wait_s
+from lab.topology.marked_yaml import did_you_mean
+from lab.topology.networks import CLASSES, TrafficClass
+from lab.topology.topology import load_topology
+
+MAX_TRIES = 3
+RELAY = "the relay"
+
+
+@dataclass(frozen=True, slots=True)
+class LinkMeasurement:
+    """The measurement of one direction of a link, and which of its values match the settings."""
+
+    path: NetworkPath
+    kind: TrafficClass
+    probe: Probe
+    measured: Measured
+    as_set: dict[str, bool]
+    sent_bytes: int | None
+    received_bytes: int | None
+    """The bytes of this class that the relay counted at each end; None if it does not count
+    them.
+    """
+
+    late: tuple[str, ...]
+    """The processes that were short of CPU time, which makes a mismatch inconclusive.
+
+    Empty if all values match, since those are valid regardless.
+    """
+
+    def as_data(self) -> dict[str, Any]:
+        return {
+            **asdict(self.path),
+            "class": self.kind.value,
+            "set": asdict(self.probe.impairment),
+            "measured": {**asdict(self.measured), "loss": self.measured.loss},
+            "as_set": self.as_set,
+            "sent_bytes": self.sent_bytes,
+            "received_bytes": self.received_bytes,
+            "valid": not self.late,
+            "late": list(self.late),
+        }
+
+
+def select_probes(
+    record: LabRecord, network: str | None, class_name: str | None
+) -> list[tuple[NetworkPath, TrafficClass, Probe]]:
+    """Return a probe for each direction of each link between nodes that has an impairment, or for
+    all links of `network` if it is given.
+    """
+    topology = load_topology(record.topology_path)
+    if network is not None and network not in topology.networks:
+        known = did_you_mean(network, topology.networks)
+        raise LabError(f"unknown network {network!r}: {known}")
+    if class_name is not None and class_name not in CLASSES:
+        raise LabError(f"unknown traffic class {class_name!r}: {did_you_mean(class_name, CLASSES)}")
+    if class_name is not None and record.fabric == network_faults.NETNS:
+        raise LabError("the netns fabric can measure only unclassified traffic: omit --class")
+    default_class = "client" if record.fabric == network_faults.NETNS else "migration"
+    kind = TrafficClass(class_name or default_class)
+    wires = NetworkModel(topology)
+    wires.set_faults(network_faults.link_faults(record, records.cuts(record.state_dir)), 0.0)
+    found = []
+    for path in wires.paths():
+        impairment = wires.path_impairment(path, kind)
+        if not {path.sender, path.receiver} <= topology.nodes.keys():
+            continue
+        if path.network == network or (network is None and impairment != CLEAN):
+            ends = (
+                _endpoint(record, path.sender, path.network),
+                _endpoint(record, path.receiver, path.network),
+            )
+            found.append((path, kind, Probe(*ends, PROBES[kind], impairment)))
+    return found
+
+
+def _endpoint(record: LabRecord, node: str, network: str) -> Endpoint:
+    one = record.node(node)
+    address = one.addresses[network]
+    behind = {listener.address: listener.behind for listener in network_faults.listeners(record)}
+    return Endpoint(address, behind.get(address, address), one.namespace)
+
+
+def measure(
+    record: LabRecord, chosen: list[tuple[NetworkPath, TrafficClass, Probe]]
+) -> Iterator[LinkMeasurement]:
+    """Run the probes one at a time, since they share links.
+
+    Retry one that was short of CPU time.
+    """
+    for path, kind, probe in chosen:
+        row = _measure_once(record, path, kind, probe)
+        for _ in range(MAX_TRIES - 1):
+            if row.late:
+                row = _measure_once(record, path, kind, probe)
+        yield row
+
+
+def _measure_once(
+    record: LabRecord, path: NetworkPath, kind: TrafficClass, probe: Probe
+) -> LinkMeasurement:
+    pids = {"hvlab": os.getpid()}
+    if record.relays:
+        pids[RELAY] = record.relays[0].pid
+    begun_s, before = time.monotonic(), _relay_counters(record, path, kind)
+    waited = {name: run_queue_wait_s(pid) for name, pid in pids.items()}
+    measured = probe.measure()
+    waited = {name: run_queue_wait_s(pid) - waited[name] for name, pid in pids.items()}
+    elapsed_s, after = time.monotonic() - begun_s, _relay_counters(record, path, kind)
+    passed = {name: after[name] - before[name] for name in after}
+    timers = {"hvlab": (probe.timers.late, probe.timers.count)}
+    if passed:
+        timers[RELAY] = passed["late"], passed["delivered"]
+    found = compare_with_settings(probe.impairment, measured)
+    return LinkMeasurement(
+        path=path,
+        kind=kind,
+        probe=probe,
+        measured=measured,
+        as_set=found,
+        sent_bytes=passed.get("out"),
+        received_bytes=passed.get("in"),
+        late=() if all(found.values()) else starved_processes(timers, waited, elapsed_s),
+    )
+
+
+def _relay_counters(record: LabRecord, path: NetworkPath, kind: TrafficClass) -> dict[str, int]:
+    """Return the relay's counters for a class at both ends of a link; empty without a relay."""
+    if not record.relays:
+        return {}
+    reply = request_relay(record, {"do": "counters"})
+    found = {"late": reply["late"], "delivered": reply["delivered"]}
+    if record.fabric == network_faults.NETNS or path.network not in record.relays[0].networks:
+        return found
+    found.update({"out": 0, "in": 0})
+    for row in reply["wires"]:
+        end = path.sender if row["way"] == "out" else path.receiver
+        if (row["network"], row["host"], row["kind"]) == (path.network, end, kind.value):
+            found[row["way"]] = row["delivered_bytes"]
+    return found

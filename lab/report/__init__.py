@@ -1,0 +1,1 @@
+"""HTML reports of benchmarks, scenarios and the fault matrix. Start with `page.py`."""

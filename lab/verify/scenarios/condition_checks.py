@@ -1,0 +1,62 @@
+"""Static checks that find conditions which can never hold, such as unknown names."""
+
+from lab.topology.marked_yaml import did_you_mean
+from lab.verify.scenarios.conditions import (
+    COMPARE,
+    AttemptEnded,
+    Comparison,
+    Condition,
+    RunsOn,
+    StepReached,
+)
+from lab.verify.scenarios.script import Script
+from protocol.units import plural
+
+MIGRATING_COMMANDS = ("migrate", "drain", "stop-node")
+"""Commands that can start a migration."""
+
+MIGRATION_METRICS = ("blackout", "rounds", "round", "sent")
+
+
+def check_satisfiable(condition: Condition, script: Script) -> str:
+    """Return why the condition can never hold in this script, or an empty string if it can."""
+    migrations = sum(line.text.startswith("migrate ") for line in script.lines)
+    match condition:
+        case RunsOn(vm, node):
+            vms = [line.text.split()[1] for line in script.lines if line.text.startswith("vm ")]
+            for name, known in ((vm, vms), (node, (*script.nodes, *script.spares))):
+                if name not in known:
+                    return f"unknown name {name!r}: {did_you_mean(name, known)}"
+        case AttemptEnded(attempt) if (
+            not script.has_command("drain") and not 1 <= attempt <= migrations
+        ):
+            return (
+                f"there is no attempt {attempt}: the script requests "
+                f"{plural(migrations, 'migration')}"
+            )
+        case StepReached(attempt) if not (
+            attempt and any(map(script.has_command, MIGRATING_COMMANDS))
+        ):
+            return f"the script starts no migration, so there is no attempt {attempt}"
+        case Comparison(metric) if metric in MIGRATION_METRICS and not (
+            migrations or script.has_command("drain")
+        ):
+            return f"the script starts no migration, so {metric!r} is never measured"
+        case Comparison(metric, operator, bound):
+            limit = _upper_limit(metric, script)
+            values = [0.0, min(bound, limit), max(0.0, bound - 1), limit]
+            if not any(COMPARE[operator](value, bound) for value in values if value <= limit):
+                return f"{metric} is never {operator} {bound:g}"
+    return ""
+
+
+def _upper_limit(metric: str, script: Script) -> float:
+    """Return the largest value that the metric can have in this script."""
+    match metric:
+        case "sent":
+            return 1.0
+        case "members":
+            return float(len(script.nodes) + len(script.spares))
+        case "running":
+            return float(sum(line.text.startswith("vm ") for line in script.lines))
+    return float("inf")

@@ -1,0 +1,229 @@
+"""The parser for scenario scripts. The syntax is in docs/reference/scenarios.md.
+
+`lab.verify.scenarios.simulated.runner` runs a script in simulation, and
+`lab.verify.scenarios.live.runner` on real processes.
+"""
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from lab.verify.scenarios.aliases import standard_form, standard_setting
+from lab.verify.scenarios.expectations import Expectation, parse_expectation
+from lab.verify.scenarios.triggers import Trigger, parse_trigger
+from protocol.names import Step, VolumeName
+
+STEPS = {step.value: step for step in Step}
+SETTING_KEYS = (
+    "nodes",
+    "volumes",
+    "mode",
+    "coordinator-host",
+    "grace",
+    "personality",
+    "noise",
+    "seed",
+)
+
+WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
+"""Matches `CONDITIONS: COMMAND`. A colon inside quotes does not end the conditions."""
+
+
+class ScriptError(ValueError):
+    """An error in a script. `line` counts from 1."""
+
+    def __init__(self, line: int, message: str) -> None:
+        super().__init__(message)
+        self.line = line
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A command and when it runs: in seconds after the cluster formed, at a migration step, or on a
+    trigger.
+    """
+
+    when: float | Step | Trigger
+    text: str
+    number: int = 1
+    """The line number in the file."""
+
+    @property
+    def command(self) -> list[str]:
+        """The tokens in standard form, whichever aliases the script uses."""
+        return standard_form(self.text.split())
+
+    @property
+    def repeats(self) -> bool:
+        """Whether its trigger has an `every`, `times` or `chance` modifier."""
+        return isinstance(self.when, Trigger) and not self.when.is_one_shot
+
+
+@dataclass(frozen=True, slots=True)
+class Script:
+    """A parsed script."""
+
+    settings: Mapping[str, str]
+    lines: tuple[Line, ...]
+    has_verbose_log: bool
+    """Whether the log also shows views and the witness's holder. Any `with` line turns this on."""
+
+    any_node_vms: frozenset[str] = frozenset()
+    """VMs whose placement depends on a race, so that live and simulated runs may differ."""
+
+    expectations: tuple[Expectation, ...] = ()
+    setting_lines: Mapping[str, int] = field(default_factory=dict)
+    """The line number of each key of `settings`."""
+
+    description: str = ""
+    """The comment in the first line."""
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return tuple(f"node{number}" for number in range(1, int(self.settings["nodes"]) + 1))
+
+    @property
+    def volumes(self) -> tuple[VolumeName, ...]:
+        """The shared volumes on the SAN. Each VM gets a disk on one of them."""
+        count = int(self.settings.get("volumes", "0"))
+        return tuple(VolumeName(f"Volume{number}") for number in range(1, count + 1))
+
+    @property
+    def seed(self) -> int:
+        """The default seed of the simulation."""
+        return int(self.settings.get("seed", "0"))
+
+    @property
+    def steps(self) -> frozenset[Step]:
+        """The migration steps that trigger a command."""
+        line_steps = frozenset(line.when for line in self.lines if isinstance(line.when, Step))
+        return line_steps.union(*(trigger.steps for trigger in self.triggers))
+
+    @property
+    def expectation_texts(self) -> frozenset[str]:
+        """The text of each `expect` line."""
+        return frozenset(expectation.text for expectation in self.expectations)
+
+    @property
+    def limits_blackouts(self) -> bool:
+        """Whether an expectation bounds the blackout."""
+        return any(expectation.limits_blackouts for expectation in self.expectations)
+
+    @property
+    def needs_clients(self) -> bool:
+        """Whether clients must send requests to the VMs during the run."""
+        return any(expectation.needs_clients for expectation in self.expectations)
+
+    @property
+    def triggers(self) -> tuple[Trigger, ...]:
+        return tuple(line.when for line in self.lines if isinstance(line.when, Trigger))
+
+    def has_command(self, *tokens: str) -> bool:
+        """Return whether any command, in standard form, begins with these tokens."""
+        return any(tuple(line.command[: len(tokens)]) == tokens for line in self.lines)
+
+    @property
+    def spares(self) -> tuple[str, ...]:
+        """Nodes that the script adds and that are not initial members."""
+        added = [" ".join(line.command[1:]) for line in self.lines if _is_add(line)]
+        return tuple(node for node in dict.fromkeys(added) if node not in self.nodes)
+
+
+def _is_add(line: Line) -> bool:
+    return line.command[0] == "add"
+
+
+def parse(text: str) -> Script:
+    """Parse a script. Raises ScriptError for the first invalid line."""
+    settings, setting_lines = {"nodes": "3"}, dict[str, int]()
+    lines: list[Line] = []
+    expectations: list[Expectation] = []
+    any_node_vms = set[str]()
+    for number, raw in enumerate(text.splitlines(), 1):
+        tokens = raw.partition("#")[0].split(maxsplit=1)
+        if not tokens:
+            continue
+        try:
+            if not raw.replace("\t", " ").isprintable():
+                raise ValueError("the line contains a non-printable character")
+            if len(tokens) == 1:
+                raise ValueError(
+                    f"incomplete line {tokens[0]!r}: expected a time or trigger, followed by a "
+                    "command"
+                )
+            match tokens[0], tokens[1].strip():
+                case "with", rest:
+                    pairs = _parse_settings(rest)
+                    settings.update(pairs)
+                    setting_lines.update(dict.fromkeys(pairs, number))
+                case "any-node" | "anywhere", rest:
+                    any_node_vms.update(rest.split())
+                case "expect", rest:
+                    expectations.append(parse_expectation(_tokenize(rest), rest, number))
+                case when, rest:
+                    lines.append(parse_line(when, rest, number))
+        except ValueError as exc:
+            raise ScriptError(number, str(exc)) from exc
+    first = text.partition("\n")[0]
+    description = (
+        first.removeprefix("#").strip()
+        if first.startswith("#")
+        else "The cluster is healthy at the end."
+    )
+    return Script(
+        settings,
+        tuple(lines),
+        bool(setting_lines),
+        frozenset(any_node_vms),
+        tuple(expectations),
+        setting_lines,
+        description,
+    )
+
+
+def parse_line(when: str, rest: str, number: int = 1) -> Line:
+    """Parse a command line from its first token and the remainder.
+
+    Raises ValueError on invalid syntax.
+    """
+    return Line(*_parse_when(when, rest), number)
+
+
+def _parse_settings(rest: str) -> dict[str, str]:
+    tokens = rest.split()
+    if len(tokens) % 2:
+        raise ValueError(f"missing value in 'with {rest}': expected pairs such as nodes 3")
+    pairs = dict(map(standard_setting, tokens[::2], tokens[1::2]))
+    if unknown := sorted(pairs.keys() - set(SETTING_KEYS)):
+        raise ValueError(
+            f"unknown setting {', '.join(unknown)}: expected one of {', '.join(SETTING_KEYS)}"
+        )
+    return pairs
+
+
+def _parse_when(when: str, rest: str) -> tuple[float | Step | Trigger, str]:
+    """Return the time, step or trigger of a line, and its command."""
+    if when == "when":
+        found = WHEN.fullmatch(rest)
+        if found is None:
+            raise ValueError(f"missing command in 'when {rest}': write it after a colon")
+        return parse_trigger(_tokenize(found[1])), found[2]
+    if when in STEPS:
+        return STEPS[when], rest
+    try:
+        return float(when), rest
+    except ValueError:
+        raise ValueError(
+            f"invalid time {when!r}: expected seconds, a step such as S6, or when CONDITION:"
+        ) from None
+
+
+def _tokenize(text: str) -> list[str]:
+    """Split text into tokens.
+
+    A quoted string is one token, and operators such as < need no spaces.
+    """
+    lexer = shlex.shlex(text, posix=True, punctuation_chars="<=>")
+    lexer.whitespace_split = True
+    return list(lexer)

@@ -1,0 +1,206 @@
+"""Static validation of a script: unknown commands and names, times out of order, and conditions
+that can never hold.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from lab.faults.clock_control import CLOCK_RATES
+from lab.topology.marked_yaml import did_you_mean
+from lab.topology.parts import WITNESS_KINDS
+from lab.topology.san import SAN
+from lab.topology.values import check_name
+from lab.verify.scenarios.aliases import NAMED_CUTS, OLD_VERBS, SHORTHANDS, SYNONYMS, standard_form
+from lab.verify.scenarios.condition_checks import check_satisfiable
+from lab.verify.scenarios.script import Line, Script, ScriptError
+from lab.verify.scenarios.triggers import Trigger
+from protocol.names import Personality, QuorumMode
+from protocol.suggestions import closest_match
+
+NODES_MAX, VOLUMES_MAX = 16, 8
+DURATION_MAX_S = 3600.0
+COORDINATOR_HOSTS = ("c1", "c2")
+COORDINATOR = "coordinator"
+MODES = tuple(mode.value for mode in QuorumMode)
+PERSONALITIES = tuple(one.value for one in Personality)
+NOISE = ("off", "on")
+
+COMMANDS = (
+    *("vm NEW on NODE", "start VM", "stop VM", "save VM", "kill-guest VM", "migrate VM to NODE"),
+    "cancel",
+    *("add NODE", "drain NODE", "resume NODE", "stop-node NODE", "start-node NODE", "evict NODE"),
+    *("kill PROGRAM", "restart PROGRAM", "pause PROGRAM", "pause-agent PROGRAM", "unpause PROGRAM"),
+    *("takeover coordinator", "storage-fails NODE", "cut-witness NODE"),
+    *("witness down", "witness up"),
+    *("cut HOST HOST", "isolate NODE", "partition HOSTS HOSTS", "partition HOSTS HOSTS HOSTS"),
+    *("move VOLUME to NODE", "redirect VOLUME", "direct VOLUME"),
+    *("drop-outbound NODE", "drop-inbound NODE", "heal CUT", "heal CUT CUT", "heal CUT CUT CUT"),
+    *("quorum MODE", "weight NODE NUMBER", "set NAME=NUMBER", "force-quorum NODE", "sync"),
+    *("stop-cluster", "start-cluster", "failback NODE", "offline VOLUME", "online VOLUME"),
+    "clock NODE RATE",
+)
+"""The syntax of each command. Upper-case tokens are placeholders."""
+
+UNDOES = {"restart": ("kill",), "unpause": ("pause", "pause-agent")}
+"""The commands of which one must precede `restart` or `unpause`."""
+
+
+@dataclass
+class _CheckState:
+    """The lab's state after the lines that have been checked so far."""
+
+    script: Script
+    has_witness: bool
+    vms: set[str] = field(default_factory=set)
+    cuts: set[tuple[str, ...]] = field(default_factory=set)
+    faulted: dict[str, str] = field(default_factory=dict)
+    """For each program that is currently killed or paused, the verb that did it."""
+
+    time_s: float = 0.0
+
+    def valid_values(self, placeholder: str) -> tuple[str, ...]:
+        """Return the valid values of a placeholder. An empty result allows any value."""
+        nodes = (*self.script.nodes, *self.script.spares)
+        hosts = (*nodes, *COORDINATOR_HOSTS)
+        san = (SAN,) if self.script.volumes else ()
+        return {
+            "NODE": nodes,
+            "PROGRAM": (*nodes, COORDINATOR, *san),
+            "HOST": (*hosts, *san),
+            "VOLUME": self.script.volumes or ("no volumes (add 'with volumes 1')",),
+            "HOSTS": hosts,
+            "MODE": MODES,
+            "VM": tuple(sorted(self.vms)) or ("no VMs yet",),
+        }.get(placeholder, ())
+
+
+def find_error(script: Script) -> ScriptError | None:
+    """Return the first error in the script, or None."""
+    return next(_find_errors(script), None)
+
+
+def _find_errors(script: Script) -> Iterator[ScriptError]:
+    for key, message in _check_settings(script):
+        yield ScriptError(script.setting_lines.get(key, 1), message)
+    state = _CheckState(script, has_witness=script.settings.get("mode") in WITNESS_KINDS)
+    for line in script.lines:
+        found = (*_check_when(line, state), *_check_command(line.text, state))
+        yield from (ScriptError(line.number, message) for message in found)
+    for expectation in script.expectations:
+        if message := check_satisfiable(expectation.condition, script):
+            yield ScriptError(expectation.line, f"'expect {expectation.text}': {message}")
+
+
+def _check_settings(script: Script) -> Iterator[tuple[str, str]]:
+    """Yield the key and an error message for each invalid `with` setting."""
+    settings = script.settings
+    if not settings["nodes"].isdecimal() or not 1 <= int(settings["nodes"]) <= NODES_MAX:
+        yield "nodes", f"invalid number of nodes {settings['nodes']!r}: expected 1 to {NODES_MAX}"
+        return
+    volumes = settings.get("volumes", "0")
+    if not volumes.isdecimal() or int(volumes) > VOLUMES_MAX:
+        yield "volumes", f"invalid number of volumes {volumes!r}: expected 0 to {VOLUMES_MAX}"
+        return
+    for key, tokens in (("mode", MODES), ("personality", PERSONALITIES), ("noise", NOISE)):
+        if key in settings and settings[key] not in tokens:
+            yield key, f"invalid {key} {settings[key]!r}: {did_you_mean(settings[key], tokens)}"
+    if not settings.get("grace", "1").replace(".", "", 1).isdecimal():
+        yield "grace", f"invalid grace period {settings['grace']!r}: expected a number of seconds"
+    if not settings.get("seed", "0").isdecimal():
+        yield "seed", f"invalid seed {settings['seed']!r}: expected a whole number"
+    hosts = (*script.nodes, *COORDINATOR_HOSTS)
+    if (host := settings.get("coordinator-host", hosts[0])) not in hosts:
+        yield "coordinator-host", f"invalid coordinator-host {host!r}: {did_you_mean(host, hosts)}"
+
+
+def _check_when(line: Line, state: _CheckState) -> Iterator[str]:
+    match line.when:
+        case Trigger(conditions):
+            yield from filter(None, (check_satisfiable(one, state.script) for one in conditions))
+        case float(when_s):
+            if not 0 <= when_s <= DURATION_MAX_S:
+                yield f"the time must be 0 to {DURATION_MAX_S:g} s after the cluster has formed"
+            elif when_s < state.time_s:
+                yield f"{when_s:g} s is in the past: an earlier line runs at {state.time_s:g} s"
+            state.time_s = max(state.time_s, when_s)
+
+
+def _check_command(command: str, state: _CheckState) -> Iterator[str]:
+    tokens = standard_form(command.split())
+    forms = [form.split() for form in (*COMMANDS, *SHORTHANDS)]
+    candidates = [form for form in forms if form[0] == tokens[0]]
+    form = next((form for form in candidates if _matches(form, tokens)), None)
+    if not candidates:
+        verbs = dict.fromkeys(form[0] for form in forms)
+        typo = closest_match(tokens[0], [*verbs, *SYNONYMS, *OLD_VERBS])
+        hint = did_you_mean(tokens[0], [typo] if typo else verbs)
+        yield f"unknown command {command!r}: {hint}"
+    elif form is None:
+        expected = " or ".join(" ".join(form) for form in candidates)
+        yield f"invalid command {command!r}: expected {expected}"
+    else:
+        yield from (f"{command!r}: {message}" for message in _check_arguments(form, tokens, state))
+
+
+def _matches(form: Sequence[str], tokens: Sequence[str]) -> bool:
+    return len(form) == len(tokens) and all(
+        placeholder.isupper() or placeholder == token
+        for placeholder, token in zip(form, tokens, strict=True)
+    )
+
+
+def _check_arguments(
+    form: Sequence[str], tokens: Sequence[str], state: _CheckState
+) -> Iterator[str]:
+    for placeholder, token in zip(form, tokens, strict=True):
+        known = state.valid_values(placeholder)
+        for part in token.split(",") if placeholder == "HOSTS" else (token,):
+            if known and part not in known:
+                yield f"unknown name {part!r}: {did_you_mean(part, known)}"
+        number = token.partition("=")[2] if placeholder == "NAME=NUMBER" else token
+        if placeholder.endswith("NUMBER") and not number.isdecimal():
+            yield f"invalid number {number!r}"
+        if placeholder == "RATE" and not _is_clock_rate(token):
+            yield f"invalid clock rate {token!r}: expected {CLOCK_RATES[0]} to {CLOCK_RATES[1]}"
+    yield from _check_sequence(tokens, state)
+
+
+def _is_clock_rate(token: str) -> bool:
+    low, high = CLOCK_RATES
+    return token.replace(".", "", 1).isdecimal() and low <= float(token) <= high
+
+
+def _check_sequence(tokens: Sequence[str], state: _CheckState) -> Iterator[str]:
+    """Check that the earlier lines allow this command, and apply it to `state`."""
+    match tokens:
+        case ["vm", name, *_]:
+            state.vms.add(name)
+            try:
+                check_name(name)
+            except ValueError as exc:
+                yield str(exc)
+            if name != name.lower():
+                yield f"invalid name {name!r}: scenarios are written in lower case"
+        case ["quorum", mode]:
+            state.has_witness = mode in WITNESS_KINDS
+        case ["witness" | "cut-witness", _] if not state.has_witness:
+            yield (
+                "the lab has no witness: add a setting such as 'with mode "
+                f"{QuorumMode.DISK_ONLY.value}'"
+            )
+        case ["cut", one, other] if SAN in (one, other) and (
+            one not in (*state.script.nodes, *state.script.spares)
+        ):
+            yield f"only nodes have paths to the SAN: write 'cut NODE {SAN}'"
+        case [verb, _] if verb in NAMED_CUTS:
+            state.cuts.add(tuple(tokens))
+        case ["cut" | "isolate" | "partition", *names]:
+            state.cuts.add(tuple(names))
+        case ["heal", *names] if tuple(names) not in state.cuts:
+            yield "no earlier line makes a cut with these names"
+        case ["kill" | "pause" | "pause-agent" as how, target]:
+            state.faulted[target] = how
+        case ["restart" | "unpause" as how, target] if (
+            state.faulted.pop(target, "") not in UNDOES[how]
+        ):
+            yield f"there is no earlier {' or '.join(UNDOES[how])} to undo"

@@ -1,0 +1,46 @@
+"""The VM switch's entry point: `python -m lab.vmswitch LAB_FOLDER`.
+
+A worker runs it. It detaches at once, so that it survives the faults of that worker's node, and
+exits if the lab already has a switch.
+"""
+
+import argparse
+import fcntl
+import os
+import sys
+from pathlib import Path
+
+from lab.net.vmswitch.config import NAME, write_process
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        prog="python -m lab.vmswitch",
+        description="Connect the network adapters and consoles of a lab's Linux guests.",
+    )
+    parser.add_argument("folder", type=Path, help="the lab's folder")
+    folder: Path = parser.parse_args().folder
+    os.umask(0o077)
+    try:
+        lock = os.open(folder / f"{NAME}.lock", os.O_WRONLY | os.O_CREAT)
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        log = os.open(folder / "logs" / f"{NAME}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    except BlockingIOError:
+        return 0
+    except OSError as error:
+        sys.stderr.write(f"{NAME}: {error}\n")
+        return 1
+    if os.fork():
+        return 0
+    write_process(folder, os.getpid())  # before leaving the node's session: it is never unowned
+    os.setsid()
+    for output in (sys.stdout, sys.stderr):
+        os.dup2(log, output.fileno())
+
+    from lab.net.vmswitch.io.program import run
+
+    return run(folder)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,1 @@
+"""Downloads the packages, builds the image and keeps it in the cache."""

@@ -1,0 +1,64 @@
+import pytest
+
+from coordinator.vms import vm_checks
+from protocol.names import Fill, VmName, VmSpec, Workload
+from protocol.units import exact_size
+from tests.coordinator.ground import spec
+from tests.coordinator.stage import NODE_BYTES, Stage
+
+
+@pytest.mark.parametrize(
+    ("size", "words"),
+    [
+        (0, ("0 bytes", "at least 4096")),
+        (-4096, ("-4096 bytes", "at least 4096")),
+        (1, ("1 byte ", "use 4096.")),
+        (5000, ("5000 bytes", "use 4096 or 8192.")),
+        (
+            NODE_BYTES + 4096,
+            (exact_size(NODE_BYTES + 4096), f"largest has {exact_size(NODE_BYTES)}", "at most"),
+        ),
+    ],
+)
+def test_memory_that_no_vm_can_have_is_refused(size: int, words: tuple[str, ...]) -> None:
+    refusal = vm_checks.check_spec(Stage().state, spec(size))
+
+    assert refusal is not None
+    assert refusal.status == 422
+    assert all(word in refusal.message for word in words), refusal.message
+    assert "4096 or 4096" not in refusal.message
+
+
+@pytest.mark.parametrize(("rate", "working_set"), [(-1, 0), (0, -1), (0, 8 * 4096 + 1)])
+def test_a_workload_that_does_not_fit_its_vm_is_refused(rate: int, working_set: int) -> None:
+    work = Workload("hotspot", rate, working_set)
+    refusal = vm_checks.check_spec(Stage().state, VmSpec(8 * 4096, work, Fill.ZERO, 1))
+
+    assert refusal is not None
+    assert refusal.code == "bad-workload"
+    assert "0 to 32768 bytes" in refusal.message
+
+
+def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
+    state = Stage().state
+    for size in (4096, 8192, NODE_BYTES - 4096, NODE_BYTES):
+        assert vm_checks.check_spec(state, spec(size)) is None
+
+
+def test_names_are_short_and_plain() -> None:
+    for name in ("sql01", "SQL-01_a.b", "x" * 64, "a b", "ü"):
+        assert vm_checks.check_vm_name(VmName(name)) is None
+    for name in ("", "a/b", "x" * 65, "a ", "sql01\n", "a\tb"):
+        refusal = vm_checks.check_vm_name(VmName(name))
+        assert refusal is not None, name
+        assert "letters, digits" in refusal.message
+
+
+def test_a_guest_that_keeps_its_work_on_a_disk_needs_one() -> None:
+    refusal = vm_checks.check_spec(
+        Stage().state, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
+    )
+
+    assert refusal is not None
+    assert (refusal.status, refusal.code) == (422, "no-disk")
+    assert "the VM has none: give it a disk on a shared volume" in refusal.message

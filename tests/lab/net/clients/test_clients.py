@@ -1,0 +1,97 @@
+import socket
+import threading
+import zlib
+from collections.abc import Callable
+
+import numpy as np
+
+from agent.guests.http_requests import parse_request
+from agent.guests.keys import KeyValueStore
+from agent.guests.pages import PAGE_WORDS
+from agent.guests.requests import ReceivedTotals, RequestContext
+from lab.net.clients.clients import Client, close, run_load
+from lab.net.clients.dialects import LINES, WEB, Dialect
+
+
+def answered(
+    answer: Callable[[int, bytes], bytes], words: Dialect = LINES
+) -> tuple[tuple[Client, ...], threading.Thread]:
+    """One client, and somebody at the other end who answers lines until it is gone."""
+    ours, theirs = socket.socketpair()
+    ours.setblocking(False)
+
+    def serve() -> None:
+        heard, lines = b"", 0
+        with theirs:
+            while line := theirs.recv(4096):
+                heard, lines = heard + line, lines + 1
+                theirs.send(answer(lines, heard))
+
+    thread = threading.Thread(target=serve)
+    thread.start()
+    return (Client(ours, words),), thread
+
+
+def right(lines: int, heard: bytes) -> bytes:
+    return b"%d %d %08x\n" % (lines, len(heard), zlib.crc32(heard))
+
+
+def test_every_answer_is_checked_and_the_longest_wait_is_told() -> None:
+    clients, thread = answered(right)
+    seen = run_load(clients, 0.1)
+    close(clients)
+    thread.join()
+    assert seen.errors == ()
+    assert seen.answers == clients[0].expected.requests > 0
+    assert seen.gap_s(0.5) == seen.gap_s(1.0) == clients[0].gap_s > 0
+
+
+def test_nobody_is_asked_any_more_once_it_is_enough() -> None:
+    clients, thread = answered(right)
+    enough = threading.Event()
+    timer = threading.Timer(0.05, enough.set)
+    timer.start()
+    seen = run_load(clients, 60.0, enough)
+    close(clients)
+    thread.join()
+    timer.join()
+    assert seen.errors == ()
+    assert seen.answers > 0
+
+
+def test_pages_are_checked_as_well_whatever_the_epoch_is() -> None:
+    memory = np.zeros((1, PAGE_WORDS), np.uint64)
+
+    def page(requests: int, heard: bytes) -> bytes:
+        request = parse_request(heard)
+        assert request is not None
+        known = ReceivedTotals(requests, len(heard), zlib.crc32(heard))
+        return request.respond(RequestContext(known, requests, 0, KeyValueStore(memory)))
+
+    clients, thread = answered(page, WEB)
+    seen = run_load(clients, 0.1)
+    close(clients)
+    thread.join()
+    assert seen.errors == ()
+    assert seen.answers > 0
+
+
+def test_a_guest_that_hangs_up_is_trouble_and_the_others_go_on() -> None:
+    ours, theirs = socket.socketpair()
+    theirs.close()
+    others, thread = answered(right)
+    clients = (Client(ours), *others)
+    seen = run_load(clients, 0.1)
+    close(clients)
+    thread.join()
+    assert len(seen.errors) == 1
+    assert seen.answers > 0
+
+
+def test_a_byte_that_the_guest_has_not_heard_is_trouble() -> None:
+    clients, thread = answered(lambda lines, heard: right(lines, heard[lines // 3 :]))
+    seen = run_load(clients, 1.0)
+    close(clients)
+    thread.join()
+    assert len(seen.errors) == 1
+    assert ", expected " in seen.errors[0]

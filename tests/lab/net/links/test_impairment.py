@@ -1,0 +1,60 @@
+import pytest
+
+from lab.net.links.impairment import CLEAN, Impairment, impairment_between, nic_impairments
+from lab.topology.topology import builtin, parse_topology
+
+LAB = """\
+name: small
+networks:
+  lan: {subnet: 10.0.1.0/24, rate: 1Gbit/s, delay: 1ms, loss: 1%}
+  free: {subnet: 10.0.2.0/24}
+nodes:
+  node1: {networks: {lan: {rate: 100Mbit/s, loss: 0}, free: }, site: east}
+  node2: {site: west}
+  node3: {site: west}
+sites:
+  east: {wan: {rate: 200Mbit/s, delay: 5ms, jitter: 1ms, loss: 50%}}
+  west: {wan: {delay: 3ms, loss: 50%}}
+"""
+
+
+def test_a_nic_does_to_what_it_sends_what_the_file_says() -> None:
+    sent = nic_impairments(parse_topology(LAB))
+
+    assert sent["node1", "lan"] == Impairment(12_500_000, 0.001)
+    assert sent["node2", "lan"] == Impairment(125_000_000, 0.001, loss=0.01)
+    assert sent["coordinator", "free"].is_clean
+    assert all(one.is_clean for one in nic_impairments(builtin("demo")).values())
+
+
+def test_between_two_sites_a_packet_passes_both_wans() -> None:
+    topology = parse_topology(LAB)
+
+    assert impairment_between(topology, "lan", "node2", "node3") == Impairment(
+        125_000_000, 0.001, loss=0.01
+    )
+    assert impairment_between(topology, "free", "node1", "node2") == Impairment(
+        25_000_000, 0.008, 0.001, 0.75
+    )
+    assert impairment_between(topology, "lan", "node2", "node1") == Impairment(
+        12_500_000, 0.009, 0.001, 1 - 0.99 * 0.25
+    )
+    assert impairment_between(topology, "free", "node1", "coordinator").delay_s == 0.005
+
+
+def test_what_is_behind_nothing_stays_as_it_is() -> None:
+    rough = Impairment(10, 0.3, 0.1, 0.3, 0.1, 0.2, 0.3, True, 5, 6)
+    assert rough.combine(CLEAN) == rough == CLEAN.combine(rough)
+
+
+@pytest.mark.parametrize(
+    ("words", "says"),
+    [
+        ({"loss": 1.5}, "between 0 and 1"),
+        ({"delay_s": -1.0}, "must be 0 or more"),
+        ({"jitter_s": 0.1}, "arrive before they are sent"),
+    ],
+)
+def test_an_impairment_that_cannot_be_is_refused(words: dict[str, float], says: str) -> None:
+    with pytest.raises(ValueError, match=says):
+        Impairment(**words)  # type: ignore[arg-type]

@@ -1,0 +1,59 @@
+from dataclasses import replace
+
+import pytest
+
+from lab.net.links.impairment import Impairment
+from lab.net.links.measured import Measured, compare_with_settings, starved_processes
+
+SET = Impairment(rate_bytes_per_s=25_000_000, delay_s=0.04, loss=0.1)
+SEEN = Measured(
+    sent=1000, heard=900, datagram_bytes=50, delay_s=0.0405, rate_bytes_per_s=24_500_000.0
+)
+
+
+def test_what_is_near_enough_to_what_was_set_is_as_it_was_set() -> None:
+    assert compare_with_settings(SET, SEEN) == {"loss": True, "delay": True, "rate": True}
+
+
+@pytest.mark.parametrize(
+    ("figure", "seen"),
+    [
+        ("rate", {"rate_bytes_per_s": 26_300_000.0}),
+        ("delay", {"delay_s": 0.0421}),
+        ("delay", {"delay_s": 0.0379}),
+        ("loss", {"heard": 900 - 29}),
+        ("loss", {"heard": 900 + 29}),
+    ],
+)
+def test_each_figure_is_judged_alone(figure: str, seen: dict[str, float]) -> None:
+    found = compare_with_settings(SET, replace(SEEN, **seen))  # type: ignore[arg-type]
+    assert [name for name, good in found.items() if not good] == [figure]
+
+
+def test_a_connection_fills_its_wire_unless_something_is_lost() -> None:
+    slower = replace(SEEN, rate_bytes_per_s=23_700_000.0)
+    assert compare_with_settings(SET, slower)["rate"]
+    assert not compare_with_settings(replace(SET, loss=0.0), slower)["rate"]
+
+
+def test_a_slow_wire_may_take_the_time_of_the_datagram_itself_at_both_ends() -> None:
+    slow = Impairment(rate_bytes_per_s=12_500)
+    assert compare_with_settings(slow, replace(SEEN, heard=1000, delay_s=0.008))["delay"]
+    assert not compare_with_settings(slow, replace(SEEN, heard=1000, delay_s=0.0001))["delay"]
+
+
+def test_a_wire_on_which_nothing_is_lost_loses_nothing_and_a_cut_one_all() -> None:
+    assert not compare_with_settings(Impairment(), replace(SEEN, heard=999))["loss"]
+    assert compare_with_settings(Impairment(cut=True), replace(SEEN, heard=0)) == {"cut": True}
+    assert compare_with_settings(Impairment(cut=True), SEEN) == {"cut": False}
+
+
+@pytest.mark.parametrize(
+    ("late_timers", "waited_s", "who"),
+    [(50, 0.05, ()), (51, 0.0, ("the relay",)), (0, 0.06, ("the relay",))],
+)
+def test_a_few_late_timers_and_short_waits_are_no_starved_machine(
+    late_timers: int, waited_s: float, who: tuple[str, ...]
+) -> None:
+    timers = {"hvlab": (0, 0), "the relay": (late_timers, 1000)}
+    assert starved_processes(timers, {"hvlab": 0.0, "the relay": waited_s}, 1.0) == who

@@ -1,0 +1,98 @@
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.net.links.impairment import Impairment
+from lab.net.links.link import Link
+from lab.net.links.queues import Packet, Share, shares_of
+from lab.topology.networks import TrafficClass
+from lab.topology.topology import builtin
+
+HEARTBEAT, CSV, MIGRATION = (
+    TrafficClass.HEARTBEAT,
+    TrafficClass.CSV,
+    TrafficClass.MIGRATION,
+)
+RATE = 10**6
+SIZE = 1000
+
+
+def carried(
+    shares: dict[TrafficClass, Share],
+    seconds: int = 4,
+    wanted: tuple[TrafficClass, ...] = (CSV, MIGRATION),
+) -> dict[TrafficClass, float]:
+    """Bytes per second of each class, while each of `wanted` has more to send than fits."""
+    link = Link(Impairment(RATE), shares, backlog_bytes=10**12)
+    for _ in range(2 * RATE * seconds // SIZE):
+        for kind in wanted:
+            link.offer(Packet(None, SIZE, kind), 0.0)
+    link.deliver(float(seconds))
+    return {kind: link.counters[kind].delivered_bytes / seconds for kind in TrafficClass}
+
+
+def test_the_higher_priority_takes_all_and_the_lower_what_is_left() -> None:
+    got = carried({CSV: Share(priority=5), MIGRATION: Share(priority=1)})
+    assert got[CSV] == pytest.approx(RATE, rel=0.01)
+    assert got[MIGRATION] == 0
+
+
+def test_equals_share_equally() -> None:
+    got = carried({})
+    assert got[CSV] == pytest.approx(got[MIGRATION], rel=0.01)
+
+
+@settings(max_examples=10, deadline=None)
+@given(st.integers(1, 50), st.integers(1, 50))
+def test_weights_share_in_their_proportion(one: int, other: int) -> None:
+    got = carried({CSV: Share(weight=one), MIGRATION: Share(weight=other)}, 2)
+    assert got[CSV] / RATE == pytest.approx(one / (one + other), abs=0.01)
+    assert got[CSV] + got[MIGRATION] == pytest.approx(RATE, rel=0.01)
+
+
+@settings(max_examples=10, deadline=None)
+@given(st.integers(RATE // 100, RATE - 1))
+def test_a_minimum_is_kept_below_the_highest_priority(minimum: int) -> None:
+    shares = {CSV: Share(priority=7), MIGRATION: Share(minimum_bytes_per_s=minimum)}
+    got = carried(shares)
+    assert got[MIGRATION] == pytest.approx(minimum, rel=0.02, abs=2 * SIZE)
+    assert got[CSV] + got[MIGRATION] == pytest.approx(RATE, rel=0.01)
+
+
+def test_a_maximum_is_kept_on_an_idle_wire_and_others_take_the_rest() -> None:
+    shares = {MIGRATION: Share(priority=7, maximum_bytes_per_s=RATE / 4)}
+    assert carried(shares, wanted=(MIGRATION,))[MIGRATION] == pytest.approx(RATE / 4, rel=0.01)
+    assert carried(shares)[CSV] == pytest.approx(RATE * 3 / 4, rel=0.01)
+
+
+def test_a_heartbeat_waits_for_one_packet_at_most_however_full_the_wire_is() -> None:
+    shares = {HEARTBEAT: Share(priority=7), MIGRATION: Share(priority=1)}
+    link = Link(Impairment(RATE), shares, backlog_bytes=10**12)
+    for _ in range(3000):
+        link.offer(Packet(None, 9000, MIGRATION), 0.0)
+    waited = []
+    for number in range(1, 100):
+        sent_s = number * 0.0531
+        link.deliver(sent_s)
+        link.offer(Packet(sent_s, 200, HEARTBEAT), sent_s)
+        arrived = link.deliver(sent_s + 0.02)
+        waited += [one.at_s - sent_s for one in arrived if one.packet.kind is HEARTBEAT]
+    assert len(waited) == 99
+    assert max(waited) <= (9000 + 200) / RATE + 1e-9
+
+
+def test_a_class_that_was_idle_does_not_make_up_for_it_later() -> None:
+    link = Link(Impairment(RATE), {}, backlog_bytes=10**12)
+    for _ in range(4000):
+        link.offer(Packet(None, SIZE, CSV), 0.0)
+    link.deliver(2.0)
+    for _ in range(2000):
+        link.offer(Packet(None, SIZE, MIGRATION), 2.0)
+    link.deliver(3.0)
+    assert link.counters[MIGRATION].delivered_bytes == pytest.approx(RATE / 2, rel=0.01)
+
+
+def test_the_classes_of_a_topology_become_shares() -> None:
+    shares = shares_of(builtin("one-wire").networks["lan"])
+    assert shares[HEARTBEAT] == Share(7, 1, 250_000, 0)
+    assert shares[MIGRATION].priority == 1

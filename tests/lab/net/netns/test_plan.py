@@ -1,0 +1,97 @@
+import ipaddress
+
+import pytest
+
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns.naming import OPERATORS, Names
+from lab.net.netns.plan import Plan, hosts, layout_of, plan, port_of, unsupported_reason
+from lab.topology.topology import Topology, builtin, builtin_names, parse_topology
+
+TINY = """
+name: tiny
+networks:
+  wire: {subnet: 10.0.1.0/24%s}
+  csv: {subnet: 10.0.2.0/28, mtu: 9000, loss: 1%%}
+nodes: {n1: , n2: }
+%s
+"""
+
+
+def tiny(words: str = "", more: str = "") -> Topology:
+    return parse_topology(TINY % (words, more))
+
+
+def planned(topology: Topology) -> Plan:
+    return plan(topology, Names("3f2a"), "hvlab:mark", "169.254.77", DEFAULT_PORTS)
+
+
+@pytest.mark.parametrize("name", builtin_names())
+def test_every_name_and_address_of_a_plan_is_there_once(name: str) -> None:
+    made = planned(builtin(name))
+    wires = (*made.nics, made.outside)
+    assert len({one.port for one in wires}) == len(wires)
+    assert len({(one.namespace, one.name) for one in wires}) == len(wires)
+    assert len({one.address for one in wires}) == len(wires)
+    assert all(len(one.name) <= 15 and len(one.port) <= 15 for one in wires)
+    assert all(ord("!") <= ord(sign) <= ord("~") for one in wires for sign in one.name)
+
+
+def test_addresses_are_those_of_the_topologys_own_subnets() -> None:
+    topology = builtin("demo")
+    layout = layout_of(topology, planned(topology), DEFAULT_PORTS)
+    for given in (*layout.nodes.values(), *layout.coordinators.values()):
+        for network, address in given.items():
+            assert ipaddress.ip_address(address) in topology.networks[network].subnet
+
+
+def test_everybody_has_a_namespace_and_only_coordinators_are_on_the_operators_wire() -> None:
+    topology = builtin("san-two-nodes")
+    made = planned(topology)
+    layout = layout_of(topology, made, DEFAULT_PORTS)
+    assert set(layout.namespaces) == set(hosts(topology))
+    reached = {one.host for one in made.nics if one.bridge == OPERATORS}
+    assert reached == set(topology.all_coordinators)
+    assert layout.loop == "169.254.77.1"
+    assert list(layout.api_addresses.values()) == ["169.254.77.2"]
+    assert all(OPERATORS not in given for given in layout.coordinators.values())
+
+
+def test_a_nic_has_what_the_topology_says_of_it() -> None:
+    words = "nodes: {n1: {networks: {csv: {mtu: 1400}, wire: {rate: 10Mbit/s}}}, n2: }"
+    made = planned(parse_topology(TINY.replace("nodes: {n1: , n2: }", words) % ("", "")))
+    nics = {(one.host, one.network): one for one in made.nics}
+    assert [nics[host, "csv"].mtu for host in ("n1", "n2")] == [1400, 9000]
+    assert nics["n1", "csv"].loss == pytest.approx(0.01)
+    limited, free = nics["n1", "wire"].shape, nics["n2", "wire"].shape
+    assert (limited is not None and limited.rate, free) == (1_250_000, None)
+    assert {bridge.name: bridge.mtu for bridge in made.bridges}["csv"] == 9000
+
+
+def test_ports_are_found_by_names_without_a_plan() -> None:
+    topology = builtin("demo")
+    made = planned(topology)
+    for one in made.nics:
+        if one.bridge != OPERATORS:
+            assert port_of(topology, one.host, one.network) == one.port
+
+
+@pytest.mark.parametrize(
+    ("words", "more", "said"),
+    [
+        (", rate: 1Gbit/s, duplex: half", "", "half duplex"),
+        (", rate: 40Gbit/s", "", "rates above 34Gbit/s"),
+    ],
+)
+def test_what_this_fabric_cannot_do_is_refused_with_the_one_that_can(
+    words: str, more: str, said: str
+) -> None:
+    refused = unsupported_reason(tiny(words, more))
+    assert refused is not None
+    assert said in refused
+    assert "loopback" in refused
+
+
+@pytest.mark.parametrize("name", builtin_names())
+def test_nothing_is_said_against_what_it_can(name: str) -> None:
+    if not any(one.duplex == "half" for one in builtin(name).networks.values()):
+        assert unsupported_reason(builtin(name)) is None

@@ -1,0 +1,123 @@
+import pytest
+
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns.cuts import Cut
+from lab.net.netns.naming import Names
+from lab.net.netns.plan import plan
+from lab.net.netns.relayed import mark, rate_warnings, relay_topology, relayed_paths, rules
+from lab.net.netns.shaping import RATE_MAX, Shape
+from lab.net.netns.wiring import LinkConfig, LinkEnd, link_config
+from lab.net.relay.faults import NetworkPath
+from lab.net.relay.network import NetworkModel
+from lab.topology.networks import TrafficClass
+from lab.topology.topology import Topology, builtin, parse_topology
+
+TOPOLOGY = parse_topology("""
+name: small
+networks:
+  lan: {subnet: 10.0.1.0/24}
+  fast: {subnet: 10.0.2.0/24, rate: 1Gbit/s, loss: 1%, classes: {csv: {priority: 3}}}
+  late: {subnet: 10.0.3.0/24, rate: 1Gbit/s}
+coordinator: {networks: [lan]}
+nodes: {n1: {networks: {lan: , fast: , late: {delay: 5ms, rate: 100Mbit/s}}}, n2: , n3: }
+""")
+
+
+def wired(*cuts: Cut, topology: Topology = TOPOLOGY) -> LinkConfig:
+    made = plan(topology, Names("3f2a"), "", "169.254.77", DEFAULT_PORTS)
+    return link_config(topology, made, cuts, DEFAULT_PORTS)
+
+
+def changed(*cuts: Cut) -> dict[LinkEnd, Shape | None]:
+    """The ends that these faults shape otherwise."""
+    before, after = wired().shapes, wired(*cuts).shapes
+    return {end: after[end] for end in after if after[end] != before[end]}
+
+
+def test_only_what_the_kernel_cannot_do_takes_the_detour() -> None:
+    assert relayed_paths(TOPOLOGY, (), DEFAULT_PORTS) == (
+        NetworkPath("late", "n1", "n2"),
+        NetworkPath("late", "n1", "n3"),
+    )
+    wires = NetworkModel(relay_topology(TOPOLOGY))
+    whole = wires.path_impairment(NetworkPath("late", "n1", "n2"), TrafficClass.CLIENT)
+    assert (whole.delay_s, whole.rate_bytes_per_s) == (0.005, 0)
+
+
+def test_between_sites_everything_takes_the_detour_and_within_one_nothing() -> None:
+    ways = relayed_paths(builtin("stretched"), (), DEFAULT_PORTS)
+    seen = {(way.sender, way.receiver) for way in ways}
+    assert ("node1", "node3") in seen
+    assert ("node1", "coordinator") in seen
+    assert ("node1", "node2") not in seen
+
+
+def test_every_way_has_a_mark_of_its_own_that_fits_into_a_frames() -> None:
+    topology = builtin("sixteen-nodes")
+    ways = list(NetworkModel(topology).paths())
+    marks = {mark(topology, way) for way in ways}
+    assert len(marks) == len(ways)
+    assert all(0 < one < 1 << 32 for one in marks)
+    (rule,) = rules(TOPOLOGY, [NetworkPath("lan", "n1", "n2")])
+    assert (rule.in_port, rule.out_port, rule.mark) == ("p.1.1", "p.2.1", 1101 << 16 | 1201)
+
+
+def test_a_delay_takes_the_ways_that_it_names_to_the_relay_and_leaves_the_rest_alone() -> None:
+    delay = Cut(host="n1", network="lan", peer="n2", way="out", delay_s=0.02)
+    now = wired(delay)
+    assert set(now.detours) - set(wired().detours) == {NetworkPath("lan", "n1", "n2")}
+    assert [fault.impairment.delay_s for fault in now.faults] == [0.02]
+    assert changed(delay) == {}
+
+
+def test_what_is_cut_or_lost_is_dropped_before_anything_takes_the_detour() -> None:
+    cut = Cut(host="n2", network="late", way="in")
+    marks = [rule.mark for rule in wired(cut, Cut(host="n1", network="late", delay_s=1)).rules]
+    assert marks[0] == 0
+    assert marks == sorted(marks, key=bool)
+
+
+def test_the_rate_of_a_whole_nic_is_the_kernels_each_way_by_itself() -> None:
+    ends = changed(Cut(host="n1", network="lan", way="out", rate_bytes_per_s=1_000_000))
+    assert {end.interface: shape and shape.rate for end, shape in ends.items()} == {
+        "lan": 1_000_000
+    }
+    both = changed(Cut(host="n1", network="lan", rate_bytes_per_s=1_000_000))
+    assert {end.interface for end in both} == {"lan", "p.1.1"}
+
+
+def test_a_fault_makes_no_wire_faster_than_its_topology_and_keeps_its_classes() -> None:
+    assert changed(Cut(host="n1", network="late", rate_bytes_per_s=125_000_000)) == {}
+    ends = changed(Cut(host="n1", network="fast", way="out", rate_bytes_per_s=1_000_000))
+    (shape,) = ends.values()
+    assert shape is not None
+    assert len(shape.classes) == len(TrafficClass) + 1
+
+
+@pytest.mark.parametrize("words", [{"kind": "migration"}, {"port": 6600}])
+def test_a_class_is_slowed_alone(words: dict[str, str]) -> None:
+    cut = Cut.from_dict(
+        {"host": "n1", "network": "lan", "way": "out", "rate_bytes_per_s": 10**6, **words}
+    )
+    (shape,) = changed(cut).values()
+    assert shape is not None
+    assert shape.rate == RATE_MAX
+    assert sorted({leaf.ceiling for leaf in shape.classes}) == [10**6, RATE_MAX]
+    assert sum(leaf.ceiling == 10**6 for leaf in shape.classes) == 1
+
+
+def test_the_rate_between_two_hosts_alone_is_the_relays() -> None:
+    cut = Cut(host="n1", network="lan", peer="n2", rate_bytes_per_s=1_000_000)
+    assert changed(cut) == {}
+    assert [fault.impairment.rate_bytes_per_s for fault in wired(cut).faults] == [1_000_000] * 2
+
+
+def test_a_rate_that_no_relay_carries_is_told_where_packets_are_delayed_and_nowhere_else() -> None:
+    words = "rate: 10Gbit/s, subnet: 10.0"
+    topology = parse_topology(
+        f"name: fast\nnetworks: {{far: {{delay: 1ms, {words}.1.0/24}}, near: {{{words}.2.0/24}}}}\n"
+        "nodes: {n1: , n2: }"
+    )
+    (remark,) = rate_warnings(topology)
+    assert remark.startswith("far: 10Gbit/s exceeds")
+    assert rate_warnings(TOPOLOGY) == ()

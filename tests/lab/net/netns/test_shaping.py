@@ -1,0 +1,89 @@
+from lab.net.fabric.layout import DEFAULT_PORTS
+from lab.net.netns.shaping import (
+    BURST_S_MAX,
+    ETHERTYPE_ARP,
+    PACKET_MAX,
+    RATE_MIN,
+    TCP,
+    UDP,
+    Match,
+    Shape,
+    ShapedClass,
+    ports_of,
+    shape,
+)
+from lab.topology.networks import MTU_MAX, Queue, TrafficClass
+
+GBIT = 125_000_000
+MTU = 1500
+
+
+def shaped(**queues: Queue) -> Shape:
+    return shape(GBIT, queues, MTU, DEFAULT_PORTS)
+
+
+def leaf(of: Shape, kind: TrafficClass) -> ShapedClass:
+    transport, port = ports_of(kind, DEFAULT_PORTS)
+    minor = next(m.minor for m in of.matches if (m.transport, m.port) == (transport, port))
+    return next(one for one in of.classes if one.minor == minor)
+
+
+def test_a_wire_without_classes_has_one_queue_for_all() -> None:
+    whole = shaped()
+    assert [one.ceiling for one in whole.classes] == [GBIT]
+    assert whole.matches == ()
+
+
+def test_the_highest_priority_goes_first() -> None:
+    whole = shaped(heartbeat=Queue(priority=7), migration=Queue(priority=1))
+    assert leaf(whole, TrafficClass.HEARTBEAT).prio == 0
+    assert leaf(whole, TrafficClass.MIGRATION).prio == 6
+    assert leaf(whole, TrafficClass.CSV).prio == 7
+
+
+def test_a_minimum_is_promised_and_a_maximum_is_never_exceeded() -> None:
+    whole = shaped(migration=Queue.model_validate({"minimum": "250Mbit/s", "maximum": "500Mbit/s"}))
+    one = leaf(whole, TrafficClass.MIGRATION)
+    assert (one.guaranteed_rate, one.ceiling) == (GBIT // 4, GBIT // 2)
+    assert leaf(whole, TrafficClass.CSV).ceiling == GBIT
+
+
+def test_a_maximum_below_the_least_promise_is_kept() -> None:
+    slow = Queue.model_validate({"maximum": "8kbit/s"})
+    assert leaf(shaped(csv=slow), TrafficClass.CSV).guaranteed_rate == 1000
+
+
+def test_the_slowest_wire_has_no_burst_that_is_too_long_for_the_kernel() -> None:
+    csv = Queue.model_validate({"maximum": "8bit/s"})
+    whole = shape(RATE_MIN, {"csv": csv}, MTU_MAX, DEFAULT_PORTS)
+    assert whole.burst <= BURST_S_MAX * RATE_MIN
+    assert all(one.burst <= BURST_S_MAX * one.guaranteed_rate for one in whole.classes)
+
+
+def test_weights_are_shares_of_turns_in_which_the_largest_packet_fits() -> None:
+    whole = shaped(csv=Queue(weight=3), migration=Queue(weight=1))
+    heavy, light = leaf(whole, TrafficClass.CSV), leaf(whole, TrafficClass.MIGRATION)
+    assert heavy.quantum == 3 * light.quantum
+    assert light.quantum >= PACKET_MAX
+    assert heavy.prio == light.prio
+
+
+def test_a_class_is_told_by_its_transport_as_well_as_by_its_port() -> None:
+    assert ports_of(TrafficClass.HEARTBEAT, DEFAULT_PORTS) == (UDP, 3343)
+    assert ports_of(TrafficClass.MANAGEMENT, DEFAULT_PORTS) == (TCP, 3343)
+
+
+def test_who_asks_for_an_address_goes_with_those_who_go_first() -> None:
+    whole = shaped(heartbeat=Queue(priority=7))
+    first = leaf(whole, TrafficClass.HEARTBEAT).minor
+    assert Match(minor=first, ethertype=ETHERTYPE_ARP) in whole.matches
+
+
+def test_packets_are_short_on_a_slow_wire_so_that_a_heartbeat_need_not_wait_for_long() -> None:
+    slow = shape(1_250_000, {}, MTU, DEFAULT_PORTS)
+    assert slow.packet_bytes / slow.rate < 0.003
+    assert shaped().packet_bytes <= PACKET_MAX
+
+
+def test_a_slow_wire_takes_a_whole_packet_of_the_largest_mtu() -> None:
+    assert shape(1000, {}, 9000, DEFAULT_PORTS).packet_bytes > 9000

@@ -1,0 +1,51 @@
+from lab.net.fabric.layout import Ports
+from lab.net.links.impairment import Impairment
+from lab.net.netns.cuts import Cut
+from lab.net.relay.faults import (
+    Fault,
+    NetworkPath,
+    classes_of,
+    dump,
+    faults_of,
+    impairments_by_path,
+    load,
+)
+from lab.net.relay.plan import network_listeners
+from lab.topology.networks import TrafficClass
+
+ADDRESSES = {"a": "127.9.1.1", "b": "127.9.1.2", "coordinator": "127.9.1.250"}
+DOORS = list(network_listeners("lan", ADDRESSES, {"a", "b"}, Ports()))
+THERE, BACK = NetworkPath("lan", "a", "b"), NetworkPath("lan", "b", "a")
+
+
+def test_a_port_means_every_class_that_travels_by_it() -> None:
+    assert classes_of(Cut(host="a", network="lan", port=3343), DOORS) == (
+        TrafficClass.HEARTBEAT,
+        TrafficClass.MANAGEMENT,
+    )
+    nothing = Cut(host="a", network="lan", port=3343, kind="csv")
+    assert classes_of(nothing, DOORS) == ()
+    assert list(faults_of(nothing, DOORS)) == []
+
+
+def test_a_way_is_seen_from_whose_wire_it_is() -> None:
+    for way, hit in (("both", {THERE, BACK}), ("out", {THERE}), ("in", {BACK})):
+        cut = Cut(host="a", network="lan", way=way)  # type: ignore[arg-type]
+        assert set(impairments_by_path(faults_of(cut, DOORS), [THERE, BACK])) == hit
+
+
+def test_faults_of_one_way_add_up_and_one_class_has_what_all_have_and_its_own() -> None:
+    cuts = [
+        Cut(host="a", network="lan", way="out", delay_s=0.02),
+        Cut(host="b", network="lan", way="in", delay_s=0.01),
+        Cut(host="a", network="lan", way="out", share=0.1, kind="heartbeat"),
+    ]
+    faults = [fault for cut in cuts for fault in faults_of(cut, DOORS)]
+    hurt = impairments_by_path(faults, [THERE, BACK])[THERE]
+    assert hurt.all_classes == Impairment(delay_s=0.03)
+    assert hurt.by_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
+
+
+def test_faults_are_read_as_they_were_written() -> None:
+    faults = [Fault("lan", "a", "", Impairment(cut=True), (TrafficClass.CSV,))]
+    assert load(dump(faults)) == faults

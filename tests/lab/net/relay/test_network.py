@@ -1,0 +1,36 @@
+import pytest
+
+from lab.net.links.impairment import Impairment
+from lab.net.relay.faults import Fault, NetworkPath
+from lab.net.relay.network import NetworkModel
+from lab.topology.networks import TrafficClass
+from lab.topology.topology import builtin
+
+
+def test_between_two_sites_packets_pass_the_wans_and_within_one_they_do_not() -> None:
+    wires = NetworkModel(builtin("stretched"))
+    far, near = NetworkPath("csv", "node1", "node3"), NetworkPath("csv", "node1", "node2")
+    assert wires.path_impairment(far, TrafficClass.CSV) == Impairment(125_000_000, 0.005, 0.0004)
+    assert wires.is_clean(near, TrafficClass.CSV)
+    wires.offer(far, b"content", "node3", 1.0)
+    assert list(wires.deliver(1.0)) == []
+    ((to, content, delivery),) = wires.deliver(2.0)
+    assert (to, content) == ("node3", b"content")
+    assert delivery.at_s == pytest.approx(1.005, abs=0.0005)
+
+
+def test_a_fault_that_comes_or_goes_leaves_the_others_on_the_same_way_alone() -> None:
+    wires = NetworkModel(builtin("demo"))
+    way = NetworkPath("csv", "node1", "node2")
+    slow = Fault("csv", "node1", "", Impairment(delay_s=1.0))
+    held = Fault("csv", "", "node2", Impairment(cut=True), (TrafficClass.MIGRATION,))
+    assert wires.set_faults([slow, held], 0.0) == 7
+    wires.offer(way, b"pages", "held", 0.0, kind=TrafficClass.MIGRATION, is_stream=True)
+    wires.offer(way, b"beat", "late", 0.0, kind=TrafficClass.HEARTBEAT)
+    wires.set_faults([slow, held, Fault("csv", "node3", "", Impairment(loss=1.0))], 0.5)
+    assert [to for to, _, _ in wires.deliver(0.9)] == []
+    assert [(to, one.at_s) for to, _, one in wires.deliver(5.0)] == [("late", 1.0)]
+    wires.set_faults([slow], 5.0)
+    assert [(to, one.at_s) for to, _, one in wires.deliver(9.0)] == [("held", 6.0)]
+    assert wires.set_faults([], 9.0) == 0
+    assert wires.is_clean(way, TrafficClass.MIGRATION)

@@ -1,0 +1,247 @@
+"""Clients of a VM that moves: whatever breaks, wherever, each byte is heard once, in its turn.
+
+The relay's port and the adapter of a real guest talk over a cable that carries so many bytes and is
+then cut. What must come out is written down beside them without any of it.
+"""
+
+import itertools
+import random
+import zlib
+from collections.abc import Callable, Iterable, Iterator
+
+import numpy as np
+import pytest
+
+from agent.guests.service import ConnectionPages, Service
+from agent.network.proxy import ProxiedClients
+from agent.network.tcp_state import CONNECTION_SLOTS, ECHO_PORT
+from lab.net.relay.ports import Port
+from protocol.codec import encode_frame
+from protocol.framing import FrameReader
+from protocol.messages import Message, TunnelData, TunnelOpen, TunnelResumed
+from protocol.names import PAGE_BYTES, Epoch, Workload
+
+TEXTS = (b"one\ntwo\n", b"a longer line\nand half")
+ROUNDS_MAX = 400
+
+
+def right_answers(text: bytes) -> bytes:
+    """What the guest says to a client that says `text`."""
+    ends = [place + 1 for place, byte in enumerate(text) if byte == ord("\n")]
+    answers = (
+        b"%d %d %08x\n" % (line, end, zlib.crc32(text[:end])) for line, end in enumerate(ends, 1)
+    )
+    return b"".join(answers)
+
+
+class Cable:
+    """Carries messages as bytes, both ways, until `left` of them have passed; then none."""
+
+    def __init__(self, left: int) -> None:
+        self.left = left
+        self._ends = {"up": FrameReader(), "down": FrameReader()}
+
+    def carry(self, way: str, messages: Iterable[Message]) -> list[Message]:
+        said = b"".join(map(encode_frame, messages))[: max(0, self.left)]
+        self.left -= len(said)
+        return self._ends[way].feed(said)
+
+
+class Vm:
+    """A guest and its memory, and the adapter that it has at the moment."""
+
+    def __init__(self) -> None:
+        self.memory = np.zeros((1024, PAGE_BYTES // 8), np.uint64)
+        self.pages = ConnectionPages(self.memory)
+        self.epoch = 0
+        self.boot()
+
+    def boot(self) -> None:
+        self.adapter = ProxiedClients()
+        self.guest = Service(Workload("service"), self.memory, self.adapter)
+        self.guest.boot(1)
+        self.epoch += 1
+
+    def stand_and_go(self) -> None:
+        """At the same node or another one: all that it takes lies in the pages."""
+        self.pages.store(self.adapter.serialize(self.pages.room_bytes))
+        self.adapter = ProxiedClients(self.pages.load())
+        self.guest = Service(Workload("service"), self.memory, self.adapter)
+
+
+class Client:
+    def __init__(self, port: Port, text: bytes) -> None:
+        self.number, self.port = port.add_client(ECHO_PORT), port
+        self.end = port.ends[self.number]
+        self.text, self.heard, self.is_over = text, b"", False
+
+    def talk(self, most: int) -> None:
+        said, self.text = self.text[:most], self.text[most:]
+        if said:
+            self.end.write(said)
+        elif not self.text:
+            self.end.write_eof()
+        while (data := self.end.read(7)) is not None and not self.is_over:
+            self.heard += data
+            if not data:
+                self.is_over = True
+                self.end.close()
+        self.port.mark_pending(self.number)
+
+
+def talk(
+    port: Port, vm: Vm, clients: list[Client], lengths: Iterator[int], cut: Callable[[Vm], None]
+) -> int:
+    """Until everybody has heard all; `cut` happens to the VM with each end of a cable. How many
+    bytes the last cable has carried.
+    """
+    cable, length = None, 0
+    for _ in range(ROUNDS_MAX):
+        if cable is None or cable.left <= 0:
+            if cable is not None:
+                port.unplug()
+                cut(vm)
+            length = next(lengths)
+            cable = Cable(length)
+            plug = TunnelOpen("", Epoch(vm.epoch), 2.0, vm.adapter.on_tunnel_open())
+            assert not port.rejection_reason(plug, 1.0)
+            answer, lost = port.plug(plug)
+            assert not lost
+            for one in cable.carry("down", [answer]):
+                assert isinstance(one, TunnelResumed)
+                vm.adapter.on_resumed(one)
+        for client in clients:
+            client.talk(8)
+        for one in cable.carry("down", port.pending_messages()):
+            assert isinstance(one, TunnelData)
+            vm.adapter.on_segment(one)
+        vm.guest.step(100)
+        for one in cable.carry("up", vm.adapter.outgoing()):
+            assert isinstance(one, TunnelData)
+            port.on_message(one)
+        if all(client.is_over for client in clients) and not port.ends:
+            return length - cable.left
+    raise AssertionError(f"they never came to an end: {[client.heard for client in clients]}")
+
+
+def check(cut: Callable[[Vm], None], lengths: Iterator[int]) -> int:
+    port, vm = Port(), Vm()
+    clients = [Client(port, text) for text in TEXTS]
+    used = talk(port, vm, clients, lengths, cut)
+    assert [client.heard for client in clients] == list(map(right_answers, TEXTS))
+    return used
+
+
+def only_the_cable(vm: Vm) -> None:
+    """The guest runs on, and says what it has to say."""
+    vm.guest.step(100)
+
+
+@pytest.mark.parametrize("cut", [Vm.stand_and_go, only_the_cable])
+def test_a_cut_behind_any_byte_loses_nothing_and_repeats_nothing(cut: Callable[[Vm], None]) -> None:
+    whole = check(cut, itertools.repeat(1 << 20))
+    for length in range(1, whole + 1):
+        check(cut, itertools.chain([length], itertools.repeat(1 << 20)))
+
+
+@pytest.mark.parametrize("seed", range(50))
+def test_cables_that_break_again_and_again_bring_everything_in_the_end(seed: int) -> None:
+    chance = random.Random(seed)
+    lengths = iter(lambda: chance.randint(60, 300), None)
+    check(lambda vm: chance.choice((Vm.stand_and_go, only_the_cable))(vm), lengths)
+
+
+def plugged(port: Port, vm: Vm) -> tuple[int, ...]:
+    """Who is lost when the VM is plugged in."""
+    answer, lost = port.plug(TunnelOpen("", Epoch(vm.epoch), 2.0, vm.adapter.on_tunnel_open()))
+    vm.adapter.on_resumed(answer)
+    return lost
+
+
+def exchange(port: Port, vm: Vm) -> None:
+    for one in tuple(port.pending_messages()):
+        vm.adapter.on_segment(one)
+    vm.guest.step(100)
+    for one in tuple(vm.adapter.outgoing()):
+        port.on_message(one)
+
+
+def test_a_guest_that_was_booted_anew_knows_nobody_but_those_it_is_the_first_to_hear() -> None:
+    port, vm = Port(), Vm()
+    plugged(port, vm)
+    old = Client(port, b"one\n")
+    old.talk(9)
+    exchange(port, vm)
+    old.talk(9)
+    assert old.heard == right_answers(b"one\n")
+    port.unplug()
+    new = Client(port, b"two\n")
+    new.talk(9)
+    vm.boot()
+    assert plugged(port, vm) == (old.number,)
+    exchange(port, vm)
+    new.talk(9)
+    assert new.heard == right_answers(b"two\n")
+
+
+def test_who_hangs_up_while_the_vm_moves_is_gone_afterwards() -> None:
+    port, vm = Port(), Vm()
+    plugged(port, vm)
+    client = Client(port, b"one\n")
+    client.talk(9)
+    exchange(port, vm)
+    port.unplug()
+    client.end.close()
+    port.mark_pending(client.number)
+    vm.stand_and_go()
+    assert plugged(port, vm) == ()
+    for _ in range(3):
+        exchange(port, vm)
+    assert not port.ends
+    assert not vm.adapter.on_tunnel_open()
+
+
+def test_whom_the_guest_has_no_place_for_is_sent_away_and_the_others_are_answered() -> None:
+    port, vm = Port(), Vm()
+    clients = []
+    while not port.is_full:
+        clients.append(Client(port, b"one\n"))
+        clients[-1].talk(9)
+    plugged(port, vm)
+    while not all(client.heard or client.is_over for client in clients):
+        exchange(port, vm)
+        for client in clients:
+            client.talk(9)
+    answered = [client for client in clients if client.heard]
+    assert len(answered) == CONNECTION_SLOTS < len(clients)
+    assert {client.heard for client in answered} == {right_answers(b"one\n")}
+
+
+def test_an_adapter_of_an_older_epoch_or_without_a_lease_is_not_let_in() -> None:
+    port = Port()
+    port.plug(TunnelOpen("", Epoch(5), 10.0, ()))
+    assert "epoch 5" in port.rejection_reason(TunnelOpen("", Epoch(4), 10.0, ()), 1.0)
+    assert "lease has expired" in port.rejection_reason(TunnelOpen("", Epoch(6), 1.0, ()), 1.0)
+    assert not port.rejection_reason(TunnelOpen("", Epoch(5), 10.0, ()), 1.0)
+    assert not port.rejection_reason(
+        TunnelOpen("", Epoch(4), 20.0, ()), 10.0
+    )  # nobody is there any more
+
+
+def test_what_a_frozen_guest_says_after_its_lease_does_not_count() -> None:
+    port = Port()
+    port.plug(TunnelOpen("", Epoch(1), 10.0, ()))
+    assert port.has_valid_lease(9.0)
+    assert not port.has_valid_lease(10.0)
+    port.renew(12.0)
+    assert port.has_valid_lease(10.0)
+
+
+def test_who_has_heard_a_guest_is_not_handed_to_one_that_does_not_know_that() -> None:
+    port = Port()
+    port.plug(TunnelOpen("", Epoch(1), 10.0, ()))
+    client = port.add_client(ECHO_PORT)
+    port.on_message(TunnelData(client, 0, 0, b"welcome"))
+    assert port.ends[client].read(99) == b"welcome"
+    port.unplug()
+    assert port.plug(TunnelOpen("", Epoch(2), 10.0, ()))[1] == (client,)

@@ -1,0 +1,183 @@
+"""A real switch with real worker links. The tests take QEMU's end of each link."""
+
+import asyncio
+import contextlib
+import select
+import socket
+import time
+from dataclasses import dataclass
+from functools import partial
+from ipaddress import IPv4Address
+
+import pytest
+
+from agent.network.io.proxy_adapter import TunnelConfig
+from agent.network.io.switch_link import GuestIdentity, SwitchLink, connect_console, connect_tunnel
+from lab.net.clients.serial_console import SerialConsole
+from lab.net.vmswitch.config import GuestNetwork, socket_path
+from lab.net.vmswitch.forwarding import IPV4
+from lab.net.vmswitch.io.program import VmSwitch
+from protocol.io.clock import boottime
+from protocol.vm_switch import Attach, encode, mac_address
+from tests.support.other_user import ask, needs_other_user, other_users_socket
+
+SUBNET, WEB, CLIENT, THIRD = "10.0.1.0/24", "10.0.1.254", "10.0.1.253", "10.0.1.252"
+
+
+@dataclass
+class Lease:
+    epoch: int
+    left_s: float = 600.0
+
+    def has_lease(self):
+        return self.left_s > 0
+
+    def lease_left_s(self):
+        return self.left_s
+
+
+class Rig:
+    def __init__(self, folder, port):
+        self.folder, self.links = folder, []
+        self.tunnel = TunnelConfig(SUBNET, "127.0.0.1", "127.0.0.1", port)
+
+    def adapter(self, address, lease):
+        return self._link(socket.SOCK_DGRAM, address, lease, partial(connect_tunnel, self.tunnel))
+
+    def serial(self, lease):
+        connect = partial(connect_console, socket_path(self.folder))
+        return self._link(socket.SOCK_STREAM, WEB, lease, connect)
+
+    def _link(self, kind, address, lease, connect):
+        guest = GuestIdentity(address, "vm", f"node{lease.epoch}", is_boot=lease.epoch == 1)
+        self.links.append(SwitchLink(kind, guest, lease, connect))
+        return self.links[-1]
+
+    async def until(self, condition):
+        """Run the workers' loops and the switch until `condition()` is true."""
+        deadline = time.monotonic() + 60
+        while not (result := condition()):
+            assert time.monotonic() < deadline
+            for link in self.links:
+                poll = select.poll()
+                for fd, events in link.watched().items():
+                    poll.register(fd, events)
+                link.service(dict(poll.poll(1)))
+            await asyncio.sleep(0)
+        return result
+
+    async def run(self, link):
+        link.resume()
+        await self.until(lambda: link.is_attached)
+        return link
+
+    async def receive(self, link):
+        await self.until(lambda: has_input(link))
+        return link.qemu_end.recv(65536)
+
+
+def has_input(link):
+    return bool(select.select([link.qemu_end], [], [], 0)[0])
+
+
+def frame(source, destination, text):
+    header = bytes(16) + IPv4Address(destination).packed
+    return mac_address(destination) + mac_address(source) + IPV4 + header + text
+
+
+@pytest.fixture
+async def rig(tmp_path):
+    network = GuestNetwork(
+        name="lan", subnet=SUBNET, address="10.0.1.5", behind="127.0.0.1", port=0
+    )
+    switch = VmSwitch([network], lambda: "")
+    rig = Rig(tmp_path, *await switch.open(socket_path(tmp_path)))
+    yield rig
+    for link in rig.links:
+        link.close()
+    await switch.close()
+
+
+async def test_frames_cross_a_migration_once_and_in_order(rig):
+    client = await rig.run(rig.adapter(CLIENT, Lease(1)))
+    source, target = await rig.run(rig.adapter(WEB, Lease(1))), rig.adapter(WEB, Lease(2))
+    frames = [frame(CLIENT, WEB, b"%d" % number) for number in range(4)]
+    client.qemu_end.send(frames[0])
+    assert await rig.receive(source) == frames[0]
+    client.qemu_end.send(frames[1])
+    await rig.until(lambda: has_input(source))
+    source.quiesce()
+    assert not has_input(source)
+    client.qemu_end.send(frames[2])
+    source.qemu_end.send(last_words := frame(WEB, CLIENT, b"sent just before the pause"))
+    source.detach()
+    assert await rig.receive(client) == last_words
+    client.qemu_end.send(frames[3])
+    target.resume()
+    assert [await rig.receive(target) for _ in range(3)] == frames[1:]
+    assert not has_input(source)
+
+
+async def test_frames_wait_in_the_worker_while_it_has_no_lease(rig):
+    client, third = [await rig.run(rig.adapter(one, Lease(1))) for one in (CLIENT, THIRD)]
+    web = await rig.run(rig.adapter(WEB, lease := Lease(1)))
+    lease.left_s = 0.0  # the switch still believes in the lease
+    web.qemu_end.send(late := frame(WEB, CLIENT, b"late"))
+    for _ in range(3):
+        third.qemu_end.send(marker := frame(THIRD, CLIENT, b"marker"))
+        assert await rig.receive(client) == marker
+    lease.left_s = 600.0
+    assert await rig.receive(client) == late
+
+
+async def test_stale_copy_is_cut_off_and_not_admitted_again(rig, caplog):
+    client = await rig.run(rig.adapter(CLIENT, Lease(1)))
+    stale = await rig.run(rig.adapter(WEB, Lease(1)))
+    current = await rig.run(rig.adapter(WEB, Lease(2)))
+    stale.qemu_end.send(frame(WEB, CLIENT, b"stale"))
+    await rig.until(lambda: "stale epoch 1" in caplog.text)
+    current.qemu_end.send(wanted := frame(WEB, CLIENT, b"current"))
+    assert await rig.receive(client) == wanted
+    assert not has_input(client)
+
+
+async def test_address_outside_the_subnet_is_rejected(rig, caplog):
+    (link := rig.adapter("10.9.9.9", Lease(1))).resume()
+    await rig.until(lambda: "10.9.9.9" in caplog.text)
+    assert not link.is_attached
+
+
+async def test_terminal_gets_scrollback_and_follows_the_guest(rig):
+    source, target = rig.serial(Lease(1)), rig.serial(Lease(2))
+    source.qemu_end.send(b"booted ")
+    await rig.run(source)
+    output, nodes = bytearray(), []
+    console = SerialConsole(rig.folder, WEB)
+    console.send(b"unread ")
+    following = asyncio.create_task(console.follow(output.extend, nodes.append))
+    try:
+        await rig.until(lambda: output == b"booted " and has_input(source))
+        source.quiesce()
+        source.detach()
+        await rig.until(lambda: nodes[-1] == "")
+        console.send(b"typed in the pause")
+        await rig.run(target)
+        typed = b""
+        while not typed.endswith(b"pause"):
+            typed += await rig.receive(target)
+        target.qemu_end.send(b"moved")
+        await rig.until(lambda: output.endswith(b"moved"))
+    finally:
+        following.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await following
+    assert (typed, output) == (b"unread typed in the pause", b"booted moved")
+    assert nodes == ["node1", "", "node2"]
+
+
+@needs_other_user
+async def test_other_user_cannot_attach_an_adapter(rig):
+    address = ("127.0.0.1", rig.tunnel.port)
+    attach = encode(Attach(WEB, "vm", "node1", 1, boottime() + 600, True))
+    assert await asyncio.to_thread(ask, other_users_socket(), address, attach) == b""
+    assert await asyncio.to_thread(ask, socket.socket(), address, attach) == attach

@@ -1,0 +1,123 @@
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from lab.errors import LabError, UnknownNode
+from lab.home import LabRecord, RelayRecord
+from lab.net.fabric.layout import Ports
+from lab.net.fabric.loopback import lay_out
+from lab.net.netns.cuts import Cut, with_cut
+from lab.net.relay.plan import dump, layout_listeners
+from lab.net.wires.faults import build_cuts, build_slowdowns, cut, describe_cut
+from lab.topology.topology import load_topology
+
+TOPOLOGY = """
+name: tiny
+networks:
+  lan: {subnet: 10.0.1.0/24}
+  csv: {subnet: 10.0.2.0/24}
+coordinator: {networks: [lan]}
+nodes: {n1: , n2: {networks: [lan]}}
+"""
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> LabRecord:
+    (tmp_path / "topology.yaml").write_text(TOPOLOGY)
+    return LabRecord(
+        name="tiny",
+        fabric="netns",
+        api="",
+        state_dir=tmp_path,
+        boot_id="",
+        nodes=(),
+        coordinators=(),
+    )
+
+
+def test_without_a_network_every_wire_that_both_are_on_is_meant(lab: LabRecord) -> None:
+    assert [cut.network for cut in build_cuts(lab, "n1")] == ["lan", "csv"]
+    assert [cut.network for cut in build_cuts(lab, "n1", peer="n2")] == ["lan"]
+    assert [cut.network for cut in build_cuts(lab, "coordinator")] == ["lan"]
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ({"network": "cvs"}, "csv"),
+        ({"kind": "heartbeats"}, "heartbeat"),
+        ({"way": "outwards"}, "out"),
+        ({"peer": "n1"}, "no link to itself"),
+        ({"peer": "n2", "network": "csv"}, "no matching network in common with n2"),
+    ],
+)
+def test_what_cannot_be_meant_is_refused_before_anything_is_cut(
+    lab: LabRecord, words: dict[str, str], said: str
+) -> None:
+    with pytest.raises(LabError, match=said):
+        build_cuts(lab, "n1", **words)  # type: ignore[arg-type]
+
+
+def test_a_host_that_is_not_there_is_told_with_those_that_are(lab: LabRecord) -> None:
+    with pytest.raises(UnknownNode, match="n1, n2, coordinator"):
+        build_cuts(lab, "n3")
+
+
+def test_a_lab_without_anything_between_its_programs_says_how_to_get_it(lab: LabRecord) -> None:
+    with pytest.raises(LabError, match=r"hvlab up --relay.*--fabric netns"):
+        build_cuts(replace(lab, fabric="loopback"), "n1")
+
+
+@pytest.mark.live
+def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be_cut(
+    lab: LabRecord,
+) -> None:
+    layout = lay_out(load_topology(lab.topology_path).with_relay(), 9, Ports())
+    (lab.state_dir / "relay.json").write_text(json.dumps(dump(layout_listeners(layout))))
+    relay = RelayRecord(
+        **{"name": "relay", "pid": 1, "start_time": 1, "addresses": {}, "argv": (), "ready": {}},
+        networks=("lan",),
+    )
+    relayed = replace(lab, fabric="loopback", relays=(relay,))
+    with pytest.raises(LabError, match=r"on csv: choose --network lan, or start .* --relay"):
+        cut(relayed, build_cuts(relayed, "n1"))
+    with pytest.raises(LabError, match="no program of the lab listens on port 7000"):
+        cut(relayed, build_cuts(relayed, "n1", network="lan", port=7000))
+    with pytest.raises(LabError, match="port 6600 for heartbeat traffic"):
+        cut(relayed, build_cuts(relayed, "n1", network="lan", kind="heartbeat", port=6600))
+    with pytest.raises(LabError, match="cannot reach the relay"):
+        cut(relayed, build_cuts(relayed, "n1", network="lan", port=6600))
+    assert not (lab.state_dir / "cuts.json").exists()
+
+
+def test_a_wire_in_a_namespace_is_slowed_by_ports_that_tell_a_class(lab: LabRecord) -> None:
+    odd = build_slowdowns(lab, build_cuts(lab, "n1", port=7000), 0, 0.02)
+    with pytest.raises(LabError, match="no program of the lab listens on port 7000"):
+        cut(lab, odd)
+
+
+def test_a_rate_that_the_kernel_cannot_hold_is_refused_with_one_that_it_can(lab: LabRecord) -> None:
+    with pytest.raises(LabError, match="choose at least 2kbit/s"):
+        build_slowdowns(lab, build_cuts(lab, "n1"), 125, 0)
+
+
+def test_a_rate_a_delay_and_a_loss_are_faults_beside_each_other(lab: LabRecord) -> None:
+    relayed = replace(lab, fabric="loopback", relays=(None,))  # type: ignore[arg-type]
+    where = build_cuts(relayed, "n1", network="csv", share=0.1)
+    faults: tuple[Cut, ...] = ()
+    for one in (
+        *where,
+        *build_slowdowns(relayed, where, 1000, 0.02),
+        *build_slowdowns(relayed, where, 2000, 0),
+    ):
+        faults = with_cut(faults, one)
+    assert [(one.rate_bytes_per_s, one.delay_s) for one in faults] == [(0, 0), (0, 0.02), (2000, 0)]
+
+
+def test_a_cut_is_told_in_words() -> None:
+    whole = Cut(host="n1", network="csv")
+    assert describe_cut(whole) == "n1 with all hosts on csv"
+    part = Cut(host="n1", network="csv", peer="n2", way="out", kind="migration", share=0.25)
+    assert describe_cut(part) == "n1 to n2 on csv, class migration, 25% of packets"

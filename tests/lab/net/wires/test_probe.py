@@ -1,0 +1,62 @@
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from lab.errors import LabError
+from lab.home import LabRecord, NodeRecord
+from lab.net.links.impairment import Impairment
+from lab.net.wires.probe import select_probes
+from lab.topology.networks import TrafficClass
+
+TOPOLOGY = """
+name: tiny
+networks:
+  lan: {subnet: 10.0.1.0/24}
+  csv: {subnet: 10.0.2.0/24, loss: 1%}
+nodes: {n1: , n2: }
+"""
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> LabRecord:
+    (tmp_path / "topology.yaml").write_text(TOPOLOGY)
+    nodes = [
+        NodeRecord(
+            **{"name": f"n{host}", "pid": 1, "start_time": 1, "argv": (), "ready": {}},
+            addresses={"lan": f"127.9.1.{host}", "csv": f"127.9.2.{host}"},
+        )
+        for host in (1, 2)
+    ]
+    return LabRecord(
+        name="tiny",
+        fabric="loopback",
+        api="",
+        state_dir=tmp_path,
+        boot_id="",
+        nodes=tuple(nodes),
+        coordinators=(),
+    )
+
+
+def test_ways_between_nodes_on_which_something_is_set_are_measured(lab: LabRecord) -> None:
+    found = select_probes(lab, None, None)
+    ways = [(way.network, way.sender, way.receiver) for way, _, _ in found]
+    assert ways == [("csv", "n1", "n2"), ("csv", "n2", "n1")]
+    assert {probe.impairment for _, _, probe in found} == {Impairment(loss=0.01)}
+
+
+def test_of_a_network_that_is_named_all_ways_are_measured_as_the_class_that_is_named(
+    lab: LabRecord,
+) -> None:
+    found = select_probes(lab, "lan", "heartbeat")
+    assert [kind for _, kind, _ in found] == [TrafficClass.HEARTBEAT] * 2
+
+
+def test_words_that_mean_nothing_are_refused_with_those_that_do(lab: LabRecord) -> None:
+    with pytest.raises(LabError, match="lan"):
+        select_probes(lab, "lam", None)
+    with pytest.raises(LabError, match="heartbeat"):
+        select_probes(lab, None, "heartbeats")
+    with pytest.raises(LabError, match="only unclassified traffic"):
+        select_probes(replace(lab, fabric="netns"), None, "heartbeat")

@@ -1,0 +1,73 @@
+"""Chaos in simulated time: promises are kept, a schedule tells the same story again, and what is
+broken on purpose is found and shrunk.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from lab.verify.chaos import campaign
+from lab.verify.chaos.schedule import parse_schedule
+from lab.verify.chaos.simulated import SimChaos, run_seed
+from lab.verify.chaos.summary import format_summary, summarize
+from lab.verify.scenarios.aliases import OLD_VERBS
+from lab.verify.scenarios.execution import run_simulated
+from lab.verify.scenarios.expectations import Verdict
+from lab.verify.scenarios.simulated.runner import SimScenarioRunner
+from tests import mutants
+
+LASTS_S = 120.0
+
+
+def moves(log: list[str]) -> list[str]:
+    """What became of it, without what was done, and without when somebody saw that it was over."""
+    return [line for line in log[:-1] if "# " not in line]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_a_schedule_that_is_played_again_tells_the_same_story(seed: int) -> None:
+    chaos = SimChaos(seed, LASTS_S)
+    life = chaos.run()
+    again = SimScenarioRunner(parse_schedule(chaos.text).script(), is_coded=False)
+    again.run()
+
+    assert life.verdict is Verdict.PASS, life.failure
+    assert moves(again.log) == moves(chaos.runner.log)
+    assert life.stats.outcomes["completed"] > 5
+
+
+Mutant = Callable[[], contextlib.AbstractContextManager[None]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", [mutants.let_a_worker_outlive_its_lease])
+def test_what_is_broken_is_found_shrunk_and_saved_as_a_scenario(
+    mutant: Mutant, tmp_path: Path
+) -> None:
+    with mutant():
+        lives = (run_seed(seed, LASTS_S) for seed in range(60))
+        life = next(life for life in lives if life.failure)
+        found, _ = asyncio.run(campaign.shrink_failure(life, None, None))
+        path = campaign.save_schedule(tmp_path, life, found)
+        verdict = run_simulated(path).result.verdict
+
+    assert len(found.lines) < len(parse_schedule(life.schedule).lines) / 4
+    assert verdict is Verdict.FAIL
+    assert run_simulated(path).result.verdict is not Verdict.FAIL, "it is the mutant that fails"
+    assert summarize([life])["broken"][0]["seed"] == life.seed
+    assert format_summary(summarize([life]))[-1].startswith("fail")
+
+
+def test_scripts_use_standard_spellings_and_json_keeps_the_old_keys() -> None:
+    chaos = SimChaos(0, LASTS_S)
+    data = summarize([chaos.run()])
+    verbs = {line.text.split()[0] for line in parse_schedule(chaos.text).script().lines}
+
+    assert "unpause" in verbs
+    assert not verbs & OLD_VERBS.keys()
+    assert "thaw" in data["deeds"]
+    assert not data["deeds"].keys() & set(OLD_VERBS.values())

@@ -1,0 +1,91 @@
+"""Every step of a migration and every state of its machines, hurt: no cell ends badly, and none is
+missing.
+"""
+
+from typing import get_args
+
+import pytest
+
+from agent.migration import source_states, target_states
+from lab.verify.matrix.cell_runner import RECOVERY_TIMEOUT_S, CellResult, Verdict, run_cell
+from lab.verify.matrix.cells import ALL_COMBINATIONS, CELLS, IMPOSSIBLE, Cell
+from lab.verify.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
+from lab.verify.matrix.rows import ROWS
+from lab.verify.simulation.faults.catalog import FAULTS
+from lab.verify.simulation.faults.storage import STORAGE_FAULTS
+
+OF_NODES = ("kill, 9 s", "kill, 0.3 s", "pause-agent, 5 s", "isolate, 9 s")
+OF_LEADERS = (
+    "kill-coordinator, 9 s",
+    "kill-coordinator, 0.3 s",
+    "pause-coordinator, 5 s",
+    "isolate, 9 s",
+)
+ALWAYS = (
+    *(f"{actor}: {fault}" for actor in ("source", "target") for fault in OF_NODES),
+    *(f"coordinator: {fault}" for fault in OF_LEADERS),
+)
+"""Rows that are played here, at every step; `make sim` plays all, and judges a record of each."""
+
+JUDGED = "source: kill, 9 s"
+
+
+def sample() -> list[Cell]:
+    """Those, and each state with one of its faults, another one for each."""
+    cells = [cell for cell in CELLS if not cell.moment.end and cell.row in ALWAYS]
+    for number, moment in enumerate(STATE_MOMENTS):
+        can_be = [cell for cell in CELLS if cell.moment == moment]
+        cells.append(can_be[number % len(can_be)])
+    return cells
+
+
+@pytest.fixture(scope="module")
+def played() -> dict[Cell, CellResult]:
+    return {
+        cell: run_cell(cell, is_recorded=bool(cell.moment.end) or cell.row == JUDGED)
+        for cell in sample()
+    }
+
+
+@pytest.mark.slow
+def test_the_vm_runs_once_and_where_the_decision_says_whatever_was_hurt(
+    played: dict[Cell, CellResult],
+) -> None:
+    wrong = [f"{cell}: {came.reason}" for cell, came in played.items() if came.reason]
+
+    assert not wrong, "\n".join(wrong)
+
+
+@pytest.mark.slow
+def test_every_step_and_every_state_was_met(played: dict[Cell, CellResult]) -> None:
+    met = {cell.moment for cell, came in played.items() if came.verdict is Verdict.KEPT}
+
+    assert {*STEP_MOMENTS, *STATE_MOMENTS} - met == set()
+    assert len([cell for cell in played if not cell.moment.end]) == len(STEP_MOMENTS) * len(ALWAYS)
+
+
+@pytest.mark.slow
+def test_both_ends_of_the_commit_are_reached(played: dict[Cell, CellResult]) -> None:
+    """A matrix in which nothing was ever committed, or aborted, would prove half of nothing."""
+    decisions = {came.decision for came in played.values()}
+
+    assert {"committed", "aborted"} <= decisions
+    assert max(came.recovery_s for came in played.values()) <= RECOVERY_TIMEOUT_S
+
+
+def test_every_fault_that_the_simulation_knows_has_a_row() -> None:
+    rows = {hurt.fault for hurt in ROWS.values()}
+
+    assert {*FAULTS, *STORAGE_FAULTS} - rows == set()
+
+
+def test_every_state_of_both_machines_has_a_migration_that_comes_by() -> None:
+    for end, states in (("source", source_states), ("target", target_states)):
+        covered = {moment.state_type for moment in STATE_MOMENTS if moment.end == end}
+        assert covered == set(get_args(states.State)) - {states.Done}
+
+
+def test_no_step_and_no_state_is_without_a_cell_and_what_cannot_be_says_why() -> None:
+    assert {cell.moment for cell in CELLS} == {*STEP_MOMENTS, *STATE_MOMENTS}
+    assert {*CELLS, *IMPOSSIBLE} == set(ALL_COMBINATIONS)
+    assert all(IMPOSSIBLE.values())

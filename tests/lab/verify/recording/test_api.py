@@ -1,0 +1,36 @@
+from typing import Any
+
+from cli.io.client import Client
+from lab.verify.checker.record import Line, Networks, Status, View
+from lab.verify.recording.api import ApiRecorder
+from lab.verify.recording.file import ChangeFilter
+
+VIEW = {"number": 4, "members": ["node1"], "holds": True, "votes_index": 1}
+ANSWERS = {
+    "/status": {
+        **{"leader": "coordinator", "term": 2, "groups": [], "view": VIEW},
+        **{"quorum": {"has_quorum": True}, "nodes": []},
+    },
+    "/migration-networks": {"effective": ["csv"]},
+}
+RESTART_S = 7.0
+
+
+class Restarting(Client):
+    """A coordinator that has died when it is asked for its status: the next one answers."""
+
+    now_s = 100.0
+
+    async def get(self, path: str, **query: Any) -> Any:
+        self.now_s += RESTART_S if path == "/status" else 0.0
+        return ANSWERS.get(path, [])
+
+
+async def test_an_answer_is_as_old_as_itself_and_not_as_the_question() -> None:
+    lines, api = list[Line](), Restarting("http://127.0.0.1")
+    answers = ApiRecorder(api, ChangeFilter(lines.append), {}, lambda: api.now_s)
+
+    await answers.poll()
+
+    seen = {type(line): line.at for line in lines}
+    assert seen[View] == seen[Networks] == seen[Status] == 100.0 + RESTART_S

@@ -1,0 +1,171 @@
+"""Records of simulated clusters: right ones pass, and those of broken products are caught."""
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from lab.verify.checker.blocks import check_linearizability
+from lab.verify.checker.finding import Verdict
+from lab.verify.checker.invariants import CheckResult, check_record
+from lab.verify.checker.record import Access, Line, Record, read_record, serialize_line
+from lab.verify.recording.simulated import SimRecorder
+from lab.verify.simulation.cluster import SimCluster
+from lab.verify.simulation.invariants.checker import Checker
+from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.runners import seeds, storage_seeds
+from tests import drills, mutants, vote_drills
+from tests.mutants import instead
+
+EARS = (
+    "after_event",
+    "on_guest_start",
+    "check_memory",
+    "on_agent_message",
+    "on_coordinator_message",
+)
+"""Where the simulation's own checker hears what happens, and objects."""
+
+
+def broken(judgement: CheckResult) -> set[str]:
+    return {one.invariant.id for one in judgement.findings if one.verdict is Verdict.BROKEN}
+
+
+def kept(judgement: CheckResult) -> set[str]:
+    return {one.invariant.id for one in judgement.findings if one.verdict is Verdict.KEPT}
+
+
+@contextlib.contextmanager
+def unchecked() -> Iterator[None]:
+    """The simulation's own checker is silent, so that a story goes on when a promise is broken."""
+
+    def silent(hear: Any) -> Any:
+        def heard(self: Any, *what: Any) -> None:
+            with contextlib.suppress(Violation):
+                hear(self, *what)
+
+        return heard
+
+    with contextlib.ExitStack() as stack:
+        for name in EARS:
+            stack.enter_context(instead(Checker, name, silent))
+        yield
+
+
+@contextlib.contextmanager
+def recording() -> Iterator[Callable[[], CheckResult]]:
+    """Every new cluster is recorded; what it yields ends that and judges the record."""
+    lines: list[Line] = []
+    recorders: list[SimRecorder] = []
+
+    def with_recorder(init: Any) -> Any:
+        def begun(self: Any, *args: Any) -> None:
+            init(self, *args)
+            recorders.append(SimRecorder(self, lines.append))
+
+        return begun
+
+    def judge() -> CheckResult:
+        recorders[0].end()
+        return check_record(read_record(map(serialize_line, lines)))
+
+    with instead(SimCluster, "__init__", with_recorder):
+        yield judge
+
+
+CAUGHT: list[tuple[Callable[[], AbstractContextManager[None]], Callable[[], SimCluster], str]] = [
+    (mutants.resume_the_source_after_the_commit, drills.migration, "I9"),
+    (mutants.let_a_worker_outlive_its_lease, drills.owner_cut_off, "I1"),
+    (mutants.skip_the_epoch_check, drills.stale_start, "I1"),
+    (mutants.keep_the_throttle, drills.throttled_and_cancelled, "I10"),
+    (mutants.admit_two_migrations, drills.two_migrations_of_one_node, "I12"),
+    (mutants.acknowledge_a_view_before_promises_ran_out, drills.grantor_loses_the_route, "I17"),
+    (mutants.count_the_witness_twice, vote_drills.holder_alone_with_the_coordinator, "I7"),
+]
+
+
+@pytest.mark.parametrize(
+    ("mutant", "drill", "identity"), CAUGHT, ids=lambda one: getattr(one, "__name__", one)
+)
+def test_a_broken_product_is_caught_by_its_record_alone(
+    mutant: Callable[[], AbstractContextManager[None]],
+    drill: Callable[[], SimCluster],
+    identity: str,
+) -> None:
+    with recording() as judge:
+        with mutant(), unchecked():
+            with contextlib.suppress(AssertionError):  # it does not end well, either
+                drill()
+            found = judge()
+
+    assert identity in broken(found)
+
+
+@pytest.mark.parametrize(
+    ("drill", "identity"), [(drill, identity) for _, drill, identity in CAUGHT]
+)
+def test_the_same_story_passes_without_a_mutant(
+    drill: Callable[[], SimCluster], identity: str
+) -> None:
+    with recording() as judge:
+        drill()
+        found = judge()
+
+    assert not broken(found)
+    assert identity in kept(found)
+
+
+def test_a_seed_is_not_changed_by_its_record() -> None:
+    with recording() as judge:
+        report = seeds.SeedRunner(407).run()
+        found = judge()
+
+    assert report.fingerprint == seeds.SeedRunner(407).run().fingerprint
+    assert not found.inconclusive_reason
+    assert not broken(found)
+    assert kept(found) >= {"I1", "I2", "I6", "I7", "I8", "I17", "I18", "L3", "L4", "L6"}
+
+
+def test_a_seed_with_shared_disks_keeps_its_promises_and_no_lie_about_a_block_passes() -> None:
+    with recording() as judge:
+        player = storage_seeds.StorageRunner(3)
+        player.run()
+        found = judge()
+
+    assert not broken(found)
+    assert kept(found) >= {"I3", "I4", "I11"}
+    accesses = [*player.cluster.disk_history.lines()]
+    assert not [*check_linearizability(Record(accesses))]
+    read, (oldest, newest) = a_read_after_writes(accesses)
+    older = replace(read, value=oldest.value)
+    lies = {
+        "an old value is read": [older if one is read else one for one in accesses],
+        "nobody wrote what is read": [one for one in accesses if one is not newest],
+        "it is read before it is written": [
+            replace(one, began_s=read.ended_s + 1.0, ended_s=read.ended_s + 2.0)
+            if one is newest
+            else one
+            for one in accesses
+        ],
+    }
+    for lie, lines in lies.items():
+        assert [*check_linearizability(Record(lines))], lie
+
+
+def a_read_after_writes(accesses: Sequence[Access]) -> tuple[Access, tuple[Access, Access]]:
+    """An answered read, the first write of its block, and the one whose value it found."""
+    for read in reversed(accesses):
+        same = [one for one in accesses if (one.vm, one.block) == (read.vm, read.block)]
+        writes = [one for one in same if one.does == "writes" and one.ended_s is not None]
+        found = [one for one in writes if one.value == read.value]
+        if (
+            read.does == "reads"
+            and read.ended_s is not None
+            and len(found) == 1
+            and len(writes) > 2
+        ):
+            return read, (writes[0], found[0])
+    raise AssertionError("no ledger has looked at its head")

@@ -1,0 +1,96 @@
+from pathlib import Path
+
+import pytest
+
+from lab.errors import LabError
+from lab.verify.scenarios.live.lab import (
+    check_container_support,
+    check_live_support,
+    guest_for,
+    migration_options_for,
+    topology_for,
+)
+from lab.verify.scenarios.script import parse
+from lab.verify.scenarios.script_checks import find_error
+
+SCRIPTS = sorted((Path(__file__).parents[4] / "scenarios").glob("*/script"))
+
+
+def test_all_scenarios_can_be_played_on_real_labs() -> None:
+    scripts = {path.parent.name: parse(path.read_text()) for path in SCRIPTS}
+
+    assert len(scripts) >= 40
+    assert {name: why for name, one in scripts.items() if (why := find_error(one))} == {}
+    assert {name: why for name, one in scripts.items() if (why := check_live_support(one))} == {}
+
+
+def test_a_real_lab_has_the_mode_of_the_script_and_its_times_as_the_clocks_are() -> None:
+    script = parse("with nodes 2 mode DiskOnly grace 20\n0 kill node1")
+
+    topology = topology_for(script, delay_s=0.2, threshold=5)
+
+    assert list(topology.nodes) == ["node1", "node2"]
+    assert topology.quorum.mode == "DiskOnly"
+    assert topology.properties == {"QuorumGraceTime": 4}
+    assert (topology.relay, len(topology.all_coordinators)) == (False, 1)
+
+
+def test_it_has_what_the_words_of_the_script_need() -> None:
+    script = parse("1 add node4\n5 cut-off node1\n6 freeze coordinator\n6 rival coordinator")
+
+    topology = topology_for(script)
+
+    assert list(topology.nodes) == ["node1", "node2", "node3", "node4"]
+    assert topology.relay
+    assert (topology.store, len(topology.all_coordinators)) == ("etcd", 2)
+
+
+MIGRATION = "0 vm a on node1\n5 migrate a to node2\n"
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        *("5 blind node1", "with home node1", f"{MIGRATION}S12 kill node1"),
+        *("S6 kill node2", "when attempt 1 at S9: kill node2"),
+        f"{MIGRATION}S6 kill node2\nexpect client-gap < 1s",
+    ],
+)
+def test_what_no_real_lab_can_do_is_refused_with_the_reason(words: str) -> None:
+    with pytest.raises(LabError, match="--fabric simulated"):
+        topology_for(parse(words))
+
+
+def test_what_only_labs_of_containers_cannot_do_is_found_with_its_line() -> None:
+    script = parse("5 cut-off node1\n6 kill node1\n7 revive node1")
+    found = check_container_support(script)
+
+    assert check_live_support(script) is None
+    assert found is not None
+    assert found.line == 3
+    assert "heal it" in str(found)
+
+
+def test_a_cut_that_is_healed_in_time_is_no_obstacle_to_containers() -> None:
+    words = "5 cut-off node1\n6 kill node1\n7 heal node1\n8 revive node1"
+
+    assert check_container_support(parse(words)) is None
+
+
+def test_those_of_a_drain_are_as_slow_and_a_guest_whose_blackout_counts_writes_little() -> None:
+    drain = parse("5 drain node1\nS6 kill node2")
+    asleep = parse(f"{MIGRATION}when attempt 1 at S6: freeze node1\nexpect blackout < 1s")
+
+    assert topology_for(drain).properties["MigrationRate"] == 40
+    assert guest_for(asleep) == guest_for(parse("5 kill node1"))
+    assert migration_options_for(asleep) == migration_options_for(drain)
+
+
+def test_a_migration_is_as_slow_as_it_takes_to_meet_it_at_a_step() -> None:
+    texts = ("5 kill node1", "S6 kill node1", "S11 kill node1", "when round = 1: kill node1")
+    calm, *slow = map(parse, texts)
+
+    assert migration_options_for(calm) == ()
+    for script in slow:
+        rate = dict(migration_options_for(script))["rate_bytes_per_s"]
+        assert guest_for(script).memory_bytes / rate > 0.3, "seconds of its first round"

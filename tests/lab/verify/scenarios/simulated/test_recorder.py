@@ -1,0 +1,55 @@
+"""What is written down of a simulated run, beside what its own log tells."""
+
+from lab.verify.scenarios.history import History, compute_metrics
+from lab.verify.scenarios.script import parse
+from lab.verify.scenarios.simulated.runner import SimScenarioRunner
+
+
+def played(text: str) -> tuple[str, History]:
+    story = SimScenarioRunner(parse(text))
+    return story.run(), story.history()
+
+
+def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blackout() -> None:
+    _, history = played("0 vm a on node1\n5 migrate a to node2")
+
+    first, second = history.spans
+    (attempt,) = history.attempts
+    assert (first.node, first.epoch, second.node, second.epoch) == ("node1", 1, "node2", 2)
+    assert abs(second.began_s - first.ended_s - attempt["blackout_s"]) < 0.01
+    assert compute_metrics(history)["restarts"] == 0
+
+
+def test_a_guest_stops_with_its_lease_and_not_when_somebody_looks() -> None:
+    """No event need come at that moment; the lease of a node that is cut off ends within 6 s."""
+    _, history = played("0 vm a on node1\n5 cut-off node1\n60 heal node1")
+
+    first, second = history.spans[:2]
+    assert 5.0 < first.ended_s <= 11.0
+    assert first.ended_s < second.began_s
+
+
+def test_a_fault_comes_in_the_middle_of_a_round() -> None:
+    log, history = played(
+        "0 vm a on node1\n5 migrate a to node2\nwhen round = 1 and sent > 40%: kill node2\n"
+        "40 revive node2"
+    )
+
+    assert "# kill node2" in log
+    (attempt,) = history.attempts
+    assert len(attempt["rounds"]) == 1, "the round that was under way is no round that ended"
+
+
+def test_a_seed_decides_what_comes_by_chance() -> None:
+    text = "0 vm a on node1\nwhen event 1201 times 9 chance 50%: kill-guest a\n30 look"
+    logs = [SimScenarioRunner(parse(text), seed).run() for seed in (1, 1, 2, 3, 4)]
+
+    assert logs[0] == logs[1]
+    assert len({log.count("# kill-guest") for log in logs}) > 1
+
+
+def test_a_fault_that_did_nothing_is_told() -> None:
+    story = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
+    story.run()
+
+    assert [words for words, _ in story.ineffective_commands()] == ["line 2: kill node2"]
