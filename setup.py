@@ -1,6 +1,6 @@
 """Build step that keeps generic package names such as `agent` and `lab` out of site-packages.
 
-The wheel has them in `hvlab/_packages/`; hvlab/_root.py describes how they are found at run time.
+The wheel has them in `hvlab/_packages/`; hvlab/_paths.py describes how they are found at run time.
 Editable installs are not affected. All project metadata is in pyproject.toml.
 
 setuptools' `package-dir` could map the folders too, but mypy would then skip them silently.

@@ -1,57 +1,8 @@
-"""Locate hvlab's implementation packages and make them win over others of the same name.
+"""The entry point of the `hvlab` command. Installed scripts and PowerShell modules name it."""
 
-`agent`, `lab`, `cli` and the rest have generic names that a user's project may also use. A wheel
-therefore installs them in `hvlab/_packages/` (see setup.py); in a checkout they lie beside
-`hvlab/`. hvlab's own processes put that folder first on `sys.path`. For every other process a
-`.pth` file puts it last, so the user's packages win there.
-
-Importing this module does not change `sys.path`.
-"""
-
-import os
 import sys
-from collections.abc import Iterator, Mapping
-from pathlib import Path
 
-PACKAGES = (
-    "agent",
-    "cli",
-    "console",
-    "coordinator",
-    "hvlab",
-    "lab",
-    "linux_image",
-    "protocol",
-    "san",
-    "shell",
-)
-
-_HERE = Path(__file__).resolve().parent
-_PRIVATE = _HERE / "_packages"
-
-ROOT = _PRIVATE if _PRIVATE.is_dir() else _HERE.parent
-"""The folder that contains `agent/`, `lab/` and the other implementation packages."""
-
-
-def child_environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
-    """Return `base`, changed so that a Python child process imports hvlab's packages first.
-
-    Pass it to every child that runs one of our modules. The user's PYTHONPATH stays visible behind
-    ours, because policy files may import from it. The child's current directory is not searched.
-    """
-    inherited = base.get("PYTHONPATH", "").split(os.pathsep)
-    path = dict.fromkeys(filter(None, (str(ROOT), *inherited)))
-    return {**base, "PYTHONPATH": os.pathsep.join(path), "PYTHONSAFEPATH": "1"}
-
-
-def package_files() -> Iterator[tuple[Path, Path]]:
-    """Yield each source and data file as (path in a checkout, actual path), in a fixed order."""
-    for package in PACKAGES:
-        parent = _HERE.parent if package == "hvlab" else ROOT
-        for path in sorted((parent / package).rglob("*.*")):
-            name = path.relative_to(parent)
-            if path.is_file() and path.suffix != ".pyc" and _PRIVATE.name not in name.parts:
-                yield name, path
+from hvlab._paths import ROOT
 
 
 def main() -> None:

@@ -1,46 +1,10 @@
 """The full `hvlab` program: the commands of `cli`, plus those that need the lab's machine."""
 
-import functools
-
-import typer
-
-from cli.app import COMMAND_MODULES as CLI_MODULES
-from cli.app import build
 from cli.errors import CliError
 from cli.io import runner
 from lab.commands.labs import find_api, find_folder
+from lab.commands.program import program as program
 from lab.errors import LabError
-
-COMMAND_MODULES = {
-    **CLI_MODULES,
-    "lab.commands.labs": ("up", "down", "list", "logs", "schema"),
-    "lab.commands.console": ("console",),
-    "lab.commands.batch": ("batch",),
-    "lab.commands.faults": ("fault",),
-    "lab.commands.inject": ("fault",),
-    "lab.commands.power": ("power",),
-    "lab.commands.clients": ("client", "vm"),
-    "lab.commands.scenarios": ("play",),
-    "lab.commands.chaos": ("chaos",),
-    "lab.commands.records": ("record", "check"),
-    "lab.commands.stores": ("cluster",),
-    "lab.commands.networks": ("network",),
-    "lab.commands.inventory": ("inventory",),
-    "lab.commands.credentials": ("token", "secret"),
-    "lab.commands.topologies": ("topology",),
-    "lab.commands.hosts": ("hosts",),
-    "lab.commands.simulations": ("sim",),
-    "lab.commands.demo": ("demo",),
-    "lab.commands.bench": ("bench",),
-    "lab.commands.completion": ("completion", "complete-line"),
-    "lab.commands.machine": ("doctor", "image"),
-}
-
-
-@functools.cache
-def program(command: str = "") -> typer.Typer:
-    """Build the program with only the modules of `command`, or with all if it is unknown."""
-    return build(command, COMMAND_MODULES)
 
 
 def main() -> None:

@@ -14,8 +14,8 @@ from agent.vm.qemu.io.trial import try_qemu
 from cli.errors import CliError
 from cli.pwsh.io.install import REMEDY, find_pwsh
 from lab.containers import engine
-from lab.net.netns.namespaces import CLONE_NEWNET, missing_capabilities
 from lab.net.netns.rootless import CLONE_NEWNS, CLONE_NEWUSER
+from lab.process.namespaces import CLONE_NEWNET, missing_capabilities
 from linux_image.io.apt import WITHOUT_APT, apt_problem
 from linux_image.io.cache import find_image
 from linux_image.recipe import ImageError

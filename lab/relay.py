@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from lab.errors import LabError
+from lab.net.fabric.layout import VmNetwork
 from lab.net.relay import plan
 from lab.net.relay.io.program import run
 from lab.topology.topology import load_topology
@@ -54,7 +55,7 @@ def main() -> int:
         listeners = None
         if not args.switch:
             listeners = plan.load(json.loads(args.doors.read_text(encoding="utf-8")))
-        vms = [plan.VmNetwork(**json.loads(text)) for text in args.vms]
+        vms = [VmNetwork(**json.loads(text)) for text in args.vms]
         run(load_topology(args.topology), listeners, vms, args.socket, args.ready_fd)
     except (LabError, OSError, ValueError, KeyError, TypeError) as error:
         sys.stderr.write(f"relay: {error}\n")

@@ -1,30 +1,26 @@
 """Runs a command: finds the API, opens a session, and maps every outcome to an exit code."""
 
-import asyncio
 import json
 import os
 import sys
 import traceback
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, TypeVar
 
 import rich.console
 import typer
 import typer.exceptions
 import typer.main
-import uvloop
 
 from cli.errors import EXIT_FAILED, EXIT_USAGE, CliError, Interrupted, NoApi, error_json
 from cli.io.client import RETRY_TIMEOUT_S, Client
+from cli.io.event_loop import STOPPED
+from cli.io.event_loop import run as run
 from cli.io.session import POLL_INTERVAL_S, LiveSession
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
 
-T = TypeVar("T")
-
 INTERRUPTED = 130
-STOPPED = "interrupted before completion"
 
 FindApi = Callable[[str | None], str]
 """Returns the API URL of the named lab, or of the only running one. Raises if there is none."""
@@ -102,18 +98,19 @@ class LiveRunner:
         raise typer.Exit(run(live()))
 
     def run_shell(self, call: CommonOptions, options: ShellOptions) -> None:
-        from cli.pwsh.io.command import run_shell  # deferred: it imports this module
+        from cli.pwsh.io.command import run_shell  # deferred: only this command needs it
 
-        raise typer.Exit(run_shell(self, call, self._cluster, options))
-
-
-def run(work: Coroutine[Any, Any, T]) -> T:
-    """Run `work` on uvloop. Ctrl-C cancels it, lets it clean up, and raises Interrupted."""
-    try:
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-            return runner.run(work)
-    except (KeyboardInterrupt, asyncio.CancelledError) as exc:
-        raise Interrupted(STOPPED) from exc
+        code = run_shell(
+            self.api_for(call),
+            self._cluster,
+            options,
+            as_json=call.as_json,
+            timeout_s=self.timeout_s,
+            find_folder=self.find_folder,
+            out=self.out,
+            stderr=self.stderr,
+        )
+        raise typer.Exit(code)
 
 
 def invoke(

@@ -1,10 +1,10 @@
 """The options of `hvlab shell`, and the choice of the node that a session runs on."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from cli.errors import CliError
-from cli.session import Data
 from protocol.naming import same_name
 
 
@@ -26,14 +26,16 @@ class NodeUnreachable(CliError):
     code = "node-unreachable"
 
 
-def default_node(clusters: Sequence[Data], running: Sequence[str], cluster: str) -> str:
+def default_node(
+    clusters: Sequence[Mapping[str, Any]], running: Sequence[str], cluster: str
+) -> str:
     """Return the first running node of the cluster, or else of the lab, or else ""."""
     chosen = next((row for row in clusters if not cluster or same_name(row["name"], cluster)), None)
     members = [node["name"] for node in chosen["nodes"]] if chosen else []
     return str(next(iter([name for name in members if name in running] or running), ""))
 
 
-def named_node(name: str, clusters: Sequence[Data], running: Sequence[str]) -> str:
+def named_node(name: str, clusters: Sequence[Mapping[str, Any]], running: Sequence[str]) -> str:
     """Return the lab's spelling of the running node that --node names."""
     members = [node["name"] for row in clusters for node in row["nodes"]]
     known = list(dict.fromkeys([*running, *members]))

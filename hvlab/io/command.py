@@ -9,7 +9,7 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable
 
 # The fork server takes longest to start, so it is launched before the CLI is imported.

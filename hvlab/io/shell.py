@@ -8,7 +8,7 @@ import signal
 import sys
 from collections.abc import Sequence
 
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from hvlab.errors import Inconclusive, Refused
 from hvlab.io.command import ERRORS
 from hvlab.remoting import ScriptResult, script_result

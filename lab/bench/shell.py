@@ -11,7 +11,7 @@ from statistics import median
 from typing import Any
 
 from cli.pwsh.io.launch import OFFLINE, prepare
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.bench.cluster import scale
 from lab.bench.stats import Spread, format_number
 from lab.errors import LabError

@@ -15,6 +15,7 @@ from cli.errors import EXIT_OK, CliError, UsageError
 from cli.io.runner import Program, invoke
 from cli.session import Json, examples
 from lab.commands.labs import ReapingRunner, print_json
+from lab.commands.program import program
 from lab.errors import LabError
 from lab.process.fork_server import use_fork_server
 from protocol.io.text_file import read_input_line
@@ -30,8 +31,6 @@ def batch(as_json: Json = False) -> None:
 
     The exit code is the first that was not 0.
     """
-    from lab.__main__ import program  # deferred to avoid an import cycle
-
     codes = [EXIT_OK]
     with contextlib.ExitStack() as process:
         runner = ReapingRunner(process)

@@ -12,8 +12,9 @@ import typer
 from cli.errors import EXIT_OK, UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import cancel_on_signals, home, print_json, progress_printer
+from lab.commands.labs import home, print_json, progress_printer
 from lab.home import Home
+from lab.process.interrupts import cancel_on_signals
 
 if TYPE_CHECKING:
     from lab.net.fabric.layout import Fabric
@@ -222,7 +223,7 @@ def lab_environment(
     lab_home: Home, backend: "Fabric", note: Callable[[str], None]
 ) -> "Iterator[LiveEnvironment]":
     """Yield an environment whose labs are stopped when this process ends, even if it is killed."""
-    from lab.process.reaper import reaping
+    from lab.deploy.reaper import reaping
     from lab.verify.chaos.guard import guarded
     from lab.verify.chaos.live_runs import LiveEnvironment
 

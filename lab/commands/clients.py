@@ -82,7 +82,7 @@ def client(
 
 def exec_in_namespace(host: str, argv: list[str]) -> NoReturn:
     """Replace this process with `argv`, in the network namespace `host`."""
-    from lab.net.netns.namespaces import enter
+    from lab.process.namespaces import enter
 
     enter(host)
     try:
@@ -102,7 +102,7 @@ async def run_clients(
 ) -> Data:
     """Run the clients. Return their results and the VM's migrations during that time."""
     from lab.net.clients.clients import close, run_load
-    from lab.net.netns.namespaces import run_in_namespace
+    from lab.process.namespaces import run_in_namespace
 
     access = await find_access(record, url, vm)
     if access.is_linux:

@@ -9,6 +9,7 @@ import typer
 
 from cli.errors import UsageError
 from cli.session import examples
+from lab.commands.program import program
 from lab.completion import names, resolver, shells
 from lab.completion.shells import Shell
 
@@ -36,8 +37,6 @@ def complete_line(
     text: Annotated[str, typer.Argument(help="The command line up to the cursor.")],
 ) -> None:
     """Print the completions of a command line. The script of hvlab completion calls this."""
-    from lab.__main__ import program  # deferred to avoid an import cycle
-
     line = resolver.split(text)
     found = resolver.complete(program, line, partial(names.look_up, ctx.find_root().obj))
     for reply in shells.reply(shell, line, found):

@@ -90,7 +90,7 @@ def process_fault(
     if project := enclosing_compose_project():
         raise docker_commands.process_fault(project, word, target).error()
     record = enter_lab(name)
-    from lab.containers.process_ops import operations_for  # deferred: slow to import
+    from lab.faults.container_ops import operations_for  # deferred: slow to import
     from lab.faults.process_ops import resolve_name
 
     async def hit() -> tuple[str, tuple[Process, ...]]:
@@ -284,7 +284,7 @@ def link_fault(
 
     `slower` is (bytes per second, delay in seconds).
     """
-    from lab.net.wires import faults as network_faults
+    from lab.faults.wires import faults as network_faults
 
     if word in ("cut", "heal") and way == "both" and not (peer or kind or port):
         refuse_in_container(word, target, network, storage=False)

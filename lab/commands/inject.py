@@ -172,7 +172,7 @@ def clock(
 
     The node must have a clock key in the topology.
     """
-    from lab.faults.clock_control import set_rate
+    from lab.deploy.clock_control import set_rate
 
     record = enter_lab(name)
     node = as_in_lab(record, node)

@@ -8,10 +8,9 @@ import contextlib
 import functools
 import json
 import os
-import signal
 import subprocess
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from pathlib import Path
 from subprocess import PIPE
 from typing import TYPE_CHECKING, Annotated, Any
@@ -22,17 +21,18 @@ import typer
 from cli.docker_commands import NeedsEngine, compose_command, compose_project
 from cli.io.runner import LiveRunner, run
 from cli.session import Json, examples
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.errors import LabError
 from lab.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.net.vmswitch.config import NAME as VM_SWITCH
+from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id
 from protocol.io.log_rotation import old_log
 from protocol.naming import resolve
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.process.reaper import Reaper
+    from lab.deploy.reaper import Reaper
 
 LabName = Annotated[
     str | None,
@@ -126,7 +126,7 @@ class ReapingRunner(LiveRunner):
     def reaper(self) -> "Reaper":
         """Return this process's reaper. The first call stops the labs of reapers that died."""
         if self._reaper is None:
-            from lab.process.reaper import reaping
+            from lab.deploy.reaper import reaping
 
             self._reaper = self._process.enter_context(reaping(home()))
         return self._reaper
@@ -145,20 +145,6 @@ def progress_printer(as_json: bool) -> Callable[[str], None]:
             console.print(line, markup=False, highlight=False, soft_wrap=True)
 
     return note
-
-
-async def cancel_on_signals(work: Coroutine[Any, Any, Any]) -> Any:
-    """Run `work`, cancelling it on SIGTERM and SIGHUP as on Ctrl-C, so that it can clean up."""
-    loop, task = asyncio.get_running_loop(), asyncio.ensure_future(work)
-    before = {sig: signal.getsignal(sig) for sig in (signal.SIGTERM, signal.SIGHUP)}
-    for sig in before:
-        loop.add_signal_handler(sig, task.cancel)
-    try:
-        return await task
-    finally:
-        for sig, handler in before.items():
-            loop.remove_signal_handler(sig)
-            signal.signal(sig, handler)
 
 
 def up(
@@ -273,7 +259,7 @@ def up(
     fabric_name = fabric or ("netns" if rootless else default_fabric)
 
     def take_ownership() -> None:
-        from lab.process.reaper import disown
+        from lab.deploy.reaper import disown
 
         if reaper is not None and was_running:  # a batch that repairs a lab leaves it to its owner
             return
@@ -285,7 +271,7 @@ def up(
     # enters a namespace must be started on its own.
     with use_fork_server() if fabric_name == "loopback" else contextlib.nullcontext():
         from lab.deploy.form_cluster import bring_up
-        from lab.deploy.resume import resume
+        from lab.resume import resume
 
         start = resume if resumes else functools.partial(bring_up, fresh=fresh)
         work = start(spec, home(), fabric_name, note, on_checked=take_ownership)
@@ -330,8 +316,8 @@ def down(
     """Stop all processes of a lab and delete its VMs, disks and logs, unless --keep is given."""
     if everything and name is not None:
         raise typer.BadParameter("--all and --name are mutually exclusive")
+    from lab.deploy.reaper import disown
     from lab.deploy.supervisor import stop_lab
-    from lab.process.reaper import disown
 
     records = home().labs() if everything else (enter_lab(name),)
     note = progress_printer(as_json)
@@ -428,7 +414,7 @@ def is_in_other_namespace(record: LabRecord) -> bool:
 
 def clear_stale_networks() -> list[str]:
     """Remove the networks that interrupted starts left behind. Return a message for each."""
-    from lab.net.fabric.registry import FABRICS
+    from lab.deploy.fabrics import FABRICS
 
     return [line for fabric in FABRICS.values() for line in fabric().clear(home())]
 

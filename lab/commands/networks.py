@@ -13,7 +13,7 @@ from lab.commands.labs import LabName, as_in_lab, enter_lab, print_json, progres
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.net.wires.probe import LinkMeasurement
+    from lab.faults.wires.probe import LinkMeasurement
 
 NetworkOption = Annotated[
     str | None,
@@ -42,7 +42,7 @@ def probe(
 
     Takes two seconds for each direction of each path.
     """
-    from lab.net.wires import probe as network_probe  # deferred: slow to import
+    from lab.faults.wires import probe as network_probe  # deferred: slow to import
 
     record = enter_lab(name)
     chosen = network_probe.select_probes(record, network and as_in_lab(record, network), kind)

@@ -14,7 +14,8 @@ import typer
 from cli.errors import EXIT_OK, UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import cancel_on_signals, home, print_json, progress_printer
+from lab.commands.labs import home, print_json, progress_printer
+from lab.process.interrupts import cancel_on_signals
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -114,8 +115,8 @@ def run_scripts(
 
     All are validated before the first one runs.
     """
+    from lab.deploy.reaper import reaping
     from lab.net.fabric.layout import COMPOSE
-    from lab.process.reaper import reaping
     from lab.verify.scenarios import execution as playing  # deferred: slow to import
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)

@@ -2,14 +2,15 @@
 
 import asyncio
 import importlib.resources
+import os
 from collections.abc import Mapping
 
 from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import LiveRunner, run
 from cli.session import CommonOptions
-from lab.commands.labs import home
 from lab.errors import LabError
+from lab.home import Home
 
 TIMEOUT_S = 2.0
 ROUTES = {
@@ -27,7 +28,7 @@ def look_up(runner: LiveRunner, kind: str, given: Mapping[str, str]) -> list[str
     """Return the names of `kind` in the lab and cluster that the options in `given` select."""
     try:
         if kind == "LAB":
-            return [record.name for record in home().labs()]
+            return [record.name for record in Home.from_env(os.environ).labs()]
         if kind == "TOPOLOGY":  # without importing the topology models, which is slow
             files = (importlib.resources.files("lab") / "topologies").iterdir()
             return sorted(one.name[:-5] for one in files if one.name.endswith(".yaml"))

@@ -13,15 +13,15 @@ from functools import partial
 
 from cli.errors import CliError
 from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
-from lab.containers.process_ops import operations_for
 from lab.errors import LabError
 from lab.faults import san_admin, witness_folders
+from lab.faults.container_ops import operations_for
 from lab.faults.storage import SLOW_SAN_DELAY_S, WitnessDown
+from lab.faults.wires import faults as links
 from lab.home import LabRecord, ProgramRecord, find_record
 from lab.net.fabric.layout import COMPOSE
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut
-from lab.net.wires import faults as links
 from lab.process.procfs import is_frozen, is_running, stat
 from lab.topology.san import SAN
 from protocol.units import exact_bit_rate

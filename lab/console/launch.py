@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from console.model.access import Tokens, derive
-from lab.console.record import running_console, write_console
+from lab.deploy.console_record import running_console, write_console
 from lab.deploy.tokens import TOKEN_BYTES, create_secret, token_path
 from lab.errors import LabError
 from lab.home import LabRecord, find_record

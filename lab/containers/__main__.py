@@ -14,7 +14,7 @@ import typer
 
 from cli.errors import CliError, Interrupted
 from cli.io import runner
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.containers import debian, engine, image
 from lab.containers.demo import run_demo
 from lab.containers.docker import (

@@ -23,10 +23,10 @@ from lab.containers.addressing import (
     unsupported_reason,
 )
 from lab.deploy import san as san_launching
+from lab.deploy.clock_control import clock_path
 from lab.deploy.launch import Programs
 from lab.deploy.tokens import secret_path
 from lab.errors import LabError
-from lab.faults.clock_control import clock_path
 from lab.home import witness_path
 from lab.net.fabric.layout import Layout
 from lab.net.netns.naming import OPERATORS

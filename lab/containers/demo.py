@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from cli.io.client import Client
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.containers.docker import container, network, run_command
 from lab.errors import LabError
 from lab.polling import until

@@ -8,8 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
-from hvlab._root import ROOT as ROOT
+from hvlab._paths import ROOT as ROOT
 from lab.errors import LabError
+from lab.process.namespaces import missing_capabilities
 
 FOLDER = ROOT / "compose"
 PROJECT = "hvlab"
@@ -58,6 +59,15 @@ def succeeds(*argv: str) -> bool:
 def is_engine_running() -> bool:
     """Return whether a container engine responds."""
     return succeeds("docker", "version")
+
+
+def check_capabilities() -> None:
+    """Raise LabError without the capabilities to inspect containers and filter their traffic."""
+    if missing := missing_capabilities():
+        raise LabError(
+            f"the compose fabric needs {' and '.join(missing)}: run as root, or use --fabric "
+            "loopback, which needs no privileges"
+        )
 
 
 def check_engine() -> None:

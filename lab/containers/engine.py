@@ -16,12 +16,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.containers import image
-from lab.containers.docker import is_engine_running, run_command, succeeds
-from lab.containers.fabric import check_capabilities
+from lab.containers.docker import check_capabilities, is_engine_running, run_command, succeeds
 from lab.errors import LabError
 from lab.home import locked
-from lab.net.netns.namespaces import enter, run_in_namespace
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
+from lab.process.namespaces import enter, run_in_namespace
 
 PACKAGES = ("docker.io", "docker-compose")
 FOLDER_PREFIX, LOCK, PID = "hvlab-engine-", "lock", "pid"

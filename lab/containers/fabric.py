@@ -8,11 +8,16 @@ from ipaddress import IPv4Network
 
 from lab.containers.addressing import auxiliary_subnets, build_layout, unsupported_reason
 from lab.containers.compose_file import LAB_LABEL
-from lab.containers.docker import check_engine, list_labelled, remove, run_command
+from lab.containers.docker import (
+    check_capabilities,
+    check_engine,
+    list_labelled,
+    remove,
+    run_command,
+)
 from lab.errors import LabError, TopologyError
 from lab.home import Home
 from lab.net.fabric.layout import COMPOSE, Layout
-from lab.net.netns.namespaces import missing_capabilities
 from lab.topology.topology import Topology
 from protocol.units import plural
 
@@ -42,7 +47,7 @@ class ComposeFabric:
 
     def clear(self, home: Home) -> tuple[str, ...]:
         """Remove this home's containers whose lab folder is gone, and orphaned private engines."""
-        from lab.containers import engine  # deferred: imports the launch code
+        from lab.containers import engine  # deferred: imports the code that builds images
 
         lines = [
             f"{lab}: removed leftover containers, networks and volumes "
@@ -53,15 +58,6 @@ class ComposeFabric:
         if count := engine.clear():
             lines.append(f"removed the state of {plural(count, 'orphaned container engine')}")
         return tuple(lines)
-
-
-def check_capabilities() -> None:
-    """Raise LabError without the capabilities to inspect containers and filter their traffic."""
-    if missing := missing_capabilities():
-        raise LabError(
-            f"the {COMPOSE} fabric needs {' and '.join(missing)}: run as root, or use --fabric "
-            "loopback, which needs no privileges"
-        )
 
 
 def _check_subnets_free(topology: Topology) -> None:

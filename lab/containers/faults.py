@@ -15,7 +15,7 @@ from lab.home import LabRecord
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut, rules
-from lab.net.netns.namespaces import run_in_namespace, run_in_thread
+from lab.process.namespaces import run_in_namespace, run_in_thread
 from lab.process.procfs import is_running
 from protocol.units import plural
 

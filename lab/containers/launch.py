@@ -11,10 +11,10 @@ from cli.io.client import Client
 from lab.containers import stores
 from lab.containers.compose_file import LAB_LABEL, document_at, dump_yaml
 from lab.containers.docker import compose_files, list_labelled, remove, run_command
+from lab.deploy.clock_control import create_clock
 from lab.deploy.san import lun_ids, requested_portals, target_name
 from lab.deploy.tokens import ensure_cluster_secret
 from lab.errors import LabError, StartFailed
-from lab.faults.clock_control import create_clock
 from lab.home import (
     CoordinatorRecord,
     LabRecord,

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from importlib.util import cache_from_source
 from pathlib import Path
 
-from hvlab._root import PACKAGES
+from hvlab._paths import PACKAGES
 from lab.containers.docker import PROGRAMS_LABEL, ROOT, run_command
 from lab.errors import LabError
 

@@ -12,6 +12,7 @@ node        sql01    (back)                 X killed: app01 and web01 start else
 
 import asyncio
 import contextlib
+import json
 import os
 import sys
 import time
@@ -25,7 +26,6 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from cli.render.progress import current_step
-from lab.commands.labs import cancel_on_signals, home, print_json
 from lab.console.launch import listen, start_console
 from lab.demo import checks
 from lab.demo import linux as linux_demo
@@ -37,7 +37,7 @@ from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
 from lab.net.vmswitch.config import running_switch
-from lab.process.interrupts import uninterrupted
+from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Topology, builtin
 from protocol.names import Step as MigrationStep
@@ -279,10 +279,12 @@ def run_demo(*, keep: bool, console: bool, as_json: bool, linux: bool = False) -
     if linux:
         linux_demo.prepare(report.note)
     topology = builtin("two-nodes" if linux else "demo").with_name(f"demo-{os.getpid()}")
-    tour = run_on_lab(topology, home(), report, keep=keep, console=console, linux=linux)
+    tour = run_on_lab(
+        topology, Home.from_env(os.environ), report, keep=keep, console=console, linux=linux
+    )
     code, data = run(cancel_on_signals(tour))
     if as_json:
-        print_json(data)
+        typer.echo(json.dumps(data))
     elif code:
         typer.echo("Run hvlab demo --json to see the measurements.", err=True)
     return int(code)

@@ -1,5 +1,5 @@
 """Start a lab's processes and form its cluster.
 
 Start reading at `form_cluster.bring_up`. `supervisor` starts, kills and restarts processes;
-`launch` builds their command lines and starts them in order; `resume` starts an existing lab again.
+`launch` builds their command lines and starts them in order; `reaper` stops orphaned labs.
 """

@@ -11,6 +11,7 @@ from cli.errors import Inconclusive, NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
 from lab.deploy.capacity import find_overload
+from lab.deploy.fabrics import FABRICS
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
@@ -18,7 +19,6 @@ from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError, UnknownFabric
 from lab.home import PROVISIONING, Home, LabRecord, find_record, locked, witness_path
 from lab.net.fabric.layout import COMPOSE
-from lab.net.fabric.registry import FABRICS
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes

@@ -14,10 +14,10 @@ from typing import Any
 
 from lab.deploy import etcd, vm_switch
 from lab.deploy import san as san_launching
-from lab.deploy.relay import RELAY, relay_argv, relay_record
+from lab.deploy.clock_control import create_clock
+from lab.deploy.relay import relay_argv, relay_record
 from lab.deploy.tokens import ensure_cluster_secret, secret_path, token_options
 from lab.errors import StartFailed
-from lab.faults.clock_control import create_clock
 from lab.home import (
     CoordinatorRecord,
     LabRecord,
@@ -26,8 +26,9 @@ from lab.home import (
     StoreRecord,
     write_record,
 )
-from lab.net.fabric.layout import Layout
+from lab.net.fabric.layout import Layout, VmNetwork
 from lab.net.relay import plan as relay_plan
+from lab.net.relay.plan import RELAY
 from lab.net.vmswitch.config import GuestNetwork, write_networks
 from lab.process.procfs import boot_id
 from lab.process.spawn import SpawnedProcess, kill, spawn, wait_until_ready
@@ -109,7 +110,7 @@ class Programs:
         listen: tuple[str, ...],
         api: str,
         etcd: Sequence[str] = (),
-        vms: Mapping[str, "relay_plan.VmNetwork"] | None = None,
+        vms: Mapping[str, VmNetwork] | None = None,
         *,
         token_files: bool = True,
         guests: Mapping[str, GuestNetwork] | None = None,

@@ -6,10 +6,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from lab.home import LabRecord, RelayRecord
-from lab.net.relay.plan import VmNetwork
+from lab.net.fabric.layout import VmNetwork
+from lab.net.relay.plan import RELAY
 from lab.process.spawn import SpawnedProcess
-
-RELAY = "relay"
 
 
 def relay_argv(

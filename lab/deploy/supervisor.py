@@ -9,13 +9,14 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from lab.console.record import running_console
 from lab.containers.launch import ContainerLaunch
+from lab.deploy.clock_control import create_clock, open_clock
+from lab.deploy.console_record import running_console
 from lab.deploy.etcd import until_healthy
+from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Launch, Programs
 from lab.deploy.winrm import restart_endpoint, start_endpoints
 from lab.errors import LabError, StartFailed
-from lab.faults.clock_control import create_clock, open_clock
 from lab.home import (
     CoordinatorRecord,
     Home,
@@ -31,10 +32,9 @@ from lab.home import (
     update_record,
 )
 from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.net.fabric.registry import FABRICS
-from lab.net.netns.namespaces import list_namespaces
 from lab.net.vmswitch.config import running_switch
 from lab.process.interrupts import uninterrupted
+from lab.process.namespaces import list_namespaces
 from lab.process.procfs import (
     Process,
     boot_id,

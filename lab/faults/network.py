@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 from cli.errors import Inconclusive
 from lab.faults.interface import Fault
+from lab.faults.wires import faults as network_faults
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut, Direction
-from lab.net.wires import faults as network_faults
 
 
 @dataclass

@@ -6,7 +6,7 @@ import contextlib
 from cli.errors import CliError
 from cli.io.client import Client
 from cli.paths import path
-from lab.containers.process_ops import operations_for
+from lab.faults.container_ops import operations_for
 from lab.home import LabRecord
 from lab.polling import Poll, until
 

@@ -9,7 +9,7 @@ from typing import NoReturn
 
 import psutil
 
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.errors import LabError
 from lab.hosts.manifest import LOGS
 from lab.hosts.supervisor import STOP_TIMEOUT_S, running_supervisor

@@ -17,7 +17,7 @@ from pathlib import Path
 import psutil
 
 from coordinator.history.io.log_rotator import rotating
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.errors import LabError
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
 from protocol.io.log_rotation import LogRotation

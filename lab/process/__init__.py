@@ -1,4 +1,4 @@
-"""Process management: spawning, signals, /proc, the fork server and the reaper.
+"""Process management: spawning, signals, /proc, the fork server and network namespaces.
 
 Start reading at `spawn`.
 """

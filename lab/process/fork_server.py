@@ -23,7 +23,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from hvlab._root import ROOT, child_environment
+from hvlab._paths import ROOT, child_environment
 from lab.process.skip_ca_certs import without_ca_certs
 
 PROGRAMS = ("coordinator", "agent")

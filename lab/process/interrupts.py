@@ -1,8 +1,9 @@
 """Handling of SIGINT, SIGTERM and SIGHUP, so that clean-up always runs and completes."""
 
+import asyncio
 import contextlib
 import signal
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterator
 from typing import Any
 
 TERMINATION_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -65,3 +66,17 @@ def _on_signal(sig: int, frame: object) -> None:
     """Raise only once: `timeout` signals both its child and the whole process group."""
     signal.signal(sig, signal.SIG_IGN)
     raise KeyboardInterrupt
+
+
+async def cancel_on_signals(work: Coroutine[Any, Any, Any]) -> Any:
+    """Run `work`, cancelling it on SIGTERM and SIGHUP as on Ctrl-C, so that it can clean up."""
+    loop, task = asyncio.get_running_loop(), asyncio.ensure_future(work)
+    before = {sig: signal.getsignal(sig) for sig in (signal.SIGTERM, signal.SIGHUP)}
+    for sig in before:
+        loop.add_signal_handler(sig, task.cancel)
+    try:
+        return await task
+    finally:
+        for sig, handler in before.items():
+            loop.remove_signal_handler(sig)
+            signal.signal(sig, handler)

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from hvlab._root import ROOT, child_environment
+from hvlab._paths import ROOT, child_environment
 from lab.errors import LabError, StartFailed
-from lab.net.netns.namespaces import run_in_namespace
 from lab.process import fork_server
+from lab.process.namespaces import run_in_namespace
 from lab.process.procfs import Process, descendants, is_running, send_signal, stat
 
 READY_LINE_BYTES_MAX = 64 * 1024

@@ -14,7 +14,6 @@ import yaml
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
 from lab.errors import TopologyError
-from lab.faults.clock_control import CLOCK_DRIFT
 from lab.topology.checks import check
 from lab.topology.hosts import Host
 from lab.topology.installation import BARE, Installed
@@ -42,6 +41,7 @@ from lab.topology.parts import Coordinator, CountOrMapping, Part, Quorum, Witnes
 from lab.topology.references import resolve_references
 from lab.topology.san import Chap, Lun, San, networks_of_san
 from lab.topology.values import (
+    CLOCK_DRIFT,
     ClockRate,
     DiskSize,
     Memory,

@@ -5,7 +5,6 @@ from typing import Annotated
 
 from pydantic import AfterValidator, BeforeValidator, PlainSerializer, WithJsonSchema
 
-from lab.faults.clock_control import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
 from protocol.naming import VM_NAME_HINT, is_vm_name
@@ -20,6 +19,12 @@ from protocol.units import (
     parse_seconds,
     parse_size,
 )
+
+CLOCK_RATES = (0.99, 1.01)
+"""The lowest and highest rate of a node's clock, relative to the host's."""
+
+CLOCK_DRIFT = 0.01
+"""The drift that leases allow for in a lab with such clocks."""
 
 DELAY_S_MAX = 10.0
 RATE_BYTES_PER_S_MAX = 10**12

@@ -39,9 +39,9 @@ from cli.pwsh.io.install import NoPowerShell
 from cli.pwsh.options import NodeUnreachable
 from cli.waiting import GroupFailed, MovedElsewhere, VmFailed
 from coordinator.migration.machine import State
-from lab.__main__ import program
 from lab.bench.linux.clients import GuestLost
 from lab.bench.testbed import NotAvailable
+from lab.commands.program import program
 from lab.errors import (
     LabError,
     LabExists,

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 PARTS = re.compile(r"^## ([^\n]+)$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)

@@ -4,10 +4,10 @@ import shutil
 
 import pytest
 
+from lab.deploy.reaper import Reaper, disown, reap_orphans
 from lab.deploy.supervisor import stop_lab
 from lab.home import Home, write_record
 from lab.process.procfs import is_running
-from lab.process.reaper import Reaper, disown, reap_orphans
 from tests.lab.test_home import put
 
 

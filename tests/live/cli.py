@@ -13,8 +13,8 @@ import uvloop
 
 from cli.errors import EXIT_OK, CliError
 from cli.io.runner import LiveRunner, invoke
-from lab.__main__ import program
 from lab.commands.labs import find_api
+from lab.commands.program import program
 from lab.errors import LabError
 from lab.home import Home
 

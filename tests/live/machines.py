@@ -16,8 +16,8 @@ from pathlib import Path
 import psutil
 from pyroute2 import IPRoute
 
-from hvlab._root import child_environment
-from lab.net.netns.namespaces import run_in_namespace
+from hvlab._paths import child_environment
+from lab.process.namespaces import run_in_namespace
 
 WITHIN_S = 120.0
 # The machine lasts until its standard input closes, so it cannot outlive the test.

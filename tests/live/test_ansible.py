@@ -11,7 +11,7 @@ import sys
 import pytest
 import yaml
 
-from hvlab._root import ROOT
+from hvlab._paths import ROOT
 from lab.home import Home
 from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
 from tests.support.pwsh import needs_pwsh

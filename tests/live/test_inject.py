@@ -10,9 +10,9 @@ from lab.errors import LabError
 from lab.faults.interface import injected
 from lab.faults.live import create_fault
 from lab.faults.roles import resolve_targets
+from lab.faults.wires import faults as network_faults
 from lab.home import Home
 from lab.net.netns import records
-from lab.net.wires import faults as network_faults
 
 STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stalled-readers")
 """None of them lasts as long as a lease, or hurts whoever has one."""

@@ -20,8 +20,8 @@ from cli.io.client import Client
 from lab.demo.driver import DemoDriver
 from lab.demo.linux import LinuxDemo
 from lab.demo.report import Report
-from lab.net.netns.namespaces import run_in_namespace
 from lab.net.vmswitch.config import running_switch
+from lab.process.namespaces import run_in_namespace
 from lab.process.procfs import descendants, is_running
 from tests.console.driver import ConsoleLab, chromium, open_console
 from tests.live.cli import ROOT, WITHIN_S

@@ -10,23 +10,23 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._root import ROOT
+from hvlab._paths import ROOT
 from lab.cluster import make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
+from lab.faults.wires import faults as network_faults
 from lab.home import Home
 from lab.net.netns import records
 from lab.net.netns.fabric import NetnsFabric
-from lab.net.netns.namespaces import (
+from lab.net.netns.provision import used_interfaces_and_routes
+from lab.process.namespaces import (
     FOLDER,
     identity,
     list_namespaces,
     remove_namespace,
     run_in_namespace,
 )
-from lab.net.netns.provision import used_interfaces_and_routes
-from lab.net.wires import faults as network_faults
 from lab.process.procfs import is_running
 from lab.process.spawn import kill, spawn
 from tests.live.wires import WIRES, made, needs_rights, wires

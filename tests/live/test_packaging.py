@@ -21,7 +21,7 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._root import PACKAGES, ROOT, package_files
+from hvlab._paths import PACKAGES, ROOT, package_files
 
 GENERIC_NAMES = [name for name in PACKAGES if name != "hvlab"]
 PTH_FILE = "zzz-hvlab.pth"
@@ -317,7 +317,7 @@ def test_pytest_run_gets_a_lab_and_the_user_packages(clashing):
 HELPERS = """
 import sys
 from pathlib import Path
-from hvlab._root import ROOT
+from hvlab._paths import ROOT
 sys.path.insert(0, str(ROOT))
 from lab.bench.storage import initiators
 from lab.verify.chaos.guard import guarded

@@ -8,8 +8,8 @@ import pytest
 
 from cli.errors import EXIT_FAILED
 from lab.net.netns import records
-from lab.net.netns.namespaces import list_namespaces
 from lab.net.netns.provision import used_interfaces_and_routes
+from lab.process.namespaces import list_namespaces
 from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 from tests.live.wires import needs_rights

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from lab.deploy.launch import Programs
+from lab.deploy.reaper import Reaper, reap_orphans
 from lab.deploy.supervisor import (
     kill_coordinator,
     kill_node,
@@ -26,7 +27,6 @@ from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import Loopback
 from lab.process.procfs import descendants, is_running
 from lab.process.procfs import stat as process_stat
-from lab.process.reaper import Reaper, reap_orphans
 from lab.topology.topology import parse_topology
 
 FAKE = str(Path(__file__).with_name("fake_program.py"))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from hvlab import Lab, NotSeen, Refused
-from hvlab._root import PACKAGES
+from hvlab._paths import PACKAGES
 from lab.home import Home
 from lab.polling import until
 from lab.process.procfs import all_processes

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from cli.errors import EXIT_OK
-from lab.net.netns.namespaces import list_namespaces
 from lab.net.netns.naming import Names
 from lab.net.netns.records import find_by_lab, folder
+from lab.process.namespaces import list_namespaces
 from tests.live.cli import Cli
 from tests.support.needs import needs_program
 

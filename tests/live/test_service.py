@@ -22,8 +22,8 @@ from lab.deploy.supervisor import kill_node
 from lab.home import Home
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric
-from lab.net.netns.namespaces import run_in_namespace
 from lab.polling import until
+from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights
 

@@ -12,7 +12,7 @@ import pytest
 from lab.home import Home
 from lab.net.fabric.layout import Layout
 from lab.net.netns.fabric import NetnsFabric
-from lab.net.netns.namespaces import missing_capabilities, run_in_namespace
+from lab.process.namespaces import missing_capabilities, run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 
 needs_rights = pytest.mark.skipif(

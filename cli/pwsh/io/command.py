@@ -3,27 +3,39 @@
 import asyncio
 import os
 import sys
+from collections.abc import Callable
 from pathlib import Path
+
+from rich.console import Console
 
 from cli.errors import CliError, UsageError
 from cli.io.client import Client
-from cli.io.runner import LiveRunner, run
+from cli.io.event_loop import run
 from cli.io.session import FILE_BYTES_MAX
 from cli.pwsh.io.launch import prepare
 from cli.pwsh.io.shell import Request, run_prompt, run_request
 from cli.pwsh.options import ShellOptions, default_node, named_node
-from cli.session import CommonOptions, Data
+from cli.session import Data
 from protocol.io.text_file import read_text_file
 
 DEFAULT_NODE_TIMEOUT_S = 5.0
 
 
-def run_shell(runner: LiveRunner, call: CommonOptions, cluster: str, options: ShellOptions) -> int:
+def run_shell(
+    url: str,
+    cluster: str,
+    options: ShellOptions,
+    *,
+    as_json: bool,
+    timeout_s: float,
+    find_folder: Callable[[str], Path | None],
+    out: Console,
+    stderr: Console,
+) -> int:
     """Return the exit code."""
-    url, as_json = runner.api_for(call), call.as_json
     request = _request(options, as_json)
     is_prompt = request.mode == "stdin" and not as_json and _is_terminal()
-    api = Client(url, timeout_s=runner.timeout_s)
+    api = Client(url, timeout_s=timeout_s)
     node = default = ""
     if options.node is not None:
         node = named_node(options.node, *run(_nodes(api)))
@@ -31,12 +43,12 @@ def run_shell(runner: LiveRunner, call: CommonOptions, cluster: str, options: Sh
         default = default_node(*run(_nodes(api)), cluster)
     else:
         default = run(_default_node_if_known(url, cluster))
-    lab_folder = runner.find_folder(url)
+    lab_folder = find_folder(url)
     drives = lab_folder and lab_folder / "drives"
     launch = prepare(url, node=node, cluster=cluster, default_node=default, drives=drives)
     if is_prompt:
         return run_prompt(launch)
-    return run_request(launch, request, runner.out.file, runner.stderr.file)
+    return run_request(launch, request, out.file, stderr.file)
 
 
 def _request(options: ShellOptions, as_json: bool) -> Request:

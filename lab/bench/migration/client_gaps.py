@@ -18,7 +18,7 @@ from lab.cluster import Cluster, make_topology, running_cluster
 from lab.home import Home
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric
-from lab.net.netns.namespaces import run_in_namespace
+from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import Topology
 
 VM, MEMORY, SWITCH = "bench", "64MiB", "external"

@@ -23,7 +23,7 @@ import uvloop
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.bench.labels import label
 from lab.bench.migration.page_path import format_spread
 from lab.bench.tgtd import TARGET, tgtd

@@ -30,7 +30,7 @@ from agent.storage.csvfs.mkfs import format_volume
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import PairedResult
 from lab.bench.tgtd import TARGET

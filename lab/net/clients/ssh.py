@@ -14,9 +14,9 @@ from cli.paths import path
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.net.clients.access import Data, find_access
-from lab.net.netns.namespaces import run_in_namespace
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.net.vmswitch.ssh_key import INSTALL_SSH, ensure_key
+from lab.process.namespaces import run_in_namespace
 from protocol.vm_switch import service_endpoints
 
 BOOT_TIMEOUT_S = 120.0

@@ -1,5 +1,5 @@
 """Fabrics, which provide a lab's networks.
 
-`layout` defines the interface, `loopback` is the default implementation, and `registry` lists all
-of them.
+`layout` defines the interface, `loopback` is the default implementation, and `lab.deploy.fabrics`
+lists all of them.
 """

@@ -1,15 +1,12 @@
 """The `Fabric` interface, and the addresses and ports that a fabric assigns to a lab."""
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from lab.home import Home
 from lab.net.vmswitch.config import GuestNetwork
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
-
-if TYPE_CHECKING:
-    from lab.net.relay.plan import VmNetwork
 
 COMPOSE = "compose"
 """The name of the fabric that runs programs as containers."""
@@ -55,6 +52,20 @@ class Ports:
 DEFAULT_PORTS = Ports()
 
 
+@dataclass(frozen=True, slots=True)
+class VmNetwork:
+    """A network of proxied VMs, for which the relay acts as the virtual switch.
+
+    VMs have addresses in `subnet`. Their adapters connect to `address`, which is forwarded to the
+    virtual switch at `behind`.
+    """
+
+    subnet: str
+    address: str
+    behind: str
+    port: int
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layout:
     """The address of each program on each of its networks."""
@@ -81,7 +92,7 @@ class Layout:
     relayed: tuple[str, ...] = ()
     """Networks whose frames the kernel passes to the relay in the switch."""
 
-    vms: "dict[str, VmNetwork]" = field(default_factory=dict)
+    vms: dict[str, VmNetwork] = field(default_factory=dict)
     """By network: the relay's settings for VMs that serve clients."""
 
     guests: dict[str, GuestNetwork] = field(default_factory=dict)

@@ -15,9 +15,8 @@ from dataclasses import dataclass
 
 from lab.errors import LabError
 from lab.home import Home, find_record
-from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports
+from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports, VmNetwork
 from lab.net.relay.plan import (
-    VmNetwork,
     backend_address,
     layout_listeners,
     loopback_warnings,

@@ -9,13 +9,17 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from lab.deploy.relay import RELAY
 from lab.errors import LabError, TopologyError
 from lab.home import Home, find_record
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout, Ports
 from lab.net.netns import records
 from lab.net.netns.cuts import Rule
-from lab.net.netns.namespaces import (
+from lab.net.netns.naming import Names, tags
+from lab.net.netns.plan import Plan, layout_of, plan, unsupported_reason
+from lab.net.netns.relayed import rate_warnings
+from lab.net.netns.wiring import link_config
+from lab.net.relay.plan import RELAY
+from lab.process.namespaces import (
     identity,
     list_namespaces,
     machine_lock,
@@ -23,10 +27,6 @@ from lab.net.netns.namespaces import (
     processes_in,
     run_in_thread,
 )
-from lab.net.netns.naming import Names, tags
-from lab.net.netns.plan import Plan, layout_of, plan, unsupported_reason
-from lab.net.netns.relayed import rate_warnings
-from lab.net.netns.wiring import link_config
 from lab.process.procfs import boot_id
 from lab.topology.topology import Topology
 from protocol.units import plural

@@ -22,7 +22,7 @@ from pyroute2.nftables.expressions import genex, verdict
 from pyroute2.nftables.main import NFTables
 
 from lab.net.netns.cuts import Rule
-from lab.net.netns.namespaces import run_in_namespace
+from lab.process.namespaces import run_in_namespace
 
 TABLE, CHAIN = "hvlab", "wires"
 REDIRECT_TABLE = "hvlab-detour"

@@ -11,15 +11,15 @@ from typing import Any
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from lab.net.netns.namespaces import (
+from lab.net.netns.naming import port_index
+from lab.net.netns.plan import Nic, Plan
+from lab.net.netns.shaping import DEFAULT_MINOR, ETHERTYPE_ARP, PACKET_MAX, ROOT_MINOR, Match, Shape
+from lab.process.namespaces import (
     create_namespace,
     list_namespaces,
     remove_namespace,
     run_in_namespace,
 )
-from lab.net.netns.naming import port_index
-from lab.net.netns.plan import Nic, Plan
-from lab.net.netns.shaping import DEFAULT_MINOR, ETHERTYPE_ARP, PACKET_MAX, ROOT_MINOR, Match, Shape
 
 LOOPBACK = 1
 """The loopback interface's index in every namespace."""

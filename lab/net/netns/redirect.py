@@ -7,7 +7,7 @@ from pyroute2.netlink.exceptions import NetlinkError
 
 from lab.errors import LabError
 from lab.net.netns import nftables
-from lab.net.netns.namespaces import run_in_thread
+from lab.process.namespaces import run_in_thread
 
 
 def create_veth_pair(one: str, other: str, mtu: int) -> None:

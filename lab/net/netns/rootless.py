@@ -11,7 +11,7 @@ from pathlib import Path
 
 from lab.errors import LabError
 from lab.home import LabRecord
-from lab.net.netns.namespaces import CLONE_NEWNET, FOLDER, run_in_thread
+from lab.process.namespaces import CLONE_NEWNET, FOLDER, run_in_thread
 from lab.process.procfs import is_running
 
 CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000

@@ -10,14 +10,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from lab.net.fabric.layout import Layout, Ports, VmNetwork
 from lab.net.links.impairment import Impairment, impairment_between
 from lab.topology.networks import TrafficClass, hosts_on, nic
 from protocol.units import exact_bit_rate
 
 if TYPE_CHECKING:
-    from lab.net.fabric.layout import Layout, Ports
     from lab.net.vmswitch.config import GuestNetwork
     from lab.topology.topology import Topology
+
+RELAY = "relay"
+"""The relay's name among a lab's programs."""
 
 NODE_BACKEND_OFFSET = 100
 """Nodes have host numbers 1 to 64, and backend addresses 101 to 164."""
@@ -32,20 +35,6 @@ PROBE_PORT = 3390
 """Each traffic class is probed over TCP and UDP at this port plus the index of the class."""
 
 PROBES = {kind: PROBE_PORT + number for number, kind in enumerate(TrafficClass)}
-
-
-@dataclass(frozen=True, slots=True)
-class VmNetwork:
-    """A network of proxied VMs, for which the relay acts as the virtual switch.
-
-    VMs have addresses in `subnet`. Their adapters connect to `address`, which is forwarded to the
-    virtual switch at `behind`.
-    """
-
-    subnet: str
-    address: str
-    behind: str
-    port: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +103,7 @@ def relayed_networks(topology: "Topology") -> tuple[str, ...]:
     return tuple(topology.networks) if topology.relay else shaped_networks(topology)
 
 
-def layout_listeners(layout: "Layout") -> list[Listener]:
+def layout_listeners(layout: Layout) -> list[Listener]:
     """Return all listeners of a lab's relay; empty if it has no relay."""
     networks = dict.fromkeys(net for own in layout.nodes.values() for net in own)
     found: list[Listener] = []
@@ -143,7 +132,7 @@ def _vm_listener(
 
 
 def network_listeners(
-    network: str, addresses: dict[str, str], nodes: set[str], ports: "Ports"
+    network: str, addresses: dict[str, str], nodes: set[str], ports: Ports
 ) -> Iterator[Listener]:
     """Yield the listeners for the hosts of one network."""
     stream = {

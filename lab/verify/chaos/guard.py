@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cli.io.runner import run
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
+from lab.deploy.reaper import reap_orphans
 from lab.home import Home
-from lab.process.reaper import reap_orphans
 
 
 @contextlib.contextmanager

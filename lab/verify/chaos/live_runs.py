@@ -10,10 +10,10 @@ from typing import Any
 
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.form_cluster import keep_logs
-from lab.faults.clock_control import CLOCK_RATES
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.topology.topology import Topology
+from lab.topology.values import CLOCK_RATES
 from lab.verify.chaos.generator import ChaosConfig, ChaosGenerator
 from lab.verify.chaos.live import CommandSource, InvariantViolated, LiveChaos, OnlineChecker
 from lab.verify.chaos.result import ChaosResult, RunStats, compute_stats

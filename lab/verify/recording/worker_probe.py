@@ -14,7 +14,7 @@ from typing import Self, TypeVar
 
 from agent.io.clock import ClockPage
 from agent.vm.io.control_block import ControlBlock, WorkerState
-from lab.faults.clock_control import open_clock
+from lab.deploy.clock_control import open_clock
 from lab.home import LabRecord
 from lab.process.procfs import Process, all_processes, descendants, is_running, stat
 

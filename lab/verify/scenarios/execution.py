@@ -9,11 +9,11 @@ from pathlib import Path
 
 from cli.errors import CliError, Inconclusive, UsageError
 from lab.cluster import running_cluster
+from lab.deploy.fabrics import FABRICS
 from lab.deploy.form_cluster import keep_logs
 from lab.errors import LabError, UnknownFabric
 from lab.home import Home
 from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.net.fabric.registry import FABRICS
 from lab.verify.scenarios.expectations import ExpectationResult, Verdict, check_expectation
 from lab.verify.scenarios.history import History
 from lab.verify.scenarios.lab_state import LabState

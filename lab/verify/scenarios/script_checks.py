@@ -5,11 +5,10 @@ that can never hold.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from lab.faults.clock_control import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.parts import WITNESS_KINDS
 from lab.topology.san import SAN
-from lab.topology.values import check_name
+from lab.topology.values import CLOCK_RATES, check_name
 from lab.verify.scenarios.aliases import NAMED_CUTS, OLD_VERBS, SHORTHANDS, SYNONYMS, standard_form
 from lab.verify.scenarios.condition_checks import check_satisfiable
 from lab.verify.scenarios.script import Line, Script, ScriptError

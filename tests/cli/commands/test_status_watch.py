@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from cli.errors import EXIT_NO_API, EXIT_USAGE
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 from tests.cli.calling import call
 from tests.cli.fake_api import error
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_USAGE
-from lab.console.record import running_console
+from lab.deploy.console_record import running_console
 from lab.process.procfs import is_running
 from tests.live.cli import ROOT, Cli
 

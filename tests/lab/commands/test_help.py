@@ -7,9 +7,9 @@ from typer.testing import CliRunner
 
 import hvlab
 from cli.app import SUBJECTS
-from hvlab._root import ROOT
-from lab.__main__ import program
+from hvlab._paths import ROOT
 from lab.command_reference import walk
+from lab.commands.program import program
 
 
 @pytest.mark.parametrize("flag", ["--version", "-V"])

@@ -8,7 +8,7 @@ import rich.console
 
 from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
-from lab.__main__ import program
+from lab.commands.program import program
 from lab.errors import LabError
 from tests.cli.calling import PROGRAM  # noqa: F401 - opens the pipe that all event loops share
 from tests.cli.fake_api import FakeApi, serving

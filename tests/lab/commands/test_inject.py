@@ -7,7 +7,7 @@ import typer.main
 from typer.testing import CliRunner
 
 from cli.errors import UsageError
-from lab.__main__ import program
+from lab.commands.program import program
 
 
 def fault(*words):

@@ -4,7 +4,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from lab.__main__ import program
+from lab.commands.program import program
 from lab.verify.checker.record import End, Line, serialize_line
 from tests.lab.verify.checker.lines import LAB, runs
 

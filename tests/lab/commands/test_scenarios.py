@@ -8,7 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
-from lab.__main__ import program
+from lab.commands.program import program
 
 SCRIPT = "# A guest that is stopped is gone.\n0 vm sql01 on node1\n5 stop sql01\n"
 

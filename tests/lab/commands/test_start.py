@@ -9,7 +9,7 @@ import pytest
 import typer.main
 
 from cli.app import build
-from lab.__main__ import COMMAND_MODULES, program
+from lab.commands.program import COMMAND_MODULES, program
 
 SAYS_WHAT_IS_LOADED = """
 import sys, lab.__main__, cli.pwsh.io.command

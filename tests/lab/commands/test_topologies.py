@@ -3,7 +3,7 @@ from pathlib import Path
 
 from typer.testing import CliRunner
 
-from lab.__main__ import program
+from lab.commands.program import program
 from lab.topology.topology import builtin_names, parse_topology
 
 

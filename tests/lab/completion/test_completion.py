@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from hvlab._root import child_environment
-from lab.__main__ import program
+from hvlab._paths import child_environment
+from lab.commands.program import program
 from lab.completion.resolver import Completions, complete, split
 from lab.completion.shells import Shell, reply
 from tests.cli.fake_api import FakeApi, serving

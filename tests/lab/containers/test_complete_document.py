@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from hvlab._root import ROOT
+from hvlab._paths import ROOT
 from lab.containers.compose_file import IMAGE, complete_document, compose_text, document
 from lab.errors import LabError
 from lab.topology.topology import load_topology, parse_topology

@@ -4,7 +4,7 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from lab.__main__ import program
+from lab.commands.program import program
 from lab.containers.compose_file import (
     IMAGE,
     LAB_LABEL,

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from lab.__main__ import program
+from lab.commands.program import program
 from lab.faults.catalog import CATALOG
 from lab.faults.live import LIVE_FAULTS, TargetKind
 from lab.faults.roles import ROLES

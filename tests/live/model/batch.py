@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from cli.errors import EXIT_FAILED, EXIT_OK
-from hvlab._root import child_environment
+from hvlab._paths import child_environment
 
 COMMAND_TIMEOUT_S = 200.0
 """Longer than a command's own wait, so that only a hang reaches it."""

@@ -10,8 +10,9 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from lab.net.fabric.layout import VmNetwork
 from lab.net.relay.io.relay import Relay
-from lab.net.relay.plan import Listener, VmNetwork
+from lab.net.relay.plan import Listener
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from lab.net.fabric.layout import VmNetwork
 from lab.net.netns.relayed import relay_topology
 from lab.net.relay.faults import load
 from lab.net.relay.io.datagrams import UdpProxy
@@ -20,7 +21,7 @@ from lab.net.relay.io.streams import TcpAcceptor
 from lab.net.relay.io.switch import Switch
 from lab.net.relay.io.vm_ports import VmPorts
 from lab.net.relay.network import NetworkModel
-from lab.net.relay.plan import Listener, VmNetwork
+from lab.net.relay.plan import Listener
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 

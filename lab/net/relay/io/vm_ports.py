@@ -5,8 +5,8 @@ import contextlib
 from ipaddress import IPv4Address, IPv4Network
 from typing import cast
 
+from lab.net.fabric.layout import VmNetwork
 from lab.net.relay.io.vm_address import BACKLOG, VmAddress
-from lab.net.relay.plan import VmNetwork
 from protocol.codec import encode_frame
 from protocol.errors import BadFrame, ProtocolError
 from protocol.framing import FrameReader

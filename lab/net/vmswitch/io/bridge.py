@@ -7,7 +7,7 @@ import os
 import socket
 import struct
 
-from lab.net.netns.namespaces import run_in_namespace
+from lab.process.namespaces import run_in_namespace
 
 _ETH_P_ALL = 3
 _SIOCETHTOOL, _SET_TX_CHECKSUM = 0x8946, 0x17

@@ -15,12 +15,12 @@ import uvloop
 
 from lab.errors import LabError
 from lab.home import find_record
-from lab.net.netns.namespaces import run_in_namespace
 from lab.net.vmswitch.config import GuestNetwork, read_networks, socket_path
 from lab.net.vmswitch.io.consoles import ConsolePort
 from lab.net.vmswitch.io.links import read_messages, serve_worker
 from lab.net.vmswitch.io.network import Segment
 from lab.net.vmswitch.ssh_key import ensure_key, public_path
+from lab.process.namespaces import run_in_namespace
 from protocol.errors import BadFrame, ProtocolError
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path

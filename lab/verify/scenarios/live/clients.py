@@ -10,7 +10,7 @@ from lab.net.clients.access import find_access
 from lab.net.clients.clients import LoadResult, close, run_load
 from lab.net.clients.datagrams import DatagramClient, open_udp_clients
 from lab.net.clients.dialects import LINES
-from lab.net.netns.namespaces import run_in_namespace
+from lab.process.namespaces import run_in_namespace
 from protocol.vm_switch import client_port
 
 MAX_DURATION_S = 3600.0

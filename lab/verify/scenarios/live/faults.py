@@ -9,15 +9,16 @@ from pathlib import Path
 from cli.io.client import Client
 from lab.cluster import Cluster
 from lab.containers import faults as container_faults
-from lab.containers.process_ops import operations_for
+from lab.deploy import clock_control
 from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import COORDINATOR
 from lab.errors import LabError
-from lab.faults import clock_control, process_ops, san_admin, witness_folders
+from lab.faults import process_ops, san_admin, witness_folders
+from lab.faults.container_ops import operations_for
+from lab.faults.wires import faults as network_faults
 from lab.home import read_record
 from lab.net.fabric.layout import COMPOSE
 from lab.net.netns.cuts import Cut
-from lab.net.wires import faults as network_faults
 from lab.process.procfs import send_signal
 from lab.topology.san import SAN
 from lab.verify.recording import worker_probe

@@ -11,7 +11,7 @@ from typing import Any
 
 from coordinator.requests import Accepted, EvictNode, JoinNode, Request, Response
 from coordinator.store.interface import Row
-from lab.faults.clock_control import CLOCK_DRIFT
+from lab.topology.values import CLOCK_DRIFT
 from lab.verify.scenarios.conditions import Observation
 from lab.verify.scenarios.history import History
 from lab.verify.scenarios.lab_state import END, LabState, StoredState, group_by_vm

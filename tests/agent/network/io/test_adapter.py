@@ -19,10 +19,10 @@ import pytest
 from agent.guests.service import ConnectionPages, Service
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.tcp_state import serialize_connections
-from hvlab._root import ROOT
+from hvlab._paths import ROOT
 from lab.home import Home
 from lab.net.fabric.layout import Layout
-from lab.net.netns.namespaces import run_in_namespace
+from lab.process.namespaces import run_in_namespace
 from lab.topology.topology import parse_topology
 from protocol.names import VmName, Workload
 from tests.agent.network.io.service_host import MEMORY_BYTES

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.faults.clock_control import CLOCK_RATES
+from lab.topology.values import CLOCK_RATES
 from lab.verify.scenarios.aliases import spellings, standard_form
 from lab.verify.scenarios.history import find_fault_periods, undo_commands
 from lab.verify.scenarios.live.lab import topology_for

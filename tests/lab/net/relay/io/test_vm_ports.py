@@ -15,8 +15,8 @@ from agent.network.tcp_state import ECHO_PORT, HTTP_PORT
 from lab.net.clients import clients
 from lab.net.clients.datagrams import open_udp_clients
 from lab.net.clients.dialects import WEB
+from lab.net.fabric.layout import VmNetwork
 from lab.net.relay.io.vm_ports import VmPorts
-from lab.net.relay.plan import VmNetwork
 from protocol.codec import encode_frame
 from protocol.io.clock import boottime
 from protocol.messages import TunnelOpen

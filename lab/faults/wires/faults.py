@@ -167,7 +167,9 @@ def _update_cuts(
         before = records.cuts(record.state_dir)
         after = change(before)
         if record.fabric == NETNS:
-            from lab.net.netns.rewiring import rewire  # imported late: it loads the netlink library
+            from lab.faults.wires.rewiring import (
+                rewire,  # imported late: it loads the netlink library
+            )
 
             rewire(record, before, after)
         elif record.fabric == COMPOSE:

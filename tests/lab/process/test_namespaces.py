@@ -1,6 +1,6 @@
 import pytest
 
-from lab.net.netns.namespaces import missing_from_status, run_in_thread
+from lab.process.namespaces import missing_from_status, run_in_thread
 
 ROOT = "Name:\tx\nCapEff:\t000001ffffffffff\n"
 NOBODY = "Name:\tx\nCapEff:\t0000000000000000\n"

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from lab.errors import LabError, UnknownNode
+from lab.faults.wires.faults import build_cuts, build_slowdowns, cut, describe_cut
 from lab.home import LabRecord, RelayRecord
 from lab.net.fabric.layout import Ports
 from lab.net.fabric.loopback import lay_out
 from lab.net.netns.cuts import Cut, with_cut
 from lab.net.relay.plan import dump, layout_listeners
-from lab.net.wires.faults import build_cuts, build_slowdowns, cut, describe_cut
 from lab.topology.topology import load_topology
 
 TOPOLOGY = """

@@ -9,6 +9,8 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from lab.errors import LabError
+from lab.faults.wires import faults as network_faults
+from lab.faults.wires.probing import Endpoint, Probe
 from lab.home import LabRecord
 from lab.net.links.impairment import CLEAN
 from lab.net.links.measured import Measured, compare_with_settings, starved_processes
@@ -17,8 +19,6 @@ from lab.net.relay.client import request_relay
 from lab.net.relay.faults import NetworkPath
 from lab.net.relay.network import NetworkModel
 from lab.net.relay.plan import PROBES
-from lab.net.wires import faults as network_faults
-from lab.net.wires.probing import Endpoint, Probe
 from lab.process.procfs import run_queue_wait_s
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, TrafficClass

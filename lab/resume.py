@@ -14,6 +14,7 @@ from cli.io.client import Client
 from lab.deploy import supervisor
 from lab.deploy.capacity import find_overload
 from lab.deploy.differences import differences
+from lab.deploy.fabrics import FABRICS
 from lab.deploy.form_cluster import Note, create_vms, form
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Launch
@@ -21,10 +22,9 @@ from lab.deploy.leaders import leading_api
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
 from lab.faults import witness_folders
+from lab.faults.wires import faults as network_faults
 from lab.home import PROVISIONING, Home, LabRecord, already_running, find_record, locked
 from lab.net.fabric.layout import COMPOSE
-from lab.net.fabric.registry import FABRICS
-from lab.net.wires import faults as network_faults
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes

@@ -9,12 +9,7 @@ from agent.io.clock import ClockPage
 from cli.errors import Inconclusive
 from lab.errors import LabError
 from lab.home import LabRecord
-
-CLOCK_RATES = (0.99, 1.01)
-"""The lowest and highest rate of a node's clock, relative to the host's."""
-
-CLOCK_DRIFT = 0.01
-"""The drift that leases allow for in a lab with such clocks."""
+from lab.topology.values import CLOCK_RATES
 
 
 def clock_path(folder: Path, node: str) -> Path:

@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from lab.net.links.impairment import Impairment
 from lab.net.links.measured import LATE_S, Measured
 from lab.net.links.randomness import SEGMENT_BYTES
-from lab.net.netns.namespaces import run_in_namespace
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
+from lab.process.namespaces import run_in_namespace
 
 DATAGRAMS = 1000
 PAUSE_S = 0.001
