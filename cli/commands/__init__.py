@@ -1,5 +1,5 @@
 """The commands that use a cluster's API, with one module for each command group.
 
-Each module's `add_to` registers Typer commands. A command parses its arguments and passes the
-runner a coroutine that does all I/O through a `Session`. `status.py` is the shortest example.
+Each module's `add_to` registers Typer commands. A command is a function under `@api_command`
+(`cli/command.py`) that does all I/O through a `Session`. `vm/roles.py` is a short example.
 """

@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.commands.vm import disks as disk_commands
 from cli.commands.vm import roles, save, settings, storage, transfer
 from cli.errors import EXIT_OK, RequestRefused, UsageError
@@ -16,17 +17,7 @@ from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import tables
 from cli.results import MemoryWatch, watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_vm
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
@@ -157,8 +148,8 @@ async def report(watch: MemoryWatch, name: str, state: str | None, done: str) ->
         "hvlab vm create web02 --memory 64MiB --no-ha",
     )
 )
+@api_command
 def create(
-    ctx: typer.Context,
     name: Name,
     memory: Annotated[str, typer.Option(help="Memory size, such as 1GiB.")],
     node: Annotated[
@@ -254,10 +245,7 @@ def create(
     ] = False,
     off: Annotated[bool, typer.Option("--off", help="Create the VM without starting it.")] = False,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Create a VM, start it, and wait until it is Online.
 
     If the cluster has shared volumes, the VM's files go on one of them, because a VM outside shared
@@ -294,7 +282,7 @@ def create(
             done = f"was created with {format_size(body['memory'])} of memory"
             return await report(watch, name, None if off or no_wait else "Online", done)
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @vm.command(
@@ -306,39 +294,28 @@ def create(
         "hvlab vm list --json",
     ),
 )
-def list_all(
-    ctx: typer.Context,
+@api_command
+async def list_all(
+    session: Session,
     pattern: Pattern = None,
     on_node: OnNode = None,
     state: InState = None,
     limit: Limit = None,
     after: After = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List all VMs."""
-
-    async def command(session: Session) -> int:
-        return await Listing("/vms", "VMs", tables.vms).show(
-            session, limit=limit, name=pattern, node=on_node, state=state, after=after
-        )
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await Listing("/vms", "VMs", tables.vms).show(
+        session, limit=limit, name=pattern, node=on_node, state=state, after=after
+    )
 
 
 @vm.command(epilog=examples("hvlab vm show sql01", "hvlab vm show sql01 --json"))
-def show(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def show(session: Session, name: Name) -> int:
     """Show a VM's configuration and its guest's activity."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.get(path("vms", name))
-        session.show(row, lambda: [tables.vm(row)])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.get(path("vms", name))
+    session.show(row, lambda: [tables.vm(row)])
+    return EXIT_OK
 
 
 async def start_or_stop(
@@ -357,59 +334,33 @@ async def start_or_stop(
 
 
 @vm.command(epilog=examples("hvlab vm start sql01"))
-def start(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def start(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Start a VM and wait until it is Online. Does nothing if it is already running."""
-
-    async def command(session: Session) -> int:
-        return await start_or_stop(session, name, "start", "vm-on", None if no_wait else "Online")
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await start_or_stop(session, name, "start", "vm-on", None if no_wait else "Online")
 
 
 @vm.command(epilog=examples("hvlab vm stop sql01"))
-def stop(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def stop(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Turn a VM off and wait until it is Offline. Its memory contents are lost."""
-
-    async def command(session: Session) -> int:
-        return await start_or_stop(session, name, "stop", "vm-off", None if no_wait else "Offline")
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await start_or_stop(session, name, "stop", "vm-off", None if no_wait else "Offline")
 
 
 @vm.command(epilog=examples("hvlab vm delete sql01", "hvlab vm delete sql01 --keep-disks"))
-def delete(
-    ctx: typer.Context,
+@api_command
+async def delete(
+    session: Session,
     name: Name,
     keep_disks: Annotated[
         bool,
         typer.Option("--keep-disks", help="Detach its virtual disks instead of deleting them."),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Delete a VM that is off, with its files."""
-
-    async def command(session: Session) -> int:
-        await session.api.delete(path("vms", name) + ("?keep_disks=true" if keep_disks else ""))
-        session.show({"name": name, "deleted": True}, lambda: [f"{name} was deleted."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    await session.api.delete(path("vms", name) + ("?keep_disks=true" if keep_disks else ""))
+    session.show({"name": name, "deleted": True}, lambda: [f"{name} was deleted."])
+    return EXIT_OK
 
 
 def add_to(app: typer.Typer) -> None:

@@ -7,11 +7,12 @@ from urllib.parse import urlencode
 import rich.table
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK, UsageError
 from cli.listing import Limit, Listing
 from cli.paths import path
 from cli.render import tables
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
@@ -33,8 +34,8 @@ def _location(disk: Data) -> str:
     return f"{disk['volume']}/{disk['path']}"
 
 
+@api_command
 def add_disk(
-    ctx: typer.Context,
     name: Name,
     size: Annotated[
         str | None, typer.Argument(metavar="[SIZE]", help="Size of a new disk, such as 64MiB.")
@@ -48,10 +49,7 @@ def add_disk(
             "--path", metavar="PATH", help="Attach this detached disk instead of a new one."
         ),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Add a virtual disk to a VM that is off."""
     body: Data
     if size is not None and detached is None:
@@ -71,11 +69,12 @@ def add_disk(
         session.show(row, lambda: [line])
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
-def remove_disk(
-    ctx: typer.Context,
+@api_command
+async def remove_disk(
+    session: Session,
     name: Name,
     number: Annotated[
         int, typer.Argument(metavar="NUMBER", min=1, help="The disk's number in vm show.")
@@ -83,26 +82,19 @@ def remove_disk(
     delete_file: Annotated[
         bool, typer.Option("--delete-file", help="Also delete the disk's file and its data.")
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Detach a virtual disk from a VM that is off.
 
     Its file stays on the volume, even if the VM is deleted, and can be attached to any VM. Later
     disks move up by one number.
     """
-
-    async def command(session: Session) -> int:
-        disks = (await session.api.get(path("vms", name)))["disks"]
-        query = "?delete_file=true" if delete_file else ""
-        row = await session.api.delete(path("vms", name, "disks", str(number)) + query)
-        disk = _location(disks[number - 1]) if number <= len(disks) else f"Disk {number}"
-        outcome = " and deleted." if delete_file else ". Its file was kept."
-        session.show(row, lambda: [f"{disk} was detached from {row['name']}{outcome}"])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    disks = (await session.api.get(path("vms", name)))["disks"]
+    query = "?delete_file=true" if delete_file else ""
+    row = await session.api.delete(path("vms", name, "disks", str(number)) + query)
+    disk = _location(disks[number - 1]) if number <= len(disks) else f"Disk {number}"
+    outcome = " and deleted." if delete_file else ". Its file was kept."
+    session.show(row, lambda: [f"{disk} was detached from {row['name']}{outcome}"])
+    return EXIT_OK
 
 
 def _table(rows: Sequence[Data]) -> rich.table.Table:
@@ -111,8 +103,9 @@ def _table(rows: Sequence[Data]) -> rich.table.Table:
 
 
 @vhd.command("list", epilog=examples("hvlab vhd list", "hvlab vhd list --vm sql01"))
-def list_all(
-    ctx: typer.Context,
+@api_command
+async def list_all(
+    session: Session,
     vm: Annotated[str | None, typer.Option(metavar="NAME", help="Only those of this VM.")] = None,
     volume: Annotated[
         str | None, typer.Option(metavar="NAME", help="Only those on this volume.")
@@ -121,28 +114,18 @@ def list_all(
     after: Annotated[
         str | None, typer.Option(metavar="PATH", help="Continue a list that ended with this disk.")
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List all virtual disks, attached or not."""
-
-    async def command(session: Session) -> int:
-        listing = Listing("/vhds", "virtual disks", _table, key=_location)
-        return await listing.show(session, limit=limit, vm=vm, volume=volume, after=after)
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    listing = Listing("/vhds", "virtual disks", _table, key=_location)
+    return await listing.show(session, limit=limit, vm=vm, volume=volume, after=after)
 
 
 @vhd.command(epilog=examples("hvlab vhd create Volume1/data.vhd 64MiB"))
+@api_command
 def create(
-    ctx: typer.Context,
     location: VhdPath,
     size: Annotated[str, typer.Argument(metavar="SIZE", help="Size, such as 64MiB.")],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Create a detached virtual disk. It takes up space once a VM starts with it."""
     body = {"path": location, "size": _parse_disk_size(size)}
 
@@ -151,25 +134,16 @@ def create(
         session.show(row, lambda: [f"{_location(row)} was created."])
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @vhd.command(epilog=examples("hvlab vhd delete Volume1/data.vhd"))
-def delete(
-    ctx: typer.Context,
-    location: VhdPath,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def delete(session: Session, location: VhdPath) -> int:
     """Delete a detached virtual disk and its data."""
-
-    async def command(session: Session) -> int:
-        await session.api.delete(f"/vhds?{urlencode({'path': location})}")
-        session.show({"path": location, "deleted": True}, lambda: [f"{location} was deleted."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    await session.api.delete(f"/vhds?{urlencode({'path': location})}")
+    session.show({"path": location, "deleted": True}, lambda: [f"{location} was deleted."])
+    return EXIT_OK
 
 
 def add_to(vm: typer.Typer) -> None:

@@ -4,54 +4,45 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import tables
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import Session, examples
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 
 
-def make_ha(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def make_ha(session: Session, name: Name) -> int:
     """Make a VM highly available, and report which nodes could not run it.
 
     It becomes a cluster group, which fails over and can migrate. Its files must be on a shared
     volume. It may be running.
     """
-
-    async def command(session: Session) -> int:
-        report = await session.api.post(path("vms", name, "make-ha"))
-        rows = [[check["name"], check["result"], check["message"]] for check in report["checks"]]
-        warnings = ", with warnings" if report["result"] == "Warning" else ""
-        session.show(
-            report,
-            lambda: [
-                tables.table("High availability", ("check", "result", "finding"), rows),
-                f"{report['vm']} is highly available{warnings}.",
-            ],
-        )
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    report = await session.api.post(path("vms", name, "make-ha"))
+    rows = [[check["name"], check["result"], check["message"]] for check in report["checks"]]
+    warnings = ", with warnings" if report["result"] == "Warning" else ""
+    session.show(
+        report,
+        lambda: [
+            tables.table("High availability", ("check", "result", "finding"), rows),
+            f"{report['vm']} is highly available{warnings}.",
+        ],
+    )
+    return EXIT_OK
 
 
-def remove_role(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def remove_role(session: Session, name: Name) -> int:
     """Delete a VM's cluster group and its settings, and keep the VM.
 
     A running VM keeps running. It stays on its node and no longer fails over.
     """
-
-    async def command(session: Session) -> int:
-        row = await session.api.post(path("vms", name, "remove-role"))
-        line = f"{row['name']} is no longer highly available. It stays on {row['node']}."
-        session.show(row, lambda: [line])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.post(path("vms", name, "remove-role"))
+    line = f"{row['name']} is no longer highly available. It stays on {row['node']}."
+    session.show(row, lambda: [line])
+    return EXIT_OK
 
 
 def add_to(vm: typer.Typer) -> None:

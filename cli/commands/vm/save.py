@@ -4,55 +4,36 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.results import watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Data, NoWait, Session, examples
 from cli.waiting import VmFailed, wait_for_row
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 SAVE_TIMEOUT_S = 600.0
 
 
-def save(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def save(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Save a running VM's memory to a file. hvlab vm start resumes from it.
 
     The file is in the VM's folder on its volume, where every node can read it. A VM without a
     volume is saved on its node and resumes there. Clients wait or time out while the VM is saved.
     """
-
-    async def command(session: Session) -> int:
-        async with watch_memory(session, no_wait, group=name):
-            row: Data = await session.api.post(path("vms", name, "save"))
-            if not no_wait:
-                row = await wait_for_row(
-                    session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
-                )
-                if row["wish"] == "on" or not row["saved"]:
-                    state = "still running" if row["state"] == "Online" else row["state"]
-                    raise VmFailed(f"{name} is not saved and is {state}: see hvlab events")
-        outcome = "was saved" if row["saved"] else "is being saved"
-        session.show(row, lambda: [f"{name} {outcome}: {row['state']} on {row['node']}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    async with watch_memory(session, no_wait, group=name):
+        row: Data = await session.api.post(path("vms", name, "save"))
+        if not no_wait:
+            row = await wait_for_row(
+                session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
+            )
+            if row["wish"] == "on" or not row["saved"]:
+                state = "still running" if row["state"] == "Online" else row["state"]
+                raise VmFailed(f"{name} is not saved and is {state}: see hvlab events")
+    outcome = "was saved" if row["saved"] else "is being saved"
+    session.show(row, lambda: [f"{name} {outcome}: {row['state']} on {row['node']}."])
+    return EXIT_OK
 
 
 def _is_over(row: Data) -> bool:
@@ -66,21 +47,12 @@ def _describe_pending(row: Data) -> str:
     return f"{row['name']} is still being saved"
 
 
-def discard(
-    ctx: typer.Context,
-    name: Name,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def discard(session: Session, name: Name) -> int:
     """Discard the saved state of a VM that is off. Its next start is a cold start."""
-
-    async def command(session: Session) -> int:
-        row: Data = await session.api.post(path("vms", name, "discard-state"))
-        session.show(row, lambda: [f"The saved state of {name} was discarded."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row: Data = await session.api.post(path("vms", name, "discard-state"))
+    session.show(row, lambda: [f"The saved state of {name} was discarded."])
+    return EXIT_OK
 
 
 def add_to(vm: typer.Typer) -> None:

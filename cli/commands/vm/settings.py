@@ -4,19 +4,20 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.commands.csv import parse_on_off
 from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.render import tables
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Session, examples
 from protocol.names import PAGE_BYTES
 from protocol.units import parse_size
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 
 
+@api_command
 def change(
-    ctx: typer.Context,
     name: Name,
     memory: Annotated[str | None, typer.Option(help="Memory size, such as 1GiB.")] = None,
     switch: Annotated[str | None, typer.Option(help="Virtual switch to connect the VM to.")] = None,
@@ -34,10 +35,7 @@ def change(
     notes: Annotated[
         str | None, typer.Option(help="Any text. Can be set while the VM runs.")
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Change the settings of a VM that is off.
 
     In compatibility mode, a VM can migrate to any processor from the same vendor. Otherwise it gets
@@ -66,29 +64,23 @@ def change(
         session.show(row, lambda: [tables.vm(row)])
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
-def rename(
-    ctx: typer.Context,
+@api_command
+async def rename(
+    session: Session,
     name: Name,
     new_name: Annotated[str, typer.Argument(metavar="NEW_NAME", help="Its new name.")],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Rename a VM that is off or saved, and its group.
 
     Its folder keeps the old name, as on Windows. A later VM of that name gets another folder.
     """
-
-    async def command(session: Session) -> int:
-        row = await session.api.post(path("vms", name, "rename"), {"name": new_name})
-        files = f" Its files stay in {row['home']}/{row['folder']}." if row["home"] else ""
-        session.show(row, lambda: [f"{name} was renamed to {row['name']}.{files}"])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.post(path("vms", name, "rename"), {"name": new_name})
+    files = f" Its files stay in {row['home']}/{row['folder']}." if row["home"] else ""
+    session.show(row, lambda: [f"{name} was renamed to {row['name']}.{files}"])
+    return EXIT_OK
 
 
 def add_to(vm: typer.Typer) -> None:

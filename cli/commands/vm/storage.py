@@ -4,10 +4,11 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import UsageError
 from cli.paths import path
 from cli.results import OperationFailed, show_result
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from cli.waiting import check_latest, follow
 from protocol.units import exact_size
 
@@ -53,8 +54,8 @@ def _format_outcome(name: str, row: Data) -> str:
             )
 
 
+@api_command
 def move_storage(
-    ctx: typer.Context,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")],
     to: Annotated[str | None, typer.Option(help="Target volume, such as Volume2.")] = None,
     cancel: Annotated[
@@ -64,10 +65,7 @@ def move_storage(
         ),
     ] = False,
     no_wait: Annotated[bool, typer.Option("--no-wait", help="Do not wait for completion.")] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Move a VM's files to a shared volume, from another or from its node's local storage.
 
     A running VM keeps running, and one that is off cannot start meanwhile. Ctrl-C cancels the move.
@@ -89,7 +87,7 @@ def move_storage(
         error = None if row["outcome"] in expected else OperationFailed("storage-move-failed", line)
         return show_result(session, {"vm": name, **row}, lambda: [line], error)
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(vm: typer.Typer) -> None:

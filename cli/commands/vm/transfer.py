@@ -5,20 +5,11 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
 from cli.results import OperationFailed, show_result
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_latest, follow
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
@@ -92,8 +83,8 @@ def _absolute_path(folder: str) -> str:
     return str(PurePath(folder))
 
 
+@api_command
 def export(
-    ctx: typer.Context,
     name: Annotated[
         str, typer.Argument(metavar="NAME", help="Name of the VM, which must be off or saved.")
     ],
@@ -101,10 +92,7 @@ def export(
         str, typer.Argument(metavar="DIR", help="Absolute path of the folder to export into.")
     ],
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Copy a VM, its disks and any saved state into DIR/NAME.
 
     The VM's node writes the files, so in a container lab DIR is a path inside that node's
@@ -117,11 +105,11 @@ def export(
         response = await session.api.post(path("vms", name, "export"), body)
         return await _show(session, name, response, "export", no_wait)
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
+@api_command
 def import_vm(
-    ctx: typer.Context,
     folder: Annotated[
         str, typer.Argument(metavar="DIR", help="Absolute path of the exported VM's folder.")
     ],
@@ -135,10 +123,7 @@ def import_vm(
         ),
     ] = None,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Import a VM from a folder written by hvlab vm export.
 
     The VM is off or saved, as it was when exported. A saved VM can resume only on a processor that
@@ -159,7 +144,7 @@ def import_vm(
         )
         return await _show(session, name, response, "import", no_wait)
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
