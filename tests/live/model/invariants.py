@@ -17,11 +17,11 @@ class Promises:
     ledgers: Files = field(default_factory=dict)
     """Each ledger, by the location at which it was last seen."""
 
-    vms: dict[str, Ledger | None] = field(default_factory=dict)
-    """Each VM by its GUID, with the ledger that it must continue when it runs."""
+    vms: dict[float, Ledger | None] = field(default_factory=dict)
+    """Each VM by `created_at`, which nothing changes, with the ledger that it must continue."""
 
-    saved: set[str] = field(default_factory=set)
-    """The GUIDs of the VMs that have a saved state."""
+    saved: set[float] = field(default_factory=set)
+    """The VMs that have a saved state."""
 
     def give_up(self, disks: list[str]) -> None:
         self.ledgers = {at: ledger for at, ledger in self.ledgers.items() if at not in disks}
@@ -32,9 +32,9 @@ class Promises:
         No storage move is open, so a guest would acknowledge every entry in a chain on its disk.
         """
         self.ledgers = {at: files[at] for at in lists.vhds if files.get(at)}
-        self.saved = {vm.guid for vm in lists.vms.values() if vm.saved}
+        self.saved = {vm.created_at for vm in lists.vms.values() if vm.saved}
         self.vms = {
-            vm.guid: self.vms.get(vm.guid)
+            vm.created_at: self.vms.get(vm.created_at)
             or (_first_disk(lists, files, name) if vm.running else None)
             for name, vm in lists.vms.items()
         }
@@ -56,13 +56,13 @@ def lost_entries(promises: Promises, lists: Lists, files: Files) -> Iterator[str
 
 
 def lost_vms(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
-    for guid in promises.vms.keys() - {vm.guid for vm in lists.vms.values()}:
-        yield f"the VM {guid} has disappeared"
+    for created_at in promises.vms.keys() - {vm.created_at for vm in lists.vms.values()}:
+        yield f"the VM that was created at {created_at} has disappeared"
 
 
 def lost_saved_states(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
     for name, vm in lists.vms.items():
-        if vm.guid in promises.saved and not vm.saved and vm.wish == "off":
+        if vm.created_at in promises.saved and not vm.saved and vm.wish == "off":
             yield f"{name} has lost its saved state"
 
 
@@ -71,7 +71,7 @@ def wrong_disks(promises: Promises, lists: Lists, files: Files) -> Iterator[str]
     for name, vm in lists.vms.items():
         if not vm.running or not vm.disks:
             continue
-        found, promised = _first_disk(lists, files, name), promises.vms.get(vm.guid)
+        found, promised = _first_disk(lists, files, name), promises.vms.get(vm.created_at)
         if found is None or found.seed != vm.seed or found.end < vm.steps:
             yield f"{name} has acknowledged {vm.steps} entries, but its disk holds {found}"
         elif promised and not found.continues(promised):

@@ -70,4 +70,4 @@ async def adopt(lab, at):
             f"vm remove-disk {name} 1 --delete-file", lambda now: now.disks_of(name) == [at]
         )
     ):
-        lab.promises.vms[(await lab.settle()).vms[name].guid] = ledger
+        lab.promises.vms[(await lab.settle()).vms[name].created_at] = ledger

@@ -45,7 +45,7 @@ async def start(lab, vm):
 
 @operation(5, on=subjects.vms)
 async def stop(lab, vm):
-    lab.promises.saved.discard(vm.guid)
+    lab.promises.saved.discard(vm.created_at)
     return await lab.run(
         f"vm stop {vm.name}",
         holds=lambda now: now.vms[vm.name].wish == "off" and not now.vms[vm.name].running,
@@ -71,7 +71,7 @@ async def save(lab, vm):
 
 @operation(1, on=lambda lab: [vm for vm in subjects.vms(lab) if vm.saved])
 async def discard_state(lab, vm):
-    lab.promises.saved.discard(vm.guid)
+    lab.promises.saved.discard(vm.created_at)
     await lab.run(f"vm discard-state {vm.name}", holds=lambda now: not now.vms[vm.name].saved)
 
 
@@ -101,5 +101,5 @@ async def delete(lab, vm):
         holds=lambda now: vm.name not in now.vms,
     )
     if result.may_have_happened:
-        del lab.promises.vms[vm.guid]
+        del lab.promises.vms[vm.created_at]
         lab.promises.give_up([] if keep_disks else disks)
