@@ -199,9 +199,10 @@ def persistent_state(row: VmRow, group: GroupRow) -> int:
 
 
 def reason(row: VmRow, group: GroupRow) -> str:
+    """Explain the group's state. Clients take a reason of a stopped group for an obstacle."""
     if row.failed or row.waiting:
         return row.failed or row.waiting
-    if group.move_to is not None:
+    if group.move_to is not None and row.live:
         is_saved = saves_on_stop(row, group)
         detail = (
             "it is saved here and resumed there"

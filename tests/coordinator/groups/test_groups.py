@@ -1,4 +1,5 @@
 import itertools
+from dataclasses import replace
 
 import pytest
 
@@ -7,11 +8,14 @@ from coordinator.groups.groups import (
     group_data,
     group_state,
     online_order,
+    reason,
     resource_data,
     resources,
 )
 from coordinator.requests import MigrateVm, StopVm
 from coordinator.store.group_properties import GROUP, RESOURCE
+from coordinator.store.group_rows import GroupRow
+from coordinator.store.rows import VmRow
 from protocol.names import GroupState, NodeName, ResourceState, Verify, VmName
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.stage import Stage
@@ -129,3 +133,13 @@ def test_a_vm_whose_node_cannot_be_asked_counts_as_online_until_it_is_moved() ->
     world.disconnect("a")
 
     assert world.vm("sql01")["state"] == "Online"
+
+
+def test_moving_group_has_no_reason_between_its_stop_and_its_start() -> None:
+    running = VmRow.read(with_vm(formed()).row("vm/sql01"))
+    stopped = replace(running, live=False)
+    group = GroupRow(running.name, move_to=NodeName("b"))
+
+    assert reason(running, group).startswith("moving to b")
+    assert reason(stopped, group) == ""
+    assert reason(replace(stopped, waiting="no node has room"), group) == "no node has room"
