@@ -82,6 +82,11 @@ class OpenMove(RequestPlan):
             return Declined(409, "no-files", message)
         if row.volume in vm.spec.volumes:
             message = f"VM {vm.name} already has its files on {row.volume}: name another volume."
+            if len(vm.spec.volumes) > 1:
+                message = (
+                    f"VM {vm.name} has some of its files on {row.volume}, and a move takes all of "
+                    f"them: name another volume, or first detach its disks outside {vm.spec.home}."
+                )
             return Declined(409, "same-volume", message)
         spec = moved_spec(vm.spec, row.volume)
         if refusal := _check_target(core_state, vm, row, spec):

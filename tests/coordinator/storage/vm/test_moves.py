@@ -7,6 +7,7 @@ import pytest
 from coordinator.requests import (
     Accepted,
     AddSharedVolume,
+    AddVmDisk,
     CancelStorageMove,
     CreateVm,
     Declined,
@@ -257,3 +258,16 @@ def test_what_cannot_be_is_refused_with_a_sentence() -> None:
     world.after(3)
     assert code("sql01", "Volume2") == "volume-offline"
     assert second in san.luns
+
+
+def test_move_of_vm_with_files_on_both_volumes_is_refused_with_the_remedy() -> None:
+    world, _, _ = with_two_volumes()
+    assert isinstance(world.ask(StopVm(SQL)), Accepted)
+    world.after(3)
+    assert isinstance(world.ask(AddVmDisk(SQL, 1 << 20, "Volume2")), Accepted)
+
+    refused = world.ask(MoveVmStorage(SQL, "Volume2"))
+
+    assert isinstance(refused, Declined)
+    assert refused.code == "same-volume"
+    assert "detach its disks outside Volume1" in refused.message
