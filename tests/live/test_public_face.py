@@ -13,6 +13,7 @@ from hvlab._root import PACKAGES
 from lab.home import Home
 from lab.polling import until
 from lab.process.procfs import all_processes
+from protocol.version import VERSION
 
 ROOT = Path(__file__).parent.parent.parent
 WITHIN_S = 180.0
@@ -117,7 +118,7 @@ def install(where: Path, tmp_path: Path) -> None:
         shutil.copy(ROOT / file, source)
     build = "from setuptools.build_meta import build_wheel; print(build_wheel('.'))"
     pip = "-m pip install --quiet --no-deps --no-index --target"
-    for words in (["-c", build], [*pip.split(), str(where), "hvlab-0.1.0-py3-none-any.whl"]):
+    for words in (["-c", build], [*pip.split(), str(where), f"hvlab-{VERSION}-py3-none-any.whl"]):
         done = subprocess.run(
             [sys.executable, *words], cwd=source, capture_output=True, text=True, check=False
         )
