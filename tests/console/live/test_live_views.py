@@ -115,3 +115,10 @@ def test_a_killed_coordinator_is_healed_from_the_banner(ui):
     banner.get_by_role("button", name="Heal All").click()
 
     expect(in_picture(ui, "Coordinator coordinator: Leads")).to_be_visible()
+
+
+def test_guest_that_loses_its_memory_is_named_in_a_notice(ui, lab):
+    ui.select("Live View")
+    lab.data("group", "fail", "sql01")
+
+    expect(ui.page.locator(".hv-toast.bad")).to_contain_text("The memory of sql01 was lost")
