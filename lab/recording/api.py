@@ -98,7 +98,9 @@ class ApiRecorder:
             "", Leader(at=at, name=status["leader"], term=status["term"])
         )
         for row in (*status["groups"], *status.get("unclustered", ())):
-            self._record_owner("vm", row)
+            # A VM that is off changes its owner without a new epoch.
+            if row["state"] not in ("Offline", "Failed", "PartialOnline"):
+                self._record_owner("vm", row)
         if (view := status["view"]) is None:
             return
         votes = self._votes.get(view["votes_index"])

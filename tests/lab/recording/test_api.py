@@ -1,7 +1,7 @@
 from typing import Any
 
 from cli.io.client import Client
-from lab.checker.record import Line, Networks, Status, View
+from lab.checker.record import Line, Networks, Owner, Status, View
 from lab.recording.api import ApiRecorder
 from lab.recording.file import ChangeFilter
 
@@ -34,3 +34,22 @@ async def test_an_answer_is_as_old_as_itself_and_not_as_the_question() -> None:
 
     seen = {type(line): line.at for line in lines}
     assert seen[View] == seen[Networks] == seen[Status] == 100.0 + RESTART_S
+
+
+async def test_vm_that_is_moved_while_off_gets_no_second_owner_at_its_epoch():
+    class Moving(Client):
+        group = None
+
+        async def get(self, path, **query):
+            answer = ANSWERS.get(path, [])
+            return {**answer, "groups": [self.group]} if path == "/status" else answer
+
+    lines, api = list[Line](), Moving("http://127.0.0.1")
+    recorder = ApiRecorder(api, ChangeFilter(lines.append), {}, lambda: 0.0)
+
+    for state, owner, epoch in (("Online", "a", 1), ("Offline", "b", 1), ("Online", "b", 2)):
+        api.group = {"name": "vm", "state": state, "owner": owner, "epoch": epoch}
+        await recorder.poll()
+
+    owners = [(line.node, line.epoch) for line in lines if isinstance(line, Owner)]
+    assert owners == [("a", 1), ("b", 2)]
