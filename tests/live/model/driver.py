@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import inspect
 import itertools
+import time
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
@@ -19,6 +20,9 @@ from tests.live.model.luns import read_files
 
 TOPOLOGY = Path(__file__).with_name("lab.yaml")
 SETTLE_TIMEOUT_S = 90.0
+VIOLATION_TIMEOUT_S = 30.0
+"""Less than a guest takes to fill its disk, which would hide that it began on a blank one."""
+
 POLL_INTERVAL_S = 0.08
 SAN_DELAY = "100ms"
 """Stretches an operation, so that a kill or a cancellation falls inside it."""
@@ -159,6 +163,7 @@ class Lab:
 
         They get time too, because clean-up runs in the background and the reads are not atomic.
         """
+        deadline = None
         async for _ in Poll(SETTLE_TIMEOUT_S, POLL_INTERVAL_S):
             try:
                 lists = await self.fetch()
@@ -172,6 +177,9 @@ class Lab:
             if not problems:
                 self.lists, self.files = lists, files
                 return lists
+            deadline = deadline or time.monotonic() + VIOLATION_TIMEOUT_S
+            if time.monotonic() > deadline:
+                break
         raise AssertionError("\n".join(problems))
 
     async def check(self) -> None:
