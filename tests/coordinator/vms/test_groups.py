@@ -1,14 +1,18 @@
 import itertools
+from dataclasses import replace
 
 import pytest
 
 from coordinator.requests import MigrateVm, StopVm
 from coordinator.store.group_properties import GROUP, RESOURCE
+from coordinator.store.group_rows import GroupRow
+from coordinator.store.rows import VmRow
 from coordinator.vms.groups import (
     PROVIDERS,
     group_data,
     group_state,
     online_order,
+    reason,
     resource_data,
     resources,
 )
@@ -129,3 +133,13 @@ def test_a_vm_whose_node_cannot_be_asked_counts_as_online_until_it_is_moved() ->
     world.disconnect("a")
 
     assert world.vm("sql01")["state"] == "Online"
+
+
+def test_moving_group_has_no_reason_between_its_stop_and_its_start() -> None:
+    running = VmRow.read(with_vm(formed()).row("vm/sql01"))
+    stopped = replace(running, live=False)
+    group = GroupRow(running.name, move_to=NodeName("b"))
+
+    assert reason(running, group).startswith("moving to b")
+    assert reason(stopped, group) == ""
+    assert reason(replace(stopped, waiting="no node has room"), group) == "no node has room"
