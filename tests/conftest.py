@@ -1,4 +1,4 @@
-"""What every test gets: the loop of its ground, a check for leaks, and the story of its failure."""
+"""Shared test setup: event loop selection, leak checks, and logs attached to failures."""
 
 import asyncio
 import contextlib
@@ -22,14 +22,14 @@ STORY_LINES = 200
 
 
 def folders(item: pytest.Item) -> set[str]:
-    """The folders of a test inside the repository; where that lies says nothing about it."""
+    """Return a test's folders relative to the repository root."""
     return set(item.path.relative_to(item.config.rootpath).parts)
 
 
 def pytest_asyncio_loop_factories(
     config: pytest.Config, item: pytest.Item
 ) -> Mapping[str, Callable[[], asyncio.AbstractEventLoop]]:
-    """Tests in live/ and io/ run on the loop of the programs, all others on the jumping one."""
+    """Use the production loop for tests in live/ and io/, and virtual time for the rest."""
     if {"live", "io"} & folders(item):
         return {"uvloop": uvloop.new_event_loop}
     return {"virtual": VirtualTimeLoop}
@@ -63,7 +63,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Thousands of tests stay until the end: no collection of garbage has to walk them all."""
+    """Freeze the collected tests, so that garbage collections need not scan them."""
     gc.collect()
     gc.freeze()
 
@@ -79,7 +79,7 @@ def open_descriptors() -> set[tuple[int, str]]:
 
 
 def child_processes() -> set[int]:
-    """Children of this process that were not waited for, the dead among them too."""
+    """Return the unreaped children of this process, including zombies."""
     children = set[int]()
     for task in Path("/proc/self/task").iterdir():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a thread just ended
@@ -88,7 +88,7 @@ def child_processes() -> set[int]:
 
 
 def state_of(pid: int) -> tuple[str, str]:
-    """Its name and state, for the message."""
+    """Return a process's name and state, for the failure message."""
     try:
         name, _, rest = Path(f"/proc/{pid}/stat").read_text().partition("(")[2].rpartition(")")
     except FileNotFoundError:
@@ -109,7 +109,7 @@ async def _no_task_left() -> AsyncIterator[None]:
 
 @pytest.fixture(autouse=True)
 def _no_leak(request: pytest.FixtureRequest) -> Iterator[None]:
-    """After a test no task, child process or open descriptor is there that was not before."""
+    """Fail a test that leaks a task, a child process or a file descriptor."""
     processes, descriptors = child_processes(), open_descriptors()
     if inspect.iscoroutinefunction(getattr(request.node, "obj", None)):
         # Begun here, so that it ends after the test's own fixtures.
@@ -136,7 +136,7 @@ def story(request: pytest.FixtureRequest) -> list[Path]:
 
 
 def told(path: Path) -> Iterator[tuple[str, str]]:
-    """Each file of a story with its last lines."""
+    """Yield each attached log file with its last lines."""
     files = sorted(path.rglob("*.log")) if path.is_dir() else [path]
     for file in files:
         lines = file.read_text(errors="replace").splitlines() if file.exists() else ["(no file)"]
@@ -163,7 +163,7 @@ def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest
 def pytest_runtest_makereport(
     item: pytest.Item,
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """A failure takes its story along, before the fixtures clear the logs away."""
+    """Attach the logs to a failure report before the fixtures delete them."""
     report = yield
     fail_skip_in_ci(report)
     if report.failed:

@@ -67,7 +67,7 @@ def outcomes(folder: Path, *words: str) -> tuple[set[tuple[str, str]], str]:
 
 
 @pytest.mark.slow
-def test_whatever_a_test_leaves_behind_is_an_error(tmp_path: Path) -> None:
+def test_leaked_task_descriptor_or_process_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "test_leaky.py").write_text(LEAKY)
 
     found, report = outcomes(tmp_path)
@@ -84,7 +84,7 @@ def test_whatever_a_test_leaves_behind_is_an_error(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_failed_live_test_tells_its_story(tmp_path: Path) -> None:
+def test_failed_live_test_report_includes_its_logs(tmp_path: Path) -> None:
     live = tmp_path / "live"
     live.mkdir()
     (live / "test_story.py").write_text(LIVE)

@@ -43,7 +43,7 @@ PAIRS: list[tuple[Mutant, Drill]] = [
 
 
 @pytest.mark.parametrize(("mutant", "drill"), PAIRS, ids=lambda call: call.__name__)
-def test_a_broken_rule_is_caught(mutant: Mutant, drill: Drill) -> None:
+def test_scenario_catches_its_mutant(mutant: Mutant, drill: Drill) -> None:
     with mutant(), pytest.raises(Violation):
         drill()
 
@@ -51,7 +51,7 @@ def test_a_broken_rule_is_caught(mutant: Mutant, drill: Drill) -> None:
 @pytest.mark.parametrize(
     "drill", dict.fromkeys(drill for _, drill in PAIRS), ids=lambda call: call.__name__
 )
-def test_the_same_story_is_green_without_a_mutant(drill: Drill) -> None:
+def test_scenario_passes_without_its_mutant(drill: Drill) -> None:
     assert drill().checker.problems() == []
 
 
@@ -66,14 +66,14 @@ def test_the_same_story_is_green_without_a_mutant(drill: Drill) -> None:
     ids=lambda call: call.__name__,
 )
 @pytest.mark.slow
-def test_who_does_not_know_what_is_broken_finds_it_soon(mutant: Mutant) -> None:
+def test_undirected_search_detects_the_mutant(mutant: Mutant) -> None:
     found = hunting.hunt(mutant)
 
     assert found is not None
     assert found.message
 
 
-def test_the_matrix_shows_a_source_that_guesses_what_was_decided() -> None:
+def test_matrix_catches_a_source_that_resumes_after_requesting_commit() -> None:
     moment = Moment("Deciding", "source")
     story = hunting.cell(Cell(moment, "coordinator: kill-coordinator, 9 s"))
 

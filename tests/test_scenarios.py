@@ -12,7 +12,7 @@ LINES_MAX = 40
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
-def test_the_scenario_ends_as_it_promises(folder: Path) -> None:
+def test_scenario_matches_its_expected_log_and_expectations(folder: Path) -> None:
     """With UPDATE=1, rewrite log.expect. Review the diff before committing it."""
     played = run_simulated(folder).result
     log = played.log
@@ -26,5 +26,5 @@ def test_the_scenario_ends_as_it_promises(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
-def test_a_script_says_first_what_it_promises(folder: Path) -> None:
+def test_script_starts_with_a_description_comment(folder: Path) -> None:
     assert (folder / "script").read_text().startswith("# ")

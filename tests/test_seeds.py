@@ -48,7 +48,7 @@ def reports() -> list[Report]:
 
 
 @pytest.mark.slow
-def test_no_seed_breaks_a_promise(reports: list[Report]) -> None:
+def test_no_seed_violates_an_invariant(reports: list[Report]) -> None:
     broken = [report for report in reports if report.failure]
 
     assert not broken, f"{[report.seed for report in broken]}\n{format_failure(broken[0])}"
@@ -56,7 +56,9 @@ def test_no_seed_breaks_a_promise(reports: list[Report]) -> None:
 
 
 @pytest.mark.slow
-def test_every_seed_was_hurt_enough_to_prove_something(reports: list[Report]) -> None:
+def test_every_seed_has_enough_faults_and_switchovers_to_be_conclusive(
+    reports: list[Report],
+) -> None:
     inconclusive = [
         f"seed {report.seed}: {report.faults} faults, {report.switchovers} switchovers"
         for report in reports
@@ -83,7 +85,7 @@ def test_coordinator_leads_on_a_store_that_loses_half_of_its_requests(seed):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS[: 60 if RUNS_ALL else 2])
-def test_seed_holds_with_so_many_routes_that_heartbeats_are_batched(seed):
+def test_seed_passes_with_enough_routes_to_batch_heartbeats(seed):
     drawn, networks = random_config(seed, target_cell(seed)), ("lan", "migration", "csv")
     nodes = tuple(f"node{number}" for number in range(1, 9))
     assert (len(nodes) - 1) * len(networks) > SINGLE_SENDS_MAX
@@ -110,12 +112,12 @@ def fingerprint(seed: int, hash_seed: str) -> str:
 
 
 @pytest.mark.slow
-def test_a_seed_tells_the_same_story_under_every_hash_seed() -> None:
+def test_seed_is_deterministic_under_every_python_hash_seed() -> None:
     for seed in (3, LONG_SEED_COUNT + 3):
         stories = {fingerprint(seed, hash_seed) for hash_seed in ("0", "1", "77")}
 
         assert len(stories) == 1
 
 
-def test_different_seeds_tell_different_stories() -> None:
+def test_different_seeds_give_different_runs() -> None:
     assert run_seed(LONG_SEED_COUNT + 1).fingerprint != run_seed(LONG_SEED_COUNT + 2).fingerprint

@@ -1,4 +1,4 @@
-"""What the tests of the agent's core stand on: small clusters, and the words to talk to them."""
+"""Shared constants and builders for tests of the agent core."""
 
 from agent.actions import NodeRecord
 from agent.config import AgentConfig, Limits

@@ -1,4 +1,4 @@
-"""A coordinator's part, played by hand: what it tells an agent, and what the agent says."""
+"""Helpers that play the coordinator: send messages to an agent core and collect its replies."""
 
 from agent.actions import SendHeartbeat, SendToCoordinator
 from agent.core import AgentCore

@@ -1,4 +1,4 @@
-"""Every state of a machine meets every event: what moves, what is refused."""
+"""Helpers that apply every event to every state of a state machine."""
 
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -23,7 +23,7 @@ def label(event: object) -> str:
 def meet_all(
     states: Iterable[object], events: Iterable[object], heres: Iterable[NodeContext], step: Step
 ) -> tuple[set[tuple[str, str, str]], set[tuple[str, str]]]:
-    """All moves from one state to another, and all refusals."""
+    """Return all state transitions and all rejected (state, event) pairs."""
     moves, refused = set(), set()
     for state in states:
         for event in events:

@@ -80,7 +80,7 @@ from tests.agent.leader import E1, beat, living, migrate, running, said, start, 
 # ---- the link
 
 
-def test_the_first_words_on_a_link_say_who_it_is_and_what_it_has() -> None:
+def test_hello_on_link_up_reports_identity_term_view_and_votes() -> None:
     core = agent("a", record=NodeRecord(CLUSTER, Term(4), ViewNumber(9), votes("ab")))
 
     (hello,) = said([*core.handle(LinkUp(), 1.0)])
@@ -90,7 +90,7 @@ def test_the_first_words_on_a_link_say_who_it_is_and_what_it_has() -> None:
     assert (hello.highest_term, hello.view, hello.votes) == (4, 9, votes("ab"))
 
 
-def test_a_node_that_prevents_quorum_says_so_first() -> None:
+def test_hello_reports_prevents_quorum() -> None:
     wary = replace(config("a"), prevents_quorum=True)
     core = AgentCore(wary, NodeRecord(), life("a"), 0.0)
 
@@ -100,14 +100,14 @@ def test_a_node_that_prevents_quorum_says_so_first() -> None:
     assert hello.prevents_quorum
 
 
-def test_a_node_of_no_cluster_belongs_to_the_one_that_welcomes_it() -> None:
+def test_unclustered_node_joins_cluster_on_welcome() -> None:
     core = agent("a")
 
     assert welcome(core) == [Persist(NodeRecord(CLUSTER, TERM, timing=TIMING))]
     assert welcome(core) == [], "nothing new"
 
 
-def test_a_newer_term_is_on_disk_before_anything_is_done_under_it() -> None:
+def test_newer_term_is_persisted_before_other_actions() -> None:
     core = living()
 
     actions = welcome(core, term=Term(8))
@@ -116,7 +116,7 @@ def test_a_newer_term_is_on_disk_before_anything_is_done_under_it() -> None:
     assert actions[0].record.highest_term == 8
 
 
-def test_a_leader_of_an_older_term_is_hung_up_on() -> None:
+def test_welcome_with_stale_term_closes_link() -> None:
     core = agent("a", record=NodeRecord(CLUSTER, Term(8)))
 
     note, close = welcome(core, term=TERM)
@@ -125,7 +125,7 @@ def test_a_leader_of_an_older_term_is_hung_up_on() -> None:
     assert close == CloseLink("The coordinator's term 7 is stale: this node has seen term 8.")
 
 
-def test_an_older_leaders_word_on_a_newer_leaders_link_ends_the_link() -> None:
+def test_message_with_stale_term_closes_link_and_later_ones_are_ignored() -> None:
     core = living()
 
     _, close = told(core, Ping(CLUSTER, Term(6), 1))
@@ -134,7 +134,7 @@ def test_an_older_leaders_word_on_a_newer_leaders_link_ends_the_link() -> None:
     assert isinstance(note, Log), "nothing more is heard on that link"
 
 
-def test_another_clusters_leader_is_hung_up_on() -> None:
+def test_message_from_other_cluster_closes_link() -> None:
     core = living()
 
     _, close = told(core, Welcome(ClusterId("c2"), Term(9), life("a"), TIMING))
@@ -145,13 +145,13 @@ def test_another_clusters_leader_is_hung_up_on() -> None:
     assert isinstance(close, CloseLink)
 
 
-def test_who_is_turned_away_tries_elsewhere() -> None:
+def test_rejected_hello_closes_link() -> None:
     actions = told(agent("a"), HelloRejected("Node a is of cluster c2."))
 
     assert CloseLink("Node a is of cluster c2.") in actions
 
 
-def test_what_comes_before_a_welcome_on_this_link_carries_no_authority() -> None:
+def test_command_before_welcome_on_new_link_is_ignored() -> None:
     core = living()
     core.handle(LinkDown("reset"), 1.0)
     core.handle(LinkUp(), 1.0)
@@ -162,7 +162,7 @@ def test_what_comes_before_a_welcome_on_this_link_carries_no_authority() -> None
     assert core.vms.vms == {}
 
 
-def test_what_was_meant_for_another_life_is_not_obeyed() -> None:
+def test_command_for_other_incarnation_is_ignored() -> None:
     core = living()
 
     (note,) = told(core, replace(start(core), incarnation=life("a", 2)))
@@ -171,7 +171,7 @@ def test_what_was_meant_for_another_life_is_not_obeyed() -> None:
     assert core.vms.vms == {}
 
 
-def test_a_pong_tells_what_is_kept_of_vms_that_left() -> None:
+def test_pong_reports_cached_memory_images() -> None:
     core = running(living())
     images = (CachedImage(VmName("old"), 1 << 20), CachedImage(VmName("new"), 1 << 30))
     core.handle(ImageCacheChanged(images), 0.5)
@@ -181,7 +181,7 @@ def test_a_pong_tells_what_is_kept_of_vms_that_left() -> None:
     assert pong.cached_images == images
 
 
-def test_a_ping_is_answered_with_what_there_is_to_report() -> None:
+def test_pong_reports_view_lease_and_vm_status() -> None:
     core = running(living())
     core.handle(GuestObserved(VM, True, 5, 1e6), 0.5)
 
@@ -199,7 +199,7 @@ def test_a_ping_is_answered_with_what_there_is_to_report() -> None:
 # ---- VMs
 
 
-def test_a_vm_starts_once_and_says_so() -> None:
+def test_start_vm_creates_vm_and_reports_started() -> None:
     core = living()
 
     (create,) = told(core, start(core))
@@ -207,7 +207,7 @@ def test_a_vm_starts_once_and_says_so() -> None:
     assert said([*core.handle(VmCreated(VM), 0.0)]) == [VmStarted(CLUSTER, TERM, life("a"), VM, E1)]
 
 
-def test_a_vm_that_fails_says_why() -> None:
+def test_failed_vm_is_reported_stopped_with_reason() -> None:
     core = running(living())
 
     assert said([*core.handle(VmFailed(VM, "Its worker ended."), 0.0)]) == [
@@ -215,7 +215,7 @@ def test_a_vm_that_fails_says_why() -> None:
     ]
 
 
-def test_a_stop_is_confirmed_when_nothing_is_left() -> None:
+def test_stop_is_confirmed_after_vm_is_destroyed() -> None:
     core = running(living())
 
     assert told(core, StopVm(CLUSTER, TERM, life("a"), VM, E1)) == [DestroyVm(VM)]
@@ -224,7 +224,7 @@ def test_a_stop_is_confirmed_when_nothing_is_left() -> None:
     ]
 
 
-def test_a_stop_in_mid_migration_ends_the_attempt() -> None:
+def test_stop_during_migration_abandons_attempt() -> None:
     core = running(living())
     told(core, migrate(core))
 
@@ -236,7 +236,7 @@ def test_a_stop_in_mid_migration_ends_the_attempt() -> None:
     assert gave_up.reason == "sql01 is being stopped at epoch 1."
 
 
-def test_a_vm_that_the_coordinator_found_failed_is_ended_and_told_as_failed() -> None:
+def test_fail_vm_destroys_vm_and_reports_failure() -> None:
     core = running(living())
 
     assert told(core, FailVm(CLUSTER, TERM, life("a"), VM, E1)) == [DestroyVm(VM)]
@@ -245,7 +245,7 @@ def test_a_vm_that_the_coordinator_found_failed_is_ended_and_told_as_failed() ->
     assert stopped.reason == "The coordinator marked it as failed."
 
 
-def test_a_vm_in_mid_migration_is_not_made_to_fail() -> None:
+def test_fail_vm_is_ignored_during_migration() -> None:
     core = running(living())
     told(core, migrate(core))
 
@@ -254,7 +254,7 @@ def test_a_vm_in_mid_migration_is_not_made_to_fail() -> None:
     assert "it is being migrated" in note.text
 
 
-def test_a_guest_whose_disk_is_lost_is_ended_and_told_as_failed() -> None:
+def test_disk_loss_destroys_vm_and_reports_failure() -> None:
     core = running(living())
 
     note, destroy = core.handle(VmDiskLost(VM, "The registration was preempted."), 0.0)
@@ -265,7 +265,7 @@ def test_a_guest_whose_disk_is_lost_is_ended_and_told_as_failed() -> None:
     assert stopped.reason == "this node lost access to its disk: The registration was preempted."
 
 
-def test_a_migration_decides_about_a_guest_whose_disk_is_lost() -> None:
+def test_disk_loss_during_migration_pauses_guest_instead_of_destroying_it() -> None:
     core = running(living())
     told(core, migrate(core))
 
@@ -278,7 +278,7 @@ def test_a_migration_decides_about_a_guest_whose_disk_is_lost() -> None:
 # ---- cost
 
 
-def test_a_heartbeat_and_its_answer_cost_next_to_nothing() -> None:
+def test_heartbeat_is_handled_within_100_microseconds() -> None:
     """The simulation handles 100 000 of them for a seed; the bound allows for slow machines."""
     core = living()
     event = beat("b", "a")
@@ -312,7 +312,7 @@ def seen(disk: DiskId) -> SeenDisk:
     return SeenDisk(disk, 2**26, 512, "", 1, 1, DiskContent.BLANK, "", NO_EPOCH, NO_KEY, 0)
 
 
-def test_a_node_of_no_cluster_measures_for_who_asks_and_belongs_to_none() -> None:
+def test_unclustered_node_runs_measurement_without_joining() -> None:
     core = agent("a")
     core.handle(events.LinkUp(), 0.0)
 
@@ -325,7 +325,7 @@ def test_a_node_of_no_cluster_measures_for_who_asks_and_belongs_to_none() -> Non
 
 
 @pytest.mark.parametrize("wrong", [order(ClusterId("c2")), order(term=Term(1))])
-def test_a_member_measures_for_its_leader_alone(wrong: Measure) -> None:
+def test_member_rejects_measurement_from_other_cluster_or_stale_term(wrong: Measure) -> None:
     core = living("a")
 
     replies = told(core, wrong)
@@ -334,13 +334,13 @@ def test_a_member_measures_for_its_leader_alone(wrong: Measure) -> None:
     assert isinstance(taken(living("a"), order()), RunMeasurement)
 
 
-def test_what_another_life_was_asked_is_not_measured() -> None:
+def test_measurement_for_other_incarnation_is_ignored() -> None:
     (note,) = told(living("a"), order(number=2))
 
     assert isinstance(note, Log)
 
 
-def test_a_disk_of_the_cluster_is_kept_out_of_every_trial() -> None:
+def test_disk_test_is_refused_on_cluster_disk() -> None:
     core = living("a")
     core.handle(DisksSeen((seen(ONE), seen(TWO))), 1.0)
     use = DiskUse(ONE, DiskName("Cluster Disk 1"), DiskRole.AVAILABLE)
@@ -355,7 +355,7 @@ def test_a_disk_of_the_cluster_is_kept_out_of_every_trial() -> None:
     assert answers.refuse_if_in_use(action, DiskTest(TWO, DiskTestOp.RESERVE)) is None
 
 
-def test_the_disk_of_the_witness_is_kept_out_as_well() -> None:
+def test_witness_disk_counts_as_in_use_for_validation() -> None:
     core = living("a")
     witness = Witness("w", WitnessKind.DISK, witness_path(TWO))
     core.record = replace(core.record, votes=VoteConfig(1, (), witness=witness))
@@ -373,7 +373,7 @@ def change(cluster: ClusterId = NONE, clustering: bool | None = False) -> Change
     return ChangeInstallation(cluster, TERM, life("a"), 4, clustering, OFF)
 
 
-def test_a_node_of_no_cluster_has_it_on_disk_before_it_says_so() -> None:
+def test_installation_change_is_persisted_before_reply() -> None:
     core = agent("a")
     core.handle(events.LinkUp(), 0.0)
     wanted = DEFAULT_INSTALLATION.with_changes(False, dict(OFF))
@@ -384,7 +384,7 @@ def test_a_node_of_no_cluster_has_it_on_disk_before_it_says_so() -> None:
     assert said([tell]) == [InstallationChanged(NONE, TERM, life("a"), 4, wanted)]
 
 
-def test_what_is_so_already_is_not_written_again() -> None:
+def test_unchanged_installation_is_not_persisted_again() -> None:
     core = agent("a")
     core.handle(events.LinkUp(), 0.0)
     told(core, change())
@@ -393,7 +393,7 @@ def test_what_is_so_already_is_not_written_again() -> None:
     assert not any(isinstance(action, Persist) for action in told(core, change()))
 
 
-def test_its_next_life_says_how_it_was_set_up() -> None:
+def test_hello_after_restart_reports_persisted_installation() -> None:
     bare = Installation(clustering=False, managed_by=())
     core = agent("a", 2, NodeRecord(installation=bare))
 
@@ -403,7 +403,7 @@ def test_its_next_life_says_how_it_was_set_up() -> None:
     assert hello.installation == bare
 
 
-def test_a_member_keeps_the_feature_whoever_orders_otherwise() -> None:
+def test_member_ignores_request_to_remove_clustering_feature() -> None:
     core = living("a")
 
     (answer,) = said(told(core, change(CLUSTER)))
@@ -415,7 +415,9 @@ def test_a_member_keeps_the_feature_whoever_orders_otherwise() -> None:
 @pytest.mark.parametrize(
     "wrong", [change(ClusterId("c2")), ChangeInstallation(CLUSTER, Term(1), life("a"), 4, False)]
 )
-def test_a_member_is_set_up_by_its_leader_alone(wrong: ChangeInstallation) -> None:
+def test_member_rejects_installation_change_from_other_cluster_or_stale_term(
+    wrong: ChangeInstallation,
+) -> None:
     core = living("a")
     before = core.record
 
@@ -423,7 +425,7 @@ def test_a_member_is_set_up_by_its_leader_alone(wrong: ChangeInstallation) -> No
     assert core.record == before
 
 
-def test_who_is_evicted_stays_set_up() -> None:
+def test_eviction_preserves_installation() -> None:
     bare = Installation(managed_by=())
 
     assert evicted_record(NodeRecord(CLUSTER, TERM, installation=bare)).installation == bare

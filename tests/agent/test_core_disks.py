@@ -1,6 +1,4 @@
-"""Orders about disks go through the agent's door like all others: only the leader's, in its term,
-to this life.
-"""
+"""Disk commands are accepted only from the leader, in its term, for this incarnation."""
 
 from dataclasses import replace
 
@@ -46,7 +44,7 @@ def reports(actions: list[object]) -> list[messages.DiskReport]:
     return [message for message in tells if isinstance(message, messages.DiskReport)]
 
 
-def test_the_leaders_order_is_obeyed_and_another_lifes_is_not() -> None:
+def test_use_disks_with_wrong_incarnation_or_term_is_ignored() -> None:
     core = with_disk()
     order = use(core)
 
@@ -55,13 +53,13 @@ def test_the_leaders_order_is_obeyed_and_another_lifes_is_not() -> None:
     assert not registers(told(living(), replace(order, incarnation=Incarnation("z")), 1.0))
 
 
-def test_an_order_in_its_term_to_this_life_registers() -> None:
+def test_valid_use_disks_command_registers_disk() -> None:
     core = with_disk()
 
     assert registers(told(core, use(core), 1.0))
 
 
-def test_disks_are_reported_to_a_new_leader_and_again_now_and_then() -> None:
+def test_disks_are_reported_to_new_leader_and_periodically() -> None:
     core = with_disk()
     newer = Term(core.record.highest_term + 1)
     (report,) = reports(welcome(core, 2.0, newer))
@@ -78,7 +76,7 @@ def test_disks_are_reported_to_a_new_leader_and_again_now_and_then() -> None:
     assert spoken == [REPORT_EVERY_PINGS, 2 * REPORT_EVERY_PINGS]
 
 
-def test_a_node_without_a_way_to_disks_says_nothing_of_them() -> None:
+def test_node_without_storage_sends_no_disk_report() -> None:
     core = living()
     cluster = core.record.cluster
     assert cluster is not None
@@ -86,7 +84,7 @@ def test_a_node_without_a_way_to_disks_says_nothing_of_them() -> None:
     assert not reports(told(core, messages.Ping(cluster, core.record.highest_term, 5), 1.0))
 
 
-def test_the_edge_hears_who_the_members_are() -> None:
+def test_disk_scan_passes_membership_to_io_layer() -> None:
     core = living()
     seen = core.handle(events.DisksSeen(()), 1.0)
 

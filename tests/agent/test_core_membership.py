@@ -32,7 +32,7 @@ def test_a_view_is_on_disk_before_it_is_acknowledged() -> None:
     assert core.record.votes == votes("abc")
 
 
-def test_a_restarted_agent_gives_no_support_and_acks_nothing_until_old_promises_ran_out() -> None:
+def test_restarted_agent_grants_and_acks_nothing_until_old_grants_expire() -> None:
     record = NodeRecord(CLUSTER, TERM, ViewNumber(1), votes("abc"), TIMING)
     core = agent("a", 2, record)
     welcome(core)
@@ -47,7 +47,7 @@ def test_a_restarted_agent_gives_no_support_and_acks_nothing_until_old_promises_
     assert support_in([*core.handle(beat("b", "a"), OUTLAST)]) == L
 
 
-def test_a_new_timing_makes_the_start_wait_longer_never_shorter() -> None:
+def test_slower_timing_extends_restart_wait() -> None:
     core = agent("a", record=NodeRecord(CLUSTER, TERM, timing=TIMING))
     core.handle(LinkUp(), 0.0)
     slower = Timing(delay_s=2.0)
@@ -58,7 +58,7 @@ def test_a_new_timing_makes_the_start_wait_longer_never_shorter() -> None:
     assert core.wake_at() == slower.grant_expiry_s
 
 
-def test_support_for_who_is_left_out_ends_at_once_and_the_ack_comes_when_promises_ran_out() -> None:
+def test_excluded_node_gets_no_grant_and_view_is_acked_after_its_grants_expire() -> None:
     core = living("b")
     assert support_in([*core.handle(beat("a", "b"), 2.0)]) == L
 
@@ -93,7 +93,7 @@ def test_an_adopted_view_is_acknowledged_again_under_the_term_that_asks() -> Non
     ]
 
 
-def test_who_is_left_out_of_a_view_stops_everything_and_begins_anew() -> None:
+def test_node_excluded_from_view_drops_lease_and_rejoins() -> None:
     core = running(living())
 
     stop, _, rejoin = propose(core, view(2, member("b"), member("c")))
@@ -104,7 +104,7 @@ def test_who_is_left_out_of_a_view_stops_everything_and_begins_anew() -> None:
     assert core.wake_at() == float("inf")
 
 
-def test_who_is_shown_a_view_without_it_begins_anew_even_if_it_never_saw_one_with_it() -> None:
+def test_node_excluded_from_its_first_view_rejoins() -> None:
     core = agent("d")
     welcome(core)
 
@@ -117,7 +117,7 @@ def test_who_is_shown_a_view_without_it_begins_anew_even_if_it_never_saw_one_wit
 
 
 def exchange(cores: dict[str, AgentCore], until_s: float) -> dict[str, list[float]]:
-    """Heartbeats between all of `cores`, delivered at once; the leases that they set on the way."""
+    """Exchange heartbeats between `cores` without delay; return the lease ends set."""
     leases: dict[str, list[float]] = {name: [] for name in cores}
     while (now := min(core.wake_at() for core in cores.values())) <= until_s:
         waiting = [(n, action) for n, core in cores.items() for action in core.handle(Tick(), now)]
@@ -132,7 +132,7 @@ def exchange(cores: dict[str, AgentCore], until_s: float) -> dict[str, list[floa
     return leases
 
 
-def test_a_quorum_that_hears_itself_has_leases_that_only_grow() -> None:
+def test_connected_quorum_extends_leases_monotonically() -> None:
     cores = {name: living(name) for name in "ab"}
 
     leases = exchange(cores, until_s=10.0)
@@ -154,7 +154,7 @@ def test_a_cluster_of_one_renews_its_lease_by_its_own_vote() -> None:
     assert ends[-1] == 3.0 + L
 
 
-def test_routes_come_up_between_those_who_hear_each_other() -> None:
+def test_routes_come_up_between_nodes_that_exchange_heartbeats() -> None:
     cores = {name: living(name) for name in "ab"}
 
     exchange(cores, until_s=3.0)
@@ -189,7 +189,7 @@ def test_the_grace_time_begins_when_the_lease_ends() -> None:
     assert not any(isinstance(act, Rejoin) for act in core.handle(Tick(), 4.0 + L + 29.9))
 
 
-def test_a_node_without_guests_waits_for_a_quorum_as_it_is() -> None:
+def test_node_without_guests_does_not_rejoin_when_quorum_is_missing() -> None:
     core = living()
 
     actions = core.handle(Tick(), 500.0)
@@ -197,7 +197,7 @@ def test_a_node_without_guests_waits_for_a_quorum_as_it_is() -> None:
     assert not any(isinstance(action, Rejoin) for action in actions)
 
 
-def test_a_guest_that_comes_after_a_long_time_without_a_lease_has_its_own_grace_time() -> None:
+def test_guest_started_without_lease_gets_full_grace_period() -> None:
     core = living()
     core.handle(Tick(), 100.0)
 
@@ -207,7 +207,7 @@ def test_a_guest_that_comes_after_a_long_time_without_a_lease_has_its_own_grace_
     assert any(isinstance(action, Rejoin) for action in core.handle(Tick(), 130.0))
 
 
-def test_a_node_that_slept_sees_whether_a_quorum_is_there_before_it_turns_guests_off() -> None:
+def test_grace_period_restarts_after_agent_was_frozen() -> None:
     core = running(living())
 
     assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 500.0))

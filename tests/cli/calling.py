@@ -1,4 +1,4 @@
-"""Calls of the program, and what they printed."""
+"""Invoke the CLI and capture its output."""
 
 import functools
 import io

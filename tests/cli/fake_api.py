@@ -1,4 +1,4 @@
-"""A coordinator as far as a shell can see it: canned answers over real HTTP, and what was asked."""
+"""A fake coordinator API that serves canned responses over HTTP and records requests."""
 
 import asyncio
 import ssl

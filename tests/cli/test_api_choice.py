@@ -1,4 +1,4 @@
-"""Which API a command asks, and whether it asks again."""
+"""Which API endpoint a command uses, and when it retries."""
 
 import os
 from base64 import b64decode
@@ -24,7 +24,7 @@ def test_without_an_api_it_is_exit_code_3() -> None:
     assert said.err == f"hvlab: cannot reach the API at {url}: Connection refused\n"
 
 
-def test_of_several_coordinators_one_that_answers_is_asked(api: FakeApi) -> None:
+def test_unreachable_coordinator_is_skipped(api: FakeApi) -> None:
     with serving(FakeApi()) as gone:
         pass
     api.say("GET /vms", (200, [VM]))
@@ -34,7 +34,7 @@ def test_of_several_coordinators_one_that_answers_is_asked(api: FakeApi) -> None
     assert (said.code, said.data) == (EXIT_OK, [VM])
 
 
-def test_of_several_coordinators_the_one_that_leads_is_asked(api: FakeApi) -> None:
+def test_leader_is_chosen_among_several_coordinators(api: FakeApi) -> None:
     with serving(FakeApi()) as leader:
         api.say("GET /status", (200, {"leader": "c2", "leader_api": f"{leader.url}/api/v1"}))
         leader.say("GET /status", (200, {"leader": "c2", "leader_api": None}))
@@ -44,7 +44,7 @@ def test_of_several_coordinators_the_one_that_leads_is_asked(api: FakeApi) -> No
 
 
 @pytest.mark.live
-def test_a_password_in_the_url_is_for_the_server_and_for_nobody_else() -> None:
+def test_url_password_is_sent_to_the_server_and_hidden_in_errors() -> None:
     with serving(FakeApi()) as api:
         url = api.url.replace("//", "//op:s%C3%A9cret@")
         api.say("GET /vms", (200, []))
@@ -63,7 +63,7 @@ def test_another_server_is_not_taken_for_the_api(api: FakeApi) -> None:
     assert call(api.url, "status").code == EXIT_NO_API
 
 
-def test_a_lost_answer_is_inconclusive_and_not_asked_again(api: FakeApi) -> None:
+def test_lost_response_to_a_write_is_inconclusive_and_not_retried(api: FakeApi) -> None:
     api.say("POST /vms", (0, None))
 
     said = call(api.url, "vm", "create", "a", "--memory", "1MiB", patience_s=5.0)
@@ -79,7 +79,7 @@ def test_an_unknown_outcome_is_inconclusive(api: FakeApi) -> None:
     assert call(api.url, "vm", "stop", "sql01").code == EXIT_INCONCLUSIVE
 
 
-def test_what_was_certainly_not_done_is_asked_again(api: FakeApi) -> None:
+def test_request_that_definitely_had_no_effect_is_retried(api: FakeApi) -> None:
     api.say("POST /vms/sql01/start", (503, error("no-leader", "Wait.")), (202, {}))
     api.say("GET /vms/sql01", (0, None), (200, VM))
 
@@ -88,7 +88,7 @@ def test_what_was_certainly_not_done_is_asked_again(api: FakeApi) -> None:
     assert (said.code, said.out) == (EXIT_OK, "sql01 was started: Online on node1.\n")
 
 
-def test_what_must_wait_for_the_members_to_settle_waits(api: FakeApi) -> None:
+def test_request_is_retried_while_a_view_is_pending(api: FakeApi) -> None:
     api.say("DELETE /nodes/node4", (409, error("view-pending", "Ask again.")), (200, {}))
 
     said = call(api.url, "node", "evict", "node4", "--yes", patience_s=5.0)
@@ -96,7 +96,7 @@ def test_what_must_wait_for_the_members_to_settle_waits(api: FakeApi) -> None:
     assert (said.code, said.out) == (EXIT_OK, "node4 was evicted.\n")
 
 
-def test_what_a_follower_may_not_do_is_asked_of_the_leader(api: FakeApi) -> None:
+def test_write_rejected_by_a_follower_is_sent_to_the_leader(api: FakeApi) -> None:
     with serving(FakeApi()) as leader:
         api.say("POST /vms/sql01/start", (421, error("not-leader", "c2 leads, ask it.")))
         api.say("GET /status", (200, {"leader_api": f"{leader.url}/api/v1"}))
@@ -107,7 +107,7 @@ def test_what_a_follower_may_not_do_is_asked_of_the_leader(api: FakeApi) -> None
         assert leader.asked == [("POST /vms/sql01/start", {})]
 
 
-def test_a_follower_that_knows_no_leader_is_believed(api: FakeApi) -> None:
+def test_not_leader_error_is_shown_if_no_leader_address_is_known(api: FakeApi) -> None:
     api.say("POST /vms/sql01/start", (421, error("not-leader", "c2 leads, ask it.")))
     api.say("GET /status", (200, {"leader_api": None}))
 
@@ -116,7 +116,7 @@ def test_a_follower_that_knows_no_leader_is_believed(api: FakeApi) -> None:
     assert (said.code, said.err) == (EXIT_FAILED, "hvlab: c2 leads, ask it.\n")
 
 
-def test_an_api_behind_https_is_believed_if_an_authority_vouches_for_it(
+def test_https_api_requires_a_trusted_certificate(
     api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     both, secret = make_certificate(tmp_path)

@@ -30,7 +30,7 @@ def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
     assert api.bodies("POST /clusters") == [{"name": "C2", "nodes": ["node3"]}]
 
 
-def test_a_failed_validation_is_gone_against_by_force_alone(api: FakeApi) -> None:
+def test_create_after_failed_validation_requires_force(api: FakeApi) -> None:
     api.say(
         "POST /clusters", (409, error("validation-failed", "It has failed (force).")), (201, {})
     )
@@ -44,7 +44,7 @@ def test_a_failed_validation_is_gone_against_by_force_alone(api: FakeApi) -> Non
     assert api.bodies("POST /clusters")[-1]["force"] is True
 
 
-def test_the_list_has_each_node_with_its_validation_and_who_is_free(api: FakeApi) -> None:
+def test_list_shows_validation_results_and_free_nodes(api: FakeApi) -> None:
     api.say("GET /clusters", (200, [cluster("C1", FAILED_BEFORE), cluster()]))
     api.say("GET /status", (200, {"available": ["node9"]}))
 
@@ -53,7 +53,7 @@ def test_the_list_has_each_node_with_its_validation_and_who_is_free(api: FakeApi
     assert all(word in said.out for word in ("C1", "C2", "ClusterNotApproved: first", "node9"))
 
 
-def test_a_cluster_is_removed_for_whoever_confirms(api: FakeApi) -> None:
+def test_remove_requires_confirmation(api: FakeApi) -> None:
     api.say("DELETE /clusters/C2/cluster", (200, {"cluster": "C2"}))
     api.say("GET /clusters/C2/nodes", (200, [node(name="node3")]))
     api.say("GET /status", (200, {"available": []}), (200, {"available": ["node3"]}))
@@ -65,7 +65,7 @@ def test_a_cluster_is_removed_for_whoever_confirms(api: FakeApi) -> None:
     assert said.out == "Removed cluster C2. Free nodes: node3.\n"
 
 
-def test_what_keeps_a_cluster_is_let_go_first_but_never_its_groups(api: FakeApi) -> None:
+def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:
     disk = {"id": "6001", "role": "Available Storage", "clustered": True, "state": "Online"}
     gone = {**disk, "clustered": False}
     api.say(
@@ -94,7 +94,7 @@ def test_what_keeps_a_cluster_is_let_go_first_but_never_its_groups(api: FakeApi)
     ]
 
 
-def test_a_cluster_that_is_said_before_the_command_counts_for_it_alone(api: FakeApi) -> None:
+def test_cluster_option_applies_to_one_command_only(api: FakeApi) -> None:
     api.say("GET /clusters/C2/nodes", (200, [node(name="node7")]))
     api.say("GET /nodes", (200, [node()]))
 

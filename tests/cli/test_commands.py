@@ -28,7 +28,7 @@ VM = {
 ENDED = {**RECORD, "ended_at": 5.0}
 
 
-def test_status_as_data_is_what_the_api_says(api: FakeApi) -> None:
+def test_status_json_is_the_api_response(api: FakeApi) -> None:
     api.say("GET /status", (200, {"cluster": None, "available": []}))
 
     said = call(api.url, "status", "--json")
@@ -36,7 +36,7 @@ def test_status_as_data_is_what_the_api_says(api: FakeApi) -> None:
     assert (said.code, said.data) == (EXIT_OK, {"cluster": None, "available": []})
 
 
-def test_a_refusal_is_one_sentence_and_exit_code_1(api: FakeApi) -> None:
+def test_refusal_is_a_one_line_error_with_exit_code_1(api: FakeApi) -> None:
     api.say("GET /vms/nosuch", (404, error("unknown-vm", "There is no VM 'nosuch' [here].")))
 
     said = call(api.url, "vm", "show", "nosuch")
@@ -45,7 +45,7 @@ def test_a_refusal_is_one_sentence_and_exit_code_1(api: FakeApi) -> None:
     assert said.err == "hvlab: There is no VM 'nosuch' [here].\n"
 
 
-def test_a_refusal_as_data_is_on_stdout(api: FakeApi) -> None:
+def test_refusal_with_json_is_on_stdout(api: FakeApi) -> None:
     body = error("unknown-vm", "There is no VM 'nosuch'.")
     api.say("GET /vms/nosuch", (404, body))
 
@@ -68,7 +68,7 @@ def test_a_refusal_as_data_is_on_stdout(api: FakeApi) -> None:
         (["status", "--loud"], "No such option: --loud"),
     ],
 )
-def test_words_that_are_off_are_one_sentence_and_exit_code_2(
+def test_invalid_arguments_are_a_one_line_error_with_exit_code_2(
     api: FakeApi, words: list[str], says: str
 ) -> None:
     said = call(api.url, *words)
@@ -79,14 +79,14 @@ def test_words_that_are_off_are_one_sentence_and_exit_code_2(
     assert api.asked == []
 
 
-def test_words_that_are_off_as_data_are_on_stdout(api: FakeApi) -> None:
+def test_usage_error_with_json_is_on_stdout(api: FakeApi) -> None:
     said = call(api.url, "vm", "create", "a", "--json")
 
     assert said.code == EXIT_USAGE
     assert said.data["error"]["code"] == "bad-words"
 
 
-def test_what_the_api_cannot_make_sense_of_is_exit_code_2(api: FakeApi) -> None:
+def test_api_validation_error_is_exit_code_2(api: FakeApi) -> None:
     api.say("POST /vms", (422, error("bad-memory", "A VM cannot have 0 bytes of memory.")))
 
     assert call(api.url, "vm", "create", "a", "--memory", "0").code == EXIT_USAGE
@@ -135,7 +135,7 @@ def test_create_off_neither_starts_nor_waits(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize("word", ["on", "Off"])
-def test_what_a_vm_uses_of_a_processor_is_turned_on_and_off(api: FakeApi, word: str) -> None:
+def test_vm_set_compatible_toggles_processor_compatibility(api: FakeApi, word: str) -> None:
     has = {"name": "Xeon 5500", "maker": "Intel", "family": 6, "model": 26, "features": ["nx"]}
     api.say("PATCH /vms/sql01", (200, {**VM, "compatible": word == "on", "processor": has}))
 
@@ -159,7 +159,7 @@ def test_a_vm_that_failed_to_start_is_exit_code_1(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("word", "code", "state"), [("start", "vm-on", "Online"), ("stop", "vm-off", "Offline")]
 )
-def test_a_vm_that_is_as_was_wished_is_fine(api: FakeApi, word: str, code: str, state: str) -> None:
+def test_vm_start_and_stop_are_idempotent(api: FakeApi, word: str, code: str, state: str) -> None:
     api.say(f"POST /vms/sql01/{word}", (409, error(code, "It is already.")))
     api.say("GET /vms/sql01", (200, {**VM, "state": state}))
 
@@ -175,7 +175,7 @@ def test_a_vm_that_is_busy_cannot_be_stopped(api: FakeApi) -> None:
     assert call(api.url, "vm", "stop", "sql01").code == EXIT_FAILED
 
 
-def test_delete_says_what_is_gone(api: FakeApi) -> None:
+def test_delete_prints_the_deleted_vm(api: FakeApi) -> None:
     api.say("DELETE /vms/sql01", (202, {}))
 
     assert call(api.url, "vm", "delete", "sql01").out == "sql01 was deleted.\n"
@@ -207,7 +207,7 @@ def test_migrate_is_followed_to_its_end_and_prints_the_record(api: FakeApi) -> N
     assert api.bodies("POST /vms/sql01/migrate") == [body]
 
 
-def test_migrate_as_data_is_the_record_alone(api: FakeApi) -> None:
+def test_migrate_json_prints_only_the_record(api: FakeApi) -> None:
     migrating(api, ENDED)
 
     said = call(api.url, "migrate", "sql01", "--to", "node2", "--json")
@@ -218,15 +218,13 @@ def test_migrate_as_data_is_the_record_alone(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     "ending", [{"outcome": "failed"}, {"outcome": "cancelled"}, {"verified": False}]
 )
-def test_a_migration_that_did_not_do_what_it_should_is_exit_code_1(
-    api: FakeApi, ending: dict[str, Any]
-) -> None:
+def test_unsuccessful_migration_is_exit_code_1(api: FakeApi, ending: dict[str, Any]) -> None:
     migrating(api, {**ENDED, **ending})
 
     assert call(api.url, "migrate", "sql01", "--to", "node2").code == EXIT_FAILED
 
 
-def test_a_refused_migration_as_data_is_its_record_and_the_reason(api: FakeApi) -> None:
+def test_refused_migration_json_has_the_record_and_the_error(api: FakeApi) -> None:
     refused = {**RECORD, "outcome": "refused", "rounds": []}
     body = {**error("node-busy", "Node node2 is busy: wait."), "record": refused}
     api.say("POST /vms/sql01/migrate", (409, body))
@@ -238,7 +236,7 @@ def test_a_refused_migration_as_data_is_its_record_and_the_reason(api: FakeApi) 
     assert call(api.url, "migrate", "sql01").err == "hvlab: Node node2 is busy: wait.\n"
 
 
-def test_a_coordinator_that_is_away_for_a_while_is_waited_for(api: FakeApi) -> None:
+def test_migrate_waits_through_a_coordinator_outage(api: FakeApi) -> None:
     going = attempt(attempt=3, live=live("S5", 100))
     api.say("POST /vms/sql01/migrate", (202, {"attempt": 3}))
     api.say("GET /attempts/3", (200, going), *[(0, None)] * 5, (200, ENDED))
@@ -248,7 +246,7 @@ def test_a_coordinator_that_is_away_for_a_while_is_waited_for(api: FakeApi) -> N
 
 @dataclass
 class Impatient(FakeApi):
-    """Presses Ctrl-C once it has been asked how the attempt goes, which ends with the cancel."""
+    """Sends Ctrl-C after the first poll of the attempt, which ends once cancelled."""
 
     outcome: str = "cancelled"
 
@@ -304,7 +302,7 @@ def test_drain_waits_until_the_node_is_empty(api: FakeApi) -> None:
     assert "sql01 node1 -> node2: completed" in said.err
 
 
-def test_a_drain_that_leaves_something_behind_is_exit_code_1(api: FakeApi) -> None:
+def test_drain_that_leaves_a_vm_on_the_node_is_exit_code_1(api: FakeApi) -> None:
     api.say("GET /vms", (200, [VM]))
     api.say("GET /nodes", (200, [node(True)]), (200, [node(False)]))
     api.say("GET /attempts", (200, []))
@@ -315,14 +313,14 @@ def test_a_drain_that_leaves_something_behind_is_exit_code_1(api: FakeApi) -> No
     assert (said.code, said.data["left"], said.data["moved"]) == (EXIT_FAILED, ["sql01"], [])
 
 
-def test_resume_asks_for_it(api: FakeApi) -> None:
+def test_resume_sends_its_request(api: FakeApi) -> None:
     api.say("POST /nodes/node1/resume", (202, {}))
 
     assert call(api.url, "resume", "node1").code == EXIT_OK
 
 
 def families(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
-    """Every command of the program, by its words."""
+    """Return the argument path of every command."""
     inner = getattr(command, "commands", {})
     if not inner:
         yield words
@@ -333,14 +331,14 @@ def families(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, .
 COMMANDS = sorted(families(typer.main.get_command(build())))
 
 
-def test_the_families_of_commands_are_there() -> None:
+def test_command_groups_are_registered() -> None:
     known = {words[0] for words in COMMANDS}
 
     assert {"quorum", "cluster", "node", "network", "group", "resource", "events"} <= known
 
 
 @pytest.mark.parametrize("words", COMMANDS, ids=" ".join)
-def test_every_command_has_help_with_an_example_and_prints_data(
+def test_every_command_has_help_with_an_example_and_a_json_option(
     words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert call("http://127.0.0.1:1", *words, "--help").code == EXIT_OK
@@ -353,8 +351,8 @@ def test_every_command_has_help_with_an_example_and_prints_data(
 @pytest.mark.parametrize(
     "words", [words for words in COMMANDS if words != ("events",)], ids=" ".join
 )
-def test_without_an_api_every_command_is_one_sentence(words: tuple[str, ...]) -> None:
-    """Whatever its arguments: what is missing, or that nobody answers."""
+def test_every_command_gives_a_one_line_error_without_an_api(words: tuple[str, ...]) -> None:
+    """The error is either a missing argument or the unreachable API."""
     said = call("http://127.0.0.1:1", *words)
 
     assert said.code in (EXIT_USAGE, EXIT_NO_API)

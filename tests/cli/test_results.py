@@ -1,4 +1,4 @@
-"""Exit code 0 means that the requested state holds, and memory that was given up is named."""
+"""Exit code 0 means that the requested state holds; lost or discarded memory is reported."""
 
 import pytest
 
@@ -19,7 +19,7 @@ LOST = "sql01 and its memory were lost with node1."
 
 
 def log(api, *fates):
-    """Let the log end at event 7 before the command, and then gain an event for each fate."""
+    """End the log at event 7 before the command, then add one event per memory outcome."""
     events = [{"index": 8, "vm": vm, "memory": fate, "text": LOST} for vm, fate in fates]
     api.say("GET /log", (200, [{"index": 7}]), (200, events))
 
@@ -111,7 +111,7 @@ def test_maintenance_waits_for_the_vms_of_the_volume_and_names_only_those(api):
         ),
     ],
 )
-def test_operation_fails_at_once_when_a_rival_request_reverses_it(api, words, route, row):
+def test_operation_fails_at_once_when_a_concurrent_request_reverses_it(api, words, route, row):
     operation(api, route, row)
 
     said = call(api.url, *words.split(), "--json")
@@ -193,7 +193,7 @@ def test_migration_fails_if_the_guest_is_lost_after_the_commit(api):
 
 
 @needs_pwsh
-def test_cmdlets_fail_for_lost_memory_and_rival_requests(api):
+def test_cmdlets_fail_for_lost_memory_and_superseded_requests(api):
     stopped = node(state="Down", stopped=True)
     api.say("GET /nodes", (200, [stopped]))
     api.say("GET /groups", (200, [group(**ON)]))

@@ -7,7 +7,7 @@ import pytest
 from cli.io.runner import prompt_terminal
 
 
-def test_a_person_at_a_terminal_is_asked_and_answers_a_line(
+def test_prompt_reads_one_line_from_a_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     ours, theirs = os.openpty()
@@ -20,7 +20,7 @@ def test_a_person_at_a_terminal_is_asked_and_answers_a_line(
     assert capsys.readouterr() == ("", "Which one? ")
 
 
-def test_a_script_is_not_asked(
+def test_prompt_is_skipped_if_stdin_is_not_a_terminal(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "stdin", io.StringIO("node3\n"))

@@ -1,4 +1,4 @@
-"""The menu, as a script types into it."""
+"""The `hvlab sconfig` menu, driven by piped input."""
 
 import io
 import os
@@ -33,7 +33,7 @@ def typed(
     return call(api.url, "sconfig", "node1", *words)
 
 
-def test_the_feature_is_installed_after_its_question(
+def test_feature_is_installed_after_confirmation(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api.say(f"PATCH {WHERE}", (200, installation(failover_clustering=True)))
@@ -47,14 +47,14 @@ def test_the_feature_is_installed_after_its_question(
     assert said.out.count("11) Failover Clustering Feature") == 2
 
 
-def test_who_says_no_changes_nothing(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_declining_changes_nothing(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     said = typed(api, monkeypatch, "11\nn\n4\n2\n\n5\n12\n")
 
     assert said.code == EXIT_OK
     assert [question for question, _ in api.asked if not question.startswith("GET")] == []
 
 
-def test_a_way_of_management_is_turned_on_in_the_menu_below(
+def test_remote_management_is_enabled_in_the_submenu(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     on = {"MMC": True, "PowerShell": True, "Server Manager": False}
@@ -67,7 +67,7 @@ def test_a_way_of_management_is_turned_on_in_the_menu_below(
     assert "heartbeats      UDP 3343" in said.out
 
 
-def test_a_refusal_is_told_and_is_the_exit_code(
+def test_refusal_is_printed_and_sets_the_exit_code(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api.say(f"PATCH {WHERE}", (409, error("node-in-cluster", "Evict it first.")))
@@ -97,7 +97,7 @@ def test_every_entry_does_something_or_says_why_not(
         assert bool(what) is (number != 12)
 
 
-def test_what_is_no_entry_is_told(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_menu_choice_is_reported(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     wrong = ("16", "0", "x", "-1", "²", "007", "9" * 5000)
 
     said = typed(api, monkeypatch, "\n".join(wrong))
@@ -106,13 +106,13 @@ def test_what_is_no_entry_is_told(api: FakeApi, monkeypatch: pytest.MonkeyPatch)
     assert said.code == EXIT_USAGE
 
 
-def test_data_comes_without_a_menu(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_json_prints_the_installation_without_a_menu(
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert typed(api, monkeypatch, "11\ny\n", "--json").data == installation()
 
 
-def test_a_node_that_is_not_there_is_an_error(
-    api: FakeApi, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unknown_node_is_an_error(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     api.say("GET /nodes/node9/installation", (404, error("unknown-node", "No such node.")))
 
     said = call(api.url, "sconfig", "node9")
@@ -120,9 +120,7 @@ def test_a_node_that_is_not_there_is_an_error(
     assert (said.code, said.err) == (EXIT_FAILED, "hvlab: No such node.\n")
 
 
-def test_ctrl_c_ends_it_while_it_waits_for_an_answer(
-    api: FakeApi, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_ctrl_c_at_the_prompt_exits_cleanly(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     class Pressed(io.StringIO):
         def readline(self, size: int | None = -1) -> str:
             os.kill(os.getpid(), signal.SIGINT)

@@ -4,7 +4,7 @@ from cli.errors import UsageError
 from cli.settings import parse_settings
 
 
-def test_numbers_are_numbers_and_all_else_is_text() -> None:
+def test_decimal_values_become_integers_and_others_stay_strings() -> None:
     assert parse_settings(["A=5", "B=-1", "C=five", "D=", "E=a=b", "F=0x5"]) == {
         **{"A": 5, "B": -1, "C": "five", "D": "", "E": "a=b", "F": "0x5"},
     }
@@ -25,11 +25,11 @@ def test_names_are_separated_by_commas_and_a_list_may_be_empty() -> None:
 
 
 @pytest.mark.parametrize("word", ["SameSubnetDelay", "=5", ""])
-def test_what_sets_nothing_is_refused(word: str) -> None:
+def test_malformed_assignment_is_rejected(word: str) -> None:
     with pytest.raises(UsageError, match="expected NAME=VALUE"):
         parse_settings(["A=1", word])
 
 
-def test_one_name_is_set_once() -> None:
+def test_duplicate_name_is_rejected() -> None:
     with pytest.raises(UsageError, match="twice"):
         parse_settings(["SameSubnetDelay=500", "samesubnetdelay=600"])

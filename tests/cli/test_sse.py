@@ -27,10 +27,10 @@ def test_events_are_the_same_however_the_stream_is_sliced(cuts: set[int]) -> Non
     assert heard == HEARD
 
 
-def test_an_event_whose_end_has_not_come_is_not_told() -> None:
+def test_incomplete_event_is_not_emitted() -> None:
     assert EventReader().feed(b"data: half\n") == []
 
 
-def test_a_line_without_end_is_refused() -> None:
+def test_overlong_line_is_rejected() -> None:
     with pytest.raises(StreamTooLong):
         EventReader().feed(b"x" * (LINE_BYTES_MAX + 1))

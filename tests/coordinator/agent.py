@@ -1,4 +1,4 @@
-"""An agent that does what it is told, at once, and says so."""
+"""A scripted agent that carries out every order immediately and reports the result."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -64,7 +64,7 @@ from tests.coordinator.ground import MIB, NETWORKS, endpoint
 
 @dataclass
 class Register:
-    """A witness: who holds it, and what it remembers. A test lets a dead holder's time run out."""
+    """A witness and its state. Tests expire a dead holder's claim themselves."""
 
     holder: Incarnation | None = None
     index: int = 0
@@ -90,7 +90,7 @@ SWITCH = (
 
 @dataclass
 class Scripted:
-    """An agent that obeys at once. `lives` counts its incarnations; what it says is `said`."""
+    """An agent that obeys immediately. `life` counts incarnations; `say` sends a message."""
 
     name: NodeName
     say: Callable[[FromAgent], None]
@@ -303,7 +303,7 @@ class Scripted:
                 self.reborn()
 
     def forget(self) -> None:
-        """Nothing of the cluster that let it go reaches the next life."""
+        """Clear all cluster state, as after an eviction."""
         self.cluster, self.term = None, Term(0)
         self.highest_view, self.votes = ViewNumber(0), None
 

@@ -1,7 +1,4 @@
-"""A coordinator's core on a store in memory, and agents that do what they are told, at once.
-
-Nothing here waits: what one says the other hears in the same order, one after the other.
-"""
+"""A coordinator core with an in-memory store and scripted agents; delivery is synchronous."""
 
 import collections
 from collections.abc import Callable
@@ -37,7 +34,7 @@ from tests.coordinator.ground import TIMING, config, spec
 
 
 class World:
-    """One core, one store, and agents. `spoil` may turn a true answer into another."""
+    """A core, a store and agents. `spoil` can replace the result of a transaction."""
 
     def __init__(self, names: str = "abc", leader: str = "c1", store: MemoryStore | None = None):
         self.store = store or MemoryStore()
@@ -82,7 +79,7 @@ class World:
         self.drain()
 
     def die(self, *names: str) -> None:
-        """Nobody hears these nodes any more."""
+        """Disconnect these nodes and stop their heartbeats to all peers."""
         for agent in self.agents.values():
             agent.hears -= set(map(NodeName, names))
         self.disconnect(*names)
@@ -183,7 +180,7 @@ class World:
 
 
 def formed(names: str = "abc", **agents: Any) -> World:
-    """A cluster of `names` whose first view holds."""
+    """Return a cluster of `names` whose first view is committed."""
     world = World(names)
     for name, changed in agents.items():
         for key, value in changed.items():
@@ -204,7 +201,7 @@ def with_vm(world: World, name: str = "sql01", node: str | None = "a", start: bo
 
 
 def another(world: World, leader: str = "c2") -> World:
-    """A second coordinator on the same store, which the same agents may call."""
+    """Return a second coordinator on the same store, with copies of the agents."""
     second = World("", leader, store=world.store)
     second.now = world.now
     for name, agent in world.agents.items():

@@ -1,4 +1,4 @@
-"""What the tests of the coordinator stand on: networks, clocks, a configuration, a VM."""
+"""Shared test data for the coordinator: networks, timing, a configuration and a VM."""
 
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.requests import MigrateVm
@@ -35,7 +35,7 @@ def config(leader: str = "c1") -> CoordinatorConfig:
 
 
 def endpoint(node: str) -> Endpoint:
-    """An address on each network, from the node's name."""
+    """Derive an address on each network from the node's name."""
     number = sum(node.encode()) % 250 + 1
     addresses = ((n.name, f"127.{nth}.0.{number}") for nth, n in enumerate(NETWORKS, start=1))
     return Endpoint(tuple(addresses), 3343, 6600)

@@ -1,4 +1,4 @@
-"""A cluster as one moment: rows and agents set as a test wants them, for plans to be drafted on."""
+"""A cluster state that tests set up directly (rows and agents) to prepare plans against."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -57,7 +57,7 @@ def member(node: str, number: int = 1) -> Member:
 
 
 class Stage:
-    """All of `names` are connected members of a view that holds, and hear one another."""
+    """All of `names` are connected members of a committed view and reach one another."""
 
     def __init__(self, names: str = "abc", memory_bytes: int = NODE_BYTES) -> None:
         self.state = CoreState(config(), now=100.0, term=Term(3), leading_since=90.0)
@@ -71,7 +71,7 @@ class Stage:
         self.view(names)
 
     def put(self, key: str, value: Mapping[str, Any] | None) -> None:
-        """The store holds this now."""
+        """Apply a row to the cache as if it had been committed."""
         self._revision += 1
         self.state.cache.apply(key, self._revision, value)
 
@@ -120,7 +120,7 @@ class Stage:
         agent.reachable_peers = frozenset(route.node for route in agent.routes)
 
     def cut(self, name: str) -> None:
-        """Its link is gone; the others may hear it still."""
+        """Drop the node's control link; its peers may still get its heartbeats."""
         self.state.agents.forget(self.agent(name).link)
 
     def die(self, name: str) -> None:
@@ -131,7 +131,7 @@ class Stage:
     # ---- views
 
     def view(self, *members: str, number: int = 1, held: View | None = None) -> View:
-        """A view of these; it holds unless `held` is another one. 'a2' is node a in life 2."""
+        """Write a view, committed unless `held` is another. 'a2' is node a, incarnation 2."""
         lives = members[0] if len(members) == 1 else members
         found = tuple(member(name[0], int(name[1:] or 1)) for name in lives)
         votes = VoteConfig(1, tuple((NodeName(n), 1) for n in self.names))
@@ -205,14 +205,14 @@ class Stage:
         return action.txn
 
     def compared(self, plan: Plan) -> set[str]:
-        """The rows whose revisions the transaction compares, each with the one that was read."""
+        """Return the keys that the transaction compares, and check their revisions."""
         compares = self.transaction(plan).compares
         for compare in compares:
             assert compare.revision == self.state.cache.revision(compare.key)
         return {compare.key for compare in compares}
 
     def write(self, plan: Plan) -> WriteSet:
-        """The store takes it."""
+        """Prepare the plan and apply its transaction to the cache."""
         write_set = self.draft(plan)
         for put in self.transaction(plan).puts:
             self.put(put.key, put.value)

@@ -37,7 +37,7 @@ def wrong_verdicts():
     ]
 
 
-def test_tokens_and_ownership_decide():
+def test_authorization_by_token_method_and_owner():
     assert wrong_verdicts() == []
 
 

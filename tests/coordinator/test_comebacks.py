@@ -1,4 +1,4 @@
-"""What comes back, in which order and where: after a cold start, and to a node that has many."""
+"""Which VMs start after a cold start, on which node, in which order and how many at once."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ from tests.coordinator.stage import SQL, A, B, C, Stage, ids_of, life
 
 
 def cold(world: World, *first: str) -> None:
-    """All nodes die at once; those of `first` come back."""
+    """Kill all nodes at once, then restart those in `first`."""
     names = sorted(world.agents)
     world.die(*names)
     for name in names:
@@ -39,7 +39,7 @@ def configured(world: World, **settings: Any) -> None:
     world.ask(body)
 
 
-def test_after_a_cold_start_each_group_is_where_it_was_if_that_node_is_there() -> None:
+def test_cold_start_returns_groups_to_their_last_owner() -> None:
     world = formed()
     for name, node in (("v1", "c"), ("v2", "c"), ("v3", "a")):
         with_vm(world, name, node)
@@ -50,7 +50,7 @@ def test_after_a_cold_start_each_group_is_where_it_was_if_that_node_is_there() -
     assert world.core._context.state.cache.view.cold_at is not None
 
 
-def test_a_node_that_dies_makes_no_cold_start() -> None:
+def test_single_node_failure_is_not_a_cold_start() -> None:
     world = with_vm(formed())
     world.die("a")
     world.after(20)
@@ -59,7 +59,7 @@ def test_a_node_that_dies_makes_no_cold_start() -> None:
     assert world.running()["b"] == ["sql01"]
 
 
-def test_what_was_off_stays_off_and_so_does_what_shall_not_start_by_itself() -> None:
+def test_cold_start_skips_stopped_and_non_persistent_groups() -> None:
     world = formed()
     with_vm(world)
     with_vm(world, "off", "b", start=False)
@@ -70,7 +70,7 @@ def test_what_was_off_stays_off_and_so_does_what_shall_not_start_by_itself() -> 
     assert world.vm("sql01")["state"] == "Offline"
 
 
-def test_a_group_waits_for_its_preferred_owner_and_goes_there_when_it_comes() -> None:
+def test_cold_start_waits_for_preferred_owner() -> None:
     world = with_vm(formed())
     configured(world, PreferredOwners=["c"])
     cold(world, "a", "b")
@@ -80,7 +80,7 @@ def test_a_group_waits_for_its_preferred_owner_and_goes_there_when_it_comes() ->
     assert world.running()["c"] == ["sql01"]
 
 
-def test_a_group_waits_no_longer_than_its_delay() -> None:
+def test_cold_start_wait_for_preferred_owner_times_out() -> None:
     world = with_vm(formed())
     configured(world, PreferredOwners=["c"])
     cold(world, "a", "b")
@@ -90,7 +90,7 @@ def test_a_group_waits_no_longer_than_its_delay() -> None:
     assert [name for name, vms in world.running().items() if vms] == ["a"]
 
 
-def test_groups_come_back_in_the_order_of_their_names() -> None:
+def test_cold_start_starts_groups_in_name_order() -> None:
     world = formed("a")
     for name in ("zeta", "beta", "alpha", "mid"):
         with_vm(world, name, "a")

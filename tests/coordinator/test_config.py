@@ -6,7 +6,7 @@ from protocol.names import AttemptId, ClusterId, NetworkName, Term
 NETWORK = Network(NetworkName("lan"), "127.1.0.0/16", role=3, metric=1000)
 
 
-def test_a_token_is_the_same_after_a_restart_and_another_for_every_attempt() -> None:
+def test_token_is_stable_across_leaders_and_unique_per_attempt() -> None:
     one = CoordinatorConfig(lab="lab", leader="c1", secret=b"s")
     again = CoordinatorConfig(lab="lab", leader="c2", secret=b"s")
     other = CoordinatorConfig(lab="lab", leader="c1", secret=b"t")
@@ -33,7 +33,7 @@ def test_two_clusters_formed_under_different_terms_have_different_ids() -> None:
         {"secret": b""},
     ],
 )
-def test_settings_that_contradict_each_other_are_refused_at_birth(
+def test_invalid_configuration_is_refused_on_construction(
     settings: dict[str, object],
 ) -> None:
     with pytest.raises(ValueError, match=r"same name|no such networks|secret"):

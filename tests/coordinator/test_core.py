@@ -1,4 +1,4 @@
-"""VMs from their first start to their end, and nodes that come and go: through the one door."""
+"""VM lifecycle and node membership, end to end through the coordinator core."""
 
 from coordinator.requests import (
     Accepted,
@@ -39,7 +39,7 @@ def test_a_vm_is_created_moved_stopped_started_and_deleted() -> None:
     assert world.store.get("vm/sql01").value is None
 
 
-def test_a_dead_nodes_vms_start_elsewhere_once_on_the_emptiest_nodes() -> None:
+def test_dead_nodes_vms_fail_over_once_and_spread_evenly() -> None:
     world = formed()
     for number in range(4):
         world.ask(CreateVm(VmName(f"vm{number}"), spec(), A, True))
@@ -53,7 +53,7 @@ def test_a_dead_nodes_vms_start_elsewhere_once_on_the_emptiest_nodes() -> None:
     assert world.node("a")["state"] == "Down"
 
 
-def test_nothing_is_started_elsewhere_before_the_view_without_the_owner_holds() -> None:
+def test_no_failover_before_view_without_owner_is_committed() -> None:
     world = with_vm(formed(b={"acks": True}))
     for name in "bc":
         world[name].acks = False
@@ -67,7 +67,7 @@ def test_nothing_is_started_elsewhere_before_the_view_without_the_owner_holds() 
     assert world.row("vm/sql01")["owner"] != "a"
 
 
-def test_a_node_that_comes_back_is_a_new_member_and_its_old_life_never_is() -> None:
+def test_restarted_node_joins_as_new_incarnation_and_old_one_is_barred() -> None:
     world = with_vm(formed())
     world["a"].reborn()
     world.connect("a")
@@ -84,7 +84,7 @@ def test_a_node_that_comes_back_is_a_new_member_and_its_old_life_never_is() -> N
     assert "a-1" not in [member["incarnation"] for member in world.row("view")["members"]]
 
 
-def test_a_joined_node_is_up_once_the_old_and_the_new_votes_hold() -> None:
+def test_join_adds_vote_and_delays_next_view_for_quiet_period() -> None:
     world = formed()
     world.add(NodeName("d"))
     world.connect("d")
@@ -130,7 +130,7 @@ def test_a_vm_that_fails_is_restarted_then_fails_over_and_at_last_stays_failed()
     assert world.vm("sql01")["state"] == "Online"
 
 
-def test_what_a_node_runs_without_owning_it_is_stopped() -> None:
+def test_vms_that_node_does_not_own_are_stopped() -> None:
     world = with_vm(formed())
     world["c"].vms = {SQL: Epoch(1), VmName("ghost"): Epoch(3)}
     world.after(2)
@@ -138,7 +138,7 @@ def test_what_a_node_runs_without_owning_it_is_stopped() -> None:
     assert world.running() == {"a": ["sql01"], "b": [], "c": []}
 
 
-def test_a_start_that_was_lost_is_ordered_again() -> None:
+def test_lost_start_order_is_resent() -> None:
     world = with_vm(formed())
     world["a"].vms.clear()
     world.after(4)

@@ -1,4 +1,4 @@
-"""What a follower shows of a cluster that another leads, and whom it names."""
+"""A follower's status of the cluster, and how it redirects requests to the leader."""
 
 from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
 from coordinator.leadership.candidacy import Candidate
@@ -38,7 +38,7 @@ def test_a_follower_shows_the_nodes_groups_and_vms_that_the_leader_does() -> Non
     assert here.view == there.view
 
 
-def test_it_names_the_leader_and_where_to_ask_it() -> None:
+def test_follower_names_leader_and_its_api() -> None:
     world = formed()
     follower, leader = following(world), leader_of(world)
 
@@ -52,7 +52,7 @@ def test_it_names_the_leader_and_where_to_ask_it() -> None:
     assert follower.rejection_reason() == f"The leader is {leader.name}."
 
 
-def test_while_nobody_holds_the_election_nobody_leads_whatever_the_term_says() -> None:
+def test_follower_reports_no_leader_unless_election_and_term_agree() -> None:
     world = formed()
     follower = following(world)
     for holder in (None, Candidate("c7", "http://elsewhere")):
@@ -63,7 +63,7 @@ def test_while_nobody_holds_the_election_nobody_leads_whatever_the_term_says() -
         assert "no leader" in seen.waiting
 
 
-def test_what_changes_is_shown_and_what_comes_late_is_not() -> None:
+def test_follower_applies_new_changes_and_ignores_stale_ones() -> None:
     world = with_vm(formed())
     follower = following(world)
     row = world.store.get("vm/sql01")
@@ -74,7 +74,7 @@ def test_what_changes_is_shown_and_what_comes_late_is_not() -> None:
     assert follower.snapshot(world.now).vms == (), "an older change told again"
 
 
-def test_a_follower_of_an_empty_store_knows_nothing_and_says_so() -> None:
+def test_follower_of_empty_store_reports_no_cluster() -> None:
     follower = FollowerCore(config("c2"))
     seen = follower.snapshot(1.0)
     assert seen.status["cluster"] is None

@@ -1,4 +1,4 @@
-"""The coordinator's options: each mistake is one sentence, and nothing has begun by then."""
+"""Command-line options. An invalid one gives a one-line error before anything starts."""
 
 from pathlib import Path
 
@@ -59,7 +59,7 @@ def test_a_network_may_have_a_gateway_and_an_automatic_metric(tmp_path: Path) ->
         (["--tresh", "1"], "unrecognized"),
     ],
 )
-def test_a_wrong_option_is_one_sentence_and_exit_code_2(
+def test_invalid_option_prints_one_line_and_exits_2(
     words: list[str], wrong: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     state = tmp_path / "state"

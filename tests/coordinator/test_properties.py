@@ -38,7 +38,7 @@ def cluster_of(personality: Personality = Personality.R2008) -> World:
 
 
 @pytest.mark.parametrize(("name", "least", "most"), RANGES)
-def test_a_value_at_either_end_is_taken_and_one_beyond_changes_nothing(
+def test_property_accepts_range_limits_and_refuses_values_outside(
     name: str, least: int, most: int
 ) -> None:
     world = formed()
@@ -55,7 +55,7 @@ def test_a_value_at_either_end_is_taken_and_one_beyond_changes_nothing(
     assert world.row("cluster") == before
 
 
-def test_several_are_set_together_or_none_of_them() -> None:
+def test_setting_several_properties_is_atomic() -> None:
     world = formed()
     good, bad = ("AddEvictDelay", 30), ("SameSubnetThreshold", 2)
     before = world.row("cluster")
@@ -67,7 +67,7 @@ def test_several_are_set_together_or_none_of_them() -> None:
     assert value(world.core._context.state.cache, "Description") == "for tests"
 
 
-def test_a_name_that_is_unknown_is_answered_with_the_nearest_one() -> None:
+def test_unknown_property_error_suggests_nearest_name() -> None:
     answer = formed().ask(SetProperty("SameSubnetTreshold", 5))
 
     assert isinstance(answer, Declined)
@@ -76,14 +76,14 @@ def test_a_name_that_is_unknown_is_answered_with_the_nearest_one() -> None:
 
 
 @pytest.mark.parametrize("name", ["FixQuorum", "PreventQuorum", "BackupInProgress"])
-def test_what_can_only_be_read_is_not_set(name: str) -> None:
+def test_read_only_property_cannot_be_set(name: str) -> None:
     answer = formed().ask(SetProperty(name, 1))
 
     assert isinstance(answer, Declined)
     assert answer.code == "read-only"
 
 
-def test_properties_of_a_later_personality_are_there_only_with_it() -> None:
+def test_properties_are_gated_by_personality() -> None:
     older, later = cluster_of(), cluster_of(Personality.R2012)
     refused = older.ask(SetProperty("DynamicQuorum", 0))
     assert isinstance(refused, Declined)
@@ -102,13 +102,13 @@ def test_properties_of_a_later_personality_are_there_only_with_it() -> None:
     }
 
 
-def test_a_word_of_digits_is_a_number_and_letters_may_have_any_case() -> None:
+def test_numeric_string_is_parsed_and_name_is_case_insensitive() -> None:
     answer = formed().ask(SetProperty("samesubnetthreshold", " 10 "))
 
     assert answer == Accepted({"SameSubnetThreshold": 10})
 
 
-def test_new_clocks_are_told_to_all_and_nobody_is_judged_by_them_before_all_can_have_them() -> None:
+def test_new_timing_is_broadcast_and_old_timeout_applies_during_transition() -> None:
     world = formed()
     world.after(10)
     world.ask(SetProperty("SameSubnetThreshold", 10))
@@ -144,7 +144,7 @@ def test_the_cluster_can_be_given_another_name() -> None:
     assert isinstance(world.ask(SetProperty("Name", "")), Declined)
 
 
-def test_without_a_cluster_there_is_nothing_to_set() -> None:
+def test_setting_property_without_cluster_is_refused() -> None:
     world = World("a")
     world.begin()
     answer = world.ask(SetProperty("Name", "x"))
@@ -153,7 +153,7 @@ def test_without_a_cluster_there_is_nothing_to_set() -> None:
     assert answer.code == "no-cluster"
 
 
-def test_promises_by_longer_clocks_of_the_past_are_waited_out_after_changed_votes() -> None:
+def test_quiet_period_after_vote_change_uses_longest_past_lease() -> None:
     world = formed()
     world.ask(SetProperty("SameSubnetThreshold", 20))
     world.after(21)

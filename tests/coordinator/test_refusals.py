@@ -1,4 +1,4 @@
-"""What cannot be done is declined, with a sentence, and changes nothing."""
+"""Invalid requests are declined with a reason and change nothing."""
 
 import pytest
 
@@ -46,7 +46,7 @@ from tests.coordinator.ground import MIB, MOVE, SQL, A, B, C, spec
         (ResumeNode(A), 409, "not paused"),
     ],
 )
-def test_what_cannot_be_done_is_declined_with_a_sentence_and_changes_no_vm(
+def test_invalid_request_is_declined_and_changes_no_vm_or_view(
     body: object, status: int, words: str
 ) -> None:
     world = with_vm(with_vm(formed()), "off", "b", start=False)
@@ -62,7 +62,7 @@ def test_what_cannot_be_done_is_declined_with_a_sentence_and_changes_no_vm(
     assert before == after
 
 
-def test_nodes_that_are_no_cluster_yet_neither_have_a_vm_nor_move_one() -> None:
+def test_create_and_migrate_are_refused_without_cluster() -> None:
     world = World("ab")
     world.begin()
     world.connect()
@@ -83,7 +83,7 @@ def test_a_refused_migration_leaves_a_record_of_its_own() -> None:
     assert world.ask(MOVE) == Accepted({"attempt": 2})
 
 
-def test_a_busy_node_is_refused_with_the_attempt_that_keeps_it_busy() -> None:
+def test_busy_node_refusal_names_blocking_attempt() -> None:
     world = with_vm(with_vm(formed("abcd", a={"copies": False})), "web01", "c")
     world.ask(MOVE)
 

@@ -69,7 +69,7 @@ def test_work_grows_slower_than_the_nodes(small):
     assert max(ratios.values()) < 32 / 4, ratios
 
 
-def test_vms_that_wait_for_the_same_thing_are_tried_once_per_tick():
+def test_identically_blocked_vms_share_one_placement_try_per_tick():
     def tick_work(nodes):
         world = cluster(nodes)
         for number in range(200):

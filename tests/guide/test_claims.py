@@ -8,11 +8,11 @@ UNTESTED_MAX = 5
 """The number of untestable claims. Raise it only with a good reason."""
 
 
-def test_the_document_is_what_the_list_says() -> None:
+def test_claims_page_is_up_to_date() -> None:
     assert DOCUMENT.read_text() == document(), "run: python -m tests.guide"
 
 
-def test_every_claim_has_a_test_or_a_reason_why_nothing_can_show_it() -> None:
+def test_every_claim_has_a_test_or_a_reason_it_is_untestable() -> None:
     found = list(claims())
 
     assert [claim.number for claim in found if bool(claim.tests) is bool(claim.none)] == []

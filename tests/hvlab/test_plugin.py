@@ -23,7 +23,7 @@ def test_both(lab): ...
 
 
 @pytest.mark.slow
-def test_a_marker_that_is_off_is_refused_before_anything_starts(tmp_path: Path) -> None:
+def test_invalid_marker_is_rejected_before_a_lab_starts(tmp_path: Path) -> None:
     (tmp_path / "test_off.py").write_text(OFF)
     home = tmp_path / "home"
 

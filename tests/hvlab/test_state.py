@@ -13,13 +13,13 @@ VM = {
 }
 
 
-def test_what_was_seen_is_told_in_one_line_with_its_reasons() -> None:
+def test_cluster_state_formats_as_one_line_with_reasons() -> None:
     assert str(cluster_state(STATUS, [VM])) == (
         "no leader, no quorum; nodes: node1 Down; VMs: sql01 Pending on node1 (nobody has room)"
     )
 
 
-def test_fields_that_are_new_in_an_answer_do_no_harm() -> None:
+def test_unknown_response_fields_are_ignored() -> None:
     seen = cluster_state(STATUS, [VM])
 
     assert seen.nodes["node1"].vms == ("sql01",)

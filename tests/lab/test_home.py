@@ -25,7 +25,7 @@ def home(tmp_path: Path) -> Home:
 
 
 def record(home: Home, name: str, *, running: bool = True) -> LabRecord:
-    """A lab whose processes are this test's own, or an earlier one of the same pid."""
+    """Return a lab record that names this process, or an earlier one with its pid."""
     now = process_stat(os.getpid())
     assert now is not None
     pid, start_time = now.process.pid, now.process.start_time - (0 if running else 1)
@@ -64,7 +64,7 @@ def put(home: Home, name: str, *, running: bool = True) -> LabRecord:
     return lab
 
 
-def test_the_home_is_what_the_environment_says_else_the_persons_state_folder() -> None:
+def test_home_is_hvlab_home_or_else_the_xdg_state_folder() -> None:
     assert Home.from_env({"HVLAB_HOME": "/labs"}).root == Path("/labs")
     assert Home.from_env({"XDG_STATE_HOME": "/state"}).root == Path("/state/hvlab")
     default = Path.home() / ".local/state/hvlab"
@@ -80,7 +80,7 @@ def test_a_record_survives_being_written_and_read(home: Home) -> None:
     assert Home.containing(lab).root == home.root
 
 
-def test_a_lab_is_private_and_its_record_is_never_half_written(home: Home) -> None:
+def test_lab_files_are_private_and_no_temporary_file_remains(home: Home) -> None:
     lab = put(home, "demo")
 
     assert stat.S_IMODE(home.root.stat().st_mode) == 0o700
@@ -89,7 +89,7 @@ def test_a_lab_is_private_and_its_record_is_never_half_written(home: Home) -> No
     assert sorted(path.name for path in lab.state_dir.iterdir()) == ["lab.json", "logs"]
 
 
-def test_a_change_starts_from_what_the_record_says_by_now(home: Home) -> None:
+def test_update_record_applies_to_the_latest_record(home: Home) -> None:
     lab = put(home, "demo")
     update_record(lab, lambda now: replace(now, api="http://other"))
 
@@ -99,7 +99,7 @@ def test_a_change_starts_from_what_the_record_says_by_now(home: Home) -> None:
     assert (after.api, after.coordinators) == ("http://other", ())
 
 
-def test_the_public_record_has_the_fields_of_the_contract(home: Home) -> None:
+def test_public_record_has_the_documented_fields(home: Home) -> None:
     public = put(home, "demo").public()
 
     assert list(public) == [
@@ -109,7 +109,7 @@ def test_the_public_record_has_the_fields_of_the_contract(home: Home) -> None:
     assert public["coordinators"] == [{"name": "coordinator", "pid": os.getpid(), "api": None}]
 
 
-def test_a_name_that_runs_is_refused_in_one_sentence(home: Home) -> None:
+def test_starting_a_running_lab_is_refused(home: Home) -> None:
     put(home, "demo")
     with (
         pytest.raises(LabRunning, match="'demo' is already running: stop it with hvlab down"),
@@ -128,9 +128,7 @@ def test_a_name_that_is_being_started_is_refused(home: Home) -> None:
 
 
 @pytest.mark.parametrize("because", ["pid", "boot"])
-def test_a_lab_whose_processes_are_gone_is_stopped_and_keeps_its_folder(
-    home: Home, because: str
-) -> None:
+def test_lab_without_processes_is_stopped_and_keeps_its_folder(home: Home, because: str) -> None:
     lab = put(home, "demo", running=because == "boot")
     if because == "boot":
         update_record(lab, lambda now: replace(now, boot_id="another"))
@@ -152,7 +150,7 @@ def test_a_failed_start_leaves_only_its_logs(home: Home) -> None:
     assert (home.failed_logs("demo") / "node1.log").read_text() == "port in use"
 
 
-def test_without_a_name_the_only_running_lab_is_meant(home: Home) -> None:
+def test_default_lab_is_the_only_running_one(home: Home) -> None:
     with pytest.raises(NoSuchLab, match="no lab is running: start one with hvlab up"):
         home.lab()
     put(home, "stale", running=False)
@@ -166,13 +164,13 @@ def test_without_a_name_the_only_running_lab_is_meant(home: Home) -> None:
 
 
 @pytest.mark.parametrize("name", ["none", "..", "../labs/demo", ""])
-def test_an_unknown_lab_is_refused_with_the_running_ones(home: Home, name: str) -> None:
+def test_unknown_lab_error_lists_the_running_labs(home: Home, name: str) -> None:
     put(home, "demo")
     with pytest.raises(NoSuchLab, match=r"there is no lab '.*': running: demo"):
         home.lab(name)
 
 
-def test_a_record_that_cannot_be_read_says_so_and_hides_no_other_lab(home: Home) -> None:
+def test_unreadable_record_is_an_error_and_hides_no_other_lab(home: Home) -> None:
     demo, broken = put(home, "demo"), put(home, "broken")
     for text in ("{", "[]", "{}", '{"format": 99}', '{"format": 1, "nodes": [{}]}'):
         (broken.state_dir / "lab.json").write_text(text)
@@ -181,7 +179,7 @@ def test_a_record_that_cannot_be_read_says_so_and_hides_no_other_lab(home: Home)
         assert home.labs() == (demo,)
 
 
-def test_a_home_that_cannot_be_made_is_one_sentence(tmp_path: Path) -> None:
+def test_uncreatable_home_gives_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with (
         pytest.raises(LabError, match="set HVLAB_HOME to a writable folder"),
@@ -190,7 +188,7 @@ def test_a_home_that_cannot_be_made_is_one_sentence(tmp_path: Path) -> None:
         pytest.fail("a folder inside a file")
 
 
-def test_unknown_parts_of_a_lab_are_refused_with_the_known_ones(home: Home) -> None:
+def test_unknown_node_or_coordinator_error_lists_the_known_ones(home: Home) -> None:
     lab = put(home, "demo")
     with pytest.raises(UnknownNode, match="no node 'node9': it has node1"):
         lab.node("node9")

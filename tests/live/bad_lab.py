@@ -1,4 +1,4 @@
-"""The lab of the tests of bad input, and what it must not change in."""
+"""The lab for the bad-input tests, and the state that bad input must not change."""
 
 import contextlib
 import http.client
@@ -32,7 +32,7 @@ SETTLED_WITHIN_S = 5.0
 
 
 class Bad(Cli):
-    """The lab of all tests here."""
+    """The lab shared by the bad-input tests."""
 
     @property
     def record(self) -> LabRecord:
@@ -48,7 +48,7 @@ class Bad(Cli):
     def ask(
         self, method: str, path: str, body: Any = None, **headers: str
     ) -> tuple[int, dict[str, Any]]:
-        """One request as it stands, with nobody between who would correct it."""
+        """Send a raw request, without any client-side validation or correction."""
         where = urlsplit(self.record.api)
         assert where.hostname is not None
         link = http.client.HTTPConnection(where.hostname, where.port, timeout=ANSWERED_WITHIN_S)
@@ -66,7 +66,7 @@ class Bad(Cli):
         return self.ask("GET", path)[1]
 
     def picture(self) -> dict[str, Any]:
-        """All that bad input must leave as it was."""
+        """Return a snapshot of the state that bad input must not change."""
         status = {**self.get("/status"), "waiting": None}
         steady = ("name", "state", "node", "epoch", "memory_bytes", "workload", "wish", "attempt")
         vms = [{key: vm[key] for key in steady} for vm in self.get("/vms")]
@@ -81,7 +81,7 @@ class Bad(Cli):
         }
 
     def steady(self) -> dict[str, Any]:
-        """The picture, once every network is Up, as it is after the first few heartbeats."""
+        """Return the snapshot once every network is Up, after the first few heartbeats."""
         while True:
             now = self.picture()
             if all(network["state"] == "Up" for network in now["status"]["networks"]):
@@ -99,7 +99,7 @@ class Bad(Cli):
         return now
 
     def until_node(self, node: str, state: str) -> None:
-        """Follow the event stream until it says so."""
+        """Follow the event stream until the node reaches the state."""
         where = urlsplit(self.record.api)
         assert where.hostname is not None
         link = http.client.HTTPConnection(where.hostname, where.port, timeout=ANSWERED_WITHIN_S)
@@ -119,7 +119,7 @@ class Bad(Cli):
 
 
 def short(value: object) -> str:
-    """The name of a case, not all of its bytes."""
+    """Return a short id for a test case."""
     return str(value)[:40]
 
 

@@ -1,4 +1,4 @@
-"""The command as people call it, in this process or in one of its own."""
+"""Run the `hvlab` command in this process or in a subprocess."""
 
 import contextlib
 import io
@@ -26,7 +26,7 @@ uvloop.new_event_loop().close()
 
 
 class Cli:
-    """`hvlab` with a home of its own."""
+    """`hvlab` with a private HVLAB_HOME."""
 
     def __init__(self, folder: Path, topology: str) -> None:
         self.home = Home(folder / "home")
@@ -40,7 +40,7 @@ class Cli:
         return [sys.executable, "-m", "lab", *words]
 
     def run(self, *words: str) -> tuple[int, str, str]:
-        """In a process of its own: what starts programs shall not be this one."""
+        """Run in a subprocess, so that the test process does not launch lab programs."""
         done = subprocess.run(
             self.argv(*words),
             cwd=ROOT,
@@ -53,7 +53,7 @@ class Cli:
         return done.returncode, done.stdout, done.stderr
 
     def call(self, *words: str) -> tuple[int, str, str]:
-        """In this process, which saves the start of another one."""
+        """Run in this process, which avoids the startup cost of a subprocess."""
         out, err = io.StringIO(), io.StringIO()
         before = dict(os.environ)
         os.environ.clear()
@@ -67,7 +67,7 @@ class Cli:
         return code, out.getvalue(), err.getvalue()
 
     def data(self, *words: str, code: int = EXIT_OK, apart: bool = False) -> Any:
-        """What a command prints for scripts; it must end with `code`."""
+        """Return the command's JSON output; it must exit with `code`."""
         ended, out, err = (self.run if apart else self.call)(*words, "--json")
         assert ended == code, (words, out, err)
         return json.loads(out)

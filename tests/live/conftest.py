@@ -1,4 +1,4 @@
-"""A lab for all questions of a module that do not hurt it; a home for labs of a test's own."""
+"""Fixtures: a module-wide lab for non-destructive tests, and a private home per test."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,14 +14,14 @@ from tests.live.bad_lab import TOPOLOGY, Bad
 
 @pytest.fixture(scope="session", autouse=True)
 def _fork_server() -> Iterator[None]:
-    """Importing their modules is most of what programs do when they start: once is enough."""
+    """Use a fork server, because imports dominate the programs' startup time."""
     with use_fork_server():
         yield
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
-    """A VM that runs and one that is off; node3 is paused."""
+    """A lab with one running VM and one stopped VM; node3 is paused."""
     lab = Bad(tmp_path_factory.mktemp("bad"), TOPOLOGY)
     try:
         code, _, err = lab.run("up", str(lab.topology))
@@ -38,7 +38,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
 
 @pytest.fixture
 def unhurt(lab: Bad) -> Iterator[Bad]:
-    """What is asked inside leaves the cluster, its VMs, its processes and its folders alone."""
+    """Check that the test leaves the cluster, VMs, processes and folders unchanged."""
     before = lab.steady()
     yield lab
     assert lab.settled(before) == before
@@ -46,7 +46,7 @@ def unhurt(lab: Bad) -> Iterator[Bad]:
 
 @pytest.fixture
 def home(tmp_path: Path) -> Iterator[Home]:
-    """What networks a test makes from here is gone when it ends."""
+    """A private home; networks created from it are removed after the test."""
     home = Home(tmp_path / "home")
     yield home
     assert [made.lab for made in records.read_all(home)] == []

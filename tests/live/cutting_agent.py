@@ -1,4 +1,4 @@
-"""An agent on whose wire somebody steps: the connection of its first rounds breaks, twice."""
+"""An agent whose migration connection breaks twice during the first rounds."""
 
 import asyncio
 import contextlib

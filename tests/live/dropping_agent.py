@@ -1,4 +1,4 @@
-"""A mutant: an agent whose tracker forgets the last of the pages that the guest has written."""
+"""A mutant agent whose dirty-page tracker drops the last dirty page."""
 
 import sys
 
@@ -10,7 +10,7 @@ from agent.vm.io.worker_handle import VmWorker
 
 
 class Dropping:
-    """Finds what another tracker finds, but for the last page."""
+    """Wraps a tracker and omits the last dirty page."""
 
     def __init__(self, exact: DirtyTracker) -> None:
         self.name, self.marks_before_write = exact.name, exact.marks_before_write

@@ -1,4 +1,4 @@
-"""An agent that never learns that its guests write their registers, which lie in page 0."""
+"""A mutant agent that never marks page 0, which holds the guest's registers, as dirty."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""What a guest that was frozen may have done when it is woken: looked at before and after."""
+"""Compare a frozen guest's state before and after it is resumed."""
 
 import os
 import signal
@@ -16,7 +16,7 @@ from lab.verify.recording.worker_probe import WorkerProbe, workers
 
 
 class Frozen:
-    """The worker of a VM on one node, its memory and its node's disk. `close` it."""
+    """A VM's worker on one node, with its memory and node disk. Call `close` after use."""
 
     def __init__(self, node: str, vm: str) -> None:
         self._node, self._vm = node, vm
@@ -39,7 +39,7 @@ class Frozen:
             os.close(self._memory_fd)
 
     async def look(self, cluster: Cluster) -> None:
-        """Before it is woken."""
+        """Take the snapshot before the guest is resumed."""
         for one in workers(cluster.lab, self._vm):
             if one.node == self._node:
                 self._worker = one
@@ -61,7 +61,7 @@ class Frozen:
                 self.outlets.append(target)
 
     async def wake(self, cluster: Cluster) -> None:
-        """The worker alone, whose agent sleeps on and can neither pause nor end it."""
+        """Resume only the worker; its agent stays frozen and cannot pause or kill it."""
         await self.look(cluster)
         worker = self._worker
         assert worker is not None
@@ -92,7 +92,7 @@ class Frozen:
         return np.frombuffer(content, np.uint64).reshape(-1, PAGE_WORDS)
 
     def _files(self) -> dict[str, tuple[int, bytes]]:
-        """What lies on the node's disk of its VMs, and when it was last written."""
+        """Return the VM files on the node's disk with their modification times."""
         return {
             path.name: (path.stat().st_mtime_ns, path.read_bytes())
             for path in self._folder.glob("*")

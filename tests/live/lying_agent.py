@@ -1,4 +1,4 @@
-"""An agent that lies in the first migration of a VM, in the way that the VM's name says."""
+"""An agent that sends forged data in a VM's first migration; the VM name selects the forgery."""
 
 import sys
 from dataclasses import replace
@@ -18,7 +18,7 @@ from tests.fuzz.lies import bomb
 
 
 def forged(lie: str, attempt: AttemptId) -> bytes:
-    """What goes before the first true batch."""
+    """Return the forged data that is sent before the first real batch."""
     one, two = all_pages(1), all_pages(2)
     match lie:
         case "run-length":
@@ -37,7 +37,7 @@ def forged(lie: str, attempt: AttemptId) -> bytes:
 
 
 class LyingSource(Source):
-    """One attempt at a time."""
+    """Handles one attempt at a time."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)

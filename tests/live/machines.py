@@ -111,7 +111,7 @@ class Machines:
         return psutil.Process(self._pids[host]).children(recursive=True)
 
     def switch_off(self, host: str) -> None:
-        """Kill a host's processes with its cables out, so that no peer sees a connection close."""
+        """Disconnect a host and kill its processes, so that no peer sees a connection close."""
         self.set_cables(host, "down")
         for process in self.processes(host):
             with contextlib.suppress(psutil.NoSuchProcess):

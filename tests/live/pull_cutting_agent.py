@@ -1,6 +1,4 @@
-"""An agent on whose wire somebody steps: when what its guest wrote last leaves, while the target
-waits for it, and once more while the target pulls what it lacks.
-"""
+"""An agent that cuts its connection twice: at the last dirty pages, and during post-copy."""
 
 import socket
 import sys
@@ -24,7 +22,7 @@ class CutSource(Source):
 
 
 def cut_twice(server: PageServer) -> None:
-    """What is to leave next is lost, and the connection with it."""
+    """Drop the next outgoing data and break the connection."""
     send, waits = server._send_batch, [is_late, is_much]
 
     def send_or_cut(

@@ -1,4 +1,4 @@
-"""A mutant: node1 forgets a page in the first migration from there, and in no later one."""
+"""A mutant agent: node1 skips a dirty page in its first outgoing migration only."""
 
 import sys
 

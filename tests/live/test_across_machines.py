@@ -87,7 +87,7 @@ def kill_coordinator(machines, name):
             process.kill()
 
 
-def test_the_page_forms_a_cluster_that_survives_a_host_and_its_leader(
+def test_documented_commands_form_a_cluster_that_survives_host_and_leader_loss(
     machines, tmp_path, monkeypatch
 ):
     start, form, use, restart, maintain = SH_BLOCK.findall(PAGE)

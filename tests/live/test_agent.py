@@ -1,4 +1,4 @@
-"""An agent as a process: what it weighs, how soon it is there, and how it refuses to start."""
+"""The agent process: memory footprint, startup cost and startup errors."""
 
 import asyncio
 import resource
@@ -23,10 +23,10 @@ START_MAX_PROCESSOR_S = 20.0
 HOST = "127.77.3.1"
 
 
-async def test_an_agent_without_vms_and_its_warm_parent_are_small(
+async def test_idle_agent_and_fork_server_stay_within_the_memory_limit(
     tmp_path: Path, story: list[Path]
 ) -> None:
-    """The fewer agents share their libraries, the more of them each one pays for."""
+    """PSS per agent is highest when few agents share the libraries."""
     async with live_cluster(1, tmp_path, story) as cluster:
         node = cluster.lab.nodes[0].process
         warm = descendants(node)
@@ -34,7 +34,7 @@ async def test_an_agent_without_vms_and_its_warm_parent_are_small(
         assert pss_bytes(node) + pss_bytes(warm[0]) < PSS_MAX_BYTES
 
 
-async def test_sixteen_agents_and_a_coordinator_begin_and_end_without_much_work(
+async def test_sixteen_agents_and_coordinator_start_and_stop_within_cpu_budget(
     tmp_path: Path, story: list[Path]
 ) -> None:
     home = Home(tmp_path / "home")
@@ -47,9 +47,7 @@ async def test_sixteen_agents_and_a_coordinator_begin_and_end_without_much_work(
 
 
 def processor_s() -> float:
-    """Of all children of this process that have ended: what else the machine does at the same time
-    does not count, and agents are children of somebody else.
-    """
+    """Return the CPU time of exited children; agents are not children of this process."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 
@@ -68,7 +66,7 @@ async def refused(*words: str) -> tuple[int | None, str]:
 
 
 def words(state: Path, **changed: str) -> list[str]:
-    """The words of a good start, with some of them changed."""
+    """Return valid agent arguments with some overridden."""
     options = {
         "node": "node1",
         "state-dir": str(state),
@@ -90,7 +88,7 @@ def words(state: Path, **changed: str) -> list[str]:
         (socket.SOCK_STREAM, "migration_port", "cannot listen for migrations on"),
     ],
 )
-async def test_a_port_in_use_is_one_sentence(
+async def test_port_in_use_gives_a_one_line_error(
     tmp_path: Path, kind: socket.SocketKind, option: str, says: str
 ) -> None:
     with closing(socket.socket(socket.AF_INET, kind)) as taken:
@@ -119,7 +117,7 @@ async def test_a_port_in_use_is_one_sentence(
         ({"state_dir": "/proc/nowhere"}, 1, "choose a folder that this user can write to"),
     ],
 )
-async def test_a_bad_start_is_one_sentence(
+async def test_invalid_start_gives_a_one_line_error(
     tmp_path: Path, changed: dict[str, str], status: int, says: str
 ) -> None:
     ended, said = await refused(*words(tmp_path, **changed))

@@ -1,4 +1,4 @@
-"""The memory of agents: too little of it, after a lie, while pages are packed, for kept images."""
+"""Agent memory use: allocation failure, forged data, compression and the image cache."""
 
 import contextlib
 import resource
@@ -30,7 +30,7 @@ LIES = {
 
 
 def short_of_memory(process: Process) -> None:
-    """The node believes that it has room; its machine has not."""
+    """Make allocations fail although the node's accounting shows free memory."""
     status = Path(f"/proc/{process.pid}/status").read_text(encoding="ascii")
     (size,) = (line.split()[1] for line in status.splitlines() if line.startswith("VmSize:"))
     most = int(size) * 1024 + ROOM_BYTES
@@ -60,7 +60,7 @@ async def goes_on(cluster: Cluster, name: str, node: str) -> None:
     await until("the guest goes on", has_stepped)
 
 
-async def test_a_target_without_memory_refuses_before_a_byte_and_the_guest_runs_on(
+async def test_target_out_of_memory_refuses_before_transfer_and_guest_keeps_running(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story) as cluster:
@@ -82,7 +82,7 @@ async def test_a_target_without_memory_refuses_before_a_byte_and_the_guest_runs_
         assert after["RssAnon"] - before["RssAnon"] < 16 * MIB
 
 
-async def test_a_lie_ends_its_attempt_by_name_and_costs_neither_guest_nor_target(
+async def test_forged_migration_data_fails_the_attempt_and_spares_guest_and_target(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story, LYING) as cluster:
@@ -100,7 +100,7 @@ async def test_a_lie_ends_its_attempt_by_name_and_costs_neither_guest_nor_target
             assert (await ended(cluster, lie, "node2", verify="full"))["verified"], lie
 
 
-async def test_a_high_level_of_packing_takes_little_more_memory_than_the_lowest(
+async def test_high_compression_level_uses_little_more_memory_than_the_lowest(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story) as cluster:
@@ -116,10 +116,10 @@ async def test_a_high_level_of_packing_takes_little_more_memory_than_the_lowest(
         assert most_bytes[12] - most_bytes[1] < 10 * MIB
 
 
-async def test_kept_images_are_shown_and_give_way_to_a_vm(
+async def test_cached_memory_images_are_shown_and_evicted_for_a_new_vm(
     tmp_path: Path, story: list[Path]
 ) -> None:
-    """Of 128 MiB of the node an image takes 96, and a VM of 64 is admitted all the same."""
+    """A cached image uses 96 of the node's 128 MiB; a 64 MiB VM is still admitted."""
     async with live_cluster(2, tmp_path, story, memory="128MiB", kept="128MiB") as cluster:
         await cluster.create("sql01", "96MiB", "node1")
         assert (await ended(cluster, "sql01", "node2"))["outcome"] == "completed"

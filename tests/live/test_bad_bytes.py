@@ -1,4 +1,4 @@
-"""Bad requests, frames and datagrams, and programs that are there twice: nothing is disturbed."""
+"""Bad requests, frames and datagrams and duplicate processes leave the cluster unaffected."""
 
 import os
 import socket
@@ -90,7 +90,7 @@ VM = {"name": "a", "memory": "1MiB"}
     ],
     ids=short,
 )
-def test_a_request_that_is_off_is_a_4xx_with_a_sentence(
+def test_invalid_request_gets_a_4xx_with_a_one_line_message(
     unhurt: Bad, method: str, path: str, body: Any, status: int, says: str
 ) -> None:
     answered, data = unhurt.ask(method, path, body)
@@ -112,7 +112,7 @@ def test_a_request_that_is_off_is_a_4xx_with_a_sentence(
     ],
     ids=short,
 )
-def test_a_foreign_page_gets_nothing_done(
+def test_request_from_a_foreign_web_page_is_rejected(
     unhurt: Bad, headers: dict[str, str], status: int, says: str
 ) -> None:
     answered, data = unhurt.ask("POST", "/vms", VM, **headers)
@@ -121,7 +121,7 @@ def test_a_foreign_page_gets_nothing_done(
     assert says in data["error"]["message"]
 
 
-def test_bytes_that_are_no_http_cost_a_line_in_the_log(unhurt: Bad) -> None:
+def test_non_http_bytes_get_a_400_or_a_closed_connection(unhurt: Bad) -> None:
     where = urlsplit(unhurt.record.api)
     for noise in (b"GET /" + b"x" * 9000 + b" HTTP/1.1\r\n\r\n", b"\x16\x03\x01\x02\0\r\n\r\n"):
         with socket.create_connection((where.hostname, where.port), ANSWERED_WITHIN_S) as link:
@@ -140,7 +140,7 @@ def resident_bytes(pid: int) -> int:
 
 
 def hung_up(where: tuple[str, int], *pieces: bytes) -> bool:
-    """Whether the other side ends the connection while, or soon after, it is told all this."""
+    """Return whether the peer closes the connection during or soon after this data."""
     with socket.create_connection(where, ANSWERED_WITHIN_S) as link:
         try:
             for piece in pieces:
@@ -153,7 +153,7 @@ def hung_up(where: tuple[str, int], *pieces: bytes) -> bool:
 
 
 @pytest.mark.parametrize("size", [2**32 - 1, FRAME_BYTES_MAX + 1])
-def test_a_frame_of_4_gib_ends_its_connection_and_nothing_else(unhurt: Bad, size: int) -> None:
+def test_oversized_frame_closes_only_its_connection(unhurt: Bad, size: int) -> None:
     record = unhurt.record
     programs = {"coordinator": record.coordinators[0].pid, "node1": record.node("node1").pid}
     before = {name: resident_bytes(pid) for name, pid in programs.items()}
@@ -178,12 +178,12 @@ def test_a_frame_of_4_gib_ends_its_connection_and_nothing_else(unhurt: Bad, size
     ],
     ids=["version", "short", "msgpack", "noise", "empty", "http"],
 )
-def test_garbage_ends_its_connection_and_nothing_else(unhurt: Bad, noise: bytes) -> None:
+def test_garbage_closes_only_its_connection(unhurt: Bad, noise: bytes) -> None:
     for where in (unhurt.control(), (unhurt.address("node1"), 6600)):
         assert hung_up(where, noise)
 
 
-def test_garbage_at_the_heartbeat_port_is_not_heard(unhurt: Bad) -> None:
+def test_garbage_on_the_heartbeat_port_is_ignored(unhurt: Bad) -> None:
     pid = unhurt.record.node("node1").pid
     before = resident_bytes(pid)
     newest = unhurt.get("/log")[-1]["index"]
@@ -201,7 +201,7 @@ def test_garbage_at_the_heartbeat_port_is_not_heard(unhurt: Bad) -> None:
 
 
 def refused(argv: list[str]) -> str:
-    """What a program says that must not start, on one line."""
+    """Return the one-line error of a program that must refuse to start."""
     done = subprocess.run(
         argv, cwd=ROOT, capture_output=True, text=True, timeout=WITHIN_S, check=False
     )
@@ -211,7 +211,7 @@ def refused(argv: list[str]) -> str:
 
 
 def with_options(argv: tuple[str, ...], **options: str) -> list[str]:
-    """`argv` with the options of those names set anew."""
+    """Return `argv` with the named options replaced."""
     words = list(argv)
     for name, value in options.items():
         words[words.index(f"--{name.replace('_', '-')}") + 1] = value

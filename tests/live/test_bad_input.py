@@ -1,4 +1,4 @@
-"""Bad words for `hvlab`, on a lab of real programs: one sentence each, and nothing half made."""
+"""Invalid `hvlab` arguments on a real lab give a one-line error and change nothing."""
 
 import json
 import re
@@ -63,7 +63,7 @@ HEAD = f"name: wrong\n{LAN}"
     ],
     ids=short,
 )
-def test_a_topology_that_is_off_names_its_line_and_starts_nothing(
+def test_invalid_topology_names_its_line_and_starts_nothing(
     unhurt: Bad, tmp_path: Path, text: str, says: str
 ) -> None:
     path = tmp_path / "wrong.yaml"
@@ -162,7 +162,9 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
     ],
     ids=short,
 )
-def test_words_about_labs_that_are_off(unhurt: Bad, words: list[str], code: int, says: str) -> None:
+def test_invalid_lab_commands_give_a_one_line_error(
+    unhurt: Bad, words: list[str], code: int, says: str
+) -> None:
     words = [word.format(topology=unhurt.topology) for word in words]
 
     ended, out, err = unhurt.call(*words)
@@ -249,7 +251,7 @@ def test_words_about_labs_that_are_off(unhurt: Bad, words: list[str], code: int,
     ],
     ids=short,
 )
-def test_a_vm_that_cannot_be_created_leaves_none(
+def test_invalid_vm_create_leaves_no_vm(
     unhurt: Bad, words: list[str], code: int, says: str
 ) -> None:
     ended, out, err = unhurt.call("vm", "create", *words)
@@ -293,7 +295,7 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unh
     ],
     ids=short,
 )
-def test_a_migration_that_cannot_be_is_refused_and_the_guest_stays(
+def test_invalid_migration_is_refused_and_the_guest_stays(
     unhurt: Bad, words: list[str], code: int, says: str
 ) -> None:
     ended, out, err = unhurt.call("migrate", *words)
@@ -305,7 +307,7 @@ def test_a_migration_that_cannot_be_is_refused_and_the_guest_stays(
 @pytest.mark.parametrize(
     "name", ["sql01#", "sql01?x=1", "../vms/sql01", "off01/../sql01", "x" * 99]
 )
-def test_a_name_that_would_lead_elsewhere_means_no_other_vm(unhurt: Bad, name: str) -> None:
+def test_vm_name_with_path_syntax_resolves_to_no_other_vm(unhurt: Bad, name: str) -> None:
     for words in (["vm", "stop"], ["vm", "delete"], ["vm", "show"], ["migrate"]):
         code, out, err = unhurt.call(*words, name)
 
@@ -327,7 +329,7 @@ def test_a_name_that_would_lead_elsewhere_means_no_other_vm(unhurt: Bad, name: s
     ],
     ids=short,
 )
-def test_what_cannot_be_done_now_is_refused(unhurt: Bad, words: list[str], says: str) -> None:
+def test_operation_in_the_wrong_state_is_refused(unhurt: Bad, words: list[str], says: str) -> None:
     code, out, err = unhurt.call(*words)
 
     assert (code, out) == (EXIT_FAILED, ""), err
@@ -410,7 +412,7 @@ def test_what_cannot_be_done_now_is_refused(unhurt: Bad, words: list[str], says:
     ],
     ids=short,
 )
-def test_what_the_cluster_cannot_be_told_changes_nothing(
+def test_invalid_cluster_commands_change_nothing(
     unhurt: Bad, words: list[str], code: int, says: str
 ) -> None:
     ended, out, err = unhurt.call(*words)
@@ -436,7 +438,7 @@ def test_a_migration_to_a_node_that_is_down_is_refused(lab: Bad) -> None:
     assert lab.settled(before) == before
 
 
-def test_without_its_coordinator_every_question_ends_with_exit_code_3(lab: Bad) -> None:
+def test_commands_exit_with_code_3_without_a_coordinator(lab: Bad) -> None:
     assert lab.call("fault", "kill", "coordinator")[0] == EXIT_OK
 
     for words in (

@@ -1,4 +1,4 @@
-"""Bad words and bad disks, on a lab with a SAN: one sentence each, and the rest goes on."""
+"""Invalid arguments and damaged disks on a SAN lab give clear errors; the rest keeps running."""
 
 import hashlib
 import json
@@ -51,16 +51,14 @@ class Stored(Bad):
         return self.record.state_dir / "san" / "luns" / f"{name}.img"
 
     def damage(self, name: str, blocks: list[int]) -> None:
-        """Behind what tells their kind, and before where the shortest record ends."""
+        """Corrupt blocks after their type marker and within the shortest record's length."""
         with self.lun(name).open("r+b") as file:
             for block in blocks:
                 file.seek(block * BLOCK_BYTES + 16)
                 file.write(b"\xaa" * 16)
 
     def needed_records(self, name: str) -> list[list[int]]:
-        """Of each record that no checkpoint has yet, from the oldest: its first block in either
-        mirror.
-        """
+        """Return the first block in each mirror of uncheckpointed records, oldest first."""
         image = memoryview(self.lun(name).read_bytes())
         superblock = read_superblock(bytes(image[: 1 << 20]), len(image) // BLOCK_BYTES)
 
@@ -84,7 +82,7 @@ class Stored(Bad):
         return row
 
     def goes_on(self) -> bool:
-        """Whether the guest on the first volume acknowledges more and more."""
+        """Return whether the guest on the first volume keeps acknowledging writes."""
         before, give_up_at = self.get("/vms/led1")["steps"], time.monotonic() + SOON_S
         while self.get("/vms/led1")["steps"] <= before:
             if time.monotonic() > give_up_at:
@@ -96,7 +94,7 @@ class Stored(Bad):
         return code == EXIT_OK and words in out
 
     def move(self, volume: str) -> None:
-        """Away from its owner, as soon as another node may have it."""
+        """Move the volume off its owner as soon as another node can own it."""
         give_up_at = time.monotonic() + SOON_S
         while (said := self.call("csv", "move", volume, "--no-wait"))[0] != EXIT_OK:
             assert time.monotonic() < give_up_at, said
@@ -227,7 +225,7 @@ ON1 = (*LEDGER, "--volume", "Volume1")
     ],
     ids=short,
 )
-def test_words_about_disks_and_volumes_that_are_off_change_nothing(
+def test_invalid_disk_and_volume_commands_change_nothing(
     unhurt: Bad, words: list[str], code: int, says: str
 ) -> None:
     ended, out, err = unhurt.call(*words)
@@ -236,7 +234,7 @@ def test_words_about_disks_and_volumes_that_are_off_change_nothing(
     assert says in one_sentence(err)
 
 
-def test_shared_volumes_are_enabled_a_second_time_without_harm(unhurt: Bad) -> None:
+def test_csv_enable_is_idempotent(unhurt: Bad) -> None:
     assert unhurt.data("csv", "enable") == {"enabled": True, "root": "ClusterStorage"}
 
 
@@ -251,9 +249,7 @@ def test_shared_volumes_are_enabled_a_second_time_without_harm(unhurt: Bad) -> N
     ],
     ids=short,
 )
-def test_a_san_that_cannot_be_starts_no_lab(
-    unhurt: Bad, tmp_path: Path, lun: str, says: str
-) -> None:
+def test_invalid_san_starts_no_lab(unhurt: Bad, tmp_path: Path, lun: str, says: str) -> None:
     path = tmp_path / "wrong.yaml"
     path.write_text(f"name: wrong\n{NETWORKS}nodes: {{node1: {{}}}}\nsan: {{luns: [{lun}]}}\n")
 
@@ -263,7 +259,7 @@ def test_a_san_that_cannot_be_starts_no_lab(
     assert says in one_sentence(err)
 
 
-def test_a_san_that_cannot_make_its_luns_says_why_and_leaves_no_lab_behind(
+def test_lun_creation_failure_gives_the_reason_and_leaves_no_lab(
     unhurt: Bad, tmp_path: Path
 ) -> None:
     path = tmp_path / "wrong.yaml"
@@ -293,7 +289,7 @@ def test_a_san_that_cannot_make_its_luns_says_why_and_leaves_no_lab_behind(
 # ---- from here on each test hurts what no later one needs
 
 
-def test_a_disk_that_holds_something_else_is_formatted_only_by_force(lab: Stored) -> None:
+def test_disk_with_foreign_data_is_formatted_only_with_force(lab: Stored) -> None:
     """It was written to after the nodes had found it blank, so only its owner can notice."""
     held = hashlib.sha256(lab.lun("foreign").read_bytes()).digest()
     for says in ("did not become a volume: ", "holds something that hvlab did not write (5964)"):
@@ -315,7 +311,7 @@ def test_a_volume_that_is_added_again_still_has_its_files(lab: Stored) -> None:
     assert lab.data("csv", "check", "Volume5")["sound"]
 
 
-def test_a_vm_that_finds_no_room_fails_with_the_reason_and_the_volume_goes_on(lab: Stored) -> None:
+def test_vm_without_disk_space_fails_with_the_reason_and_volume_stays_usable(lab: Stored) -> None:
     code, out, err = lab.call("vm", "create", "full", *ON1, "--disk", "61MiB")
 
     assert code == EXIT_FAILED, out
@@ -345,7 +341,7 @@ def test_a_node_without_a_path_is_not_made_the_owner(lab: Stored) -> None:
         lab.data("fault", "heal", "san", "--node", other)
 
 
-def test_a_broken_journal_makes_its_volume_read_only_with_a_sentence(lab: Stored) -> None:
+def test_corrupt_journal_makes_the_volume_read_only_with_a_reason(lab: Stored) -> None:
     # What a checkpoint has already is read from there, and harms nobody.
     while not 2 <= len(needed := lab.needed_records("data3")) <= 8:
         lab.data("vm", "start", "led3")
@@ -365,7 +361,7 @@ def test_a_broken_journal_makes_its_volume_read_only_with_a_sentence(lab: Stored
     assert lab.goes_on()
 
 
-def test_without_a_whole_superblock_nobody_mounts_and_the_rest_goes_on(lab: Stored) -> None:
+def test_corrupt_superblocks_take_only_that_volume_offline(lab: Stored) -> None:
     lab.damage("data4", [*SUPERBLOCK_LOCATIONS])
     lab.move("Volume4")
 
@@ -375,7 +371,7 @@ def test_without_a_whole_superblock_nobody_mounts_and_the_rest_goes_on(lab: Stor
     assert lab.goes_on()
 
 
-def test_a_lun_whose_file_was_removed_fails_with_an_event_and_the_rest_goes_on(
+def test_deleted_lun_file_fails_only_its_volume_and_logs_an_event(
     lab: Stored,
 ) -> None:
     lab.data("vm", "create", "led2", *LEDGER, "--volume", "Volume2", "--disk", "1MiB")
@@ -388,10 +384,10 @@ def test_a_lun_whose_file_was_removed_fails_with_an_event_and_the_rest_goes_on(
     assert lab.goes_on()
 
 
-def test_a_node_with_a_wrong_secret_reaches_no_disk_and_goes_on_through_the_owner(
+def test_node_with_wrong_chap_secret_falls_back_to_redirected_io(
     lab: Stored,
 ) -> None:
-    """The san's log says why, the cluster that the node was not let in, and no I/O is lost."""
+    """The SAN logs the cause, the cluster reports no path, and no I/O is lost."""
     secrets = lab.record.state_dir / "chap.json"
     assert lab.call("fault", "kill", "node2")[0] == EXIT_OK
     secrets.write_text(json.dumps({"name": "hvlab", "secret": "not-the-secret-of-it"}))
@@ -410,7 +406,7 @@ def test_a_node_with_a_wrong_secret_reaches_no_disk_and_goes_on_through_the_owne
     assert lab.goes_on()
 
 
-def test_while_the_san_is_away_guests_wait_and_the_cluster_answers(lab: Stored) -> None:
+def test_vms_stay_online_and_api_responds_while_the_san_is_down(lab: Stored) -> None:
     assert lab.call("fault", "kill", "san")[0] == EXIT_OK
     assert lab.get("/vms/led1")["state"] == "Online"
     assert lab.call("disk", "list")[0] == EXIT_OK

@@ -1,4 +1,4 @@
-"""Nodes that nobody has set up, on real processes, until they are a cluster."""
+"""Unconfigured nodes on real processes, from installation to forming a cluster."""
 
 import secrets
 from pathlib import Path
@@ -14,7 +14,7 @@ from lab.polling import until
 WHERE = "/nodes/node1/installation"
 
 
-async def test_a_node_is_of_no_cluster_before_it_is_set_up_and_stays_so_after_a_restart(
+async def test_bare_node_can_join_only_after_setup_which_survives_a_restart(
     home: Home, story: list[Path]
 ) -> None:
     name = f"lab-{secrets.token_hex(4)}"

@@ -1,4 +1,4 @@
-"""What is left of a measurement that nobody wants to wait for."""
+"""Cleanup after an interrupted benchmark."""
 
 import signal
 import subprocess
@@ -10,7 +10,7 @@ from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 
-def test_whoever_ends_a_measurement_ends_its_lab(tmp_path: Path) -> None:
+def test_terminating_a_benchmark_stops_its_lab(tmp_path: Path) -> None:
     cli = Cli(tmp_path, "")
     with subprocess.Popen(
         cli.argv("bench", "rounds", "--rounds", "1", "--memory", "16MiB"),

@@ -1,4 +1,4 @@
-"""`hvlab chaos` on processes: it hurts, judges and heals, and nothing of it outlives its runner."""
+"""`hvlab chaos` on real processes: it injects, checks and heals, and leaves nothing behind."""
 
 import json
 import signal
@@ -15,7 +15,7 @@ from tests.live.cli import ROOT, WITHIN_S, Cli
 WORDS = ("chaos", "--fabric", "loopback", "--seed", "1")
 
 
-def test_a_short_chaos_keeps_all_promises_and_tells_what_it_did(tmp_path: Path) -> None:
+def test_short_chaos_run_passes_and_reports_its_activity(tmp_path: Path) -> None:
     cli = Cli(tmp_path, "")
 
     said = cli.data(*WORDS, "--minutes", "0.05", "--save", str(tmp_path), code=EXIT_OK, apart=True)
@@ -25,7 +25,7 @@ def test_a_short_chaos_keeps_all_promises_and_tells_what_it_did(tmp_path: Path) 
     assert cli.home.labs() == ()
 
 
-def test_whoever_kills_the_runner_finds_nothing_of_its_lab_a_moment_later(tmp_path: Path) -> None:
+def test_killing_the_runner_removes_its_lab(tmp_path: Path) -> None:
     cli = Cli(tmp_path, "")
     with subprocess.Popen(
         cli.argv(*WORDS), cwd=ROOT, env=cli.env, stderr=subprocess.PIPE, text=True

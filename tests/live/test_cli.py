@@ -1,4 +1,4 @@
-"""The command as people call it, in a process of its own, on a lab of real programs."""
+"""The `hvlab` command in a subprocess, against a lab of real processes."""
 
 import json
 import signal
@@ -31,7 +31,7 @@ def idle(tmp_path_factory: pytest.TempPathFactory) -> Cli:
 
 @pytest.fixture(scope="module")
 def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
-    """A lab for all questions that do not hurt it."""
+    """A lab shared by the non-destructive tests."""
     cli = Cli(tmp_path_factory.mktemp("cli"), TOPOLOGY)
     up = cli.data("up", str(cli.topology), apart=True)
     assert [node["name"] for node in up["nodes"]] == ["node1", "node2", "node3"]
@@ -52,7 +52,7 @@ def test_without_a_lab_every_command_says_so_with_exit_code_3(idle: Cli) -> None
         )
 
 
-def test_a_topology_that_is_off_starts_nothing_and_is_exit_code_2(idle: Cli) -> None:
+def test_invalid_topology_starts_nothing_and_exits_with_code_2(idle: Cli) -> None:
     bad = idle.topology.with_name("bad.yaml")
     bad.write_text(TOPOLOGY.replace("nodes:", "nods:"))
 
@@ -71,7 +71,7 @@ def test_the_schema_is_json(idle: Cli) -> None:
     assert "nodes" in json.loads(out)["properties"]
 
 
-def test_status_has_the_fields_of_the_contract(cli: Cli) -> None:
+def test_status_has_the_documented_fields(cli: Cli) -> None:
     status = cli.data("status")
 
     assert status["cluster"] == "cli"
@@ -82,7 +82,7 @@ def test_status_has_the_fields_of_the_contract(cli: Cli) -> None:
     assert cli.call("status", "--name", "cli")[0] == EXIT_OK
 
 
-def test_a_vm_lives_from_create_to_delete(cli: Cli) -> None:
+def test_vm_lifecycle_from_create_to_delete(cli: Cli) -> None:
     row = cli.data("vm", "create", "web01", "--memory", "16MiB", "--node", "node3")
     assert (row["state"], row["node"], row["memory_bytes"]) == ("Online", "node3", 16 * 2**20)
     assert cli.call("vm", "create", "web01", "--memory", "16MiB")[0] == EXIT_FAILED
@@ -108,7 +108,7 @@ def test_a_migration_and_a_drain_move_a_working_vm(cli: Cli) -> None:
     assert cli.data("resume", other)["resumed"] is True
 
 
-def test_the_lines_of_the_guide_run_as_printed(cli: Cli) -> None:
+def test_powershell_commands_of_the_guide_run_as_printed(cli: Cli) -> None:
     node = cli.data("vm", "show", "sql01")["node"]
     other = "node2" if node == "node1" else "node1"
 
@@ -121,7 +121,7 @@ def test_the_lines_of_the_guide_run_as_printed(cli: Cli) -> None:
     assert (group["Name"], group["OwnerNode"], group["State"]) == ("sql01", other, "Online")
 
 
-def test_the_events_are_one_object_a_line(cli: Cli) -> None:
+def test_events_json_has_one_object_per_line(cli: Cli) -> None:
     _, out, _ = cli.call("events", "--json")
 
     rows = [json.loads(line) for line in out.splitlines()]
@@ -131,7 +131,7 @@ def test_the_events_are_one_object_a_line(cli: Cli) -> None:
     )
 
 
-def test_faults_hit_whom_they_name_and_logs_tell(cli: Cli) -> None:
+def test_fault_commands_affect_the_named_process_and_logs_filter_by_it(cli: Cli) -> None:
     agent = cli.home.lab("cli").node("node3").pid
 
     assert cli.data("fault", "pause", "node3", "--agent-only")["pids"] == [agent]
@@ -142,7 +142,7 @@ def test_faults_hit_whom_they_name_and_logs_tell(cli: Cli) -> None:
     assert all(json.loads(line)["program"] == "node3" for line in out.splitlines())
 
 
-def test_the_coordinator_comes_back_with_what_it_knew(cli: Cli) -> None:
+def test_restarted_coordinator_keeps_its_state_and_raises_the_term(cli: Cli) -> None:
     before = cli.data("status")
 
     assert cli.data("fault", "kill", "coordinator")["target"] == "coordinator"

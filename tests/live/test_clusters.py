@@ -1,4 +1,4 @@
-"""Two clusters in one lab of real programs: a node goes to the other one, and one is removed."""
+"""Two clusters in one real lab: a node moves between them, and one cluster is removed."""
 
 from pathlib import Path
 from typing import Any
@@ -57,7 +57,7 @@ async def free(api: Client, node: str) -> None:
 
 
 async def evicted(api: Client, node: str) -> bool | None:
-    """For a moment after one change of votes there is no other."""
+    """Evict a node, retrying during the quiet period after a vote change."""
     try:
         await api.delete(f"/nodes/{node}")
     except RequestRefused as exc:
@@ -68,7 +68,7 @@ async def evicted(api: Client, node: str) -> bool | None:
 
 
 async def is_up(api: Client, node: str) -> bool | None:
-    """It promises nothing in its new cluster before its promises of the old one have run out."""
+    """The node grants no lease in its new cluster until its old grants have expired."""
     return (await api.get(f"/nodes/{node}"))["state"] == "Up" or None
 
 

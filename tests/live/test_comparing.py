@@ -39,7 +39,9 @@ async def test_a_tiny_comparison_runs_from_end_to_end(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-async def test_two_sizes_take_turns_verified_and_under_a_ticker(tmp_path: Path) -> None:
+async def test_two_vm_sizes_are_measured_interleaved_with_verification_and_lag(
+    tmp_path: Path,
+) -> None:
     notes: list[str] = []
 
     small, large = await growth.measure_interleaved(

@@ -1,4 +1,4 @@
-"""What `make compose-test` does, where the machine has an engine that does not run."""
+"""Runs `make compose-test` on a machine whose Docker engine is installed but not running."""
 
 import os
 import secrets
@@ -26,7 +26,7 @@ pytestmark = [
 @pytest.mark.parametrize(
     "option", ["--no-scenarios", pytest.param("--scenarios", marks=pytest.mark.extended)]
 )
-def test_the_lab_of_containers_stands_survives_its_demonstration_and_goes(option) -> None:
+def test_compose_lab_starts_passes_its_demo_and_is_removed(option) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "lab.containers", "test", "--no-powershell", option],
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""The coordinator as a process: its ready line, its end, and one sentence for every bad start."""
+"""The coordinator process: its ready line, shutdown, and one-line startup errors."""
 
 import asyncio
 import contextlib
@@ -101,7 +101,7 @@ async def test_a_cluster_of_one_runs_a_vm_and_its_coordinator_ends_cleanly(tmp_p
     assert "Group sql01 is online" in log.decode()
 
 
-async def test_a_killed_coordinator_comes_back_with_all_that_it_has_answered(
+async def test_killed_coordinator_recovers_all_acknowledged_changes(
     tmp_path: Path,
 ) -> None:
     agent = ScriptedAgent("node1")
@@ -149,7 +149,7 @@ async def test_a_port_in_use_is_named_and_nothing_is_left_running(tmp_path: Path
         assert said.count("\n") == 1
 
 
-async def test_a_wrong_option_is_one_sentence_without_a_traceback(tmp_path: Path) -> None:
+async def test_invalid_option_gives_a_one_line_error_without_a_traceback(tmp_path: Path) -> None:
     code, said = await refusal(*options(tmp_path / "state", listen="0.0.0.0:3343"))
 
     assert code == 2

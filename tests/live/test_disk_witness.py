@@ -1,4 +1,4 @@
-"""The vote of a LUN, in a real cluster: it goes on with the one node that is left."""
+"""A LUN as disk witness in a real cluster, which keeps quorum with one surviving node."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ RESTART_S = 40.0
 
 
 async def held(cluster: Cluster, by: str | None = None, within_s: float = FAILOVER_S) -> Data:
-    """Once a node, or this one, carries the witness's vote."""
+    """Wait until any node, or the given one, holds the witness vote."""
 
     async def look() -> Data | None:
         found: Data = (await cluster.api.get("/quorum"))["witness"]
@@ -42,7 +42,7 @@ async def disk(cluster: Cluster, role: str, state: str = "Online") -> Data:
 
 
 async def put_quorum(cluster: Cluster, **body: object) -> None:
-    """A membership that is changing is waited for."""
+    """Set the quorum configuration, retrying while the membership is changing."""
 
     async def put() -> Data | None:
         try:
@@ -55,7 +55,7 @@ async def put_quorum(cluster: Cluster, **body: object) -> None:
     await until("the membership does not settle", put, FAILOVER_S)
 
 
-async def test_the_disk_goes_on_with_the_node_that_is_left_and_outlives_the_san(
+async def test_disk_witness_fails_over_to_the_survivor_and_survives_a_san_restart(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story, more=MORE) as cluster:
@@ -86,7 +86,9 @@ async def test_the_disk_goes_on_with_the_node_that_is_left_and_outlives_the_san(
         await cluster.wait_for_node(first, "Up", RESTART_S)
 
 
-async def test_a_disk_becomes_the_witness_and_comes_back(tmp_path: Path, story: list[Path]) -> None:
+async def test_disk_becomes_the_witness_and_is_later_reusable_as_a_volume(
+    tmp_path: Path, story: list[Path]
+) -> None:
     async with live_cluster(2, tmp_path, story, more=MORE) as cluster:
         await held(cluster)
         storage = await disk(cluster, "Available Storage")

@@ -1,4 +1,4 @@
-"""A guest that writes is watched where it runs, and its migration held against the forecast."""
+"""Sampling a writing guest, and comparing its migration with the forecast."""
 
 from collections.abc import Iterator
 
@@ -30,7 +30,7 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
     cli.data("down", apart=True)
 
 
-def test_an_estimate_knows_how_much_is_written_and_sent(cli: Cli) -> None:
+def test_estimate_reports_dirty_rate_and_transfer_bounds(cli: Cli) -> None:
     told = cli.data("estimate", "sql01", "--to", "node2", "--rate", "118MB/s", "--policy", "2008r2")
 
     assert (told["source"], told["target"]) == ("node1", "node2")
@@ -47,14 +47,14 @@ def test_an_estimate_knows_how_much_is_written_and_sent(cli: Cli) -> None:
         assert figure["least"] <= figure["likely"] <= figure["most"] <= figure["limit"]
 
 
-def test_a_wave_is_watched_without_breaking_it(cli: Cli) -> None:
+def test_wave_guest_is_sampled_cheaply_for_all_policies(cli: Cli) -> None:
     told = cli.data("estimate", "wave01", "--window", "300ms")
 
     assert len(told["policies"]) > 1
     assert told["cost_s"] < 1.0
 
 
-def test_a_record_has_what_was_foretold_beside_what_came(cli: Cli) -> None:
+def test_migration_record_has_predicted_and_actual_values(cli: Cli) -> None:
     record = cli.data("migrate", "sql01", "--to", "node2", "--rate", "118MB/s", "--verify", "full")
 
     assert record["verified"] is True, "whoever watched took no page from the migration"
@@ -66,7 +66,7 @@ def test_a_record_has_what_was_foretold_beside_what_came(cli: Cli) -> None:
     assert explained["goodput_ratio"] > 0.2
 
 
-def test_a_drain_is_foretold_and_scored(cli: Cli) -> None:
+def test_drain_result_includes_its_forecast(cli: Cli) -> None:
     told = cli.data("drain", "node2", "--estimate")
     assert sorted(told["order"]) == ["sql01", "wave01"]
     assert told["total_s"]["likely"] > 0
@@ -79,7 +79,7 @@ def test_a_drain_is_foretold_and_scored(cli: Cli) -> None:
     cli.data("resume", "node2")
 
 
-def test_a_vm_that_is_off_is_not_watched(cli: Cli) -> None:
+def test_estimate_is_refused_for_an_offline_vm(cli: Cli) -> None:
     cli.data("vm", "stop", "wave01")
 
     code, _, err = cli.call("estimate", "wave01")

@@ -1,4 +1,4 @@
-"""A cluster is made of programs that nobody here has a record of: only their API is known."""
+"""Forming a cluster through its API alone, without a local lab record."""
 
 import asyncio
 from pathlib import Path

@@ -26,7 +26,9 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[tuple[Type
 
 
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda name: name.lower().replace(" ", "-"))
-def test_the_guide_is_played(played: list[tuple[Typed, str]], section: str) -> None:
+def test_guide_commands_produce_the_documented_output(
+    played: list[tuple[Typed, str]], section: str
+) -> None:
     results = [(one, output) for one, output in played if one.section == section]
 
     different = [f"{one.line}\n{output}" for one, output in results if not fits(one.answer, output)]

@@ -1,4 +1,4 @@
-"""Who comes first for a guest that stands does so no more when it runs."""
+"""Real-time priority is raised during switchover and restored afterwards."""
 
 import contextlib
 import os
@@ -21,7 +21,7 @@ EASED = os.SCHED_OTHER | os.SCHED_RESET_ON_FORK
 
 
 def policies(*processes: Process) -> set[int]:
-    """Of all their threads."""
+    """Return the scheduling policies of all threads of these processes."""
     found = set()
     for process in processes:
         for task in Path(f"/proc/{process.pid}/task").glob("*"):
@@ -30,7 +30,7 @@ def policies(*processes: Process) -> set[int]:
     return found
 
 
-async def test_both_ends_the_coordinator_and_the_worker_were_in_haste_and_are_no_more(
+async def test_agents_coordinator_and_worker_drop_realtime_priority_after_switchover(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:
@@ -55,7 +55,7 @@ async def test_both_ends_the_coordinator_and_the_worker_were_in_haste_and_are_no
 @pytest.mark.parametrize(
     ("hold", "policy"), [(Hold.ATTEMPT, EASED), (Hold.OPERATOR, os.SCHED_OTHER)]
 )
-async def test_a_worker_is_told_to_stand_in_haste_for_a_switch_alone_and_ends_that_itself(
+async def test_worker_is_boosted_only_for_a_switchover_pause_and_restores_itself(
     tmp_path: Path, hold: Hold, policy: int
 ) -> None:
     async with machines(tmp_path) as (one, _):

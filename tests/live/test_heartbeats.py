@@ -1,4 +1,4 @@
-"""Heartbeats under migrations, the short way; `make bench` measures for a minute, with 8 GiB."""
+"""A short check of heartbeats under migration; `make bench` runs for a minute with 8 GiB."""
 
 from pathlib import Path
 
@@ -8,10 +8,10 @@ SHORT = Load(5.0, (512 << 20,), share=0.99)
 
 
 def silent(words: str) -> None:
-    """Nobody listens to the progress of a test."""
+    """Discard progress messages."""
 
 
-async def test_heartbeats_do_not_suffer_from_migrations(tmp_path: Path) -> None:
+async def test_migrations_do_not_delay_heartbeats(tmp_path: Path) -> None:
     beats = await measure_heartbeats(SHORT, tmp_path, silent)
     assert beats.migrations > 0
     assert beats.problem is None, beats

@@ -111,7 +111,7 @@ def test_unknown_names_are_errors_with_a_hint(ps):
         ("Start-VM vm1", "already"),
     ],
 )
-def test_what_is_not_modelled_warns(ps, script, name):
+def test_unmodelled_feature_warns(ps, script, name):
     result = ps.run(script)
     (warning,) = result.warnings
     assert (result.errors, name in warning) == ([], True)

@@ -1,4 +1,4 @@
-"""Faults by name on a real lab: each proves that it struck, and nothing of it is left."""
+"""Named faults on a real lab: each confirms its effect and is healed completely."""
 
 import random
 from pathlib import Path
@@ -18,7 +18,7 @@ STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stal
 """None of them lasts as long as a lease, or hurts whoever has one."""
 
 
-async def test_faults_by_name_strike_heal_and_remove_nobody(
+async def test_named_faults_take_effect_and_heal_without_node_removal(
     tmp_path: Path, story: list[Path]
 ) -> None:
     home = Home(tmp_path / "home")

@@ -1,4 +1,4 @@
-"""Rates that are kept by real bytes, and several migrations of one node at once."""
+"""Migration rate limits on real traffic, and concurrent migrations of one node."""
 
 from pathlib import Path
 
@@ -19,7 +19,7 @@ def round_0_bytes_per_s(record: Data) -> float:
     return float(first["wire_bytes"] / first["seconds"])
 
 
-async def test_a_migration_is_as_fast_as_the_least_of_its_limits(
+async def test_migration_rate_is_the_lowest_of_its_limits(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:
@@ -47,7 +47,7 @@ async def test_a_migration_is_as_fast_as_the_least_of_its_limits(
         assert round_0_bytes_per_s(network) == pytest.approx(30 * MB, rel=0.1)
 
 
-async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_its_turn(
+async def test_two_migrations_run_concurrently_and_a_third_is_queued(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story, more=TWO_AT_ONCE) as cluster:
@@ -79,7 +79,7 @@ async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_
         assert {(await cluster.vm(name))["node"] for name in ("vm1", "vm2", "vm3")} == {"node2"}
 
 
-async def test_none_of_as_many_migrations_as_a_node_may_have_waits_for_another(
+async def test_migrations_up_to_the_per_node_limit_all_run_concurrently(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story, more=SIXTEEN_AT_ONCE) as cluster:

@@ -179,7 +179,7 @@ def test_other_user_exchanges_no_data_with_forwarded_ports(loopback):
 
 
 @pytest.mark.parametrize("command", ["ssh", "console"])
-def test_vm_that_cannot_be_entered_is_refused_with_a_remedy(loopback, command):
+def test_ssh_or_console_to_a_non_linux_or_stopped_vm_is_refused_with_a_remedy(loopback, command):
     loopback.data("vm", "create", f"plain-{command}", "--memory", "16MiB", "--off")
     code, _, err = loopback.call("vm", command, f"plain-{command}")
     assert (code, "--guest linux" in err) == (1, True)

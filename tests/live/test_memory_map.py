@@ -9,7 +9,7 @@ MEMORY_BYTES = 16 << 20
 
 
 @needs_kernel_tracking
-async def test_a_watched_migration_shows_its_pages_and_arrives_intact(tmp_path, story):
+async def test_memory_map_shows_dirty_pages_and_the_migration_stays_intact(tmp_path, story):
     async with live_cluster(2, tmp_path, story) as cluster:
         await cluster.create("sql01", "16MiB", "node1", "uniform:rate=8MB/s")
         body = {"policy": "post-copy:rounds=2", "downtime": "1ms", "rate": "8MB/s"}

@@ -13,7 +13,7 @@ WAVE = "wave:rate=60MB/s"
 TRIES = 4
 
 
-async def test_a_busy_guest_moves_without_losing_a_byte_and_goes_on_where_it_was(
+async def test_busy_guest_migrates_intact_and_keeps_running(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:
@@ -51,7 +51,7 @@ async def test_a_busy_guest_moves_without_losing_a_byte_and_goes_on_where_it_was
         assert record["verified"] is None
 
 
-async def test_a_target_that_cannot_keep_the_configuration_costs_the_attempt_and_no_page(
+async def test_target_that_cannot_persist_the_config_fails_before_any_page_is_sent(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:

@@ -1,4 +1,4 @@
-"""Names keep their spelling and compare without it, in a lab of real processes."""
+"""Names are case-preserving and case-insensitive in a lab of real processes."""
 
 import pytest
 
@@ -23,7 +23,7 @@ def cli(tmp_path):
     assert cli.home.labs() == ()
 
 
-def test_every_kind_of_name_is_found_by_another_spelling(cli):
+def test_every_kind_of_name_is_found_case_insensitively(cli):
     assert cli.data("up", str(cli.topology), apart=True)["lab"] == "Prod-A"
     cli.data("vm", "create", VM, "--memory", "1MiB", "--node", "hv1", "--volume", "VOLUME1")
 

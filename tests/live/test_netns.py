@@ -1,4 +1,4 @@
-"""Labs in network namespaces: only root may make these, so for anybody else all is skipped."""
+"""Labs in network namespaces. These tests need root and are skipped otherwise."""
 
 import contextlib
 import secrets
@@ -43,7 +43,7 @@ def seen(home: Home, lab: str) -> tuple[set[str], set[str]]:
     return {space for space in list_namespaces() if names.owns(space)}, {names.outside} & links
 
 
-async def test_a_migration_goes_over_the_next_network_when_its_own_is_cut_and_nothing_stays(
+async def test_migration_uses_next_network_after_a_cut_and_teardown_leaves_nothing(
     home: Home, story: list[Path]
 ) -> None:
     topology = make_topology(4, name=f"lab-{secrets.token_hex(4)}")
@@ -95,7 +95,7 @@ def killed(script: str, *words: str) -> None:
     assert ended.returncode == -signal.SIGKILL, ended.stderr
 
 
-def test_what_a_killed_start_leaves_is_found_named_and_removed(home: Home) -> None:
+def test_leftovers_of_a_killed_start_are_reported_and_removed(home: Home) -> None:
     name = f"wires-{secrets.token_hex(4)}"
     killed(KILLED_IN_ITS_START, str(home.root), WIRES.format(name=name, words=""))
     spaces, links = seen(home, name)
@@ -124,7 +124,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
-async def test_a_lab_outlives_its_launcher_restarts_in_its_namespaces_and_ends_whole(
+async def test_lab_survives_its_launcher_restarts_in_its_namespaces_and_cleans_up(
     home: Home,
 ) -> None:
     name = f"wires-{secrets.token_hex(4)}"
@@ -159,12 +159,12 @@ STRAY = (sys.executable, "-c", "import signal; signal.pause()")
 
 
 def home_of(pid: int) -> tuple[int, int]:
-    """The network namespace that a process lives in."""
+    """Return the network namespace of a process."""
     about = Path(f"/proc/{pid}/ns/net").stat()
     return about.st_dev, about.st_ino
 
 
-def test_what_has_our_name_and_another_owner_is_left_alone(home: Home) -> None:
+def test_namespace_with_our_name_but_another_owner_is_not_removed(home: Home) -> None:
     topology = wires()
     NetnsFabric().allocate(topology, home)
     made_of = records.find_by_lab(home, topology.name)
@@ -203,7 +203,7 @@ def test_a_name_that_another_home_has_taken_is_not_used_nor_removed(
         assert mine <= list_namespaces()
 
 
-def test_a_namespace_in_the_way_ends_the_start_with_nothing_left(home: Home) -> None:
+def test_start_avoids_namespace_names_that_already_exist(home: Home) -> None:
     topology = wires()
     with made(topology, home):
         taken = seen(home, topology.name)[0]
@@ -223,8 +223,8 @@ def removed_file(path: Path) -> None:
     path.unlink(missing_ok=True)
 
 
-def test_nobody_else_is_on_the_wires(home: Home) -> None:
-    """A NIC has its network's name and the topology's address, and root has neither."""
+def test_lab_nics_and_addresses_exist_only_inside_their_namespaces(home: Home) -> None:
+    """A NIC has its network's name and topology address; the root namespace has neither."""
     topology = wires()
     with made(topology, home) as layout:
         names = run_in_namespace(layout.namespaces["n1"], socket.if_nameindex)

@@ -1,4 +1,4 @@
-"""Wires in network namespaces become slower while they are in use, and as fast as before."""
+"""Slowing down and restoring links in network namespaces while they are in use."""
 
 import time
 from collections.abc import AsyncIterator, Callable
@@ -24,7 +24,7 @@ PIECE_BYTES = 200_000
 
 @pytest.fixture
 async def lab(home: Home) -> AsyncIterator[LabRecord]:
-    """Two nodes that do nothing on a wire that does nothing."""
+    """Two idle nodes on an unimpaired link."""
     lab = await start_lab(wires(), home, NetnsFabric(), PROGRAMS)
     yield lab
     if read_record(lab.state_dir):
@@ -43,7 +43,7 @@ def layout(lab: LabRecord) -> Layout:
 
 
 def queues(lab: LabRecord) -> Any:
-    """What shapes the NIC of n1, in the kernel's words."""
+    """Return the kernel's queueing disciplines on the NIC of n1."""
     from pyroute2 import IPRoute
 
     def look() -> list[tuple[Any, Any]]:
@@ -56,13 +56,13 @@ def queues(lab: LabRecord) -> Any:
 
 
 def until(seconds: Callable[[], float], below: float) -> None:
-    """A busy machine is slow now and then; a wire that has a delay is never fast."""
+    """Retry a measurement: a busy host is sometimes slow, a delayed link is never fast."""
     give_up_at = time.monotonic() + PATIENCE_S
     while seconds() >= below:
         assert time.monotonic() < give_up_at, f"it never took less than {below} s"
 
 
-async def test_a_connection_goes_on_while_its_wire_becomes_slower_and_faster_again(
+async def test_connection_survives_adding_and_removing_link_slowdowns(
     lab: LabRecord,
 ) -> None:
     assert lab.relays == ()

@@ -1,4 +1,4 @@
-"""What the wires of a lab in network namespaces do to what goes over them."""
+"""Rate limits, priorities, cuts and loss on links in network namespaces."""
 
 import contextlib
 import math
@@ -23,7 +23,7 @@ from tests.live.wires import connected, filled, made, needs_rights, received, so
 pytestmark = [needs_rights, pytest.mark.slow]
 
 
-def test_a_set_rate_is_what_a_connection_gets_less_its_headers(home: Home) -> None:
+def test_tcp_goodput_is_the_configured_rate_minus_headers(home: Home) -> None:
     topology, wanted = wires(", rate: 200Mbit/s"), 25_000_000 * 1448 / 1514
     rates: list[float] = []
     with made(topology, home) as layout, connected(layout, DEFAULT_PORTS.migration) as (one, other):
@@ -37,7 +37,7 @@ def test_a_set_rate_is_what_a_connection_gets_less_its_headers(home: Home) -> No
     assert max(rates) == pytest.approx(wanted, rel=0.05), rates
 
 
-def test_a_probe_goes_from_namespace_to_namespace_and_finds_what_was_set(home: Home) -> None:
+def test_probe_between_namespaces_measures_the_configured_rate(home: Home) -> None:
     with made(wires(", rate: 200Mbit/s"), home) as layout:
         addresses = {node: layout.nodes[node]["wire"] for node in ("n1", "n2")}
         ends = [Endpoint(at, at, layout.namespaces[node]) for node, at in addresses.items()]
@@ -48,13 +48,13 @@ def test_a_probe_goes_from_namespace_to_namespace_and_finds_what_was_set(home: H
     assert 10_000_000 < measured.rate_bytes_per_s < 26_250_000
 
 
-def test_a_heartbeat_does_not_wait_behind_a_migration_that_fills_the_wire(home: Home) -> None:
+def test_priority_class_keeps_heartbeats_fast_on_a_saturated_link(home: Home) -> None:
     classes = ", classes: {heartbeat: {priority: 7}, migration: {priority: 0}}"
     assert heartbeat_s(home, classes) < heartbeat_s(home, "") / 2
 
 
 def heartbeat_s(home: Home, words: str) -> float:
-    """How long a heartbeat takes while pages fill its wire: the median of some."""
+    """Return the median heartbeat latency while migration traffic saturates the link."""
     port, waits_s = DEFAULT_PORTS.heartbeat, []
     with (
         made(wires(f", rate: 20Mbit/s{words}"), home) as layout,
@@ -84,7 +84,7 @@ def heartbeat_s(home: Home, words: str) -> float:
         ({"port": 3343, "way": "in"}, {"there": True, "back": False}),
     ],
 )
-def test_a_cut_hits_what_it_names_and_nothing_else(
+def test_cut_blocks_only_the_named_traffic(
     home: Home, words: dict[str, str], arrives: dict[str, bool]
 ) -> None:
     topology = wires()
@@ -114,7 +114,7 @@ def both_ways(one: socket.socket, other: socket.socket) -> dict[str, bool]:
 
 
 def arrived(sender: socket.socket, receiver: socket.socket) -> bool:
-    """A wire has no delay of its own, so what is not there soon does not come."""
+    """Wait only briefly: the link has no delay, so a late packet was dropped."""
     sender.sendto(b"?", receiver.getsockname())
     receiver.settimeout(0.15)
     try:
@@ -123,7 +123,7 @@ def arrived(sender: socket.socket, receiver: socket.socket) -> bool:
         return False
 
 
-def test_the_loss_that_a_topology_asks_for_is_what_is_lost_one_way(home: Home) -> None:
+def test_one_way_loss_matches_the_topology(home: Home) -> None:
     share, count = 0.2, 2000
     topology = wires(f", loss: {share:.0%}")
     with made(topology, home) as layout:

@@ -1,4 +1,4 @@
-"""A guest that keeps books on a shared volume moves to and fro a hundred times."""
+"""A ledger guest on a shared volume migrates back and forth a hundred times."""
 
 import asyncio
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""`hvlab play` on real labs, and what is left of one that nobody wants to wait for."""
+"""`hvlab play` on real labs, and cleanup after an interrupted run."""
 
 import signal
 import subprocess
@@ -25,10 +25,8 @@ with nodes 2
 @pytest.mark.parametrize(
     "fabric", ["loopback", pytest.param("netns", marks=[needs_rights, pytest.mark.slow])]
 )
-def test_whoever_interrupts_a_scenario_finds_nothing_of_it_afterwards(
-    fabric: str, tmp_path: Path
-) -> None:
-    """In the middle of a fault: with processes, networks and rules that nobody has healed."""
+def test_interrupting_a_scenario_leaves_nothing_behind(fabric: str, tmp_path: Path) -> None:
+    """Interrupt during a fault, with processes, networks and rules still in place."""
     cli, script = Cli(tmp_path, ""), tmp_path / "script"
     script.write_text(SCRIPT)
     words = ("play", str(script), "--fabric", fabric, "--junit", str(tmp_path / "verdicts.xml"))

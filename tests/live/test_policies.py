@@ -1,6 +1,4 @@
-"""Policies on real nodes: a guest that writes faster than its wire carries, slowed until it comes
-across, and never a moment longer.
-"""
+"""Policies on real nodes: a guest that outpaces its link is throttled only while it migrates."""
 
 from pathlib import Path
 
@@ -33,7 +31,7 @@ async def ordered(cluster: Cluster, to: str, policy: str) -> int:
 
 
 async def works(cluster: Cluster, node: str) -> Data:
-    """The guest writes on `node` as fast as it was told to."""
+    """Check that the guest on `node` writes at its configured rate."""
 
     async def look() -> Data | None:
         row = await cluster.vm("sql01")
@@ -44,7 +42,7 @@ async def works(cluster: Cluster, node: str) -> Data:
 
 
 async def slowed(cluster: Cluster, number: int) -> Data:
-    """The attempt, once a round of it has taken time from the guest."""
+    """Return the attempt once one of its rounds has throttled the guest."""
 
     async def look() -> Data | None:
         record = await cluster.attempt(number)
@@ -53,7 +51,7 @@ async def slowed(cluster: Cluster, number: int) -> Data:
     return await until("no round slowed the guest", look)
 
 
-async def test_auto_converge_brings_a_guest_across_and_gives_it_its_time_back(
+async def test_auto_converge_completes_and_removes_the_throttle(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story) as cluster:
@@ -69,7 +67,7 @@ async def test_auto_converge_brings_a_guest_across_and_gives_it_its_time_back(
         await works(cluster, "node2")
 
 
-async def test_a_policy_of_ones_own_is_cancelled_in_the_middle_and_the_guest_has_its_time_back(
+async def test_cancelling_under_a_custom_policy_removes_the_throttle(
     tmp_path: Path, story: list[Path]
 ) -> None:
     path = tmp_path / "endless.py"

@@ -1,4 +1,4 @@
-"""Post-copy between processes: the guest proves its own memory, and whoever is lost is missed."""
+"""Post-copy between processes: memory integrity, broken connections and node loss."""
 
 import sys
 from pathlib import Path
@@ -38,7 +38,7 @@ async def pulling(cluster: Cluster, number: int) -> Data:
     return await until(f"attempt {number} did not come to S14", look)
 
 
-async def test_a_guest_that_runs_before_its_pages_came_finds_all_of_them(
+async def test_guest_resumed_before_its_pages_arrive_sees_correct_memory(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:
@@ -62,7 +62,7 @@ async def test_a_guest_that_runs_before_its_pages_came_finds_all_of_them(
         assert running_on(cluster.lab, "sql01") == ["node3"]
 
 
-async def test_a_written_page_that_was_never_sent_again_is_found_before_the_commit(
+async def test_missed_dirty_page_is_detected_before_the_commit(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story, FORGETFUL) as cluster:
@@ -77,7 +77,7 @@ async def test_a_written_page_that_was_never_sent_again_is_found_before_the_comm
 
 
 @pytest.mark.parametrize(("verify", "verified"), [("off", None), ("full", True)])
-async def test_a_connection_that_is_cut_in_the_middle_goes_on_over_the_next_network(
+async def test_post_copy_resumes_over_the_next_network_after_a_cut(
     tmp_path: Path, story: list[Path], verify: str, verified: bool | None
 ) -> None:
     async with live_cluster(2, tmp_path, story, CUTTING) as cluster:
@@ -99,7 +99,7 @@ async def test_a_connection_that_is_cut_in_the_middle_goes_on_over_the_next_netw
         assert (await cluster.wait_online("sql01", after["steps"]))["node"] == "node1"
 
 
-async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_without_its_source(
+async def test_vm_in_post_copy_refuses_operations_and_restarts_if_source_is_lost(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:
@@ -124,7 +124,7 @@ async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_with
         assert (await cluster.wait_ended(number))["outcome"] == "completed"
 
 
-async def test_a_target_that_is_lost_in_the_middle_costs_the_memory_and_nothing_stays_behind(
+async def test_target_loss_during_post_copy_restarts_the_vm_and_frees_both_nodes(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, story) as cluster:

@@ -64,7 +64,7 @@ async def lab(home: Home, story: list[Path]) -> AsyncIterator[LabRecord]:
 
 
 async def until(true: Callable[[], object]) -> None:
-    """Wait for what another process does; looks until the test's own deadline."""
+    """Poll for another process's effect until the test's deadline."""
     async with asyncio.timeout(WITHIN_S):
         while not true():  # noqa: ASYNC110 - no event of ours comes of another process
             await asyncio.sleep(0)
@@ -86,7 +86,7 @@ async def test_a_started_lab_is_ready_recorded_and_private(home: Home, lab: LabR
     assert parse_topology(lab.topology_path.read_text()) == parse_topology(text("node1", "node2"))
 
 
-async def test_each_program_is_told_its_own_addresses_and_the_coordinators(lab: LabRecord) -> None:
+async def test_each_program_gets_its_own_and_the_coordinators_addresses(lab: LabRecord) -> None:
     first, second = lab.nodes
     assert set(first.addresses.values()).isdisjoint(second.addresses.values())
     told = lab.log_path("node1").read_text()
@@ -108,9 +108,7 @@ async def test_stop_ends_every_process_and_leaves_nothing(home: Home, lab: LabRe
     assert list((home.root / "octets").iterdir()) == []
 
 
-async def test_a_lab_is_ended_once_its_keeper_is_dead_and_not_before(
-    home: Home, lab: LabRecord
-) -> None:
+async def test_lab_is_reaped_only_after_its_owner_dies(home: Home, lab: LabRecord) -> None:
     files = home.root / "kept"
     files.mkdir()
     Reaper(home, files / "dead").register(lab.name)
@@ -125,7 +123,7 @@ async def test_a_lab_is_ended_once_its_keeper_is_dead_and_not_before(
     assert list(files.iterdir()) == []
 
 
-async def test_what_ignores_the_request_to_end_is_killed(home: Home) -> None:
+async def test_process_that_ignores_sigterm_is_killed(home: Home) -> None:
     record = await start(home, "stubborn-1")
     signal_node(record, "stubborn-1", signal.SIGSTOP, whole=True)
     everyone = [*record.processes, *descendants(*record.processes)]
@@ -156,7 +154,7 @@ async def test_a_program_that_does_not_get_ready_undoes_the_whole_start(
     assert (home.failed_logs("lab") / f"{node}.log").exists()
 
 
-async def test_a_program_that_is_not_there_is_one_sentence(home: Home) -> None:
+async def test_missing_program_gives_a_clear_error(home: Home) -> None:
     with pytest.raises(StartFailed, match=r"^cannot start coordinator \(/no/such: No such file"):
         await start_lab(
             parse_topology(text("node1")), home, ANY_PORT, Programs(("/no/such",), ("/no/such",))
@@ -198,7 +196,7 @@ async def test_labs_of_one_home_run_side_by_side(home: Home, lab: LabRecord) -> 
     assert all(is_running(process) for process in lab.processes)
 
 
-async def test_killing_a_node_takes_its_workers_along_and_nobody_else(lab: LabRecord) -> None:
+async def test_killing_a_node_kills_its_workers_and_no_other_process(lab: LabRecord) -> None:
     agent, other = (node.process for node in lab.nodes)
     workers = descendants(agent)
 
@@ -223,7 +221,7 @@ async def test_workers_are_found_when_their_agent_is_gone(lab: LabRecord) -> Non
     assert set(await kill_node(lab, "node1")) == set(workers)
 
 
-async def test_a_pause_takes_the_agent_alone_or_the_whole_node(lab: LabRecord) -> None:
+async def test_pause_stops_only_the_agent_or_the_whole_node(lab: LabRecord) -> None:
     agent = lab.node("node1").process
     workers = descendants(agent)
 
@@ -240,7 +238,7 @@ async def test_a_pause_takes_the_agent_alone_or_the_whole_node(lab: LabRecord) -
         await until_state(process.pid, "S")
 
 
-async def test_an_unknown_node_is_refused_with_the_known_ones(lab: LabRecord) -> None:
+async def test_unknown_node_error_lists_the_known_nodes(lab: LabRecord) -> None:
     with pytest.raises(UnknownNode, match="no node 'node7': it has node1, node2"):
         signal_node(lab, "node7", signal.SIGSTOP, whole=False)
 

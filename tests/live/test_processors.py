@@ -30,13 +30,13 @@ nodes:
 
 
 def told_by(address: str) -> dict[str, Any]:
-    """What the guest says that it was given."""
+    """Return the processor that the guest reports."""
     with urlopen(f"http://{address}:{client_port(HTTP_PORT)}/processor", timeout=10) as answer:
         told: dict[str, Any] = json.load(answer)
     return told
 
 
-async def test_a_guest_keeps_what_it_was_given_and_goes_only_where_all_of_it_is(
+async def test_guest_keeps_its_cpu_features_and_migrates_only_to_compatible_nodes(
     home: Home, story: list[Path]
 ) -> None:
     topology = parse_topology(MIXED.format(name=f"lab-{secrets.token_hex(4)}"))

@@ -1,4 +1,4 @@
-"""A VM that answers clients on loopback, where the lab's relay carries what they say."""
+"""A VM that serves clients on loopback, proxied by the lab's relay."""
 
 import asyncio
 import secrets
@@ -32,10 +32,10 @@ nodes:
 """
 
 
-async def test_clients_stay_through_migrations_and_aborts_and_are_reset_by_a_failover(
+async def test_clients_survive_migrations_and_aborts_and_are_reset_by_failover(
     home: Home, story: list[Path]
 ) -> None:
-    """The first target lacks the page of the clients, which `verify` finds out in the blackout."""
+    """The first target lacks the connection-state page; `verify` finds it in blackout."""
     topology = parse_topology(SWITCHED.format(name=f"lab-{secrets.token_hex(4)}"))
     async with running_cluster(topology, home, STUMBLING) as cluster:
         story.append(cluster.lab.state_dir / "logs")

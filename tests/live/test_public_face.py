@@ -1,4 +1,4 @@
-"""The package `hvlab` as other projects use it: with labs, after an accident, and installed."""
+"""The `hvlab` package as other projects use it: labs, cleanup after a crash, installation."""
 
 import os
 import shutil
@@ -27,12 +27,12 @@ with Lab(nodes=1) as lab:
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
-    """Where the labs of this test are, and nobody else's."""
+    """A private home for this test's labs."""
     monkeypatch.setenv("HVLAB_HOME", str(tmp_path / "home"))
     return Home(tmp_path / "home")
 
 
-async def test_a_lab_is_hurt_and_asked_and_leaves_nothing_behind(
+async def test_lab_api_injects_faults_checks_state_and_cleans_up(
     home: Home, story: list[Path]
 ) -> None:
     async with Lab(nodes=3) as lab:
@@ -61,17 +61,17 @@ async def test_a_lab_is_hurt_and_asked_and_leaves_nothing_behind(
 
 
 def shown(pid: int) -> list[str]:
-    """The words by which `ps` shows a process."""
+    """Return a process's command line as `ps` shows it."""
     return Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0").split("\0")
 
 
 def holding() -> "subprocess.Popen[str]":
-    """A program that has a lab, and has told its name."""
+    """Run a program that owns a lab and prints the lab's name."""
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     return subprocess.Popen([sys.executable, "-c", HOLDER], cwd=ROOT, text=True, **pipes)
 
 
-async def test_a_lab_ends_after_the_program_that_had_it(home: Home) -> None:
+async def test_lab_is_removed_when_its_owning_program_is_killed(home: Home) -> None:
     with holding() as holder:
         assert holder.stdout is not None
         record = home.lab(holder.stdout.readline().strip())
@@ -84,9 +84,7 @@ async def test_a_lab_ends_after_the_program_that_had_it(home: Home) -> None:
     assert not record.is_running()
 
 
-def test_an_example_project_passes_with_packages_of_its_own_by_our_names(
-    home: Home, tmp_path: Path
-) -> None:
+def test_example_project_passes_despite_clashing_package_names(home: Home, tmp_path: Path) -> None:
     project, installed = tmp_path / "project", tmp_path / "installed"
     shutil.copytree(ROOT / "docs/examples/evacuation", project)
     install(installed, tmp_path)
@@ -110,7 +108,7 @@ def test_an_example_project_passes_with_packages_of_its_own_by_our_names(
 
 
 def install(where: Path, tmp_path: Path) -> None:
-    """A wheel of this checkout, made apart from it so that nothing is left in it."""
+    """Install a wheel of this checkout, built elsewhere to keep the checkout clean."""
     source = tmp_path / "source"
     for package in PACKAGES:
         shutil.copytree(ROOT / package, source / package, ignore=shutil.ignore_patterns("*.pyc"))

@@ -1,4 +1,4 @@
-"""QEMU as a yardstick, where it is installed."""
+"""QEMU as a benchmark baseline, if it is installed."""
 
 from contextlib import closing
 from dataclasses import replace
@@ -50,7 +50,7 @@ async def test_a_guest_that_writes_survives_its_migration(
     assert move.total_s > 0
 
 
-async def test_a_yardstick_that_is_not_there_says_what_to_install(
+async def test_missing_qemu_error_says_what_to_install(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HVLAB_QEMU", "no-such-qemu")
@@ -59,7 +59,7 @@ async def test_a_yardstick_that_is_not_there_says_what_to_install(
         Qemu.locate(tmp_path)
 
 
-async def test_a_way_that_wants_a_linux_says_where_it_comes_from(
+async def test_missing_linux_kernel_error_says_how_to_install_it(
     qemu: Qemu, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HVLAB_QEMU_LINUX", str(tmp_path / "no-kernel"))

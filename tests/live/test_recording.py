@@ -1,4 +1,4 @@
-"""A lab is hurt while `hvlab record` looks on, and what it wrote proves that nothing was broken."""
+"""`hvlab record` observes a lab under faults, and the record shows no violation."""
 
 import asyncio
 import os
@@ -24,11 +24,11 @@ def read(file: Path) -> Record:
 
 
 def nodes_of(record: Record) -> set[str]:
-    """Where a guest was seen to run."""
+    """Return the nodes on which a guest was seen running."""
     return {line.node for line in record.lines_of(Guest) if line.does == "runs"}
 
 
-async def test_a_migration_and_a_failover_are_seen_from_outside(
+async def test_recorded_migration_and_failover_pass_the_checker(
     tmp_path: Path, story: list[Path]
 ) -> None:
     file = tmp_path / "run.jsonl"

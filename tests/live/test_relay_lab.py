@@ -41,13 +41,13 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
 
 
 def until_state(cli: Cli, network: str, *, up: bool) -> None:
-    """What nodes hear there has got around."""
+    """Wait until the network's state has propagated to the coordinator."""
     give_up_at = time.monotonic() + PATIENCE_S
     while (cli.data("network", "show", network)["state"] == "Up") != up:
         assert time.monotonic() < give_up_at, f"{network} does not change"
 
 
-def test_a_migration_takes_as_long_as_its_network_says_and_another_one_while_that_is_cut(
+def test_migration_follows_link_speed_and_uses_another_network_during_a_cut(
     cli: Cli,
 ) -> None:
     slow = cli.data("migrate", "sql01", "--to", "node2", "--verify", "full")
@@ -66,7 +66,7 @@ def test_a_migration_takes_as_long_as_its_network_says_and_another_one_while_tha
     assert (again["outcome"], again["network"]) == ("completed", "migration")
 
 
-def test_each_way_is_measured_beside_what_was_set_and_no_wire_is_better_than_that(cli: Cli) -> None:
+def test_network_probe_measures_each_path_and_none_beats_its_settings(cli: Cli) -> None:
     code, out, err = cli.call("network", "probe", "--json")
     ways = json.loads(out)["ways"]
     assert [(way["sender"], way["receiver"]) for way in ways] == [
@@ -85,7 +85,7 @@ def test_each_way_is_measured_beside_what_was_set_and_no_wire_is_better_than_tha
     assert (code == EXIT_INCONCLUSIVE) == any(not way["valid"] for way in ways)
 
 
-def test_what_goes_past_the_relay_is_not_cut_and_the_refusal_says_how_it_could_be(cli: Cli) -> None:
+def test_cutting_an_unrelayed_network_is_refused_with_a_hint(cli: Cli) -> None:
     code, out, err = cli.call("fault", "cut", "node1", "--network", "csv")
     assert (code, out) == (EXIT_FAILED, "")
     assert "hvlab up --relay" in err

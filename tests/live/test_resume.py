@@ -9,7 +9,7 @@ from tests.live.cluster import live_cluster
 CUTTING = Programs(agent=(sys.executable, "-m", "tests.live.cutting_agent"))
 
 
-async def test_a_migration_whose_connection_breaks_twice_arrives_and_the_guest_never_stood(
+async def test_migration_survives_two_broken_connections_without_pausing_the_guest(
     tmp_path: Path, story: list[Path]
 ) -> None:
     async with live_cluster(2, tmp_path, story, CUTTING) as cluster:

@@ -1,4 +1,4 @@
-"""A lab with wires of its own that nobody needs to be root for."""
+"""A lab with its own network namespaces, run without root."""
 
 import subprocess
 import sys
@@ -28,7 +28,7 @@ pytestmark = [
 ]
 
 
-def test_a_lab_without_root_is_reached_hurt_and_ended_by_later_commands(tmp_path: Path) -> None:
+def test_rootless_lab_is_queried_faulted_and_stopped_by_later_commands(tmp_path: Path) -> None:
     cli = Cli(tmp_path, TOPOLOGY)
     code, _, err = cli.run("up", str(cli.topology), "--rootless")
     assert code == EXIT_OK, err
@@ -48,7 +48,7 @@ def test_a_lab_without_root_is_reached_hurt_and_ended_by_later_commands(tmp_path
     assert list(folder(cli.home).iterdir()) == []
 
 
-def test_rootless_is_for_one_fabric(tmp_path: Path) -> None:
+def test_rootless_requires_the_netns_fabric(tmp_path: Path) -> None:
     cli = Cli(tmp_path, TOPOLOGY)
     code, _, err = cli.run("up", str(cli.topology), "--rootless", "--fabric", "loopback")
     assert code == 2

@@ -1,6 +1,4 @@
-"""A lab with a SAN as processes: volumes that the topology asks for, paths that are cut and healed,
-a san that is killed and comes back.
-"""
+"""A real lab with a SAN: volumes from the topology, path cuts, and a SAN restart."""
 
 from pathlib import Path
 
@@ -70,7 +68,7 @@ async def test_a_lab_has_the_volumes_of_its_file_and_each_path_can_be_cut_and_he
     assert not is_running(san)
 
 
-async def test_what_cannot_be_cut_is_said(tmp_path: Path) -> None:
+async def test_cutting_an_unknown_san_path_is_a_clear_error(tmp_path: Path) -> None:
     async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         with pytest.raises(LabError, match="no portal on 'management': its portals are on storage"):
             await san_admin.cut(cluster.lab, "node1", "management")

@@ -1,7 +1,4 @@
-"""Scenarios of the simulation on real processes: all comes to stand as it does there.
-
-What one copy of a guest is, is seen in the workers' own shared memory, again and again.
-"""
+"""Scenarios on real processes match the simulation; guests are sampled in shared memory."""
 
 from pathlib import Path
 
@@ -48,7 +45,7 @@ ON_NETNS = (
 
 
 @pytest.mark.parametrize("name", ON_LOOPBACK)
-async def test_real_processes_come_to_stand_as_the_simulation_does(
+async def test_live_run_reaches_the_same_state_as_the_simulation(
     name: str, tmp_path: Path, story: list[Path]
 ) -> None:
     check(await play(name, ANY_PORT, tmp_path, story))
@@ -56,7 +53,7 @@ async def test_real_processes_come_to_stand_as_the_simulation_does(
 
 @needs_rights
 @pytest.mark.parametrize("name", ON_NETNS)
-async def test_so_they_do_where_every_node_has_interfaces_of_its_own(
+async def test_netns_run_reaches_the_same_state_as_the_simulation(
     name: str, tmp_path: Path, story: list[Path]
 ) -> None:
     check(await play(name, NetnsFabric(), tmp_path, story))
@@ -67,7 +64,7 @@ def check(seen: LabState) -> None:
     assert seen.running_on == seen.copies
 
 
-async def test_a_guest_whose_agent_sleeps_longer_than_its_lease_is_still_before_and_after(
+async def test_guest_makes_no_progress_after_its_frozen_agents_lease_expires(
     tmp_path: Path, story: list[Path]
 ) -> None:
     with Frozen("node1", "sql01") as guest:
@@ -79,7 +76,7 @@ async def test_a_guest_whose_agent_sleeps_longer_than_its_lease_is_still_before_
         assert (guest.steps_made, guest.pages_changed) == (0, 0)
 
 
-async def test_a_guest_that_slept_longer_than_its_lease_ends_its_batch_and_does_no_more(
+async def test_guest_frozen_past_its_lease_finishes_at_most_one_batch(
     tmp_path: Path, story: list[Path]
 ) -> None:
     with Frozen("node1", "sql01") as guest:
@@ -99,7 +96,7 @@ async def play(
     logs: list[Path],
     looks: dict[str, Checkpoint] | None = None,
 ) -> LabState:
-    """First in the simulation, which must end well, then on real processes."""
+    """Run the scenario in the simulation, which must pass, then on real processes."""
     home = Home(tmp_path / "home")
     logs.append(home.failed_logs(LAB))
     told = run_simulated(SCENARIOS / name)

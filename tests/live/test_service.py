@@ -1,4 +1,4 @@
-"""A VM that answers clients, on the wires of a lab in network namespaces."""
+"""A VM that serves clients in a lab with network namespaces."""
 
 import asyncio
 import contextlib
@@ -59,7 +59,7 @@ async def clients_of(cluster: Cluster, count: int) -> Sequence[Client]:
     return await asyncio.to_thread(run_in_namespace, host, lambda: open_tcp_clients(ADDRESS, count))
 
 
-async def test_connections_survive_migrations_and_every_byte_is_heard_once(
+async def test_connections_survive_migrations_with_exactly_once_delivery(
     home: Home, story: list[Path]
 ) -> None:
     topology = switched()
@@ -81,13 +81,13 @@ async def test_connections_survive_migrations_and_every_byte_is_heard_once(
 
 @dataclass
 class Program:
-    """A client that is not ours: its process, and the numbers that it has printed so far."""
+    """A third-party client process, and the numbers that it has printed so far."""
 
     pid: int
     numbers: list[int] = field(default_factory=list)
 
     def sockets(self) -> set[str]:
-        """Of TCP, as the kernel numbers them: whoever connects anew has another one."""
+        """Return the kernel's ids of its TCP sockets, which change on a reconnect."""
         links = set[str]()
         for path in Path(f"/proc/{self.pid}/fd").iterdir():
             with contextlib.suppress(FileNotFoundError):  # it was closed a moment ago
@@ -162,10 +162,10 @@ async def test_curl_and_redis_cli_keep_their_connections_through_migrations(
         assert client.numbers == list(range(1, len(client.numbers) + 1))
 
 
-async def test_an_attempt_that_is_aborted_after_the_pause_leaves_the_connections_where_they_were(
+async def test_abort_after_the_pause_keeps_connections_on_the_source(
     home: Home, story: list[Path]
 ) -> None:
-    """The target lacks the page of the connections, which is found out in the blackout."""
+    """The target lacks the connection-state page, which is detected in the blackout."""
     topology = switched()
     async with running_cluster(topology, home, DROPPING, NetnsFabric()) as cluster:
         story.append(cluster.lab.state_dir / "logs")
@@ -182,7 +182,7 @@ async def test_an_attempt_that_is_aborted_after_the_pause_leaves_the_connections
         assert (await cluster.vm("web"))["node"] == "node1"
 
 
-async def test_a_failover_takes_the_address_along_and_resets_who_was_connected(
+async def test_failover_moves_the_address_and_resets_existing_connections(
     home: Home, story: list[Path]
 ) -> None:
     topology = switched()

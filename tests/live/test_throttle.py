@@ -1,4 +1,4 @@
-"""A worker whose guest loses a share of its time: what it still does, and how soon it obeys."""
+"""A throttled worker: its guest's throughput, heartbeat and command latency."""
 
 import asyncio
 import itertools
@@ -30,14 +30,14 @@ async def node() -> AsyncIterator[Node]:
 
 
 async def seconds_for(worker: VmWorker, written_bytes: int) -> float:
-    """How long its guest takes to write so much."""
+    """Return the time that the guest takes to write this many bytes."""
     began_s, end = now_s(), worker.bytes_written + written_bytes
     await until(worker, lambda: worker.bytes_written >= end)
     return now_s() - began_s
 
 
 @pytest.mark.parametrize("share", [0.5, 0.8])
-async def test_a_throttled_guest_loses_that_share_of_its_work(node: Node, share: float) -> None:
+async def test_throttle_reduces_guest_throughput_by_its_share(node: Node, share: float) -> None:
     spec = VmSpec(MEMORY_BYTES, Workload("uniform", 50_000_000), Fill.ZERO, seed=1)
     worker = await node.spawn(WorkerConfig(spec, boot=True, tracker=MAP))
     await soon(worker.wait_resumed())
@@ -54,7 +54,7 @@ async def test_a_throttled_guest_loses_that_share_of_its_work(node: Node, share:
     assert again_s < slow_s
 
 
-async def test_a_throttled_guest_obeys_at_once(node: Node) -> None:
+async def test_throttled_guest_pauses_and_resumes_promptly(node: Node) -> None:
     worker = await node.spawn(order_of("uniform", MAP))
     worker.set_throttle(0.99)
     waits_s = []
@@ -68,7 +68,7 @@ async def test_a_throttled_guest_obeys_at_once(node: Node) -> None:
     assert worker.throttle == 0.99
 
 
-async def test_a_throttled_guest_beats_and_its_state_says_that_it_runs(node: Node) -> None:
+async def test_throttled_guest_keeps_its_heartbeat_and_running_state(node: Node) -> None:
     worker = await node.spawn(order_of("wave", MAP))
     await soon(worker.wait_resumed())
     worker.set_throttle(0.99)

@@ -335,7 +335,7 @@ async def test_the_package_refuses_another_ca(site, follower, monkeypatch, tls_s
         await Api([follower], timeout_s=0).get("/status")
 
 
-def test_plain_http_is_told_to_use_https(site, coordinators, follower, cli):
+def test_plain_http_request_gets_a_hint_to_use_https(site, coordinators, follower, cli):
     code, _, error = cli.call("status", "--api", follower.replace("https:", "http:"))
 
     assert code == EXIT_FAILED

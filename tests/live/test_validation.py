@@ -1,4 +1,4 @@
-"""Nodes are tested before they are a cluster, and once they are one, on real wires and disks."""
+"""Validation of nodes before and after cluster formation, on real networks and disks."""
 
 import asyncio
 import secrets

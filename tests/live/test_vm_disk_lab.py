@@ -1,4 +1,4 @@
-"""A VM with a disk of its own on real processes: it moves with the VM, and nothing is lost."""
+"""A VM with a dedicated disk on real processes: the disk moves with the VM without data loss."""
 
 import asyncio
 from pathlib import Path
@@ -63,12 +63,12 @@ async def created(cluster: Cluster, seed: int) -> None:
 
 
 def sequences(cluster: Cluster) -> list[int]:
-    """Of the entries on the LUN, whatever file they are in."""
+    """Return the sequence numbers of all ledger entries on the LUN, in any file."""
     path = cluster.lab.san_dir / "luns" / "data1.img"
     return sorted({found.sequence for found in scan_entries(path, 0, ENTRY_BYTES)})
 
 
-async def test_it_migrates_fails_over_and_is_given_back_with_all_that_was_acknowledged(
+async def test_dedicated_disk_keeps_acknowledged_writes_across_migration_and_failover(
     tmp_path: Path,
 ) -> None:
     judge = OnlineChecker()
@@ -82,7 +82,7 @@ async def test_it_migrates_fails_over_and_is_given_back_with_all_that_was_acknow
 
 
 async def lived(cluster: Cluster) -> None:
-    """All that the test promises, on one lab."""
+    """Run the whole scenario on one lab."""
     await created(cluster, LEDGER)
     await cluster.wait_online("sql01", 10)
     assert (await disk(cluster))["owner"] == "node1"

@@ -1,4 +1,4 @@
-"""A VM's role, name, disks and location change, on a real SAN. A ledger proves that data stays."""
+"""A VM's role, name, disks and location change on a real SAN; a ledger verifies its data."""
 
 import pytest
 

@@ -103,7 +103,7 @@ def test_error_reaches_pywinrm_as_text_after_several_receives(node2):
     assert not any(mark in result.std_err for mark in (b"CLIXML", b"\x1b", b"_x00"))
 
 
-def test_every_way_in_has_the_nodes_power_commands(node2, pool):
+def test_every_entry_point_resolves_power_commands_to_the_nodes(node2, pool):
     in_new_runspace = f"[powershell]::Create().AddScript({{{POWER_COMMANDS}}}).Invoke()"
     encoded = base64.b64encode(POWER_COMMANDS.encode("utf-16-le")).decode()
     with pywinrm(node2) as session:

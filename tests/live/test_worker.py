@@ -32,7 +32,7 @@ TRACKERS = [
 
 
 class Node:
-    """What an agent has: a warm parent, a lease, and the deaths that it heard of."""
+    """An agent's resources: a fork server, a lease, and the reported worker deaths."""
 
     def __init__(self) -> None:
         self.warm = ForkServer.fork()
@@ -94,7 +94,7 @@ async def soon(what: Awaitable[None]) -> None:
 
 
 async def boundaries(worker: VmWorker, count: int = 1) -> None:
-    """Its guest comes to so many boundaries: the worker answers each order at one."""
+    """Wait for this many batch boundaries; the worker acknowledges commands at each."""
     for _ in range(count):
         worker.set_holds(worker.holds)
         await soon(worker.wait_paused() if worker.holds else worker.wait_resumed())
@@ -107,7 +107,7 @@ async def until(worker: VmWorker, happened: Callable[[], bool]) -> None:
 
 
 def stand_still_until(happened: Callable[[], bool]) -> None:
-    """The agent is frozen meanwhile: its event loop does nothing, and it orders nothing."""
+    """Block the event loop until the condition holds, as if the agent were frozen."""
     give_up_s = now_s() + PATIENCE_S
     while not happened():
         assert now_s() < give_up_s, "nothing happened"
@@ -120,7 +120,7 @@ def is_alive(pid: int) -> bool:
 
 
 async def until_gone(*pids: int) -> None:
-    """A process that has ended but was not waited for is gone, too."""
+    """Wait until the processes are gone; a zombie counts as gone."""
     loop = asyncio.get_running_loop()
     for pid in pids:
         try:
@@ -138,9 +138,7 @@ async def until_gone(*pids: int) -> None:
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
-async def test_a_held_guest_stands_still_and_goes_on_when_the_hold_is_gone(
-    node: Node, tracker: str
-) -> None:
+async def test_paused_guest_makes_no_progress_until_resumed(node: Node, tracker: str) -> None:
     worker = await node.spawn(order_of("wave", tracker))
     await soon(worker.wait_resumed())
     await until(worker, lambda: worker.steps > 100)
@@ -159,7 +157,7 @@ async def test_a_held_guest_stands_still_and_goes_on_when_the_hold_is_gone(
     assert worker.state is WorkerState.RUNNING
 
 
-async def test_a_guest_obeys_the_newest_of_many_orders(node: Node) -> None:
+async def test_guest_follows_the_latest_of_many_pause_commands(node: Node) -> None:
     worker = await node.spawn(order_of("uniform"))
     for _ in range(200):
         worker.set_holds(Hold.NONE)
@@ -170,7 +168,7 @@ async def test_a_guest_obeys_the_newest_of_many_orders(node: Node) -> None:
         assert np.array_equal(worker.memory.array[0], before)
 
 
-async def test_a_guest_stops_by_itself_when_the_lease_ends_and_goes_on_with_a_new_one(
+async def test_guest_pauses_at_lease_expiry_and_resumes_on_renewal(
     node: Node,
 ) -> None:
     worker = await node.spawn(order_of("sweep"))
@@ -188,7 +186,7 @@ async def test_a_guest_stops_by_itself_when_the_lease_ends_and_goes_on_with_a_ne
 
 
 async def test_a_frozen_agent_leaves_no_guest_running_past_the_lease(node: Node) -> None:
-    """Nobody tells the worker anything from here on: what it does, it does by itself."""
+    """The worker gets no further commands and must pause by itself."""
     worker = await node.spawn(order_of("uniform"))
     await soon(worker.wait_resumed())
     end_s = node.lease.end_s = now_s() + 0.05
@@ -203,9 +201,7 @@ async def test_a_frozen_agent_leaves_no_guest_running_past_the_lease(node: Node)
 
 @pytest.mark.parametrize("tracker", TRACKERS)
 @pytest.mark.parametrize("workload", ["uniform", "hotspot", "sweep", "wave", *DISTRIBUTIONS])
-async def test_copying_what_was_written_loses_no_write(
-    node: Node, tracker: str, workload: str
-) -> None:
+async def test_copying_dirty_pages_loses_no_write(node: Node, tracker: str, workload: str) -> None:
     worker = await node.spawn(order_of(workload, tracker, Fill.RANDOM))
     source, target = worker.memory.array, np.zeros_like(worker.memory.array)
     found = worker.tracker()
@@ -256,7 +252,7 @@ async def test_a_guest_goes_on_in_another_worker_exactly_where_it_was(node: Node
     assert here.steps == steps
 
 
-async def test_a_guest_whose_registers_never_came_ends_and_says_why(node: Node) -> None:
+async def test_worker_exits_with_a_reason_if_the_register_page_is_missing(node: Node) -> None:
     order = WorkerConfig(order_of("wave").spec, boot=False, tracker=BEST_TRACKER)
     worker = await node.spawn(order, Hold.ATTEMPT)
 
@@ -293,7 +289,7 @@ async def test_a_worker_that_is_killed_is_reported_with_the_signal(node: Node) -
     assert node.deaths == [f"The VM's worker {worker.pid} was killed by SIGKILL."]
 
 
-async def test_a_worker_that_is_ended_on_purpose_is_gone_and_nobody_hears_of_a_death(
+async def test_destroyed_worker_exits_without_a_death_report(
     node: Node,
 ) -> None:
     worker = await node.spawn(order_of("uniform"))
@@ -326,7 +322,7 @@ async def test_a_worker_that_ends_while_it_fills_the_memory_never_becomes_ready(
     assert worker.state is WorkerState.ENDED
 
 
-async def test_workers_end_with_their_warm_parent(node: Node) -> None:
+async def test_workers_exit_with_their_fork_server(node: Node) -> None:
     workers = [await node.spawn(order_of("uniform")) for _ in range(2)]
 
     os.kill(node.warm.pid, signal.SIGKILL)
@@ -338,7 +334,7 @@ async def test_workers_end_with_their_warm_parent(node: Node) -> None:
     assert "the fork server exited" in node.deaths[0]
 
 
-async def test_a_worker_can_be_ended_before_the_loss_of_the_warm_parent_is_seen(node: Node) -> None:
+async def test_worker_can_be_destroyed_before_fork_server_loss_is_noticed(node: Node) -> None:
     worker = await node.spawn(order_of("uniform"))
 
     os.kill(node.warm.pid, signal.SIGKILL)
@@ -349,7 +345,7 @@ async def test_a_worker_can_be_ended_before_the_loss_of_the_warm_parent_is_seen(
     assert node.deaths == [], "it was told to end"
 
 
-def test_the_warm_parent_and_all_workers_end_when_the_agent_is_killed() -> None:
+def test_fork_server_and_workers_exit_when_the_agent_is_killed() -> None:
     told, tells = os.pipe()
     agent_pid = os.fork()
     if agent_pid == 0:
@@ -367,7 +363,7 @@ def test_the_warm_parent_and_all_workers_end_when_the_agent_is_killed() -> None:
 
 
 def _be_an_agent(tells: int) -> None:
-    """In a process of its own: two VMs, and then nothing until it is killed."""
+    """Run in a child process: start two VMs, then idle until killed."""
 
     async def work() -> None:
         node = Node()
@@ -382,7 +378,7 @@ def _be_an_agent(tells: int) -> None:
         os._exit(1)
 
 
-async def test_workers_of_a_closed_warm_parent_are_gone(node: Node) -> None:
+async def test_closing_the_fork_server_ends_its_workers(node: Node) -> None:
     worker = await node.spawn(order_of("wave"))
     assert worker.pid is not None
 

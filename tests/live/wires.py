@@ -1,4 +1,4 @@
-"""Two nodes on one wire of a lab in network namespaces, and what goes over it."""
+"""Two nodes on one link in network namespaces, and traffic helpers for them."""
 
 import contextlib
 import secrets
@@ -29,7 +29,7 @@ nodes: {{n1: , n2: }}
 
 
 def wires(words: str = "") -> Topology:
-    """Two nodes on one network, called as no other test at this time calls its lab."""
+    """Return a topology of two nodes on one network, with a unique lab name."""
     return parse_topology(WIRES.format(name=f"wires-{secrets.token_hex(4)}", words=words))
 
 
@@ -66,7 +66,7 @@ def connected(layout: Layout, port: int) -> Iterator[tuple[socket.socket, socket
 
 @contextlib.contextmanager
 def filled(sender: socket.socket, receiver: socket.socket) -> Iterator[None]:
-    """As much is sent as the wire takes."""
+    """Saturate the link with data."""
     stop = threading.Event()
 
     def send() -> None:
@@ -85,7 +85,7 @@ def filled(sender: socket.socket, receiver: socket.socket) -> Iterator[None]:
 
 
 def received(receiver: socket.socket, seconds: float) -> float:
-    """Bytes a second."""
+    """Return the receive rate in bytes per second."""
     buffer, count, begun = bytearray(1 << 20), 0, time.perf_counter()
     while (now := time.perf_counter()) < begun + seconds:
         count += receiver.recv_into(buffer)

@@ -1,4 +1,4 @@
-"""Any value of a type, from its hints, so that a new message or field is tested without a word."""
+"""Hypothesis strategies built from type hints, so new messages and fields are covered too."""
 
 import dataclasses
 import enum

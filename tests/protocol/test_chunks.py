@@ -1,4 +1,4 @@
-"""Parts make the content they were cut from, in their order, and nothing else."""
+"""Splitting content into parts, and reassembling it only from all parts in order."""
 
 import pytest
 from hypothesis import given
@@ -13,7 +13,7 @@ def put(pieces: tuple[bytes, ...], it: Reassembler[str], name: str = "x") -> lis
 
 
 @pytest.mark.parametrize("size", [1, PART_BYTES, PART_BYTES + 1, CONTENT_BYTES_MAX])
-def test_what_was_cut_is_whole_again_with_the_last_part(size: int) -> None:
+def test_split_content_is_reassembled_on_last_part(size: int) -> None:
     content = bytes(n % 251 for n in range(1000)) * (size // 1000 + 1)
     pieces = split_content(content[:size])
 
@@ -25,7 +25,7 @@ def test_what_was_cut_is_whole_again_with_the_last_part(size: int) -> None:
     assert len(pieces) <= PARTS_MAX
 
 
-def test_more_than_goes_into_parts_is_refused() -> None:
+def test_oversized_content_is_refused() -> None:
     with pytest.raises(ValueError, match="exceeds the limit"):
         split_content(b"x" * (CONTENT_BYTES_MAX + 1))
 
@@ -34,7 +34,7 @@ PIECES = split_content(b"a" * PART_BYTES + b"b" * PART_BYTES + b"c")
 
 
 @given(order=st.lists(st.integers(0, 2), max_size=12))
-def test_parts_that_are_lost_doubled_or_late_never_make_another_content(order: list[int]) -> None:
+def test_lost_duplicate_or_reordered_parts_never_give_wrong_content(order: list[int]) -> None:
     it: Reassembler[str] = Reassembler()
     for at, part in enumerate(order):
         whole = it.add("x", part, 3, PIECES[part])
@@ -55,5 +55,5 @@ def test_parts_of_two_contents_do_not_mix() -> None:
     [(0, 0, b"x"), (0, -1, b"x"), (0, PARTS_MAX + 1, b"x"), (-1, 1, b"x"), (0, 1, b""),
      (0, 1, b"x" * (PART_BYTES + 1)), (2**62, 2**62 + 1, b"x")],
 )  # fmt: skip
-def test_hostile_numbers_and_sizes_make_nothing(part: int, parts: int, piece: bytes) -> None:
+def test_invalid_part_number_or_size_is_ignored(part: int, parts: int, piece: bytes) -> None:
     assert Reassembler[str]().add("x", part, parts, piece) is None

@@ -1,4 +1,4 @@
-"""The codec says what it was sent and refuses everything else with a ProtocolError."""
+"""The codec round-trips valid messages and rejects everything else with a ProtocolError."""
 
 import enum
 import math
@@ -58,7 +58,7 @@ class Leaf:
 
 @dataclass(frozen=True, slots=True)
 class Root:
-    """Has a rule of its own, checked at birth."""
+    """Validates its field in `__post_init__`."""
 
     depth: int
 
@@ -74,7 +74,7 @@ class Fruit:
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """A field of every type that may travel."""
+    """Has a field of every type that the codec supports."""
 
     count: int = 1
     height: float = 2.5
@@ -156,7 +156,7 @@ def test_the_bytes_are_version_name_and_fields() -> None:
 
 @settings(max_examples=50, deadline=None)
 @given(values(Tree))
-def test_every_type_of_field_comes_back(tree: Tree) -> None:
+def test_every_field_type_round_trips(tree: Tree) -> None:
     assert TREES.decode(TREES.encode(tree)) == tree
 
 
@@ -192,12 +192,12 @@ def test_every_type_of_field_comes_back(tree: Tree) -> None:
         ({"rest": ["Leaf"]}, "1 field of Leaf"),
     ],
 )
-def test_a_field_of_the_wrong_kind_is_named(changed: dict[str, Any], sentence: str) -> None:
+def test_error_names_field_of_wrong_type(changed: dict[str, Any], sentence: str) -> None:
     with pytest.raises(BadFrame, match=sentence):
         TREES.decode(tree_with(**changed))
 
 
-def test_what_breaks_its_own_rules_is_not_born() -> None:
+def test_post_init_validation_error_becomes_bad_frame() -> None:
     with pytest.raises(BadFrame, match="Root: a root does not grow upwards"):
         TREES.decode(wire(-1, name="Root"))
 
@@ -245,7 +245,7 @@ def test_a_body_that_is_not_a_named_list_is_refused(plain: Any) -> None:
         encode(PING)[1:-1],  # less than the message
     ],
 )
-def test_a_body_that_is_not_our_msgpack_is_refused(body: bytes) -> None:
+def test_malformed_or_unsupported_msgpack_is_refused(body: bytes) -> None:
     with pytest.raises(BadFrame):
         decode(b"\x01" + body)
 
@@ -273,20 +273,20 @@ def test_a_tuple_longer_than_its_limit_is_refused_both_ways() -> None:
         TREES.decode(tree_with(leaves=[[1]] * (schema.ITEMS_MAX + 1)))
 
 
-def test_no_bytes_at_all_are_a_truncation() -> None:
+def test_empty_input_is_a_truncated_frame() -> None:
     with pytest.raises(FrameTruncated):
         decode(b"")
 
 
 @pytest.mark.parametrize("version", [0, PROTOCOL_VERSION + 1, 255])
-def test_a_version_that_is_not_spoken_is_refused_with_both_named(version: int) -> None:
+def test_unsupported_version_error_names_both_sides_versions(version: int) -> None:
     spoken = f"version {version}, this side supports {OLDEST_VERSION} to {PROTOCOL_VERSION}"
 
     with pytest.raises(VersionMismatch, match=spoken):
         decode(wire("lab", 3, 17, name="Ping", version=version))
 
 
-def test_the_version_before_is_spoken_both_ways() -> None:
+def test_previous_version_is_encoded_and_decoded() -> None:
     @dataclass(frozen=True, slots=True)
     class Nest:
         eggs: int
@@ -304,7 +304,7 @@ def test_the_version_before_is_spoken_both_ways() -> None:
         nests.decode(b"\x01" + msgpack.packb(["Nest", 4]))
 
 
-def test_one_version_back_is_spoken_and_no_more() -> None:
+def test_at_most_one_previous_version_is_supported() -> None:
     assert OLDEST_VERSION in (PROTOCOL_VERSION, PROTOCOL_VERSION - 1)
     assert MESSAGES.oldest == OLDEST_VERSION
 
@@ -318,12 +318,12 @@ def test_one_version_back_is_spoken_and_no_more() -> None:
         Ping(ClusterId("x" * 5000), Term(3), 17),
     ],
 )
-def test_a_sender_refuses_what_a_receiver_would(message: Ping) -> None:
+def test_encode_refuses_values_that_decode_would_refuse(message: Ping) -> None:
     with pytest.raises(BadFrame, match="Ping"):
         encode(message)
 
 
-def test_only_messages_are_sent() -> None:
+def test_encoding_unregistered_type_is_refused() -> None:
     with pytest.raises(UnknownMessage, match="Leaf is not a message"):
         MESSAGES.encode(Leaf(Metres(1)))
 
@@ -347,14 +347,14 @@ def test_a_datagram_larger_than_a_frame_is_refused() -> None:
 
 
 @pytest.mark.parametrize("hint", [dict[str, int], list[int], int | str, object, Any])
-def test_a_type_that_cannot_travel_is_found_at_the_start(hint: Any) -> None:
+def test_unsupported_type_is_refused_when_building_serializer(hint: Any) -> None:
     with pytest.raises(TypeError):
         schema.Schema(1).serializer(hint)
 
 
 @settings(max_examples=500, deadline=None)
 @given(st.binary(max_size=200))
-def test_garbage_never_ends_in_another_exception(body: bytes) -> None:
+def test_random_bytes_raise_only_protocol_error(body: bytes) -> None:
     for data in (body, b"\x01" + body):
         with pytest.raises(ProtocolError):
             decode(data)
@@ -373,7 +373,9 @@ plain_data = scalars | st.lists(scalars | st.lists(scalars, max_size=6), max_siz
 
 @settings(max_examples=100, deadline=None)
 @given(st.sampled_from(MESSAGES.kinds), st.lists(plain_data, max_size=16))
-def test_well_named_nonsense_never_ends_in_another_exception(kind: type, fields: list[Any]) -> None:
+def test_valid_tag_with_random_fields_decodes_or_raises_protocol_error(
+    kind: type, fields: list[Any]
+) -> None:
     try:
         message = decode(wire(*fields, name=schema.wire_tag(kind)))
     except ProtocolError:
@@ -396,7 +398,7 @@ def test_a_flipped_byte_gives_a_message_or_a_protocol_error(data: st.DataObject)
 
 
 @pytest.mark.parametrize("number", [-1, NUMBER_MAX + 1])
-def test_a_number_of_authority_is_bounded_far_from_the_end_of_ints(number: int) -> None:
+def test_term_outside_number_range_is_refused(number: int) -> None:
     plain = msgpack.packb(["Ping", "lab", number, 17])
 
     with pytest.raises(BadFrame, match=r"Ping\.term: expected a number from 0 to"):

@@ -23,14 +23,14 @@ def test_the_tree_in_the_docstring_names_every_error(kind: type[ClusterError]) -
     assert any(kind.__name__ in line.split() for line in (errors.__doc__ or "").splitlines())
 
 
-def test_only_errors_that_promise_no_effect_are_definite() -> None:
+def test_only_errors_that_guarantee_no_effect_are_definite() -> None:
     doubtful = {ClusterError, PeerUnreachable, StoreIndefinite}
 
     for kind in tree(ClusterError):
         assert kind.definite == (kind not in doubtful and not issubclass(kind, ProtocolError))
 
 
-def test_the_errors_import_nothing_of_ours() -> None:
+def test_errors_module_imports_no_other_protocol_module() -> None:
     source = ast.parse(Path(inspect.getfile(errors)).read_text())
     modules = [node.module for node in ast.walk(source) if isinstance(node, ast.ImportFrom)]
     assert not [module for module in modules if module and module.startswith("protocol")]

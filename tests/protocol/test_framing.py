@@ -1,4 +1,4 @@
-"""The reader believes no length, waits for no rest that is too much, and loses no message."""
+"""The frame reader enforces its size limit early and loses no valid message."""
 
 import pytest
 from hypothesis import given, settings
@@ -28,7 +28,7 @@ def test_a_frame_of_4_gib_is_refused_by_its_length_alone() -> None:
         FrameReader().feed(b"\xff\xff\xff\xff")
 
 
-def test_the_limit_itself_is_still_waited_for() -> None:
+def test_frame_length_at_limit_is_accepted_and_above_it_is_refused() -> None:
     reader = FrameReader()
 
     assert reader.feed(LENGTH.pack(FRAME_BYTES_MAX)) == []
@@ -41,7 +41,7 @@ def test_a_smaller_limit_can_be_set() -> None:
         FrameReader(limit=8).feed(FRAME)
 
 
-def test_messages_before_a_fault_are_given_out_first() -> None:
+def test_messages_before_bad_frame_are_returned_first() -> None:
     reader = FrameReader()
 
     assert reader.feed(FRAME + FRAME + b"\xff\xff\xff\xff" + FRAME) == [PING, PING]
@@ -59,7 +59,7 @@ def test_nothing_is_read_after_a_fault() -> None:
         reader.end()
 
 
-def test_an_end_between_frames_is_no_fault() -> None:
+def test_eof_between_frames_is_not_an_error() -> None:
     reader = FrameReader()
     reader.feed(FRAME)
 
@@ -69,7 +69,7 @@ def test_an_end_between_frames_is_no_fault() -> None:
 
 
 @pytest.mark.parametrize("length", [1, 4, len(FRAME) - 1])
-def test_an_end_within_a_frame_is_a_truncation(length: int) -> None:
+def test_eof_within_frame_is_a_truncation(length: int) -> None:
     reader = FrameReader()
     reader.feed(FRAME[:length])
 

@@ -9,7 +9,7 @@ from protocol.installation import (
 )
 
 
-def test_a_change_leaves_what_it_does_not_name() -> None:
+def test_with_changes_keeps_unspecified_fields() -> None:
     bare = Installation(Edition.ENTERPRISE, clustering=False, managed_by=())
 
     now = bare.with_changes(None, {Management.SERVER_MANAGER: True, Management.MMC: True})
@@ -23,14 +23,14 @@ def test_a_change_leaves_what_it_does_not_name() -> None:
     assert now.with_changes(True, {}).clustering
 
 
-def test_ways_are_read_in_any_order_and_strange_ones_are_refused() -> None:
+def test_management_methods_parse_in_any_order_and_unknown_are_refused() -> None:
     assert parse_management("Server Manager, MMC") == (Management.MMC, Management.SERVER_MANAGER)
     assert parse_management("") == ()
     with pytest.raises(ValueError, match="Telnet"):
         parse_management("MMC,Telnet")
 
 
-def test_every_edition_knows_its_kind() -> None:
+def test_editions_report_core_clustering_and_full_name() -> None:
     core = {edition for edition in Edition if edition.is_core}
     lame = {edition for edition in Edition if not edition.can_cluster}
 

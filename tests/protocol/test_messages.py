@@ -1,4 +1,4 @@
-"""Every message survives the wire and any slicing. New ones are found through the registry."""
+"""Every registered message round-trips, under any chunking of the stream."""
 
 import dataclasses
 from itertools import pairwise
@@ -19,7 +19,7 @@ each_kind = pytest.mark.parametrize("kind", MESSAGES.kinds, ids=lambda kind: str
 @each_kind
 @settings(max_examples=20, deadline=None)
 @given(data=st.data())
-def test_a_message_comes_back_as_it_was_sent(kind: type, data: st.DataObject) -> None:
+def test_message_round_trips(kind: type, data: st.DataObject) -> None:
     message = data.draw(values(kind))
 
     back = decode(encode(message))

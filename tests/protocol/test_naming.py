@@ -18,7 +18,7 @@ def test_names_that_share_a_folder_on_a_volume_are_the_same_name():
     assert [char for char in cased if name_key(char) != name_key(fold_case(char))] == []
 
 
-def test_lookup_returns_the_stored_spelling_and_never_guesses_within_a_pair():
+def test_lookup_returns_stored_spelling_unless_ambiguous():
     assert resolve("NODE1", ["node1", "node2"]) == "node1"
     assert resolve("node9", ["node1"]) == "node9"
     pair = ["sql01", "SQL01"]

@@ -3,14 +3,14 @@ from itertools import pairwise
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS, Maker
 
 
-def test_every_processor_has_what_a_hypervisor_of_2008_r2_asks_for() -> None:
+def test_every_processor_has_features_required_by_2008r2() -> None:
     for name, processor in PROCESSORS.items():
         assert processor.name == name
         assert {"cx16", "lahf_lm", "nx"} <= set(processor.features)
         assert processor.features == tuple(sorted(set(processor.features)))
 
 
-def test_a_newer_generation_has_more_but_for_what_its_maker_gave_up() -> None:
+def test_newer_generations_keep_all_features_except_3dnow() -> None:
     lost = {
         (newer.name, word)
         for maker in Maker

@@ -1,4 +1,4 @@
-"""Whoever mistypes a name hears which one he may have meant."""
+"""Suggestions for mistyped names."""
 
 import pytest
 
@@ -14,11 +14,13 @@ NODES = ("node1", "node2", "Node10")
         *(("node9", None), ("backup", None), ("", None)),
     ],
 )
-def test_the_nearest_name_is_meant_unless_several_are(typed: str, meant: str | None) -> None:
+def test_closest_match_is_returned_unless_ambiguous_or_distant(
+    typed: str, meant: str | None
+) -> None:
     assert closest_match(typed, NODES) == meant
 
 
-def test_where_no_name_is_near_there_is_other_advice() -> None:
+def test_unknown_name_message_gives_suggestion_or_fallback_advice() -> None:
     assert unknown_name_message("node", "nodee1", NODES, "list them") == (
         "There is no node 'nodee1': did you mean 'node1'?"
     )

@@ -7,7 +7,7 @@ from protocol.units import BYTES_MAX
 from protocol.workload import WORKLOADS, check_workload_disks, format_workload, parse_workload
 
 
-def test_a_workload_is_a_name_and_what_it_sets() -> None:
+def test_workload_parses_name_and_settings() -> None:
     assert parse_workload("idle") == Workload("idle")
     assert parse_workload("hotspot:rate=50MB/s,set=64MiB") == Workload("hotspot", 50_000_000, 2**26)
     assert parse_workload("sweep: set=1GiB , rate=1MB") == Workload("sweep", 10**6, 2**30)
@@ -28,13 +28,13 @@ def test_a_workload_is_a_name_and_what_it_sets() -> None:
         ("hotspot:set=-1MiB", "negative"),
     ],
 )
-def test_a_bad_workload_is_refused_with_what_would_be_right(text: str, says: str) -> None:
+def test_invalid_workload_error_names_the_problem(text: str, says: str) -> None:
     with pytest.raises(ValueError, match=says) as refused:
         parse_workload(text)
     assert "\n" not in str(refused.value)
 
 
-def test_a_guest_with_a_disk_has_its_rate_in_operations_and_its_block() -> None:
+def test_disk_workload_parses_operation_rate_and_block_size() -> None:
     assert parse_workload("ledger:rate=200/s,entry=1KiB") == Workload("ledger", 200 * 1024, 0, 1024)
     assert parse_workload("ledger:rate=200/s") == Workload("ledger", 200 * 512)
     assert parse_workload("ledger:rate=1MB/s") == Workload("ledger", 10**6)
@@ -57,12 +57,12 @@ def test_a_guest_with_a_disk_has_its_rate_in_operations_and_its_block() -> None:
         ("ledger:rate=9999999999999999999/s", "must be at most"),
     ],
 )
-def test_a_block_that_no_disk_takes_is_refused(text: str, says: str) -> None:
+def test_invalid_disk_workload_setting_is_refused(text: str, says: str) -> None:
     with pytest.raises(ValueError, match=says):
         parse_workload(text)
 
 
-def test_a_guest_that_needs_a_disk_is_told_what_is_wrong_with_the_vms() -> None:
+def test_disk_check_reports_missing_disk_small_disk_or_bad_block_size() -> None:
     ledger = Workload("ledger")
     assert check_workload_disks(Workload("wave"), ()) is None
     assert check_workload_disks(ledger, (1 << 20,)) is None
@@ -81,7 +81,7 @@ def test_a_guest_that_needs_a_disk_is_told_what_is_wrong_with_the_vms() -> None:
         st.integers(0, 128).map(lambda sectors: sectors * 512),
     )
 )
-def test_every_workload_of_a_disk_survives_being_written_and_read(workload: Workload) -> None:
+def test_disk_workload_round_trips_through_text(workload: Workload) -> None:
     assert parse_workload(format_workload(workload)) == workload
 
 
@@ -90,5 +90,5 @@ def test_every_workload_of_a_disk_survives_being_written_and_read(workload: Work
         Workload, st.sampled_from(WORKLOADS), st.integers(0, BYTES_MAX), st.integers(0, BYTES_MAX)
     )
 )
-def test_every_workload_survives_being_written_and_read(workload: Workload) -> None:
+def test_every_workload_round_trips_through_text(workload: Workload) -> None:
     assert parse_workload(format_workload(workload)) == workload

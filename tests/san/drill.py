@@ -1,4 +1,4 @@
-"""A target and its initiators without a network, and a medium that works when it is told to."""
+"""A target core and initiators without a network; the test runs the medium's operations."""
 
 from dataclasses import dataclass, field
 
@@ -28,7 +28,7 @@ def isid(number: int) -> bytes:
 
 
 class Drill:
-    """Deeds pile up in `works` until `work` or `work_all` does them."""
+    """Medium operations queue in `works` until `work` or `work_all` runs them."""
 
     def __init__(self, config: TargetConfig | None = None) -> None:
         self.config = config or TargetConfig()
@@ -58,7 +58,7 @@ class Drill:
         return actions
 
     def tell(self, number: int, pdu: Pdu) -> list[Pdu]:
-        """What this connection is sent at once."""
+        """Deliver a PDU and return the PDUs sent back immediately."""
         self.feed(PduArrived(number, pdu))
         return self.take(number)
 
@@ -66,7 +66,7 @@ class Drill:
         return self.sent.pop(number, [])
 
     def work(self) -> None:
-        """The medium does the first of what it has to do."""
+        """Run the first queued medium operation."""
         one = self.works.pop(0)
         data = None
         match one.operation:
@@ -94,7 +94,7 @@ class Drill:
 
 @dataclass
 class Initiator:
-    """Says what an initiator would; keeps its numbers."""
+    """A scripted initiator that tracks its command and task numbers."""
 
     drill: Drill
     number: int
@@ -128,7 +128,7 @@ class Initiator:
         return self.drill.tell(self.number, LoginRequest(**words))  # type: ignore[arg-type]
 
     def log_in(self) -> None:
-        """All the way, and past the unit attention that a new nexus is told."""
+        """Complete the login and clear the unit attention of a new nexus."""
         (response,) = self.login()
         assert isinstance(response, LoginResponse), response
         assert response.status == 0
@@ -140,7 +140,7 @@ class Initiator:
         self.drill.take(self.number)
 
     def say(self, command: Command, data: bytes = b"", **changed: object) -> list[Pdu]:
-        """A command, and what comes at once."""
+        """Send a command and return the PDUs sent back immediately."""
         self.tag += 1
         out = data_out_bytes(command, BLOCK)
         reads = isinstance(command, Read)
@@ -162,5 +162,5 @@ class Initiator:
         return self.drill.tell(self.number, ScsiCommand(**words))  # type: ignore[arg-type]
 
     def write(self, lba: int, data: bytes) -> list[Pdu]:
-        """A write, all of its data with it."""
+        """Send a write with all of its data as immediate data."""
         return self.say(Write(lba, len(data) // BLOCK), data)

@@ -1,4 +1,4 @@
-"""Persistent reservations told naively, rule by rule from the standard, to compare with."""
+"""A naive reference model of persistent reservations, rule by rule from the standard."""
 
 from dataclasses import dataclass, field
 
@@ -36,7 +36,7 @@ class Model:
         self.told += [(nexus, what) for nexus in nexuses if nexus != but]
 
     def drop(self, nexus: object) -> None:
-        """A registration goes; with the last holder goes the reservation."""
+        """Remove a registration; removing the last holder releases the reservation."""
         was_holder = nexus in self.holders()
         self.rows = [row for row in self.rows if row[0] != nexus]
         if not was_holder or (self.kind in (WEAR, EAAR) and self.rows):

@@ -1,4 +1,4 @@
-"""Unit attentions wait until they are told, once."""
+"""Unit attentions are queued per nexus and reported once."""
 
 from protocol.scsi.sense import POWER_ON, REGISTRATIONS_PREEMPTED, RESERVATIONS_RELEASED
 from san.attention import UnitAttentions
@@ -7,7 +7,7 @@ from san.nexus import Nexus
 A, B = Nexus("iqn.2026-11.lab:n1"), Nexus("iqn.2026-11.lab:n2")
 
 
-def test_they_are_told_in_order_to_the_one_concerned() -> None:
+def test_attentions_are_deduplicated_and_reported_in_order_per_nexus() -> None:
     attentions = UnitAttentions()
     attentions.add(A, REGISTRATIONS_PREEMPTED)
     attentions.add(A, RESERVATIONS_RELEASED)
@@ -20,7 +20,7 @@ def test_they_are_told_in_order_to_the_one_concerned() -> None:
     assert not attentions.has_pending(A)
 
 
-def test_a_reset_replaces_what_waited() -> None:
+def test_power_on_attention_replaces_pending_attentions() -> None:
     attentions = UnitAttentions()
     attentions.add(A, RESERVATIONS_RELEASED)
 

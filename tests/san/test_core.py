@@ -70,7 +70,7 @@ def test_a_large_read_comes_in_pieces_and_bursts_with_the_status_in_the_last() -
 
 
 @pytest.mark.parametrize(("room", "residual"), [(512, 512), (2048, -1024)])
-def test_more_and_less_than_expected_is_said(room: int, residual: int) -> None:
+def test_read_reports_overflow_and_underflow_residual(room: int, residual: int) -> None:
     drill = Drill()
     node = drill.initiator(1)
 
@@ -96,7 +96,7 @@ def test_a_write_with_its_data_is_answered_when_the_medium_has_it() -> None:
     assert drill.blocks[3 * BLOCK : 4 * BLOCK] == b"a" * BLOCK
 
 
-def test_a_write_comes_unasked_then_as_asked_for() -> None:
+def test_write_accepts_unsolicited_then_solicited_data() -> None:
     drill = Drill()
     node = drill.initiator(1, wishes=SMALL)
     data = bytes(range(256)) * 20
@@ -121,7 +121,7 @@ def test_a_write_comes_unasked_then_as_asked_for() -> None:
     assert drill.blocks[: len(data)] == data
 
 
-def test_data_are_asked_for_in_the_name_of_their_unit() -> None:
+def test_r2t_carries_lun_of_command() -> None:
     drill = Drill()
     drill.core.units.units[300] = LogicalUnit(UnitProperties("3000000000000002", 100))
     node = drill.initiator(1, wishes=SMALL)
@@ -138,7 +138,7 @@ def test_data_are_asked_for_in_the_name_of_their_unit() -> None:
     ("announced", "status", "residual"),
     [(1024, Status.GOOD, -512), (256, Status.CHECK_CONDITION, 0)],
 )
-def test_more_data_than_the_command_takes_are_not_used_and_less_are_refused(
+def test_excess_write_data_is_residual_and_short_data_is_refused(
     announced: int, status: Status, residual: int
 ) -> None:
     drill = Drill()
@@ -156,7 +156,7 @@ def _out(tag: int, transfer_tag: int, offset: int) -> bytes:
     return DataOut(0, tag, transfer_tag, 0, 0, offset, True).header()
 
 
-def test_a_refused_write_is_answered_after_the_data_that_come_anyway() -> None:
+def test_refused_write_is_answered_after_unsolicited_data() -> None:
     drill = Drill()
     node = drill.initiator(1, wishes=SMALL)
 
@@ -167,7 +167,7 @@ def test_a_refused_write_is_answered_after_the_data_that_come_anyway() -> None:
     assert answer.status == Status.CHECK_CONDITION
 
 
-def test_a_lost_piece_fails_the_command_and_not_the_session() -> None:
+def test_lost_data_out_pdu_fails_command_but_not_session() -> None:
     drill = Drill()
     node = drill.initiator(1, wishes=SMALL)
     node.say(Write(0, 2), final=False)
@@ -188,7 +188,7 @@ def test_a_lost_piece_fails_the_command_and_not_the_session() -> None:
     ],
     ids=["hole", "too-many", "unasked"],
 )
-def test_data_that_break_the_rules_end_the_session(piece: DataOut) -> None:
+def test_invalid_data_out_ends_session(piece: DataOut) -> None:
     drill = Drill()
     node = drill.initiator(1, wishes=SMALL)
     node.say(Write(0, 2), final=False)
@@ -200,7 +200,7 @@ def test_data_that_break_the_rules_end_the_session(piece: DataOut) -> None:
     assert 1 in drill.closed
 
 
-def test_writes_that_would_take_too_much_memory_wait_for_others() -> None:
+def test_r2t_is_deferred_while_write_buffer_limit_is_reached() -> None:
     drill = Drill(TargetConfig(collected_bytes_max=4096))
     node = drill.initiator(1, wishes=Preferences(immediate_data=False, initial_r2t=True))
     asked = [node.say(Write(8 * number, 8)) for number in range(3)]
@@ -219,7 +219,7 @@ def test_writes_that_would_take_too_much_memory_wait_for_others() -> None:
 # ---- the window
 
 
-def test_commands_outside_the_window_are_ignored_and_room_is_made_by_answers() -> None:
+def test_commands_outside_window_are_ignored_until_response_advances_it() -> None:
     drill = Drill(TargetConfig(queue_depth=2))
     node = drill.initiator(1)
     for _ in range(2):
@@ -235,7 +235,7 @@ def test_commands_outside_the_window_are_ignored_and_room_is_made_by_answers() -
     assert len(drill.works) == 2
 
 
-def test_a_gap_ends_the_session() -> None:
+def test_cmd_sn_gap_ends_session() -> None:
     drill = Drill()
     node = drill.initiator(1)
     node.cmd_sn += 1
@@ -257,7 +257,7 @@ def answers(pdus: list[Pdu]) -> list[int]:
     return [pdu.response for pdu in pdus if isinstance(pdu, TaskManagementResponse)]
 
 
-def test_an_abort_is_answered_when_the_medium_has_ended() -> None:
+def test_abort_is_answered_after_in_flight_write_completes() -> None:
     drill = Drill()
     node = drill.initiator(1)
     node.write(0, bytes(BLOCK))
@@ -280,11 +280,11 @@ def test_a_task_that_waits_for_data_is_aborted_at_once_and_late_data_are_ignored
     assert drill.works == []
 
 
-def test_there_is_no_task_to_abort() -> None:
+def test_abort_of_unknown_task_reports_task_does_not_exist() -> None:
     assert answers(manage(Drill().initiator(1), TaskFunction.ABORT_TASK, 77)) == [1]
 
 
-def test_a_reset_ends_the_tasks_of_all_and_tells_the_others() -> None:
+def test_lun_reset_aborts_all_tasks_and_notifies_other_initiators() -> None:
     drill = Drill()
     one, other = drill.initiator(1), drill.initiator(2)
     one.write(0, bytes(BLOCK))
@@ -310,7 +310,7 @@ def test_a_ping_is_answered_with_its_data() -> None:
     assert answer.data == b"hello"
 
 
-def test_damaged_data_are_rejected_and_end_the_session() -> None:
+def test_data_digest_mismatch_is_rejected_and_ends_session() -> None:
     drill = Drill()
     drill.initiator(1)
 

@@ -1,4 +1,4 @@
-"""A fence is answered when nothing of whom it fences can be written any more."""
+"""A fence is acknowledged only when no write of the fenced initiator can still land."""
 
 from protocol.iscsi.requests import NO_TAG, DataOut
 from protocol.iscsi.responses import ScsiResponse
@@ -19,7 +19,7 @@ def out(node: Initiator, action: OutAction, key: int, action_key: int = 0) -> No
 
 
 def status_of(drill: Drill, node: Initiator) -> int | None:
-    """Of the node's last command; None while there is no answer."""
+    """Return the status of the node's last command, or None if it is unanswered."""
     for pdu in drill.take(node.number):
         if isinstance(pdu, ScsiResponse) and pdu.task_tag == node.tag:
             return pdu.status
@@ -40,7 +40,7 @@ def fenced_pair(drill: Drill) -> tuple[Initiator, Initiator]:
 
 
 def end_writes(drill: Drill) -> None:
-    """The medium ends what it writes, and nothing else."""
+    """Complete only the queued medium writes."""
     writes = [work for work in drill.works if isinstance(work.operation, WriteMedium)]
     for work in writes:
         drill.works.remove(work)
@@ -63,7 +63,7 @@ def test_a_preempt_and_abort_waits_for_a_write_in_flight() -> None:
     assert status_of(drill, other) == Status.TASK_ABORTED
 
 
-def test_it_waits_for_a_write_whose_connection_is_gone_as_well() -> None:
+def test_preempt_and_abort_waits_for_write_of_lost_connection() -> None:
     drill = Drill()
     one, other = fenced_pair(drill)
     other.write(0, b"z" * BLOCK)
@@ -91,7 +91,7 @@ def test_a_write_that_still_collects_its_data_never_reaches_the_medium() -> None
     assert drill.core.is_idle
 
 
-def test_the_fenced_writes_nothing_any_more() -> None:
+def test_write_from_fenced_initiator_gets_reservation_conflict() -> None:
     drill = Drill()
     one, other = fenced_pair(drill)
     out(one, OutAction.PREEMPT_AND_ABORT, ONE, OTHER)
@@ -106,7 +106,7 @@ def test_the_fenced_writes_nothing_any_more() -> None:
     assert drill.blocks[:BLOCK] == bytes(BLOCK)
 
 
-def test_a_key_is_given_up_after_the_writes_that_were_made_with_it() -> None:
+def test_unregister_waits_for_own_in_flight_writes() -> None:
     drill = Drill()
     one, _ = fenced_pair(drill)
     one.write(0, b"a" * BLOCK)

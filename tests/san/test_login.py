@@ -1,4 +1,4 @@
-"""Logins: who gets in, how far, and that no order of requests breaks the machine."""
+"""iSCSI login: CHAP, stage transitions and arbitrary request sequences."""
 
 import pytest
 from hypothesis import given
@@ -58,7 +58,7 @@ def test_an_open_target_lets_anybody_in() -> None:
     assert said(step)["TargetPortalGroupTag"] == "1"
 
 
-def test_who_knows_the_secret_gets_in_and_is_shown_that_the_target_does_too() -> None:
+def test_mutual_chap_login_succeeds() -> None:
     machine = login(GUARDED)
     asked = challenged(machine)
     mine = ChapChallenge(9, b"0123456789abcdef")
@@ -80,7 +80,7 @@ def test_who_knows_the_secret_gets_in_and_is_shown_that_the_target_does_too() ->
     ],
     ids=["secret", "name", "reflected", "silent"],
 )
-def test_nobody_else_gets_in(proof: object) -> None:
+def test_invalid_chap_response_fails_authentication(proof: object) -> None:
     assert callable(proof)
     machine = login(GUARDED)
     asked = read_challenge(challenged(machine))
@@ -91,7 +91,7 @@ def test_nobody_else_gets_in(proof: object) -> None:
 
 
 @pytest.mark.parametrize("pairs", [[*WHO, ("AuthMethod", "None")], [*WHO, ("AuthMethod", "KRB5")]])
-def test_chap_cannot_be_talked_away(pairs: Pairs) -> None:
+def test_login_without_chap_auth_method_fails(pairs: Pairs) -> None:
     step = login(GUARDED).step(request(0, 1, pairs))
 
     assert step.response.status == LoginStatus.AUTHENTICATION_FAILED
@@ -125,17 +125,17 @@ def test_a_refusal_names_its_reason(pairs: Pairs, status: LoginStatus) -> None:
 
 
 @pytest.mark.parametrize(("csg", "nsg"), [(1, 1), (1, 0), (1, 2), (0, 0), (2, 3), (3, 3)])
-def test_there_is_no_way_but_forward(csg: int, nsg: int) -> None:
+def test_invalid_stage_transition_fails_login(csg: int, nsg: int) -> None:
     assert login(OPEN).step(request(csg, nsg, WHO)).failure
 
 
-def test_a_version_that_nobody_speaks_is_refused() -> None:
+def test_unsupported_version_is_refused() -> None:
     step = login(OPEN).step(request(1, 3, WHO, version_min=1))
 
     assert step.response.status == LoginStatus.UNSUPPORTED_VERSION
 
 
-def test_a_text_may_come_in_parts() -> None:
+def test_login_text_may_span_multiple_pdus() -> None:
     machine = login(OPEN)
     text = write_text(WHO)
 

@@ -5,7 +5,7 @@ import pytest
 from san.nexus import Nexus, parse_nexus
 
 
-def test_a_nexus_is_found_again_by_its_port() -> None:
+def test_nexus_round_trips_through_transport_id() -> None:
     nexus = Nexus("iqn.2026-11.lab:n1,i,0x", "00023d00000a", 2)
 
     assert parse_nexus(nexus.transport_id, 2) == nexus
@@ -13,5 +13,5 @@ def test_a_nexus_is_found_again_by_its_port() -> None:
 
 
 @pytest.mark.parametrize("port", ["", "iqn.x", "iqn.x,i,0x1", ",i,0x000000000001"])
-def test_other_words_name_no_port(port: str) -> None:
+def test_malformed_transport_id_is_rejected(port: str) -> None:
     assert parse_nexus(port, 1) is None

@@ -15,7 +15,7 @@ A = Nexus("iqn.2026-11.lab:n1", "00023d000001")
 WHOLE = ReservationRecord(4, True, ((A, 7),), A, Kind.WRITE_REGISTRANTS)
 
 
-def test_a_record_survives() -> None:
+def test_record_round_trips() -> None:
     for record in (WHOLE, ReservationRecord(), ReservationRecord(2, True, ((A, 1),))):
         assert read_record(write_record(record)) == record
 
@@ -34,7 +34,7 @@ def test_a_record_survives() -> None:
     ],
     ids=repr,
 )
-def test_a_record_that_makes_no_sense_is_refused(change: dict[str, Any]) -> None:
+def test_inconsistent_record_is_refused(change: dict[str, Any]) -> None:
     with pytest.raises(BadRecord):
         read_record(write_record(WHOLE) | change)
 

@@ -1,4 +1,4 @@
-"""Sessions: how they are taken over, left, kept alive, and asked where the target is."""
+"""Sessions: reinstatement, logout, keepalive and discovery."""
 
 from protocol.iscsi.requests import NO_TAG, LogoutRequest, NopOut, TextRequest
 from protocol.iscsi.responses import LoginResponse, LogoutResponse, NopIn, TextResponse
@@ -7,7 +7,7 @@ from san.events import ConnectionLost, Tick
 from tests.san.drill import BLOCK, PORTAL, Drill, Initiator
 
 
-def test_a_session_is_taken_over_when_nothing_of_the_old_one_goes_on() -> None:
+def test_session_reinstatement_waits_for_tasks_of_old_session() -> None:
     drill = Drill()
     old = drill.initiator(1, session=9)
     old.write(0, b"o" * BLOCK)
@@ -24,7 +24,7 @@ def test_a_session_is_taken_over_when_nothing_of_the_old_one_goes_on() -> None:
     assert drill.take(1) == []
 
 
-def test_tasks_of_a_connection_that_is_gone_are_waited_for_as_well() -> None:
+def test_relogin_waits_for_tasks_of_lost_connection() -> None:
     drill = Drill()
     old = drill.initiator(1, session=9)
     old.write(0, b"o" * BLOCK)
@@ -37,7 +37,7 @@ def test_tasks_of_a_connection_that_is_gone_are_waited_for_as_well() -> None:
     assert len(drill.take(2)) == 1
 
 
-def test_another_session_of_the_same_initiator_takes_nothing_over() -> None:
+def test_session_with_other_isid_does_not_replace_existing_one() -> None:
     drill = Drill()
     drill.initiator(1)
 
@@ -59,7 +59,7 @@ def test_a_logout_is_answered_after_the_tasks() -> None:
     assert 1 in drill.closed
 
 
-def test_an_idle_initiator_is_pinged_and_a_dead_one_is_let_go() -> None:
+def test_idle_initiator_is_pinged_and_closed_on_ping_timeout() -> None:
     drill = Drill()
     drill.initiator(1)
     drill.now += 11
@@ -78,7 +78,7 @@ def test_an_idle_initiator_is_pinged_and_a_dead_one_is_let_go() -> None:
     assert drill.closed[1] == "the initiator did not answer a ping"
 
 
-def test_who_asks_is_told_where_the_target_is() -> None:
+def test_send_targets_returns_target_name_and_address() -> None:
     drill = Drill()
     drill.open(1)
     asker = Initiator(drill, 1, bytes(6))
@@ -96,7 +96,7 @@ def test_who_asks_is_told_where_the_target_is() -> None:
     ]
 
 
-def test_a_login_that_never_ends_is_cut() -> None:
+def test_incomplete_login_times_out() -> None:
     drill = Drill()
     drill.open(1)
     drill.now += 16

@@ -1,4 +1,4 @@
-"""All units behind one door, and the numbers that have none."""
+"""Dispatch of commands to logical units, including LUNs that have no unit."""
 
 import pytest
 
@@ -32,21 +32,21 @@ def data(outcome: CommandResult | Work) -> bytes:
     return bytes(outcome.data)
 
 
-def test_all_units_are_reported_under_any_number(units: Units) -> None:
+def test_report_luns_lists_all_units_on_any_lun(units: Units) -> None:
     for lun in (0, 7):
         assert read_luns(data(units.execute(A, lun, ReportLuns()))) == (0, 3)
     assert read_luns(data(units.execute(A, 0, ReportLuns(select=1)))) == ()
     assert code(units.execute(A, 0, ReportLuns(select=9))) == 0x2400
 
 
-def test_a_number_without_a_unit_says_that_there_is_none(units: Units) -> None:
+def test_unmapped_lun_reports_lun_not_supported(units: Units) -> None:
     assert data(units.execute(A, 7, Inquiry()))[0] == 0x7F
     assert code(units.admit(A, 7, Read(0, 1))) == 0x2500
     assert read_sense(data(units.execute(A, 7, RequestSense()))).code == 0x2500
     assert units.block_bytes(7) == 0
 
 
-def test_each_unit_tells_a_new_nexus_that_it_was_switched_on(units: Units) -> None:
+def test_each_unit_reports_power_on_attention_to_new_nexus(units: Units) -> None:
     units.on_login(A)
 
     assert code(units.execute(A, 0, TestUnitReady())) == 0x2900
@@ -54,7 +54,7 @@ def test_each_unit_tells_a_new_nexus_that_it_was_switched_on(units: Units) -> No
     assert code(units.execute(A, 3, TestUnitReady())) == 0x2900
 
 
-def test_who_comes_back_is_told_that_it_was_away(units: Units) -> None:
+def test_relogin_reports_nexus_loss_attention(units: Units) -> None:
     units.on_login(A)
     units.execute(A, 0, TestUnitReady())
 
@@ -63,7 +63,7 @@ def test_who_comes_back_is_told_that_it_was_away(units: Units) -> None:
     assert code(units.execute(A, 0, TestUnitReady())) == 0x2907
 
 
-def test_a_reset_is_told_to_everybody(units: Units) -> None:
+def test_lun_reset_attention_is_reported_to_every_nexus(units: Units) -> None:
     for nexus in (A, B):
         units.on_login(nexus)
         units.execute(nexus, 0, TestUnitReady())

@@ -1,4 +1,4 @@
-"""These tests run on the jumping loop themselves: tests/conftest.py hands it out."""
+"""The virtual-time event loop. These tests run on it; tests/conftest.py provides it."""
 
 import asyncio
 import socket
@@ -31,7 +31,7 @@ async def test_timers_fire_in_the_order_of_their_deadlines() -> None:
     assert fired == [5, 30, 60, 900, 3600]
 
 
-async def test_a_deadline_is_met_to_the_millisecond() -> None:
+async def test_timeout_fires_at_its_virtual_deadline() -> None:
     loop = asyncio.get_running_loop()
     began = loop.time()
 
@@ -42,7 +42,7 @@ async def test_a_deadline_is_met_to_the_millisecond() -> None:
     assert loop.time() - began == pytest.approx(1800, abs=0.1)
 
 
-async def test_bytes_that_are_there_come_before_a_jump() -> None:
+async def test_ready_io_is_handled_before_time_advances() -> None:
     loop = asyncio.get_running_loop()
     left, right = socket.socketpair()
     with left, right:
@@ -57,7 +57,7 @@ async def test_bytes_that_are_there_come_before_a_jump() -> None:
         assert loop.time() - began < 1
 
 
-def test_patience_waits_for_bytes_before_it_jumps() -> None:
+def test_selector_waits_for_io_briefly_before_advancing_time() -> None:
     with JumpingSelector(patience_s=0.001) as selector:
         began = time.monotonic()
 
@@ -67,7 +67,7 @@ def test_patience_waits_for_bytes_before_it_jumps() -> None:
         assert selector.skipped_s == pytest.approx(60 - 0.001)
 
 
-def test_a_ready_file_moves_no_clock() -> None:
+def test_ready_descriptor_does_not_advance_the_clock() -> None:
     left, right = socket.socketpair()
     with left, right, JumpingSelector() as selector:
         selector.register(right, 1)
@@ -77,13 +77,13 @@ def test_a_ready_file_moves_no_clock() -> None:
         assert selector.skipped_s == 0
 
 
-def test_a_timeout_of_the_past_does_not_turn_the_clock_back() -> None:
+def test_negative_timeout_does_not_turn_the_clock_back() -> None:
     with JumpingSelector() as selector:
         assert selector.select(-5) == []
         assert selector.skipped_s == 0
 
 
-def test_every_loop_has_a_clock_of_its_own() -> None:
+def test_each_loop_has_an_independent_clock() -> None:
     first, second = VirtualTimeLoop(), VirtualTimeLoop()
     try:
         first.run_until_complete(asyncio.sleep(600))

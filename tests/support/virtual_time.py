@@ -27,7 +27,7 @@ class JumpingSelector(selectors.DefaultSelector):
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """For tests of drivers: `asyncio.sleep(3600)` takes no time, and nothing changes its turn."""
+    """An event loop on which `asyncio.sleep(3600)` takes no time and ordering is kept."""
 
     def __init__(self, patience_s: float = 0.0) -> None:
         self._jumping = JumpingSelector(patience_s)

@@ -1,4 +1,4 @@
-"""Whole forecasts: the table of a 4 GiB VM on a wire of 1 Gbit/s, and bounds that hold."""
+"""End-to-end predictions: a reference table (4 GiB VM, 1 Gbit/s link) and error bounds."""
 
 from dataclasses import replace
 
@@ -62,7 +62,7 @@ TABLE = {
 
 
 @pytest.mark.parametrize("rate_mb_per_s", TABLE)
-def test_the_table_of_a_vm_of_4_gib_comes_out(rate_mb_per_s: int) -> None:
+def test_prediction_matches_reference_table_for_4_gib_vm(rate_mb_per_s: int) -> None:
     rounds, total_s, blackout_s = TABLE[rate_mb_per_s]
 
     told = foretold(rate_mb_per_s * MB)
@@ -81,7 +81,7 @@ def test_every_figure_lies_within_its_bounds(policy: str, rate_mb_per_s: int) ->
         assert figure.least <= figure.likely <= figure.most <= figure.limit
 
 
-def test_the_limits_follow_from_the_rounds_that_the_policy_makes() -> None:
+def test_worst_case_limits_follow_from_policy_round_limit() -> None:
     told = foretold(200 * MB, "2008r2")
 
     assert told.rounds.limit == 11
@@ -89,7 +89,7 @@ def test_the_limits_follow_from_the_rounds_that_the_policy_makes() -> None:
     assert told.total_s.likely <= told.total_s.limit < 11.1 * PAGES * PAGE_BYTES / (117 * MB)
 
 
-def test_pages_left_for_later_make_it_shorter() -> None:
+def test_peek_marking_reduces_predicted_bytes_and_blackout() -> None:
     at_start, left = (
         foretold(200 * MB, marking=marking) for marking in (Marking.ROUND, Marking.PEEK)
     )
@@ -98,21 +98,21 @@ def test_pages_left_for_later_make_it_shorter() -> None:
     assert left.blackout_s.likely < at_start.blackout_s.likely
 
 
-def test_a_throttled_guest_converges_where_a_free_one_does_not() -> None:
+def test_auto_converge_is_predicted_to_converge_where_downtime_policy_does_not() -> None:
     assert not foretold(200 * MB, "downtime").ends_by_itself
     throttled = foretold(200 * MB, "auto-converge")
     assert throttled.ends_by_itself
     assert throttled.blackout_s.likely < 0.35
 
 
-def test_after_post_copy_the_pages_that_are_left_do_not_count_as_blackout() -> None:
+def test_postcopy_remaining_pages_do_not_count_as_blackout() -> None:
     told = foretold(200 * MB, "post-copy")
 
     assert told.blackout_s.likely == pytest.approx(0.02)
     assert told.wire_bytes.likely > PAGES * PAGE_BYTES
 
 
-def test_zero_pages_and_compression_shorten_it() -> None:
+def test_zero_pages_and_compression_reduce_predicted_time() -> None:
     seen = Seen((), PAGES, MigrationOptions(compress=Compress.ZSTD))
     policy = BUILT_IN.find("2008r2")
 
@@ -134,7 +134,7 @@ def by_2008r2(
     return predict(sample(rate_mb_per_s * MB), ways, "2008r2", policy, seen)
 
 
-def test_pages_that_the_target_has_do_not_travel_in_the_first_round() -> None:
+def test_pages_cached_on_target_reduce_predicted_bytes_and_time() -> None:
     known = with_savings(kept_share=Spread(0.9, 0.0, 0.95))
 
     plain, told = by_2008r2(way()), by_2008r2(known)
@@ -160,7 +160,7 @@ def test_deltas_shrink_every_round_but_the_first() -> None:
     assert told.wire_bytes.most >= plain.wire_bytes.likely
 
 
-def test_packing_is_as_good_as_it_was_rather_than_as_a_few_pages_say() -> None:
+def test_historical_compression_ratio_overrides_sampled_ratio() -> None:
     known = with_savings(packed_share=Spread(0.25, 0.2, 0.3))
 
     told = by_2008r2(known, travel=MigrationOptions(compress=Compress.ZSTD))
@@ -170,7 +170,7 @@ def test_packing_is_as_good_as_it_was_rather_than_as_a_few_pages_say() -> None:
     assert told.wire_bytes.most > 0.3 * PAGES * PAGE_BYTES
 
 
-def test_a_page_that_need_not_travel_is_looked_at_all_the_same() -> None:
+def test_cached_pages_still_cost_per_page_time() -> None:
     look_s = Spread(1e-5, 1e-5, 1e-5)
 
     told = by_2008r2(with_savings(kept_share=Spread(1.0, 1.0, 1.0), page_s=look_s))
@@ -189,7 +189,7 @@ def test_bounds_hold_with_savings_too() -> None:
             assert figure.least <= figure.likely <= figure.most <= figure.limit
 
 
-def test_compressing_too_slowly_for_the_wire_is_reckoned_with() -> None:
+def test_slow_compression_limits_predicted_throughput() -> None:
     seen = Seen((), PAGES, MigrationOptions(compress=Compress.ZSTD))
     slow = sample(MB, packed_share=0.5, packed_bytes_per_s=20.0 * MB)
 
@@ -198,7 +198,7 @@ def test_compressing_too_slowly_for_the_wire_is_reckoned_with() -> None:
     assert told.total_s.likely == pytest.approx(PAGES * PAGE_BYTES / (20 * MB), rel=0.05)
 
 
-def test_a_rate_limit_counts() -> None:
+def test_rate_limit_caps_predicted_throughput() -> None:
     seen = Seen((), PAGES, MigrationOptions(rate_bytes_per_s=50 * MB))
 
     told = predict(sample(MB), way(), "2008r2", BUILT_IN.find("2008r2"), seen)
@@ -213,6 +213,6 @@ class Broken(Policy):
         return Another("")
 
 
-def test_a_policy_that_breaks_is_refused() -> None:
+def test_prediction_with_failing_policy_is_refused() -> None:
     with pytest.raises(Refused, match="broken"):
         predict(sample(MB), way(), "broken", Broken(), Seen((), PAGES))

@@ -1,4 +1,4 @@
-"""Passes in numbers against the same passes page by page, and against the plateau of the field."""
+"""The analytic round model against a page-level simulation and known steady states."""
 
 import math
 
@@ -33,7 +33,7 @@ def foretold(guest: Guest, marking: Marking, rounds: int) -> list[tuple[int, int
 
 @pytest.mark.parametrize("marking", Marking)
 @pytest.mark.parametrize("name", GUESTS)
-def test_the_passes_are_those_of_a_migration_page_by_page(name: str, marking: Marking) -> None:
+def test_modelled_rounds_match_page_level_simulation(name: str, marking: Marking) -> None:
     guest = GUESTS[name]
     runs = [passes(guest, MEMORY_PAGES, 1 / PAGES_PER_S, marking, 6, seed) for seed in range(3)]
     real = np.mean([[(sent, dirty) for sent, _, dirty in run] for run in runs], axis=0)
@@ -49,7 +49,7 @@ def test_the_passes_are_those_of_a_migration_page_by_page(name: str, marking: Ma
 
 
 def plateau(ratio: float, marking: Marking) -> float:
-    """The share of a set written at random that is left after many passes, at `ratio` = D / R."""
+    """Dirty fraction of a random working set at steady state, for `ratio` = D / R."""
     set_pages = 4000
     guest = Random(((set_pages, ratio * PAGES_PER_S),))
     return foretold(guest, marking, 60)[-1][1] / set_pages
@@ -60,18 +60,18 @@ WHEN_SENT = {1.2: 0.167, 1.5: 0.333, 2.0: 0.500, 3.0: 0.667, 5.0: 0.800}
 
 
 @pytest.mark.parametrize("ratio", ROUND_START)
-def test_marks_taken_at_the_start_leave_what_solves_x_is_1_minus_exp(ratio: float) -> None:
+def test_round_marking_steady_state_matches_exponential_fixed_point(ratio: float) -> None:
     assert plateau(ratio, Marking.ROUND) == pytest.approx(ROUND_START[ratio], abs=0.03)
 
 
 @pytest.mark.parametrize("ratio", WHEN_SENT)
-def test_marks_cleared_when_sent_leave_1_minus_1_by_the_ratio(ratio: float) -> None:
+def test_sent_marking_steady_state_is_one_minus_inverse_ratio(ratio: float) -> None:
     assert plateau(ratio, Marking.SENT) == pytest.approx(WHEN_SENT[ratio], abs=0.03)
     assert WHEN_SENT[ratio] == pytest.approx(1 - 1 / ratio, abs=0.001)
 
 
 @pytest.mark.parametrize("ratio", [1.5, 2.0, 3.0, 5.0])
-def test_leaving_out_what_was_written_again_leaves_what_the_root_of_the_ratio_would(
+def test_peek_marking_steady_state_matches_round_marking_at_sqrt_ratio(
     ratio: float,
 ) -> None:
     """Of x pages (1 - exp(-rT)) / rT travel, so rT = sqrt(ratio) x where all travel otherwise."""
@@ -82,7 +82,7 @@ def test_leaving_out_what_was_written_again_leaves_what_the_root_of_the_ratio_wo
     assert plateau(ratio, Marking.PEEK) == pytest.approx(x, abs=0.03)
 
 
-def test_zero_pages_take_no_time_and_only_once() -> None:
+def test_zero_pages_are_free_in_first_round_only() -> None:
     curve = WorkingSetCurve.fit(windows(GUESTS["calm"]), MEMORY_PAGES)
     half = Load(MEMORY_PAGES, MEMORY_PAGES // 2, 1.0, Marking.ROUND)
     dirt = DirtyModel(half, curve)
@@ -93,7 +93,7 @@ def test_zero_pages_take_no_time_and_only_once() -> None:
     assert (first.zero_pages, second.zero_pages) == (MEMORY_PAGES // 2, 0)
 
 
-def test_a_throttled_guest_writes_as_slowly_as_it_runs() -> None:
+def test_throttle_scales_dirty_rate() -> None:
     curve = WorkingSetCurve.fit(windows(GUESTS["uniform"]), MEMORY_PAGES)
     free = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
     slow = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
@@ -105,7 +105,7 @@ def test_a_throttled_guest_writes_as_slowly_as_it_runs() -> None:
     assert slowly.throttle == 0.9
 
 
-def test_a_policy_of_rounds_is_followed_to_its_last_round() -> None:
+def test_simulation_stops_at_policy_round_limit() -> None:
     curve = WorkingSetCurve.fit(windows(GUESTS["hot and cold"]), MEMORY_PAGES)
     load = Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND)
 
@@ -116,7 +116,7 @@ def test_a_policy_of_rounds_is_followed_to_its_last_round() -> None:
     assert played.rounds[-1].dirty_pages_at_end == 0
 
 
-def test_a_policy_without_an_end_is_ended_by_the_bound_and_says_so() -> None:
+def test_non_converging_policy_is_stopped_at_round_bound() -> None:
     curve = WorkingSetCurve.fit(windows(Random(((4000, 20_000.0),))), MEMORY_PAGES)
     load = Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND)
 
@@ -128,7 +128,7 @@ def test_a_policy_without_an_end_is_ended_by_the_bound_and_says_so() -> None:
     assert len(played.rounds) == 21
 
 
-def test_a_rate_that_the_policy_asks_for_is_kept() -> None:
+def test_round_duration_follows_policy_rate_limit() -> None:
     curve = WorkingSetCurve.fit(windows(GUESTS["calm"]), MEMORY_PAGES)
     dirt = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
 
@@ -138,10 +138,10 @@ def test_a_rate_that_the_policy_asks_for_is_kept() -> None:
 
 
 @pytest.mark.parametrize("marking", [Marking.PEEK, Marking.SENT])
-def test_pages_that_have_their_turn_early_are_written_again_only_afterwards(
+def test_working_set_position_affects_skipped_and_redirtied_pages(
     marking: Marking,
 ) -> None:
-    """A set at the lower end of the memory is sent before it is written, one at its end after."""
+    """A working set at low addresses is sent before it is written, a high one after."""
     curve = WorkingSetCurve.fit(windows(GUESTS["uniform"]), MEMORY_PAGES)
     low, high = (0.01, 0.05, 0.1), (0.9, 0.95, 0.99)
     early, late = (

@@ -1,4 +1,4 @@
-"""When a guest is looked at, and what its windows come to."""
+"""Dirty-scan schedule and aggregation of scans into sampling windows."""
 
 import numpy as np
 import pytest
@@ -13,27 +13,27 @@ def pages(count: int, first: int = 0) -> Runs:
     return runs_from_numbers(np.arange(first, first + count))
 
 
-def test_a_long_pass_comes_early_and_short_ones_are_several() -> None:
+def test_schedule_has_early_long_pass_and_several_short_ones() -> None:
     assert list(pass_durations_s(1.0)) == [0.1, 1.0, 0.1, 0.1, 0.1, 1.0]
     assert list(pass_durations_s(0.05)) == [0.05] * 4
 
 
 @pytest.mark.parametrize("until_s", [0.001, 0.05, 0.1, 1.0, 7.0])
-def test_moments_ascend_and_the_last_is_the_end(until_s: float) -> None:
+def test_scan_times_increase_and_end_at_deadline(until_s: float) -> None:
     moments = scan_times_s(until_s)
 
     assert list(moments) == sorted(set(moments))
     assert moments[-1] == until_s
 
 
-def test_a_watch_that_is_ended_looks_once_more_unless_it_has_just_looked() -> None:
-    """The moments lie so far apart that half of a short watch would be lost."""
+def test_final_scan_is_useful_unless_last_scan_was_recent() -> None:
+    """Scans are so far apart that a short sampling run would lose half its data."""
     assert is_final_scan_useful(0.02, last_scan_s=0.01)
     assert is_final_scan_useful(0.02, last_scan_s=0.0)
     assert not is_final_scan_useful(0.011, last_scan_s=0.01)
 
 
-def test_a_window_is_the_mean_of_its_looks_and_its_bounds_hold_all_of_them() -> None:
+def test_window_is_mean_of_scans_and_bounds_cover_all_scans() -> None:
     looks = ScanResults()
     looks.add(0.1, 0.1, pages(10))
     looks.add(0.1, 0.2, pages(40))
@@ -46,7 +46,7 @@ def test_a_window_is_the_mean_of_its_looks_and_its_bounds_hold_all_of_them() -> 
     assert window.pages.most == pytest.approx(200 * 0.15 * (1 + SAMPLE_ERROR))
 
 
-def test_the_places_are_those_of_the_longest_pass() -> None:
+def test_write_positions_come_from_longest_pass() -> None:
     looks = ScanResults()
     assert looks.write_positions(100) == UNIFORM_POSITIONS
     looks.add(1.0, 1.0, pages(10, first=90))

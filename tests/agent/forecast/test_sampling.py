@@ -1,4 +1,4 @@
-"""What a node makes of the question what a guest writes."""
+"""How the agent core handles a request to sample a guest's writes."""
 
 from dataclasses import replace
 
@@ -32,7 +32,7 @@ def refusal(core: AgentCore, asked: messages.SampleWrites) -> str:
     return answer.reason
 
 
-def test_a_guest_that_runs_is_watched_and_the_answer_told() -> None:
+def test_running_guest_is_sampled_and_forecast_is_sent() -> None:
     core = running(living())
 
     (watch,) = told(core, order())
@@ -43,7 +43,7 @@ def test_a_guest_that_runs_is_watched_and_the_answer_told() -> None:
     assert said([*core.handle(events.QueryAnswered(found), 1.0)]) == [found]
 
 
-def test_without_a_policy_there_is_a_forecast_by_each_and_else_by_the_one() -> None:
+def test_forecast_covers_all_policies_unless_one_is_named() -> None:
     core = running(living())
     (every,) = told(core, order())
     (one,) = told(core, order(policies=("clark",)))
@@ -56,7 +56,7 @@ def test_without_a_policy_there_is_a_forecast_by_each_and_else_by_the_one() -> N
     assert [told.policy for told in found[1].forecasts] == ["clark"]
 
 
-def test_what_was_cut_short_before_anything_was_seen_says_so() -> None:
+def test_sampling_interrupted_before_first_sample_reports_reason() -> None:
     (watch,) = told(running(living()), order())
     assert isinstance(watch, actions.SampleWrites)
 
@@ -68,13 +68,13 @@ def test_what_was_cut_short_before_anything_was_seen_says_so() -> None:
 @pytest.mark.parametrize(
     "fields", [{"vm": VmName("other")}, {"epoch": Epoch(2)}], ids=["unknown", "epoch"]
 )
-def test_a_vm_that_is_not_here_is_not_watched(fields: dict[str, object]) -> None:
+def test_sampling_is_refused_for_unknown_vm_or_epoch(fields: dict[str, object]) -> None:
     reason = refusal(running(living()), order(**fields))
 
     assert "is not on this node at epoch" in reason
 
 
-def test_a_guest_that_stands_still_is_not_watched() -> None:
+def test_sampling_is_refused_for_paused_guest() -> None:
     core = running(living())
     core.vms.vms[VM].holds = Hold.OPERATOR
 
@@ -83,7 +83,7 @@ def test_a_guest_that_stands_still_is_not_watched() -> None:
     )
 
 
-def test_a_migration_has_the_tracker_to_itself() -> None:
+def test_sampling_is_refused_during_migration() -> None:
     core = running(living())
     told(core, migrate(core))
 
@@ -91,9 +91,9 @@ def test_a_migration_has_the_tracker_to_itself() -> None:
 
 
 @pytest.mark.parametrize("longest_s", [0.0, -1.0, 31.0])
-def test_a_window_that_nobody_can_watch_is_refused(longest_s: float) -> None:
+def test_invalid_sampling_window_is_refused(longest_s: float) -> None:
     assert "Invalid sampling window" in refusal(running(living()), order(longest_s=longest_s))
 
 
-def test_a_policy_that_the_node_has_not_is_refused() -> None:
+def test_sampling_with_unknown_policy_is_refused() -> None:
     assert "no migration policy 'wish'" in refusal(running(living()), order(policies=("wish",)))

@@ -16,7 +16,7 @@ SWEEP = Sweep(4000, 2000.0)
 
 @pytest.mark.parametrize("guest", [UNIFORM, HOT_AND_COLD, THREE, SWEEP])
 @pytest.mark.parametrize("seconds", [0.0005, 0.002, 0.02, 0.06, 0.2, 0.5, 0.9])
-def test_between_the_windows_the_curve_is_that_of_the_guest(guest: Guest, seconds: float) -> None:
+def test_curve_interpolates_working_set_between_windows(guest: Guest, seconds: float) -> None:
     curve = WorkingSetCurve.fit(windows(guest), MEMORY_PAGES)
 
     assert curve.pages_in(seconds) == pytest.approx(guest.unique(seconds), rel=0.06, abs=2)
@@ -24,16 +24,14 @@ def test_between_the_windows_the_curve_is_that_of_the_guest(guest: Guest, second
 
 @pytest.mark.parametrize("guest", [UNIFORM, HOT_AND_COLD])
 @pytest.mark.parametrize("seconds", [2.0, 5.0, 20.0])
-def test_behind_the_windows_it_goes_on_as_the_classes_of_pages_do(
-    guest: Guest, seconds: float
-) -> None:
+def test_curve_extrapolates_working_set_beyond_last_window(guest: Guest, seconds: float) -> None:
     curve = WorkingSetCurve.fit(windows(guest), MEMORY_PAGES)
 
     assert curve.pages_in(seconds) == pytest.approx(guest.unique(seconds), rel=0.12)
 
 
 @pytest.mark.parametrize("guest", [UNIFORM, HOT_AND_COLD, THREE, Sweep(4000, 6000.0)])
-def test_the_bounds_hold_the_guest_at_every_time(guest: Guest) -> None:
+def test_curve_bounds_contain_true_working_set(guest: Guest) -> None:
     seen = windows(guest)
     least, most = (WorkingSetCurve.fit(seen, MEMORY_PAGES, which) for which in ("least", "most"))
 
@@ -49,7 +47,7 @@ def test_the_bounds_hold_the_guest_at_every_time(guest: Guest) -> None:
     )
 )
 @example([(0.5, 2886), (2.25, 12944), (3.0, 17160), (4.0, 0)])
-def test_whatever_was_seen_the_curve_never_falls_nor_grows_faster_nor_passes_the_memory(
+def test_curve_is_monotonic_concave_and_bounded_by_memory_size(
     seen: list[tuple[float, int]],
 ) -> None:
     looks = tuple(Window(at, Spread(pages, pages, pages)) for at, pages in seen)
@@ -80,7 +78,7 @@ def window(seconds: float, pages: float) -> Window:
     return Window(seconds, Spread(pages, pages, pages))
 
 
-def test_what_was_known_before_goes_on_where_there_was_no_time_to_look() -> None:
+def test_merge_extends_short_sample_with_scaled_history() -> None:
     known = windows(UNIFORM, (0.1, 1.0, 5.0))
     half_as_busy = Random(((4000, 2400.0),))
     seen = windows(half_as_busy, (0.01, 0.1))
@@ -94,13 +92,13 @@ def test_what_was_known_before_goes_on_where_there_was_no_time_to_look() -> None
 
 
 @pytest.mark.parametrize("pages", [0.0, 10.0, 5000.0])
-def test_a_guest_that_does_something_else_now_is_not_known_any_more(pages: float) -> None:
+def test_merge_drops_history_when_workload_changed(pages: float) -> None:
     seen = (window(0.1, pages),)
 
     assert merge_windows(seen, windows(UNIFORM, (0.1, 5.0))) == seen
 
 
-def test_what_is_seen_now_counts_more_than_what_was_known() -> None:
+def test_merge_prefers_current_sample_over_history() -> None:
     seen = windows(UNIFORM, (0.1, 1.0))
 
     assert merge_windows(seen, windows(UNIFORM, (0.1, 0.9))) == seen

@@ -1,6 +1,4 @@
-"""Guests as they write, page by page, and migrations of them page by page: what forecasts are held
-against.
-"""
+"""Page-level models of guest writes and pre-copy: the reference for forecast tests."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -18,7 +16,7 @@ Pages = npt.NDArray[np.int64]
 
 @dataclass(frozen=True)
 class Random:
-    """Classes of pages, each written at random: (pages, writes a second of all of them)."""
+    """Page classes written at random: (pages, total writes per second) for each."""
 
     classes: tuple[tuple[int, float], ...]
 
@@ -36,7 +34,7 @@ class Random:
 
 @dataclass(frozen=True)
 class Sweep:
-    """Page after page, over and over."""
+    """Writes pages sequentially in a loop."""
 
     pages: int
     rate: float

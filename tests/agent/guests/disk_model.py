@@ -1,6 +1,4 @@
-"""A disk that does what disks may do: answer in any order, and lose or tear at a crash whatever
-was not said to be stable.
-"""
+"""A model disk that reorders requests and loses or tears unflushed writes in a crash."""
 
 import random
 
@@ -23,7 +21,7 @@ class ModelDisk:
         self._random = random.Random(seed)
 
     def serve(self, memory: Pages, at_most: int = 100) -> int:
-        """Answer some of what the guest has asked for, in any order."""
+        """Complete up to `at_most` pending requests in random order."""
         queue = DiskQueue(memory)
         asked = list(queue.pending())
         self._random.shuffle(asked)
@@ -59,7 +57,7 @@ class ModelDisk:
             self._unsafe.append((request.offset, data))
 
     def crash(self, memory: Pages) -> None:
-        """What was asked for and never answered, too, may be there, or half of it, or not."""
+        """Lose, tear or keep each unflushed write, including those still pending."""
         queue = DiskQueue(memory)
         for request in queue.pending():
             if request.op in (DiskOp.WRITE, DiskOp.WRITE_THROUGH):
@@ -75,7 +73,7 @@ class ModelDisk:
 
 
 def settled(guest: Guest, disk: ModelDisk, memory: Pages) -> None:
-    """The guest has found out what its disk holds."""
+    """Run the guest until it has finished recovery from its disk."""
     for _ in range(100_000):
         guest.step(0)
         if not disk.serve(memory) and int(memory[0, 3]) == 3:

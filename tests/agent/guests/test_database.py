@@ -25,7 +25,7 @@ def booted(disk: ModelDisk, seed: int = 9) -> tuple[Guest, Pages]:
 
 
 def versions(disk: ModelDisk) -> dict[int, int]:
-    """The newest whole image of each page, in the table or in the log."""
+    """Return each page's newest intact version, from the table or the log."""
     newest: dict[int, int] = {}
     for block in np.frombuffer(bytes(disk.content), np.uint8).reshape(-1, 4096):
         if (found := parse_block(block, RECORD)) is not None:
@@ -75,7 +75,7 @@ def test_no_acknowledged_write_is_lost_wherever_the_database_crashes(
         assert all(kept.get(page, 0) >= version for page, version in acked.items())
 
 
-def test_an_old_page_on_the_disk_is_seen() -> None:
+def test_lost_page_write_is_detected() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
     for _ in range(100):
@@ -92,7 +92,7 @@ def test_an_old_page_on_the_disk_is_seen() -> None:
             disk.serve(memory)
 
 
-def test_a_torn_page_that_the_log_does_not_have_is_no_page_to_go_on_with() -> None:
+def test_torn_page_missing_from_log_fails_recovery() -> None:
     disk = ModelDisk(DISK_BYTES)
     disk.content[(LOG_BLOCKS + 3) * 4096] = 1
 
@@ -100,7 +100,7 @@ def test_a_torn_page_that_the_log_does_not_have_is_no_page_to_go_on_with() -> No
         booted(disk)
 
 
-def test_the_set_is_how_large_the_table_is() -> None:
+def test_set_bytes_determines_table_size() -> None:
     memory = np.zeros((256, 512), np.uint64)
     guest = create_guest(Workload("database", set_bytes=3 * 4096), memory, None, DISK_BYTES)
 

@@ -1,4 +1,4 @@
-"""Which pages a guest writes is the law that its name says."""
+"""Each workload writes pages with the distribution that its name implies."""
 
 import numpy as np
 import pytest
@@ -11,7 +11,7 @@ SET = 1024
 
 
 def visits(name: str, writes: int, *, pages: int = SET + 1, set_pages: int = SET) -> list[int]:
-    """How often each page was written after so many writes of one page each step."""
+    """Return the write count of each page after `writes` single-page steps."""
     counts = np.zeros(pages, np.int64)
     for written in steps_of(name, writes, pages, set_pages):
         counts[written] += 1
@@ -33,7 +33,7 @@ def steps_of(name: str, writes: int, pages: int, set_pages: int) -> list[int]:
     return order
 
 
-def test_ranks_of_zipf_have_the_shares_of_the_law() -> None:
+def test_zipf_ranks_follow_zipf_distribution() -> None:
     weights = np.arange(1, 5001, dtype=np.float64) ** -ZIPF_EXPONENT
     wanted = np.cumsum(weights) / weights.sum()
     shares = (np.arange(400_000) + 0.5) / 400_000
@@ -54,7 +54,7 @@ def test_ranks_of_zipf_stay_within_a_small_set(pages: int) -> None:
     assert ranks.max() == pages - 1
 
 
-def test_a_zipf_guest_writes_few_pages_often_and_nearly_all_of_them_at_some_time() -> None:
+def test_zipf_workload_is_skewed_but_covers_most_pages() -> None:
     counts = sorted(visits("zipf", 20_000), reverse=True)
     weights = np.arange(1, SET + 1, dtype=np.float64) ** -ZIPF_EXPONENT
 
@@ -65,22 +65,22 @@ def test_a_zipf_guest_writes_few_pages_often_and_nearly_all_of_them_at_some_time
     assert sum(count > 0 for count in counts) > 0.9 * SET
 
 
-def test_pages_of_neighbouring_rank_do_not_lie_side_by_side() -> None:
+def test_zipf_hottest_pages_are_not_adjacent() -> None:
     counts = np.array(visits("zipf", 20_000))
     hottest = np.sort(np.argsort(counts)[-20:])
 
     assert np.diff(hottest).min() > 1
 
 
-def test_a_hot_and_cold_guest_writes_one_of_so_many_pages_outside_its_set() -> None:
+def test_hotcold_workload_writes_fixed_fraction_outside_hot_set() -> None:
     counts = visits("hotcold", 20_100, pages=SET + 1, set_pages=100)
 
     assert sum(counts[100:]) == pytest.approx(20_100 / COLD_ONE_IN, rel=0.25)
     assert min(counts[:100]) > 100
 
 
-def test_a_collected_heap_grows_in_steps_falls_and_grows_again() -> None:
-    """The young eighth is swept over and over; behind the live quarter the old ones grow."""
+def test_gc_workload_heap_grows_and_shrinks_cyclically() -> None:
+    """The young eighth is swept repeatedly; the old space grows past its live quarter."""
     pages = 256
     order = steps_of("gc", 4000, pages + 1, pages)
     young, old = pages // 8, pages - pages // 8
@@ -100,7 +100,7 @@ def test_a_collected_heap_grows_in_steps_falls_and_grows_again() -> None:
     assert set(order) == set(range(1, pages + 1))
 
 
-def test_a_flushing_guest_is_quiet_on_few_pages_and_then_writes_each_once() -> None:
+def test_flush_workload_alternates_small_hot_set_and_full_sweep() -> None:
     order = steps_of("flush", 8 * SET, SET + 1, SET)
     quiet = QUIET_SETS * SET
 
@@ -110,7 +110,7 @@ def test_a_flushing_guest_is_quiet_on_few_pages_and_then_writes_each_once() -> N
     assert order[2 * quiet + SET :] == list(range(1, SET + 1))
 
 
-def test_a_record_is_the_same_64_bytes_of_its_page_however_often_it_is_written() -> None:
+def test_records_workload_rewrites_same_64_bytes_of_each_page() -> None:
     memory: Pages = np.zeros((SET + 1, 512), np.uint64)
     guest = create_guest(Workload("records"), memory)
     guest.boot(seed=5)

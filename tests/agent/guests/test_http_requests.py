@@ -28,7 +28,7 @@ KNOWN = RequestContext(
 
 
 class Socket:
-    """What an HTTP client reads an answer from."""
+    """A fake socket from which an HTTP client reads a response."""
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -38,7 +38,7 @@ class Socket:
 
 
 def heard(request: HttpRequest, method: str = "GET") -> tuple[HTTPResponse, bytes]:
-    """The answer as another HTTP implementation understands it."""
+    """Parse the response with an independent HTTP implementation."""
     response = HTTPResponse(Socket(request.respond(KNOWN)), method=method)  # type: ignore[arg-type]
     response.begin()
     return response, response.read()
@@ -52,7 +52,7 @@ def heard(request: HttpRequest, method: str = "GET") -> tuple[HTTPResponse, byte
     st.sampled_from([None, "keep-alive", "Close", "upgrade, close"]),
     st.binary(max_size=30),
 )
-def test_a_request_ends_where_its_parts_end_and_is_answered_by_what_it_asks(
+def test_parser_determines_request_length_status_and_keep_alive(
     method: str,
     target: str,
     fields: dict[str, str],
@@ -80,7 +80,7 @@ def test_a_request_ends_where_its_parts_end_and_is_answered_by_what_it_asks(
         max_size=12,
     ).map(b"".join)
 )
-def test_no_bytes_do_harm_and_pieces_do_not_matter(data: bytes) -> None:
+def test_parser_handles_arbitrary_bytes_independently_of_fragmentation(data: bytes) -> None:
     whole = parse_request(data)
     if whole is None:
         assert len(data) < REQUEST_BYTES_MAX
@@ -107,14 +107,14 @@ def test_no_bytes_do_harm_and_pieces_do_not_matter(data: bytes) -> None:
         (b"GET / HTTP/1.1\r\nHost: a\r\nX: " + b"x" * REQUEST_BYTES_MAX, 431),
     ],
 )
-def test_who_speaks_no_http_is_told_so_and_left(data: bytes, status: int) -> None:
+def test_malformed_request_gets_error_status_and_connection_close(data: bytes, status: int) -> None:
     request = parse_request(data)
     assert request is not None
     response, body = heard(request)
     assert (response.status, response.will_close, bool(body)) == (status, True, True)
 
 
-def test_the_page_tells_what_was_heard_of_this_client() -> None:
+def test_root_page_reports_epoch_and_client_totals() -> None:
     request = parse_request(GET)
     assert request is not None
     response, body = heard(request)
@@ -122,14 +122,14 @@ def test_the_page_tells_what_was_heard_of_this_client() -> None:
     assert json.loads(body) == {"epoch": 5, "requests": 3, "bytes": 90, "crc32": "000000ab"}
 
 
-def test_another_page_tells_which_processor_the_guest_was_given() -> None:
+def test_processor_page_reports_guest_cpu() -> None:
     request = parse_request(GET.replace(b"/ ", b"/processor ", 1))
     assert request is not None
     _, body = heard(request)
     assert json.loads(body) == {"name": "Xeon 5500", "features": list(DEFAULT_PROCESSOR.features)}
 
 
-def test_who_asks_for_the_head_gets_the_length_and_no_body() -> None:
+def test_head_response_has_content_length_and_no_body() -> None:
     request = parse_request(GET.replace(b"GET", b"HEAD"))
     assert request is not None
     assert request.respond(KNOWN).endswith(b"\r\n\r\n")
@@ -137,7 +137,7 @@ def test_who_asks_for_the_head_gets_the_length_and_no_body() -> None:
     assert int(response.headers["Content-Length"]) > 10
 
 
-def test_a_client_of_http_1_0_says_if_it_wants_to_stay() -> None:
+def test_http_1_0_closes_unless_keep_alive_is_requested() -> None:
     for words, is_last in ((b"", True), (b"Connection: Keep-Alive\r\n", False)):
         request = parse_request(b"GET / HTTP/1.0\r\n" + words + b"\r\n")
         assert request is not None

@@ -17,7 +17,7 @@ def pages(count: int) -> Pages:
 
 
 @given(CHANGES, st.integers(1, 3))
-def test_keys_are_a_dictionary_that_says_when_it_is_full(
+def test_store_matches_dict_and_rejects_writes_when_full(
     changes: list[tuple[bytes, bytes | None]], count: int
 ) -> None:
     memory, marks, right = pages(count), np.zeros(count, np.uint8), dict[bytes, bytes]()
@@ -38,7 +38,7 @@ def test_keys_are_a_dictionary_that_says_when_it_is_full(
     assert KeyValueStore(memory).get(b"nobody") is None
 
 
-def test_most_of_the_pages_is_taken_before_a_key_finds_no_room() -> None:
+def test_store_reaches_85_percent_utilisation_before_it_is_full() -> None:
     keys = KeyValueStore(pages(64))
     keys.clear()
     count = 0

@@ -3,7 +3,7 @@ import zlib
 from agent.guests.requests import ReceivedTotals
 
 
-def test_what_was_heard_is_counted_and_summed_in_its_order() -> None:
+def test_totals_count_requests_and_checksum_them_in_order() -> None:
     heard = ReceivedTotals().with_request(b"one").with_request(b"more")
     assert heard == ReceivedTotals(2, 7, zlib.crc32(b"onemore"))
     assert heard != ReceivedTotals().with_request(b"more").with_request(b"one")

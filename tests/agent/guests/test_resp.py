@@ -29,7 +29,7 @@ def asked(guest: RequestContext, *words: bytes) -> bytes:
 
 
 @given(st.lists(WORD, max_size=6), st.binary(max_size=30))
-def test_words_come_as_they_were_packed_and_not_before_their_end(
+def test_array_request_round_trips_and_prefixes_are_incomplete(
     words: list[bytes], behind: bytes
 ) -> None:
     data = packed(*words)
@@ -37,7 +37,7 @@ def test_words_come_as_they_were_packed_and_not_before_their_end(
     assert all(parse_request(data[:end]) is None for end in range(len(data)) if end)
 
 
-def test_a_line_is_a_request_as_people_type_it() -> None:
+def test_inline_command_is_parsed() -> None:
     assert parse_request(b"set  key value\r\nget") == RespRequest(16, (b"set", b"key", b"value"))
 
 
@@ -49,7 +49,7 @@ def test_a_line_is_a_request_as_people_type_it() -> None:
         max_size=12,
     ).map(b"".join)
 )
-def test_no_bytes_do_harm_and_pieces_do_not_matter(data: bytes) -> None:
+def test_parser_handles_arbitrary_bytes_independently_of_fragmentation(data: bytes) -> None:
     whole = parse_request(data)
     if whole is None:
         assert len(data) < REQUEST_BYTES_MAX
@@ -71,7 +71,7 @@ def test_no_bytes_do_harm_and_pieces_do_not_matter(data: bytes) -> None:
         max_size=20,
     )
 )
-def test_keys_answer_as_a_dictionary_would(
+def test_key_commands_match_dict_model(
     commands: list[tuple[bytes, bytes, bytes]],
 ) -> None:
     guest, right = known(), dict[bytes, bytes]()
@@ -110,11 +110,11 @@ def test_keys_answer_as_a_dictionary_would(
         ([], b""),
     ],
 )
-def test_every_command_has_one_answer(words: list[bytes], told: bytes) -> None:
+def test_command_returns_expected_reply(words: list[bytes], told: bytes) -> None:
     assert asked(known(), *words) == told
 
 
-def test_a_full_guest_says_so_and_keeps_what_it_has() -> None:
+def test_full_store_returns_oom_and_keeps_existing_keys() -> None:
     guest = known()
     assert asked(guest, b"SET", b"a", b"1" * 1900) == b"+OK\r\n"
     assert asked(guest, b"SET", b"b", b"2" * 1900) == b"+OK\r\n"
@@ -134,7 +134,7 @@ def test_a_full_guest_says_so_and_keeps_what_it_has() -> None:
         b"a" * 2048,
     ],
 )
-def test_who_speaks_another_language_is_told_so_and_left(data: bytes) -> None:
+def test_protocol_error_is_reported_and_closes_connection(data: bytes) -> None:
     request = parse_request(data)
     assert request is not None
     assert request.is_last

@@ -18,7 +18,7 @@ GET = b"GET / HTTP/1.1\r\nHost: web\r\n\r\n"
 
 
 class Room:
-    """Clients in a room with the guest: what they have said, and what they were told."""
+    """A fake network for the guest: queued client input and recorded replies."""
 
     def __init__(self) -> None:
         self.said: dict[int, deque[bytes]] = {}
@@ -70,7 +70,7 @@ def answer(lines: int, heard: bytes) -> bytes:
     return b"%d %d %08x\n" % (lines, len(heard), zlib.crc32(heard))
 
 
-def test_each_line_is_answered_with_all_that_was_heard_so_far(memory: Pages) -> None:
+def test_each_line_is_answered_with_running_totals(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
     room.speak(3, b"one\ntw", b"o\r\n")
@@ -80,7 +80,7 @@ def test_each_line_is_answered_with_all_that_was_heard_so_far(memory: Pages) -> 
     assert guest.steps == 2
 
 
-def test_another_guest_object_goes_on_in_the_same_pages(memory: Pages) -> None:
+def test_service_resumes_partial_line_from_copied_memory(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
     room.speak(0, b"here\nhalf a li")
@@ -93,9 +93,7 @@ def test_another_guest_object_goes_on_in_the_same_pages(memory: Pages) -> None:
 
 
 @pytest.mark.parametrize("cut", [1, 20, len(GET) - 1, len(GET) + 5])
-def test_a_request_that_is_cut_in_two_by_a_migration_is_heard_once_and_whole(
-    memory: Pages, cut: int
-) -> None:
+def test_request_split_by_migration_is_processed_exactly_once(memory: Pages, cut: int) -> None:
     room, data = Room(), GET * 2
     guest = booted(memory, room)
     room.ports[9] = HTTP_PORT
@@ -110,7 +108,7 @@ def test_a_request_that_is_cut_in_two_by_a_migration_is_heard_once_and_whole(
     assert seen["crc32"] == f"{zlib.crc32(data):08x}"
 
 
-def test_who_speaks_no_http_is_left_with_all_that_it_said(memory: Pages) -> None:
+def test_malformed_http_closes_connection_and_discards_its_input(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
     room.ports[9] = HTTP_PORT
@@ -123,7 +121,7 @@ def test_who_speaks_no_http_is_left_with_all_that_it_said(memory: Pages) -> None
     assert b'"requests": 1' in room.told[9]
 
 
-def test_keys_are_in_the_pages_whoever_asks_for_them(memory: Pages) -> None:
+def test_keys_are_shared_between_clients_and_survive_memory_copy(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
     room.ports |= {1: REDIS_PORT, 2: REDIS_PORT}
@@ -137,7 +135,7 @@ def test_keys_are_in_the_pages_whoever_asks_for_them(memory: Pages) -> None:
     assert room.told == {1: b"+OK\r\n:1\r\n$2\r\nme\r\n", 2: b"$1\r\n1\r\n"}
 
 
-def test_a_datagram_is_sent_back_behind_its_number_but_not_to_one_that_sends_back(
+def test_datagram_is_echoed_with_counter_except_to_echo_port(
     memory: Pages,
 ) -> None:
     room = Room()
@@ -149,7 +147,7 @@ def test_a_datagram_is_sent_back_behind_its_number_but_not_to_one_that_sends_bac
     assert guest.steps == 3
 
 
-def test_who_comes_to_the_place_of_one_that_has_gone_begins_anew(memory: Pages) -> None:
+def test_reused_connection_slot_starts_with_fresh_totals(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
     room.speak(5, b"old\n", b"")
@@ -162,7 +160,7 @@ def test_who_comes_to_the_place_of_one_that_has_gone_begins_anew(memory: Pages) 
     assert room.told[5] == answer(1, b"new\n")
 
 
-def test_who_does_not_take_its_answers_is_left(memory: Pages) -> None:
+def test_client_with_full_send_buffer_is_disconnected(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
     room.is_full = True
@@ -186,7 +184,7 @@ def test_a_page_that_the_guest_writes_is_marked(memory: Pages) -> None:
     assert len(changed) == 7
 
 
-def test_stored_connections_are_found_again_and_a_boot_forgets_them(memory: Pages) -> None:
+def test_stored_connections_are_loaded_and_cleared_on_boot(memory: Pages) -> None:
     guest = booted(memory, Room())
     ConnectionPages(memory).store(b"connections")
     assert ConnectionPages(memory).load() == b"connections"

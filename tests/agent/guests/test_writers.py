@@ -27,7 +27,7 @@ def memory_of(pages: int = PAGES) -> Pages:
 
 
 def run(workload: Workload, memory: Pages, pages: int, cuts: list[int]) -> None:
-    """Go on until `pages` were written, each step by a new guest object, as long as `cuts` say."""
+    """Write `pages` pages in steps sized by `cuts`, with a new guest object for each."""
     done = 0
     while done < pages:
         cut = cuts.pop(0) if cuts else pages
@@ -37,7 +37,7 @@ def run(workload: Workload, memory: Pages, pages: int, cuts: list[int]) -> None:
 @pytest.mark.parametrize("name", BUSY)
 @given(cuts=st.lists(st.integers(1, 70), max_size=40), set_pages=st.integers(0, PAGES - 1))
 @settings(max_examples=25, deadline=None)
-def test_what_a_guest_writes_does_not_depend_on_how_its_work_is_cut(
+def test_written_memory_is_independent_of_step_sizes(
     name: str, cuts: list[int], set_pages: int
 ) -> None:
     workload = Workload(name, set_bytes=set_pages * PAGE_BYTES)
@@ -53,7 +53,7 @@ def test_what_a_guest_writes_does_not_depend_on_how_its_work_is_cut(
 
 
 @pytest.mark.parametrize("name", BUSY)
-def test_a_guest_goes_on_in_a_copy_of_its_pages_as_it_would_have_where_it_was(name: str) -> None:
+def test_guest_continues_identically_in_copied_memory(name: str) -> None:
     here = memory_of()
     guest = create_guest(Workload(name), here)
     guest.boot(seed=5)
@@ -83,7 +83,7 @@ def test_a_guest_marks_exactly_the_pages_that_it_changed(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", BUSY)
-def test_a_step_keeps_to_its_budget_and_to_the_longest_step(name: str) -> None:
+def test_step_is_limited_by_budget_and_max_step_pages(name: str) -> None:
     memory = memory_of(2048)
     guest = create_guest(Workload(name), memory)
     guest.boot(seed=1)
@@ -109,7 +109,7 @@ def test_a_guest_refuses_to_go_on_without_its_registers(name: str) -> None:
         create_guest(Workload(name), memory).step(1)
 
 
-def test_registers_that_name_pages_outside_the_vm_are_not_believed() -> None:
+def test_out_of_range_registers_are_rejected() -> None:
     memory = memory_of()
     guest = create_guest(Workload("wave"), memory)
     guest.boot(seed=1)
@@ -133,7 +133,7 @@ def test_nine_of_ten_writes_of_a_hotspot_go_to_its_hot_set() -> None:
     assert 300 < outside < 500
 
 
-def test_a_whole_wave_is_whole_after_every_step() -> None:
+def test_wave_is_consistent_after_every_step() -> None:
     memory = memory_of()
     guest = create_guest(Workload("wave"), memory)
     guest.boot(seed=1)
@@ -143,7 +143,7 @@ def test_a_whole_wave_is_whole_after_every_step() -> None:
 
 
 @pytest.mark.parametrize("page", [1, 17, 40, PAGES - 1])
-def test_a_wave_shows_a_page_that_was_left_old_or_torn(page: int) -> None:
+def test_wave_check_detects_stale_or_torn_page(page: int) -> None:
     memory = memory_of()
     guest = create_guest(Workload("wave"), memory)
     guest.boot(seed=1)
@@ -171,12 +171,12 @@ def test_a_wave_shows_a_page_that_was_left_old_or_torn(page: int) -> None:
         (Workload("wave", set_bytes=1 << 30), "but the VM has only 1MiB"),
     ],
 )
-def test_a_workload_that_cannot_run_is_told_why(workload: Workload, wrong: str) -> None:
+def test_invalid_workload_is_rejected_with_reason(workload: Workload, wrong: str) -> None:
     with pytest.raises(AssertionError, match=wrong):
         raise AssertionError(validate_workload(workload, 1 << 20))
 
 
-def test_every_workload_runs_by_its_defaults() -> None:
+def test_every_workload_is_valid_with_defaults() -> None:
     for name in WORKLOADS:
         assert validate_workload(Workload(name), 4 << 20) is None
         assert (rate_bytes_per_s(Workload(name)) > 0) == (name != "idle")

@@ -1,4 +1,4 @@
-"""A machine for tests of the agent's edge: real workers, real memory, real sockets; no core."""
+"""Harness for the agent's I/O layer: real workers, memory and sockets, but no core."""
 
 import asyncio
 import contextlib
@@ -61,7 +61,7 @@ WAVE = spec_of(64 << 20, Workload("wave", 80_000_000))
 
 
 class Machine:
-    """The edge of one agent. What it feeds is kept until a test asks for it."""
+    """One agent's I/O layer. Its events are queued until a test asks for them."""
 
     def __init__(
         self,
@@ -110,7 +110,7 @@ class Machine:
             self.failures.append(failure)
 
     async def heard(self, kind: type[Heard]) -> Heard:
-        """The next event of that kind, whatever else came before it."""
+        """Wait for the next event of this type, leaving other events queued."""
         try:
             async with asyncio.timeout(PATIENCE_S):
                 while True:
@@ -124,7 +124,7 @@ class Machine:
             raise AssertionError(f"no {kind.__name__} came, but {self.events}") from None
 
     def forget(self, kind: type[Heard]) -> None:
-        """What of that kind is already here and was not asked for."""
+        """Discard queued events of this type."""
         self.events[:] = [event for event in self.events if not isinstance(event, kind)]
 
     @property
@@ -133,7 +133,7 @@ class Machine:
         return Member(NodeName("node2"), THERE, endpoint)
 
     async def close(self) -> None:
-        """As an agent ends. A job that failed would have ended the agent, so it fails the test."""
+        """Shut down like an agent. A failed job would end the agent, so it fails the test."""
         self.accepting.cancel()
         await asyncio.gather(self.accepting, return_exceptions=True)
         self.target.stop_listening()
@@ -175,7 +175,7 @@ def connect_order(there: Machine, attempt: AttemptId = A, epoch: Epoch = E) -> C
 
 
 def encrypted(reserve: Reserve, connect: Connect, here: Machine, there: Machine) -> Orders:
-    """The same for ends that know each other's certificate."""
+    """Return the orders with encryption on and each peer's certificate set."""
     skip_without("openssl", "openssl")
     travel = replace(connect.options, encrypted=True)
     return (
@@ -193,7 +193,7 @@ async def connected(
     *,
     is_encrypted: bool = False,
 ) -> None:
-    """S3 and S4."""
+    """Reserve the target and connect the source (steps S3 and S4)."""
     reserve, connect = reserve_order(spec, attempt, epoch), connect_order(there, attempt, epoch)
     if is_encrypted:
         reserve, connect = encrypted(reserve, connect, here, there)

@@ -1,4 +1,4 @@
-"""The clock of a node that a lab may turn: it never jumps, and what it showed stays known."""
+"""A node clock with adjustable rate: it never jumps, and past readings stay convertible."""
 
 import os
 import time
@@ -14,7 +14,7 @@ def true_ns() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
-def test_a_clock_shows_what_the_machine_does_and_then_runs_at_its_own_rate(tmp_path: Path) -> None:
+def test_clock_starts_at_machine_time_and_runs_at_its_rate(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.01)
     now_ns = true_ns()
 
@@ -24,7 +24,7 @@ def test_a_clock_shows_what_the_machine_does_and_then_runs_at_its_own_rate(tmp_p
     assert abs(page.node_time_ns(now_ns) - now_ns) < 10**9
 
 
-def test_a_turned_clock_goes_on_from_where_it_was(tmp_path: Path) -> None:
+def test_clock_is_continuous_across_rate_change(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.01)
     before_ns = page.node_time_ns(true_ns())
     page.set_rate(0.99)
@@ -36,7 +36,7 @@ def test_a_turned_clock_goes_on_from_where_it_was(tmp_path: Path) -> None:
     assert page.node_time_ns(now_ns + 10**9) - after_ns == pytest.approx(0.99e9)
 
 
-def test_what_it_showed_before_it_was_turned_is_still_known(tmp_path: Path) -> None:
+def test_readings_before_rate_change_convert_back_to_machine_time(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.01)
     moments = []
     for rate in (0.99, 1.0, 1.01, 0.99):
@@ -49,7 +49,7 @@ def test_what_it_showed_before_it_was_turned_is_still_known(tmp_path: Path) -> N
     ]
 
 
-def test_it_can_be_turned_until_its_page_is_full(tmp_path: Path) -> None:
+def test_rate_change_is_refused_when_page_is_full(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.0)
     for _ in range(ENTRIES_MAX - 1):
         page.set_rate(1.0)
@@ -59,7 +59,7 @@ def test_it_can_be_turned_until_its_page_is_full(tmp_path: Path) -> None:
     assert page.rate == 1.0
 
 
-def test_who_is_forked_goes_by_the_same_clock_and_sees_it_turned(tmp_path: Path) -> None:
+def test_forked_process_shares_clock_and_sees_rate_change(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.0)
     turned, told = os.pipe(), os.pipe()
     ends = (*turned, *told)

@@ -1,4 +1,4 @@
-"""A whole agent but for its process, led by a coordinator that says what the test wants said."""
+"""A complete in-process agent, driven by a scripted coordinator."""
 
 import asyncio
 import contextlib
@@ -68,7 +68,7 @@ Said = TypeVar("Said")
 
 
 class Coordinator:
-    """Leads by hand. `life` is the incarnation that said hello last."""
+    """A scripted coordinator. `life` is the incarnation of the latest Hello."""
 
     def __init__(self) -> None:
         self.links: asyncio.Queue[Link] = asyncio.Queue()
@@ -84,7 +84,7 @@ class Coordinator:
         return self.hello.incarnation
 
     async def meet(self) -> Hello:
-        """The first words of the next life."""
+        """Accept the next link and return its Hello."""
         self.link = await asyncio.wait_for(self.links.get(), PATIENCE_S)
         self.hello = await self.said(Hello)
         return self.hello
@@ -100,14 +100,14 @@ class Coordinator:
             return message
 
     async def lead(self, number: int = 1, votes: VoteConfig = VOTES) -> None:
-        """Welcome the agent and let it live in a view of its own, in which its vote is enough."""
+        """Welcome the agent and install a view in which it is the only member."""
         await self.say(Welcome(CLUSTER, TERM, self.life, TIMING))
         me = Member(NODE, self.life, self.hello.endpoint)
         await self.say(ProposeView(CLUSTER, TERM, View(ViewNumber(number), (me,), votes)))
         assert (await self.said(ViewAcked)).view == number
 
     async def pong(self, fits: Callable[[Pong], bool]) -> Pong:
-        """Ping until the answer fits."""
+        """Ping until a Pong satisfies `fits`."""
         async with asyncio.timeout(PATIENCE_S):
             while True:
                 await self.say(Ping(CLUSTER, TERM, 1))
@@ -144,7 +144,7 @@ class Agent:
         return len(descendants(warm.process))
 
     async def no_worker_left(self) -> None:
-        """One that nobody wanted any more when it was forked is ended a moment later."""
+        """Wait until no worker is left; one cancelled while forking exits a bit later."""
         async with asyncio.timeout(PATIENCE_S):
             while self.workers:  # noqa: ASYNC110 - a process that ends sets no event
                 await asyncio.sleep(0)
@@ -192,7 +192,7 @@ async def test_a_vm_runs_is_reported_and_is_stopped(tmp_path: Path) -> None:
         assert agent.workers == 0
 
 
-async def test_where_only_the_disk_counts_a_guest_runs_while_its_node_holds_the_disk(
+async def test_disk_only_quorum_runs_guest_only_while_node_holds_disk(
     tmp_path: Path,
 ) -> None:
     disk = Witness("Cluster Disk 1", WitnessKind.DISK, str(tmp_path / "disk"))
@@ -220,7 +220,7 @@ async def test_where_only_the_disk_counts_a_guest_runs_while_its_node_holds_the_
             await agent.end()
 
 
-async def test_an_agent_that_ends_takes_its_vms_along(tmp_path: Path) -> None:
+async def test_agent_shutdown_stops_its_vms(tmp_path: Path) -> None:
     async with led(tmp_path) as (agent, coordinator):
         await coordinator.say(coordinator.start())
         await coordinator.said(VmStarted)
@@ -229,7 +229,7 @@ async def test_an_agent_that_ends_takes_its_vms_along(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("spec", [BUSY, LARGE], ids=["running", "being filled"])
-async def test_a_life_that_is_left_out_ends_with_its_vms_and_the_next_one_has_none(
+async def test_exclusion_from_view_stops_vms_and_starts_empty_incarnation(
     tmp_path: Path, spec: VmSpec
 ) -> None:
     async with led(tmp_path) as (agent, coordinator):
@@ -251,7 +251,7 @@ async def test_a_life_that_is_left_out_ends_with_its_vms_and_the_next_one_has_no
         assert agent.workers == 1
 
 
-async def test_an_end_in_the_middle_of_a_new_life_is_an_end(tmp_path: Path) -> None:
+async def test_stop_during_rejoin_ends_agent_without_reconnecting(tmp_path: Path) -> None:
     async with led(tmp_path) as (agent, coordinator):
         await coordinator.say(coordinator.start(1, LARGE), coordinator.leave_out(2))
         await asyncio.sleep(0)
@@ -262,7 +262,7 @@ async def test_an_end_in_the_middle_of_a_new_life_is_an_end(tmp_path: Path) -> N
 
 
 class Broken(Driver):
-    """Breaks a promise when a VM is there."""
+    """A driver that raises AssertionError when a VM has started."""
 
     def _execute_all(self, wanted: Sequence[Action]) -> None:
         for action in wanted:
@@ -272,7 +272,7 @@ class Broken(Driver):
         super()._execute_all(wanted)
 
 
-async def test_a_broken_promise_of_the_core_ends_the_agent_and_its_guests(tmp_path: Path) -> None:
+async def test_assertion_failure_ends_agent_and_its_guests(tmp_path: Path) -> None:
     coordinator = Coordinator()
     async with await serve_links(THERE, 0, coordinator.serve) as server:
         agent = Agent(tmp_path, (HOST, THERE, server.port), Broken)
@@ -285,7 +285,7 @@ async def test_a_broken_promise_of_the_core_ends_the_agent_and_its_guests(tmp_pa
             await agent.ended()
 
 
-async def test_an_agent_whose_warm_parent_is_gone_can_run_no_vm_and_ends(tmp_path: Path) -> None:
+async def test_agent_exits_when_fork_server_dies(tmp_path: Path) -> None:
     coordinator = Coordinator()
     async with await serve_links(THERE, 0, coordinator.serve) as server:
         agent = Agent(tmp_path, (HOST, THERE, server.port))

@@ -1,4 +1,4 @@
-"""The agent's own log: one line for each thing, whatever is in its fields."""
+"""The agent's log writes one line per event, whatever its fields contain."""
 
 import pytest
 
@@ -12,14 +12,14 @@ def test_a_line_has_its_level_its_event_and_its_fields_in_order() -> None:
 
 
 @pytest.mark.parametrize("value", ["two words", "a=b", "new\nline", "", "\x1b[31m", "it's"])
-def test_what_could_be_read_as_something_else_is_quoted(value: str) -> None:
+def test_ambiguous_or_unprintable_values_are_quoted(value: str) -> None:
     line = format_line("warning", "refused", {"reason": value})
 
     assert line.endswith(f"reason={value!r}")
     assert line.isprintable()
 
 
-def test_an_event_of_two_lines_is_one() -> None:
+def test_multiline_event_is_logged_on_one_line() -> None:
     assert "\n" not in format_line("error", "one\ntwo", {})
 
 
@@ -34,7 +34,7 @@ def test_fields_that_are_bound_once_are_in_every_line(capsys: pytest.CaptureFixt
     assert second.endswith("part=source")
 
 
-def test_what_is_below_the_least_level_is_not_said(capsys: pytest.CaptureFixture[str]) -> None:
+def test_messages_below_minimum_level_are_dropped(capsys: pytest.CaptureFixture[str]) -> None:
     Logger().debug("unreachable")
 
     assert capsys.readouterr().err == ""

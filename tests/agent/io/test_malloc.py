@@ -1,4 +1,4 @@
-"""Each in an interpreter of its own, whose heap has no past: with the call, and without."""
+"""malloc tuning, compared with and without each call in a fresh interpreter."""
 
 import subprocess
 import sys
@@ -24,14 +24,14 @@ print(resident_mib() - began)
 
 
 def grown_mib(before: str = "", after: str = "") -> int:
-    """After four threads, one after the other, have used 8 MiB each."""
+    """Return the RSS growth after four threads have each used 8 MiB in turn."""
     program = PROGRAM.format(before=before, after=after)
     return int(subprocess.check_output([sys.executable, "-c", program]))
 
 
-def test_a_thread_uses_what_another_has_freed() -> None:
+def test_single_arena_lets_threads_reuse_freed_memory() -> None:
     assert grown_mib(before="malloc.use_single_arena()") < 16 < grown_mib()
 
 
-def test_what_is_free_in_the_middle_of_the_heap_goes_back() -> None:
+def test_trim_releases_free_memory_in_middle_of_heap() -> None:
     assert grown_mib(after="malloc.trim()") < 16 < grown_mib()

@@ -28,7 +28,7 @@ def record(number: int) -> NodeRecord:
     )
 
 
-def test_a_new_folder_is_private_and_knows_nothing(tmp_path: Path) -> None:
+def test_new_folder_has_mode_0700_and_empty_record(tmp_path: Path) -> None:
     folder = StateFolder(tmp_path / "deep" / "node1")
     assert folder.load() == NodeRecord()
     assert stat.S_IMODE(folder.path.stat().st_mode) == 0o700
@@ -36,7 +36,7 @@ def test_a_new_folder_is_private_and_knows_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kept", [NodeRecord(), record(7), NodeRecord(installation=BARE)])
-def test_what_was_kept_is_there_in_the_next_life(tmp_path: Path, kept: NodeRecord) -> None:
+def test_saved_record_survives_reopen(tmp_path: Path, kept: NodeRecord) -> None:
     folder = StateFolder(tmp_path)
     folder.save(record(3))
     folder.save(kept)
@@ -49,7 +49,7 @@ def test_what_was_kept_is_there_in_the_next_life(tmp_path: Path, kept: NodeRecor
     again.close()
 
 
-def test_a_second_agent_on_the_folder_is_refused_and_told_who_has_it(tmp_path: Path) -> None:
+def test_locked_folder_is_refused_with_pid_of_holder(tmp_path: Path) -> None:
     folder = StateFolder(tmp_path)
     with pytest.raises(Refused, match=f"in use by the agent with pid {os.getpid()}; give each"):
         StateFolder(tmp_path)
@@ -58,9 +58,7 @@ def test_a_second_agent_on_the_folder_is_refused_and_told_who_has_it(tmp_path: P
 
 
 @pytest.mark.parametrize("content", [b"", b"\xc1", b"\x80", b"\x81\xa6format\x63"])
-def test_a_record_that_cannot_be_read_is_refused_with_what_to_do(
-    tmp_path: Path, content: bytes
-) -> None:
+def test_corrupt_record_is_refused_with_remedy(tmp_path: Path, content: bytes) -> None:
     folder = StateFolder(tmp_path)
     (tmp_path / "node.msgpack").write_bytes(content)
     with pytest.raises(Refused, match=r"node\.msgpack cannot be read .* restore it"):
@@ -74,7 +72,7 @@ def test_a_folder_that_cannot_be_made_is_refused(tmp_path: Path) -> None:
         StateFolder(tmp_path / "file")
 
 
-def test_a_kill_at_any_moment_leaves_one_whole_record_and_a_free_folder(tmp_path: Path) -> None:
+def test_kill_during_save_leaves_intact_record_and_releases_lock(tmp_path: Path) -> None:
     chance = random.Random(1)
     last = 0
     for _ in range(10):
@@ -98,7 +96,7 @@ def test_a_kill_at_any_moment_leaves_one_whole_record_and_a_free_folder(tmp_path
 
 
 def keep_for_ever(path: Path, tells: int, number: int) -> None:
-    """In a process of its own, until it is killed."""
+    """Save records in a loop in a child process until it is killed."""
     try:
         folder = StateFolder(path)
         while True:

@@ -12,7 +12,7 @@ WITNESS = VoteConfig(3, (), witness=Witness("w", WitnessKind.SHARE, "/w"), witne
 # ---- a leader that says nothing
 
 
-def test_a_leader_that_is_silent_for_too_long_is_hung_up_on() -> None:
+def test_leader_timeout_closes_link() -> None:
     core = agent("a")
     welcome(core, 10.0)
     told(core, Ping(CLUSTER, TERM, 1), 12.0)
@@ -24,7 +24,7 @@ def test_a_leader_that_is_silent_for_too_long_is_hung_up_on() -> None:
     assert [*core.handle(Tick(), 90.0)] == [], "once for each link"
 
 
-def test_an_agent_that_has_slept_itself_hears_its_leader_out_first() -> None:
+def test_leader_timeout_restarts_after_agent_was_frozen() -> None:
     core = agent("a")
     welcome(core, 10.0)
 
@@ -33,7 +33,7 @@ def test_an_agent_that_has_slept_itself_hears_its_leader_out_first() -> None:
     assert core.wake_at() == 40.0 + SILENCE
 
 
-def test_a_coordinator_that_welcomed_nobody_owes_nobody_a_word() -> None:
+def test_no_leader_timeout_before_welcome() -> None:
     core = agent("a")
     core.handle(LinkUp(), 0.0)
 
@@ -44,7 +44,7 @@ def test_a_coordinator_that_welcomed_nobody_owes_nobody_a_word() -> None:
 # ---- the same leader again
 
 
-def test_a_leader_that_says_its_welcome_again_is_no_other_leader() -> None:
+def test_repeated_welcome_updates_timing_and_keeps_view() -> None:
     core = living("b")
     propose(core, view(2, member("b"), member("c")), 1.0)
     slower = Timing(delay_s=2.0)
@@ -75,7 +75,7 @@ def arbitrate(cluster: ClusterId = CLUSTER, number: int = 1) -> Arbitrate:
     return Arbitrate(cluster, TERM, life("a", number), WITNESS)
 
 
-def test_a_node_of_no_cluster_takes_the_witness_when_it_is_asked_and_belongs_to_none() -> None:
+def test_unclustered_node_arbitrates_for_witness_without_joining() -> None:
     core = agent("a")
     core.handle(LinkUp(), 0.0)
 
@@ -86,7 +86,7 @@ def test_a_node_of_no_cluster_takes_the_witness_when_it_is_asked_and_belongs_to_
     assert core.record == NodeRecord()
 
 
-def test_a_stranger_or_an_older_leader_cannot_send_a_node_to_the_witness() -> None:
+def test_arbitrate_from_other_cluster_or_stale_term_closes_link() -> None:
     core = agent("a", record=NodeRecord(CLUSTER, Term(8)))
     core.handle(LinkUp(), 0.0)
 
@@ -96,7 +96,7 @@ def test_a_stranger_or_an_older_leader_cannot_send_a_node_to_the_witness() -> No
     assert core.wake_at() == float("inf")
 
 
-def test_what_another_life_was_asked_is_not_done() -> None:
+def test_arbitrate_for_other_incarnation_is_ignored() -> None:
     core = agent("a")
     core.handle(LinkUp(), 0.0)
 
@@ -121,7 +121,7 @@ def test_an_evicted_node_forgets_its_cluster_and_ends_its_guests() -> None:
     assert rejoin == Rejoin("Node a was evicted from cluster c1.")
 
 
-def test_the_life_after_an_eviction_keeps_what_was_promised_before() -> None:
+def test_incarnation_after_eviction_waits_for_earlier_grants_to_expire() -> None:
     core = agent("a", 2, NodeRecord(outlast_s=OUTLAST))
     (hello,) = said([*core.handle(LinkUp(), 0.0)])
     assert isinstance(hello, Hello)
@@ -134,14 +134,14 @@ def test_the_life_after_an_eviction_keeps_what_was_promised_before() -> None:
     assert isinstance(acked, ViewAcked)
 
 
-def test_an_evicted_node_is_brand_new_once_its_promises_have_run_out() -> None:
+def test_evicted_node_clears_record_after_grants_expire() -> None:
     core = agent("a", 2, NodeRecord(outlast_s=OUTLAST))
 
     assert core.wake_at() == OUTLAST
     assert core.handle(Tick(), OUTLAST) == [Persist(NodeRecord())]
 
 
-def test_an_eviction_by_an_older_leader_or_of_another_life_is_not_obeyed() -> None:
+def test_eviction_with_stale_term_or_other_incarnation_is_ignored() -> None:
     core = living("a", ABC)
 
     (note,) = told(core, evicted(core_life=2))

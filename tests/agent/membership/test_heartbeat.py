@@ -63,7 +63,7 @@ def only(answers: list[SendHeartbeat]) -> HeartbeatAnswer:
     return send.message
 
 
-def test_each_route_has_its_turn_once_a_period_and_not_in_a_burst() -> None:
+def test_heartbeats_are_staggered_once_per_period_per_route() -> None:
     sent = sends(beats(), until=1.999)
 
     turns = [(round(now, 3), send.message.to, send.network) for now, send in sent]
@@ -79,7 +79,7 @@ def test_each_route_has_its_turn_once_a_period_and_not_in_a_burst() -> None:
     assert sent[1][1].port == 3343
 
 
-def test_after_a_long_sleep_each_route_has_one_turn_and_not_all_that_it_missed() -> None:
+def test_missed_heartbeats_are_not_replayed_after_freeze() -> None:
     mine = beats()
     sends(mine, until=0.9)
 
@@ -102,7 +102,7 @@ def test_nothing_is_sent_before_a_view_is_adopted() -> None:
     assert mine.on_heartbeat(LAN, from_b(), True, 1.0) == []
 
 
-def test_support_is_counted_from_when_the_answered_heartbeat_was_sent() -> None:
+def test_lease_is_counted_from_heartbeat_send_time() -> None:
     mine = beats()
     sent_at, send = sends(mine, until=0.3)[1]
 
@@ -112,7 +112,7 @@ def test_support_is_counted_from_when_the_answered_heartbeat_was_sent() -> None:
     assert mine.lease_end_s == sent_at + L, "b's support and our own are two votes of three"
 
 
-def test_the_witness_is_counted_as_its_carrier_says_and_the_latest_end_counts() -> None:
+def test_witness_vote_counts_until_latest_relayed_expiry_capped_at_grant() -> None:
     mine = Heartbeats(NodeName("a"), life("a"), (LAN, CSV))
     shared = VoteConfig(
         1, votes("abc").votes, witness=Witness("w", WitnessKind.SHARE, "/w"), witness_votes=1
@@ -133,7 +133,7 @@ def test_the_witness_is_counted_as_its_carrier_says_and_the_latest_end_counts() 
     assert mine.lease_end_s == at_c + L, "never beyond L; c, the witness and this node are three"
 
 
-def test_a_carried_vote_is_given_only_with_support_and_counted_only_while_it_is_held() -> None:
+def test_witness_vote_is_relayed_only_with_grant_and_while_held() -> None:
     mine = beats()
     mine.hold_witness(2.0, 0.0)
 
@@ -144,7 +144,7 @@ def test_a_carried_vote_is_given_only_with_support_and_counted_only_while_it_is_
     assert only(mine.on_heartbeat(LAN, from_b(), True, 2.0)).grant_s == L
 
 
-def test_a_promise_is_never_counted_for_longer_than_the_cluster_allows() -> None:
+def test_received_grant_is_capped_at_cluster_grant_time() -> None:
     mine = beats()
     sent_at, send = sends(mine, until=0.3)[1]
 
@@ -161,7 +161,7 @@ def test_a_lease_needs_a_quorum() -> None:
     assert mine.on_answer(LAN, answer_to(by_peer[NodeName("c")]), now=1.0)
 
 
-def test_answers_that_are_not_about_this_life_view_or_cluster_give_no_lease() -> None:
+def test_mismatched_or_grantless_answers_give_no_lease() -> None:
     mine = beats()
     good = answer_to(sends(mine, until=0.3)[1][1])
     bad = [
@@ -179,7 +179,7 @@ def test_answers_that_are_not_about_this_life_view_or_cluster_give_no_lease() ->
     assert mine.on_answer(LAN, good, now=0.3)
 
 
-def test_an_answer_that_comes_twice_or_late_changes_nothing() -> None:
+def test_duplicate_or_reordered_answer_does_not_change_lease() -> None:
     mine = beats()
     _, first, *_ = [send for _, send in sends(mine, until=0.3)]
     second = sends(mine, until=1.3)[-1][1]
@@ -191,7 +191,7 @@ def test_an_answer_that_comes_twice_or_late_changes_nothing() -> None:
     assert mine.lease_end_s == end
 
 
-def test_only_the_last_few_heartbeats_are_remembered() -> None:
+def test_answer_to_old_heartbeat_is_ignored() -> None:
     mine = beats()
     first = sends(mine, until=0.3)[1][1]
     sends(mine, until=20.0)
@@ -199,7 +199,7 @@ def test_only_the_last_few_heartbeats_are_remembered() -> None:
     assert not mine.on_answer(LAN, answer_to(first), now=20.0)
 
 
-def test_a_heartbeat_is_answered_on_its_route_with_a_promise_that_is_remembered() -> None:
+def test_heartbeat_is_answered_on_same_route_and_grant_is_recorded() -> None:
     mine = beats()
 
     (send,) = mine.on_heartbeat(LAN, from_b(seq=17), may_grant=True, now=3.0)
@@ -210,21 +210,21 @@ def test_a_heartbeat_is_answered_on_its_route_with_a_promise_that_is_remembered(
     assert mine.grants.last_expiry(keep=()) == 3.0 + OUTLAST
 
 
-def test_no_promise_is_made_when_views_forbid_it() -> None:
+def test_no_grant_is_given_when_may_grant_is_false() -> None:
     mine = beats()
 
     assert only(mine.on_heartbeat(LAN, from_b(), may_grant=False, now=3.0)).grant_s == 0.0
     assert mine.grants.last_expiry(keep=()) == float("-inf")
 
 
-def test_another_life_of_a_member_is_not_supported_and_not_heard() -> None:
+def test_other_incarnation_of_member_gets_no_grant_and_no_route() -> None:
     mine = beats()
 
     assert only(mine.on_heartbeat(LAN, from_b(number=2), may_grant=True, now=3.0)).grant_s == 0.0
     assert not any(route.up for route in mine.routes(3.0))
 
 
-def test_strangers_and_other_clusters_get_no_answer() -> None:
+def test_unknown_sender_wrong_recipient_or_other_cluster_gets_no_answer() -> None:
     mine = beats()
     stranger = dataclasses.replace(from_b(), sender=NodeName("z"))
     misdirected = dataclasses.replace(from_b(), to=NodeName("c"))
@@ -259,7 +259,7 @@ def test_a_heartbeat_says_whether_its_receiver_is_heard_on_that_network() -> Non
     assert [route for route, hears in said.items() if hears] == [("b", LAN)]
 
 
-def test_a_cluster_of_one_supports_itself() -> None:
+def test_single_node_cluster_grants_its_own_lease() -> None:
     mine = beats(members="a")
 
     assert mine.lease_end_s == L
@@ -268,7 +268,7 @@ def test_a_cluster_of_one_supports_itself() -> None:
     assert mine.lease_end_s == 1.0 + L
 
 
-def test_a_new_view_keeps_what_is_known_of_the_same_lives_and_forgets_others() -> None:
+def test_new_view_keeps_route_state_only_for_unchanged_incarnations() -> None:
     mine = beats()
     mine.on_heartbeat(LAN, from_b(), True, now=1.0)
     mine.adopt_view(view(2, member("a"), member("b"), member("c", 2)), CLUSTER, TIMING, 1.5)
@@ -282,7 +282,7 @@ def test_a_new_view_keeps_what_is_known_of_the_same_lives_and_forgets_others() -
     )
 
 
-def test_a_lease_that_was_given_lasts_under_new_votes_but_is_renewed_only_by_them() -> None:
+def test_lease_survives_vote_change_but_old_votes_cannot_renew_it() -> None:
     mine = beats()
     old = sends(mine, until=0.3)[1][1]
     mine.on_answer(LAN, answer_to(old), now=0.3)
@@ -297,7 +297,7 @@ def test_a_lease_that_was_given_lasts_under_new_votes_but_is_renewed_only_by_the
     assert mine.lease_end_s == end
 
 
-def test_the_asker_stops_counting_before_the_giver_does_whatever_their_clocks_do() -> None:
+def test_lease_expires_before_grant_under_worst_case_clock_drift() -> None:
     timing = Timing(delay_s=1.0, threshold=5, drift_rate=0.01)
     slow, fast = 1 - timing.drift_rate, 1 + timing.drift_rate
 
@@ -307,7 +307,7 @@ def test_the_asker_stops_counting_before_the_giver_does_whatever_their_clocks_do
     assert giver_waits_real_s >= asker_counts_real_s
 
 
-def test_a_shorter_promise_does_not_take_back_a_longer_one() -> None:
+def test_shorter_grant_does_not_shorten_earlier_grant() -> None:
     promises = LeaseGrants()
     promises.grant(life("a"), 9.0)
     promises.grant(life("a"), 8.0)

@@ -22,14 +22,14 @@ def outcome(parse, data):
 
 
 @given(MESSAGES)
-def test_valid_messages_have_the_same_bytes(message):
+def test_fast_codec_matches_general_codec_for_valid_messages(message):
     data = DatagramEncoder().encode(message)
 
     assert data == encode(message)
     assert decode_datagram(data) == message
 
 
-def test_every_odd_field_and_truncation_has_the_same_outcome():
+def test_fast_decoder_matches_general_decoder_on_malformed_input():
     for message in (
         Heartbeat("c", "a", "a-1", "b", 1, True, 2),
         HeartbeatAnswer("c", "a", "a-1", "b", "b-1", 1, 2, 3, 5.0, 0.0),

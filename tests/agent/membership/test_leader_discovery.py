@@ -48,7 +48,7 @@ def welcome(delay_s: float) -> Welcome:
     return Welcome(C1, Term(1), Incarnation("a"), Timing(delay_s=delay_s))
 
 
-def test_of_several_all_are_asked_at_once_and_then_again_after_a_growing_pause() -> None:
+def test_multiple_coordinators_are_tried_in_quick_rounds_with_backoff() -> None:
     search = LeaderDiscovery(3, several=True)
 
     rounds = [[search.on_attempt_failed() for _ in range(3)] for _ in range(6)]
@@ -60,7 +60,7 @@ def test_of_several_all_are_asked_at_once_and_then_again_after_a_growing_pause()
     assert ends[-1] == MULTI_BACKOFF_MAX_S
 
 
-def test_a_single_one_is_asked_again_after_a_pause_that_grows_until_a_link_stood() -> None:
+def test_single_coordinator_is_retried_with_backoff() -> None:
     search = LeaderDiscovery(1, several=False)
     pauses = [search.on_attempt_failed() for _ in range(9)]
 
@@ -68,7 +68,7 @@ def test_a_single_one_is_asked_again_after_a_pause_that_grows_until_a_link_stood
     assert search.on_disconnected() == BACKOFF_INITIAL_S
 
 
-def test_who_was_welcome_begins_anew_with_the_next_and_who_was_turned_away_goes_on_round() -> None:
+def test_welcome_restarts_discovery_round_and_rejection_continues_it() -> None:
     search = LeaderDiscovery(2, several=True)
     search.on_attempt_failed()
     search.on_connected(0.0)
@@ -82,7 +82,7 @@ def test_who_was_welcome_begins_anew_with_the_next_and_who_was_turned_away_goes_
 
 
 @pytest.mark.parametrize("delay_s", [0.25, 1.0, 2.0])
-def test_a_leader_that_misses_beats_is_left(delay_s: float) -> None:
+def test_idle_deadline_follows_heartbeat_delay_and_last_message(delay_s: float) -> None:
     search = LeaderDiscovery(2, several=True)
     search.on_connected(5.0)
     search.on_received(welcome(delay_s), 10.0)
@@ -93,7 +93,7 @@ def test_a_leader_that_misses_beats_is_left(delay_s: float) -> None:
     assert search.deadline == first + 2.0
 
 
-def test_a_single_coordinator_is_never_left_for_its_silence() -> None:
+def test_single_coordinator_has_no_idle_timeout() -> None:
     search = LeaderDiscovery(2, several=False)
     search.on_connected(5.0)
     search.on_received(welcome(1.0), 10.0)
@@ -101,7 +101,7 @@ def test_a_single_coordinator_is_never_left_for_its_silence() -> None:
     assert search.deadline == float("inf")
 
 
-def test_a_node_of_no_cluster_expects_nothing_and_a_member_an_answer() -> None:
+def test_welcome_timeout_applies_only_to_cluster_members() -> None:
     search = LeaderDiscovery(2, several=True)
     search.on_connected(5.0)
     search.on_sent(STRANGER)
@@ -112,7 +112,7 @@ def test_a_node_of_no_cluster_expects_nothing_and_a_member_an_answer() -> None:
     assert search.deadline == 5.0 + WELCOME_TIMEOUT_S
 
 
-def test_each_round_in_vain_waits_longer_for_who_may_be_gathering() -> None:
+def test_welcome_timeout_doubles_after_each_failed_round_up_to_maximum() -> None:
     search = LeaderDiscovery(2, several=True)
     waits = []
     for _ in range(10):
@@ -126,7 +126,7 @@ def test_each_round_in_vain_waits_longer_for_who_may_be_gathering() -> None:
     assert waits[-1] == WELCOME_TIMEOUT_MAX_S
 
 
-def test_a_leader_that_froze_is_met_again_with_little_patience() -> None:
+def test_short_welcome_timeout_is_used_after_leader_timed_out() -> None:
     search = LeaderDiscovery(2, several=True)
     search.on_connected(0.0)
     search.on_received(welcome(1.0), 0.0)
@@ -138,6 +138,6 @@ def test_a_leader_that_froze_is_met_again_with_little_patience() -> None:
     assert search.idle_timeout_s == WELCOME_TIMEOUT_SHORT_S
 
 
-def test_of_several_one_that_does_not_answer_is_passed_over_sooner() -> None:
+def test_multiple_coordinators_use_their_own_connect_timeout() -> None:
     assert LeaderDiscovery(2, several=True).connect_timeout_s == MULTI_CONNECT_TIMEOUT_S
     assert LeaderDiscovery(2, several=False).connect_timeout_s == CONNECT_TIMEOUT_S

@@ -19,7 +19,7 @@ def config(*weights: int, witness_votes: int = 0) -> VoteConfig:
 
 
 def slow_lease_end(votes: VoteConfig, ends: dict[NodeName, float]) -> float:
-    """Obvious: try every moment at which anybody's support ends, and count who still supports."""
+    """Reference implementation: count the votes at every grant expiry."""
     good = [NO_LEASE]
     for moment in ends.values():
         present = sum(weight for node, weight in votes.votes if ends.get(node, -1.0) >= moment)
@@ -28,7 +28,7 @@ def slow_lease_end(votes: VoteConfig, ends: dict[NodeName, float]) -> float:
     return max(good)
 
 
-def test_the_clever_way_agrees_with_the_obvious_one_for_all_small_clusters() -> None:
+def test_lease_end_matches_reference_for_all_small_clusters() -> None:
     tried = 0
     for count in range(1, 6):
         for weights in itertools.product((0, 1, 2) if count < 5 else (1,), repeat=count):
@@ -44,13 +44,13 @@ def test_the_clever_way_agrees_with_the_obvious_one_for_all_small_clusters() -> 
     st.lists(st.integers(0, 3), min_size=1, max_size=5),
     st.dictionaries(st.sampled_from([*NAMES, NodeName("z")]), st.floats(0.0, 100.0)),
 )
-def test_the_clever_way_agrees_with_the_obvious_one(
+def test_lease_end_matches_reference_for_random_inputs(
     weights: list[int], ends: dict[NodeName, float]
 ) -> None:
     assert lease_end(config(*weights), ends) == slow_lease_end(config(*weights), ends)
 
 
-def test_nobody_has_a_lease_where_nobody_has_votes() -> None:
+def test_no_lease_without_any_votes() -> None:
     assert lease_end(config(0, 0), {NAMES[0]: 9.0, NAMES[1]: 9.0}) == NO_LEASE
     assert lease_end(VoteConfig(1, ()), {}) == NO_LEASE
 
@@ -59,13 +59,13 @@ def test_half_of_the_votes_are_no_quorum() -> None:
     assert lease_end(config(1, 1, 1, 1), {NAMES[0]: 9.0, NAMES[1]: 9.0}) == NO_LEASE
 
 
-def test_the_lease_ends_with_the_support_that_the_quorum_needs() -> None:
+def test_lease_ends_when_unexpired_grants_fall_below_quorum() -> None:
     ends = {NAMES[0]: 9.0, NAMES[1]: 5.0, NAMES[2]: 3.0}
 
     assert lease_end(config(1, 1, 1), ends) == 5.0
 
 
-def test_a_cluster_of_one_needs_nobody_else() -> None:
+def test_node_with_majority_of_votes_is_quorum_alone() -> None:
     assert is_quorum_alone(config(1), NAMES[0])
     assert is_quorum_alone(config(3, 1, 1), NAMES[0])
     assert not is_quorum_alone(config(1, 1), NAMES[0])
@@ -97,7 +97,7 @@ def test_a_witness_without_a_vote_counts_nothing() -> None:
     assert lease_end(taken_out, {NAMES[0]: 9.0}, 9.0) == NO_LEASE
 
 
-def test_only_the_disk_or_one_of_two_with_the_witness_is_enough() -> None:
+def test_witness_holder_is_quorum_alone_in_disk_only_or_two_node_cluster() -> None:
     assert is_quorum_alone(config(0, 0, witness_votes=1), NAMES[0], holds_witness=True)
     assert not is_quorum_alone(config(0, 0, witness_votes=1), NAMES[0])
     assert is_quorum_alone(config(1, 1, witness_votes=1), NAMES[0], holds_witness=True)

@@ -1,4 +1,4 @@
-"""A node that goes from one cluster to another takes nothing along that could hurt either."""
+"""A node that moves between clusters carries over no state that could harm either."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -15,7 +15,7 @@ OTHER = ClusterId("c2")
 ANOTHER_TERM = Term(1)
 
 
-def test_a_member_that_was_cut_off_serves_no_other_cluster_before_its_own_lets_it_go() -> None:
+def test_member_joins_other_cluster_only_after_eviction() -> None:
     core = running(living("a", ABC))
     promised = support_in([*core.handle(beat("b", "a"), 2.0)])
     assert promised == TIMING.grant_s
@@ -48,10 +48,10 @@ def test_a_member_that_was_cut_off_serves_no_other_cluster_before_its_own_lets_i
         max_size=8,
     )
 )
-def test_wherever_it_goes_it_promises_nothing_while_an_earlier_promise_lasts(
+def test_node_changing_clusters_grants_nothing_until_earlier_grants_expire(
     stays: list[tuple[ClusterId, float, float]],
 ) -> None:
-    """In each cluster for a while, by that one's clocks; then it is evicted and goes on."""
+    """The node joins each cluster, uses its timing for a while and is then evicted."""
     now, promised_until_s, record = 0.0, 0.0, NodeRecord()
     for number, (cluster, delay_s, stays_s) in enumerate(stays, start=1):
         core = AgentCore(config("a"), record, life("a", number), now)

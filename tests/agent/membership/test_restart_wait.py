@@ -13,7 +13,7 @@ FAST, SLOW = Timing(delay_s=0.5), Timing(delay_s=2.0)
 KNOWN = NodeRecord(CLUSTER, Term(1), timing=SLOW)
 
 
-def test_a_node_that_was_never_in_a_cluster_has_nothing_to_wait_for() -> None:
+def test_new_node_has_no_restart_wait() -> None:
     pledges = RestartWait(NodeRecord(), 0.0)
     record = pledges.apply_timing(NodeRecord(), FAST, 0.0)
 
@@ -22,7 +22,7 @@ def test_a_node_that_was_never_in_a_cluster_has_nothing_to_wait_for() -> None:
     assert pledges.expires_at_s == float("inf")
 
 
-def test_shorter_clocks_leave_the_longer_wait_on_disk_until_old_promises_have_run_out() -> None:
+def test_faster_timing_keeps_longer_wait_persisted_until_old_grants_expire() -> None:
     pledges = RestartWait(KNOWN, 0.0)
 
     record = pledges.apply_timing(KNOWN, FAST, 100.0)
@@ -35,7 +35,7 @@ def test_shorter_clocks_leave_the_longer_wait_on_disk_until_old_promises_have_ru
     )
 
 
-def test_longer_clocks_count_at_once() -> None:
+def test_slower_timing_extends_restart_wait_immediately() -> None:
     pledges = RestartWait(KNOWN, 0.0)
     record = pledges.apply_timing(KNOWN, FAST, 100.0)
 
@@ -45,7 +45,7 @@ def test_longer_clocks_count_at_once() -> None:
     assert pledges.expires_at_s == float("inf")
 
 
-def test_an_evicted_node_takes_its_wait_along() -> None:
+def test_eviction_preserves_restart_wait() -> None:
     record = RestartWait(KNOWN, 0.0).apply_timing(KNOWN, FAST, 100.0)
 
     assert evicted_record(record) == NodeRecord(outlast_s=SLOW.grant_expiry_s)
@@ -59,10 +59,10 @@ def test_an_evicted_node_takes_its_wait_along() -> None:
         max_size=20,
     )
 )
-def test_whenever_it_dies_the_next_life_waits_for_every_promise(
+def test_restart_wait_always_covers_outstanding_grants(
     steps: list[tuple[float, float, bool]],
 ) -> None:
-    """Clocks change, promises are made, lives end: at any moment the record covers what is out."""
+    """Random timing changes, grants and restarts; the record covers every grant."""
     now, promised_until_s = 0.0, 0.0
     record = NodeRecord(CLUSTER, Term(1))
     pledges = RestartWait(record, now)
@@ -82,7 +82,7 @@ def test_whenever_it_dies_the_next_life_waits_for_every_promise(
 # ---- in the agent
 
 
-def test_a_running_agent_promises_by_the_new_clocks_from_when_they_are_on_disk() -> None:
+def test_running_agent_grants_by_new_timing_and_persists_old_wait() -> None:
     core = living("b")
     assert support_in([*core.handle(beat("a", "b"), 2.0)]) == TIMING.grant_s
 
@@ -94,7 +94,7 @@ def test_a_running_agent_promises_by_the_new_clocks_from_when_they_are_on_disk()
     assert core.record.outlast_s == 0.0
 
 
-def test_a_life_that_begins_in_between_waits_for_the_longer_promises() -> None:
+def test_restart_soon_after_timing_change_waits_for_longer_grants() -> None:
     core = living("b")
     told(core, Welcome(CLUSTER, TERM, life("b"), FAST), 3.0)
 
@@ -104,7 +104,7 @@ def test_a_life_that_begins_in_between_waits_for_the_longer_promises() -> None:
     assert again.views.waits_until_s == TIMING.grant_expiry_s
 
 
-def test_longer_clocks_do_not_begin_a_start_wait_that_is_over_again() -> None:
+def test_slower_timing_does_not_reopen_finished_restart_wait() -> None:
     core = agent("b", record=NodeRecord(CLUSTER, TERM, timing=TIMING))
     welcome(core)
 
@@ -113,7 +113,7 @@ def test_longer_clocks_do_not_begin_a_start_wait_that_is_over_again() -> None:
     assert core.views.may_grant(life("a"), 6.0)
 
 
-def test_who_lost_its_folder_waits_by_the_clusters_clocks_however_late_it_is_welcomed() -> None:
+def test_node_with_lost_state_waits_by_cluster_timing_despite_late_welcome() -> None:
     core = agent("b", 2)
 
     told(core, Welcome(CLUSTER, TERM, life("b", 2), SLOW), 8.0)

@@ -1,7 +1,7 @@
 from agent.membership.timeout import FreezeAwareTimeout
 
 
-def test_a_wait_is_over_at_its_end() -> None:
+def test_timeout_expires_at_deadline() -> None:
     wait = FreezeAwareTimeout(0.0)
 
     assert not wait.has_expired(9.9, 9.0, 1.0)
@@ -10,12 +10,12 @@ def test_a_wait_is_over_at_its_end() -> None:
     assert wait.since_s == 0.0
 
 
-def test_who_slept_through_the_end_has_not_waited() -> None:
+def test_timeout_restarts_if_process_was_frozen_past_deadline() -> None:
     wait = FreezeAwareTimeout(0.0)
 
     assert not wait.has_expired(9.9, 50.0, 1.0)
     assert wait.since_s == 50.0
 
 
-def test_what_never_ends_is_never_over() -> None:
+def test_infinite_timeout_never_expires() -> None:
     assert not FreezeAwareTimeout(0.0).has_expired(float("inf"), 1e12, 1.0)

@@ -32,7 +32,7 @@ def test_a_new_incarnation_acknowledges_nothing_before_its_start_wait_is_over() 
     assert here.adopt_if_ready(5.0) is not None
 
 
-def test_a_brand_new_node_need_not_wait_in_a_brand_new_cluster() -> None:
+def test_new_node_skips_restart_wait_in_new_cluster() -> None:
     here = views()
 
     here.propose(T, ABC, LeaseGrants(), brand_new=True)
@@ -41,7 +41,7 @@ def test_a_brand_new_node_need_not_wait_in_a_brand_new_cluster() -> None:
     assert here.may_grant(life("a"), 0.0)
 
 
-def test_a_brand_new_node_waits_where_a_cluster_was_before_it() -> None:
+def test_new_node_waits_when_joining_existing_cluster() -> None:
     here = views()
 
     here.propose(T, view(2, member("a"), member("b")), LeaseGrants(), brand_new=True)
@@ -49,7 +49,7 @@ def test_a_brand_new_node_waits_where_a_cluster_was_before_it() -> None:
     assert here.adopt_if_ready(0.0) is None
 
 
-def test_a_view_is_acknowledged_only_when_promises_to_the_left_out_have_run_out() -> None:
+def test_view_is_adopted_only_after_grants_to_excluded_nodes_expire() -> None:
     here, promises = living_by_abc()
     promises.grant(life("a"), 9.0)
     promises.grant(life("c"), 99.0)
@@ -60,7 +60,7 @@ def test_a_view_is_acknowledged_only_when_promises_to_the_left_out_have_run_out(
     assert here.adopt_if_ready(9.0) == BC
 
 
-def test_support_ends_for_those_whom_the_pending_view_leaves_out() -> None:
+def test_pending_view_stops_grants_to_excluded_nodes() -> None:
     here, promises = living_by_abc()
     promises.grant(life("a"), 9.0)
 
@@ -70,7 +70,7 @@ def test_support_ends_for_those_whom_the_pending_view_leaves_out() -> None:
     assert here.may_grant(life("c"), 1.0)
 
 
-def test_another_life_of_a_member_is_somebody_else() -> None:
+def test_view_with_new_incarnation_of_member_excludes_old_one() -> None:
     here, promises = living_by_abc()
     promises.grant(life("a"), 9.0)
 
@@ -80,7 +80,7 @@ def test_another_life_of_a_member_is_somebody_else() -> None:
     assert here.ready_s == 9.0
 
 
-def test_a_newer_proposal_takes_the_place_but_old_promises_still_count() -> None:
+def test_newer_proposal_replaces_pending_view_and_still_waits_for_grants() -> None:
     here, promises = living_by_abc()
     promises.grant(life("a"), 9.0)
     promises.grant(life("c"), 7.0)
@@ -94,18 +94,18 @@ def test_a_newer_proposal_takes_the_place_but_old_promises_still_count() -> None
     assert here.adopt_if_ready(9.0) == newer
 
 
-def test_the_adopted_view_is_acknowledged_again_and_an_impostor_is_not() -> None:
+def test_reproposed_view_is_acked_unless_it_differs_from_adopted_view() -> None:
     here, promises = living_by_abc()
 
     assert here.propose(Term(2), ABC, promises, False) is Verdict.ADOPTED
     assert here.propose(Term(2), view(1, member("b")), promises, False) is Verdict.DIFFERS
 
 
-def test_what_an_earlier_life_has_acknowledged_is_old() -> None:
+def test_view_acked_by_earlier_incarnation_is_stale() -> None:
     assert views(acked=4).propose(T, view(4, member("b")), LeaseGrants(), False) is Verdict.OLD
 
 
-def test_a_view_without_this_life_is_never_acknowledged() -> None:
+def test_view_without_this_incarnation_is_never_adopted() -> None:
     fresh = views(waits_until_s=0.0)
     without = view(1, member("a"), member("b", 2))
     assert fresh.propose(T, without, LeaseGrants(), False) is Verdict.NOT_IN_YET
@@ -116,14 +116,14 @@ def test_a_view_without_this_life_is_never_acknowledged() -> None:
     assert member_once.propose(T, left, promises, False) is Verdict.LEFT_OUT
 
 
-def test_who_was_only_proposed_and_is_left_out_is_out() -> None:
+def test_node_in_pending_view_is_left_out_by_newer_view_without_it() -> None:
     here = views(waits_until_s=5.0)
     here.propose(T, ABC, LeaseGrants(), False)
 
     assert here.propose(T, view(2, member("a")), LeaseGrants(), False) is Verdict.LEFT_OUT
 
 
-def test_a_proposal_is_forgotten_with_its_leader() -> None:
+def test_dropped_proposal_is_never_adopted_and_grants_resume() -> None:
     here, promises = living_by_abc()
     promises.grant(life("a"), 9.0)
     here.propose(T, BC, promises, False)

@@ -1,4 +1,4 @@
-"""What a guest writes all the time is watched seldom, and nothing it writes is lost by that."""
+"""Hot pages are write-protected less often, without losing any write."""
 
 from collections.abc import Iterator
 
@@ -33,7 +33,7 @@ def marked() -> Iterator[DirtyMap]:
     marks.close()
 
 
-def test_no_write_is_lost_and_none_is_remembered_for_ever(marked: DirtyMap) -> None:
+def test_every_write_is_reported_and_cooled_pages_become_clean(marked: DirtyMap) -> None:
     @settings(max_examples=200, deadline=None)
     @given(LOOKS)
     def check(looks: list[tuple[list[list[int]], float]]) -> None:
@@ -54,7 +54,7 @@ def test_no_write_is_lost_and_none_is_remembered_for_ever(marked: DirtyMap) -> N
 
 
 def looks_that_watch(written: Runs, every_s: float, looks: int) -> int:
-    """In how many of them the first stretch is watched from then on."""
+    """Return the number of scans after which the first region is write-protected."""
     hot, found = HotPages(PAGES), 0
     for number in range(looks):
         warm = hot.candidates(number * every_s)
@@ -64,13 +64,13 @@ def looks_that_watch(written: Runs, every_s: float, looks: int) -> int:
     return found
 
 
-def test_what_is_always_written_as_a_whole_is_watched_after_one_look_in_five() -> None:
+def test_fully_dirty_region_is_protected_after_one_scan_in_five() -> None:
     everything = all_pages(PAGES)
 
     assert looks_that_watch(everything, SCAN_INTERVAL_MAX_S, looks=101) == 21
 
 
-def test_who_looks_seldom_or_finds_a_clean_page_goes_on_watching() -> None:
+def test_region_stays_protected_if_scans_are_rare_or_a_page_is_clean() -> None:
     but_one = Runs(np.array([1]), np.array([PAGES - 1]))
 
     assert looks_that_watch(all_pages(PAGES), 2 * SCAN_INTERVAL_MAX_S, looks=20) == 20

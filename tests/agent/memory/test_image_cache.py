@@ -1,4 +1,4 @@
-"""Pages that a node still has of a VM that left it, told by their hashes."""
+"""Cached memory images of departed VMs: page hashes and the cache budget."""
 
 import numpy as np
 from hypothesis import given
@@ -20,7 +20,7 @@ GIB = 1 << 30
 NODE = 64 * GIB
 
 
-def test_a_table_that_travelled_says_the_same() -> None:
+def test_hash_table_round_trips() -> None:
     table = hash_pages(random_pages(10))
     travelled = table.tobytes()
     assert len(travelled) == table_bytes(10)
@@ -28,9 +28,7 @@ def test_a_table_that_travelled_says_the_same() -> None:
 
 
 @given(st.sets(st.integers(0, 19)), st.sets(st.integers(0, 19), min_size=1))
-def test_just_the_pages_that_are_as_they_were_need_not_travel(
-    changed: set[int], asked: set[int]
-) -> None:
+def test_only_unchanged_pages_are_cache_hits(changed: set[int], asked: set[int]) -> None:
     content = random_pages(20)
     table = hash_pages(content)
     for page in changed:
@@ -40,17 +38,17 @@ def test_just_the_pages_that_are_as_they_were_need_not_travel(
     assert kept.tolist() == sorted(asked - changed)
 
 
-def test_a_page_that_lies_elsewhere_now_is_not_taken_for_it() -> None:
+def test_same_content_at_other_page_number_is_not_a_cache_hit() -> None:
     content = random_pages(2)
     table = hash_pages(content)
     assert len(find_cached(np.array([0, 1]), content[::-1].copy(), table)) == 0
 
 
-def test_nothing_is_kept_without_a_budget() -> None:
+def test_zero_budget_admits_nothing() -> None:
     assert ImageCacheBudget(0, NODE).admit(A, GIB, 0) == (False, ())
 
 
-def test_the_oldest_image_makes_room() -> None:
+def test_oldest_image_is_evicted_first() -> None:
     budget = ImageCacheBudget(3 * GIB, NODE)
     assert budget.admit(A, GIB, 0) == (True, ())
     assert budget.admit(B, GIB, 0) == (True, ())
@@ -59,14 +57,14 @@ def test_the_oldest_image_makes_room() -> None:
     assert budget.oldest() == B
 
 
-def test_an_image_that_never_fits_costs_no_other() -> None:
+def test_oversized_image_is_rejected_without_evicting_others() -> None:
     budget = ImageCacheBudget(GIB, NODE)
     budget.admit(A, GIB, 0)
     assert budget.admit(B, 2 * GIB, 0) == (False, ())
     assert budget.oldest() == A
 
 
-def test_a_vm_has_one_image_and_it_is_the_newest() -> None:
+def test_new_image_replaces_previous_image_of_same_vm() -> None:
     budget = ImageCacheBudget(2 * GIB, NODE)
     budget.admit(A, GIB, 0)
     assert budget.admit(A, GIB, 0) == (True, (A,))
@@ -77,21 +75,21 @@ def test_a_vm_has_one_image_and_it_is_the_newest() -> None:
     assert budget.oldest() is None
 
 
-def test_images_lie_in_what_vms_leave_of_the_node() -> None:
+def test_cache_is_limited_to_memory_not_used_by_vms() -> None:
     budget = ImageCacheBudget(8 * GIB, node_bytes=4 * GIB)
     assert budget.admit(A, 2 * GIB, used_bytes=3 * GIB) == (False, ())
     assert budget.admit(A, GIB, used_bytes=3 * GIB) == (True, ())
     assert budget.admit(B, GIB, used_bytes=3 * GIB) == (True, (A,))
 
 
-def test_images_are_in_the_way_of_vms_that_need_their_memory_and_of_no_others() -> None:
+def test_eviction_is_required_only_when_vms_need_the_memory() -> None:
     budget = ImageCacheBudget(4 * GIB, node_bytes=4 * GIB)
     budget.admit(A, 2 * GIB, used_bytes=0)
     assert not budget.must_evict(2 * GIB)
     assert budget.must_evict(2 * GIB + PAGE_BYTES)
 
 
-def test_what_is_kept_is_told_the_oldest_first() -> None:
+def test_images_are_listed_oldest_first() -> None:
     budget = ImageCacheBudget(4 * GIB, NODE)
     budget.admit(B, GIB, 0)
     budget.admit(A, 2 * GIB, 0)

@@ -1,4 +1,4 @@
-"""The clever arrays against the obvious sets of page numbers."""
+"""Run-length page sets, checked against plain sets of page numbers."""
 
 import numpy as np
 from hypothesis import given
@@ -25,7 +25,7 @@ def runs_of(pages: set[int]) -> Runs:
 
 
 def pages_of(runs: Runs) -> list[int]:
-    """Slow and obvious: count every run out."""
+    """Reference implementation: expand every run into page numbers."""
     return [
         page
         for start, count in zip(runs.starts.tolist(), runs.counts.tolist(), strict=True)
@@ -34,7 +34,7 @@ def pages_of(runs: Runs) -> list[int]:
 
 
 @given(page_sets)
-def test_a_map_becomes_the_longest_possible_runs_and_a_map_again(pages: set[int]) -> None:
+def test_bitmap_round_trips_through_maximal_runs(pages: set[int]) -> None:
     runs = runs_of(pages)
 
     assert pages_of(runs) == sorted(pages)
@@ -74,7 +74,7 @@ def test_batches_keep_every_page_in_order_and_only_the_last_is_short(
 
 
 @given(page_sets, page_sets, st.integers(1, 4), st.integers(1, 20))
-def test_a_page_travels_on_the_same_stream_in_every_round(
+def test_page_maps_to_same_stream_in_every_round(
     first: set[int], second: set[int], streams: int, stripe_pages: int
 ) -> None:
     rounds = [stripes(runs_of(pages), streams, stripe_pages) for pages in (first, second)]

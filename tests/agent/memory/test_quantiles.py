@@ -22,7 +22,7 @@ def test_quantiles_are_those_that_numpy_finds(values: list[float], shares: list[
     assert quantiles(values, shares) == pytest.approx(np.quantile(values, shares), abs=1e-6)
 
 
-def test_no_agent_calls_what_loads_the_masked_arrays() -> None:
+def test_agent_avoids_numpy_functions_that_import_masked_arrays() -> None:
     loads = re.compile(r"np\.(ma|unique\w*|(nan)?(median|quantile|percentile)|\w+1d)\b")
     files = list(Path(agent.__file__).parent.rglob("*.py"))
 

@@ -51,7 +51,7 @@ def test_a_node_takes_part_in_one_migration_at_a_time() -> None:
     assert reason == "This node is busy with attempt 1; try again when it has ended."
 
 
-def test_a_node_takes_part_in_as_many_as_the_coordinator_allows() -> None:
+def test_concurrent_attempts_are_limited_by_max_concurrent() -> None:
     core = running(living())
     told(core, migrate(core))
 
@@ -61,7 +61,7 @@ def test_a_node_takes_part_in_as_many_as_the_coordinator_allows() -> None:
     assert "busy with attempt 1" in refused(told(core, third))
 
 
-def test_a_vm_is_moved_by_one_attempt_at_a_time_however_many_the_node_may_take_part_in() -> None:
+def test_second_attempt_for_same_vm_is_refused() -> None:
     core = running(living())
     told(core, migrate(core))
 
@@ -71,13 +71,13 @@ def test_a_vm_is_moved_by_one_attempt_at_a_time_however_many_the_node_may_take_p
     assert core.attempts.is_migrating(VM)
 
 
-def test_a_vm_that_is_here_already_cannot_come() -> None:
+def test_reserve_is_refused_if_vm_is_already_on_node() -> None:
     core = running(living())
 
     assert refused(told(core, reserve(core))).startswith("This node still has an instance of sql01")
 
 
-def test_a_vm_that_does_not_fit_cannot_come() -> None:
+def test_reserve_is_refused_without_enough_memory() -> None:
     core = living()
     big = replace(SPEC, memory_bytes=5 * SPEC.memory_bytes)
 
@@ -87,7 +87,7 @@ def test_a_vm_that_does_not_fit_cannot_come() -> None:
 
 
 @pytest.mark.parametrize("epoch", [Epoch(2), Epoch(0)])
-def test_a_vm_that_is_not_here_under_that_epoch_cannot_go(epoch: Epoch) -> None:
+def test_migrate_with_wrong_epoch_is_refused(epoch: Epoch) -> None:
     core = running(living())
 
     assert "epoch" in refused(told(core, migrate(core, epoch=epoch))).lower()
@@ -99,7 +99,7 @@ def test_a_policy_that_does_not_exist_is_refused_by_name() -> None:
     assert "policy 'never'" in refused(told(core, migrate(core, policy="never")))
 
 
-def test_a_refusal_is_told_again_until_the_abort_comes_and_keeps_nobody_out() -> None:
+def test_refusal_is_resent_until_abort_and_takes_no_migration_slot() -> None:
     core = living()
     told(core, migrate(core))
 
@@ -114,7 +114,7 @@ def test_a_refusal_is_told_again_until_the_abort_comes_and_keeps_nobody_out() ->
     assert set(core.attempts.sides) == {2}
 
 
-def test_a_reservation_that_failed_leaves_its_place_to_the_next() -> None:
+def test_failed_reservation_frees_migration_slot() -> None:
     core = living()
     told(core, reserve(core))
 
@@ -126,7 +126,7 @@ def test_a_reservation_that_failed_leaves_its_place_to_the_next() -> None:
     )
 
 
-def test_an_order_that_comes_twice_is_carried_out_once() -> None:
+def test_duplicate_reserve_is_idempotent() -> None:
     core = living()
 
     first = told(core, reserve(core))
@@ -137,7 +137,7 @@ def test_an_order_that_comes_twice_is_carried_out_once() -> None:
     assert isinstance(message, Reserved)
 
 
-def test_hello_tells_of_attempts_and_not_of_vms_that_are_still_coming() -> None:
+def test_hello_lists_attempts_but_not_incoming_vms() -> None:
     core = living()
     told(core, reserve(core))
 
@@ -149,7 +149,7 @@ def test_hello_tells_of_attempts_and_not_of_vms_that_are_still_coming() -> None:
     assert (report.attempt, report.is_source, report.commit_requested) == (A1, False, False)
 
 
-def test_a_deadline_is_when_it_wants_to_be_woken() -> None:
+def test_attempt_deadline_sets_wake_time_and_abandons_on_expiry() -> None:
     core = agent("a")
     welcome(core)
     told(core, reserve(core))
@@ -162,7 +162,7 @@ def test_a_deadline_is_when_it_wants_to_be_woken() -> None:
     assert message.reason == "The source did not connect within 60 s."
 
 
-def test_a_source_is_awaited_from_the_stop_decision_and_tells_its_target_before_the_pause() -> None:
+def test_source_enters_blackout_at_stop_decision_and_notifies_target_before_pause() -> None:
     core = running(living())
     told(core, migrate(core))
     for event in (Connected(A1, LAN), RoundSent(A1, RoundRecord(0, 64, 0, 4096, 0.1, 0))):
@@ -185,7 +185,7 @@ def receiving_target() -> AgentCore:
     return core
 
 
-def test_a_target_is_awaited_from_the_stop_decision_also_if_the_last_pages_come_first() -> None:
+def test_target_enters_blackout_at_stop_decision_before_device_state() -> None:
     core = receiving_target()
 
     assert core.handle(PeerMessageReceived(A1, StopDecided(A1)), 0.0) == []
@@ -202,7 +202,7 @@ def switching_target() -> AgentCore:
     return core
 
 
-def test_a_target_is_awaited_from_the_device_state_until_its_guest_runs() -> None:
+def test_target_is_in_blackout_from_device_state_until_guest_resumes() -> None:
     core = switching_target()
     for event in (StorageReady(A1), RoundArrived(A1, 1, 3)):
         assert core.attempts.in_blackout
@@ -215,7 +215,7 @@ def test_a_target_is_awaited_from_the_device_state_until_its_guest_runs() -> Non
     assert not core.attempts.in_blackout
 
 
-def test_who_has_given_up_is_not_awaited_though_the_attempt_is_open() -> None:
+def test_locally_aborted_attempt_is_not_in_blackout() -> None:
     core = switching_target()
 
     core.handle(PeerLost(A1, "it is gone"), 0.0)
@@ -237,14 +237,14 @@ def decided(
 
 
 def ended_at_target() -> AgentCore:
-    """Attempt 1 was to bring the VM here from epoch 1, and was aborted."""
+    """Return a target whose attempt 1, from epoch 1, was aborted."""
     core = living()
     decided(core, epoch=2)
     assert not core.attempts.sides
     return core
 
 
-def test_an_order_for_an_attempt_that_ended_is_answered_with_its_end() -> None:
+def test_reserve_for_ended_attempt_is_answered_with_ended() -> None:
     core = ended_at_target()
 
     (message,) = said(told(core, reserve(core)))
@@ -252,7 +252,7 @@ def test_an_order_for_an_attempt_that_ended_is_answered_with_its_end() -> None:
     assert isinstance(message, Ended)
 
 
-def test_under_a_later_term_it_is_another_attempt_of_the_same_id() -> None:
+def test_target_treats_reused_attempt_id_in_later_term_as_new() -> None:
     core = ended_at_target()
     welcome(core, term=LATER)
 
@@ -262,7 +262,7 @@ def test_under_a_later_term_it_is_another_attempt_of_the_same_id() -> None:
     assert set(core.attempts.sides) == {A1}
 
 
-def test_a_source_takes_part_in_it_too() -> None:
+def test_source_treats_reused_attempt_id_in_later_term_as_new() -> None:
     core = running(living())
     told(core, migrate(core))
     decided(core, epoch=2)
@@ -274,7 +274,7 @@ def test_a_source_takes_part_in_it_too() -> None:
     assert set(core.attempts.sides) == {A1}
 
 
-def test_its_decision_is_not_answered_with_how_the_other_ended() -> None:
+def test_decision_with_reused_attempt_id_and_new_epoch_is_applied() -> None:
     core = running(living())
     told(core, migrate(core))
     decided(core, epoch=2)
@@ -288,7 +288,7 @@ def test_its_decision_is_not_answered_with_how_the_other_ended() -> None:
     assert (again.attempt, other.attempt) == (AttemptId(1), AttemptId(1))
 
 
-def test_another_decision_than_the_one_that_is_remembered_is_confirmed_as_it_is() -> None:
+def test_different_decision_for_reused_attempt_id_is_confirmed_as_sent() -> None:
     core = ended_at_target()
     welcome(core, term=LATER)
 

@@ -1,8 +1,4 @@
-"""Two whole cores, back to back, and a coordinator that only decides.
-
-Whatever is lost on the way, and whichever way the attempt ends, the guest runs in exactly one
-place.
-"""
+"""Handover between two agent cores: whatever is lost, the guest runs on exactly one node."""
 
 import collections
 from collections.abc import Iterator
@@ -30,7 +26,7 @@ class Guest:
 
 @dataclass
 class World:
-    """Carries out actions at once, loses what it shall lose, and counts where the guest runs."""
+    """Executes actions at once, injects losses and tracks where the guest runs."""
 
     decision: Decision
     cut_at: int = 10**9
@@ -276,7 +272,7 @@ def test_the_guest_runs_exactly_once_wherever_the_connection_is_lost(decision: D
 
 
 @pytest.mark.parametrize("decision", DECISIONS)
-def test_the_guest_runs_exactly_once_whichever_word_to_the_coordinator_is_lost(
+def test_guest_runs_exactly_once_whichever_message_to_coordinator_is_lost(
     decision: Decision,
 ) -> None:
     words = undisturbed(decision).words
@@ -297,7 +293,9 @@ def both_lost(decision: Decision) -> Iterator[World]:
 
 
 @pytest.mark.parametrize("decision", DECISIONS)
-def test_the_guest_runs_exactly_once_when_both_are_lost(decision: Decision) -> None:
+def test_guest_runs_exactly_once_when_peer_link_and_coordinator_message_are_lost(
+    decision: Decision,
+) -> None:
     for world in both_lost(decision):
         world.play()
         world.check_end()

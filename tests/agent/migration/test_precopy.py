@@ -87,7 +87,7 @@ PAGES = 64
 
 @dataclass(frozen=True)
 class Wild(Policy):
-    """A policy of somebody who has another idea after each round."""
+    """A third-party policy that changes its decision after every round."""
 
     name: ClassVar[str] = "lab.wild"
 
@@ -124,7 +124,7 @@ def shares(actions: tuple[Action, ...]) -> list[float]:
 
 
 def copied(order: object, rounds: int, left: int = 60) -> tuple[State, list[tuple[Action, ...]]]:
-    """So many rounds, each of which left as much; the state, and what each was answered with."""
+    """Run `rounds` rounds with `left` dirty pages each; return the state and actions."""
     assert isinstance(order, type(ORDER))
     state, actions = step(Connecting(), Connected(A, CSV), order, at(), 0.0)
     told = [actions]
@@ -139,7 +139,7 @@ def copied(order: object, rounds: int, left: int = 60) -> tuple[State, list[tupl
 # ---- rounds
 
 
-def test_without_a_coordinator_the_guest_is_not_paused_and_one_more_round_makes_up_for_it() -> None:
+def test_guest_is_not_paused_without_leader_and_extra_round_follows_reconnect() -> None:
     alone = here(linked=False)
     landed = PeerMessageReceived(A, RoundReceived(A, 0, 64))
 
@@ -155,7 +155,7 @@ def test_without_a_coordinator_the_guest_is_not_paused_and_one_more_round_makes_
     assert actions == (SendRound(A, 1),)
 
 
-def test_a_round_that_landed_before_we_knew_that_it_was_sent_counts() -> None:
+def test_round_ack_arriving_before_round_sent_is_accepted() -> None:
     state, _ = step(
         Copying(PrecopyProgress(CSV)),
         PeerMessageReceived(A, RoundReceived(A, 0, 64)),
@@ -169,7 +169,7 @@ def test_a_round_that_landed_before_we_knew_that_it_was_sent_counts() -> None:
     assert actions[-1] == SendRound(A, 1)
 
 
-def test_while_a_round_travels_those_who_watch_hear_how_far_it_is() -> None:
+def test_progress_is_reported_during_round() -> None:
     first = Copying(PrecopyProgress(CSV))
     second = Copying(PrecopyProgress(CSV, (MUCH,)))
 
@@ -186,7 +186,7 @@ def test_while_a_round_travels_those_who_watch_hear_how_far_it_is() -> None:
 # ---- rate
 
 
-def test_a_round_is_sent_at_the_rate_of_the_policy_within_that_of_the_migration() -> None:
+def test_round_rate_is_minimum_of_policy_rate_and_migration_limit() -> None:
     for limit, rate in ((0, 12_500_000), (50_000_000, 12_500_000), (5_000_000, 5_000_000)):
         order = replace(ORDER, policy="clark", options=MigrationOptions(rate_bytes_per_s=limit))
 
@@ -195,7 +195,7 @@ def test_a_round_is_sent_at_the_rate_of_the_policy_within_that_of_the_migration(
         assert actions[-1] == SendRound(A, 0, rate)
 
 
-def test_the_limit_of_the_network_that_was_taken_counts_too() -> None:
+def test_round_rate_is_capped_by_limit_of_chosen_network() -> None:
     order = replace(ORDER, policy="clark", rates=((CSV, 2_000_000), (LAN, 1_048_576)))
 
     _, actions = step(Connecting(), Connected(A, CSV), order, at(), 0.0)
@@ -203,7 +203,7 @@ def test_the_limit_of_the_network_that_was_taken_counts_too() -> None:
     assert actions[-1] == SendRound(A, 0, 2_000_000)
 
 
-def test_a_policy_that_wants_no_rate_leaves_that_of_the_migration() -> None:
+def test_migration_rate_limit_applies_when_policy_sets_none() -> None:
     limited = replace(ORDER, options=MigrationOptions(rate_bytes_per_s=5_000_000))
 
     for order, rate in ((ORDER, 0), (limited, 5_000_000)):
@@ -211,7 +211,7 @@ def test_a_policy_that_wants_no_rate_leaves_that_of_the_migration() -> None:
         assert [actions[-1] for actions in told] == [SendRound(A, 0, rate), SendRound(A, 1, rate)]
 
 
-def test_a_round_after_a_wait_for_the_coordinator_is_as_the_policy_wanted_it() -> None:
+def test_round_after_waiting_for_leader_uses_policy_rate_and_throttle() -> None:
     asked = Another("Slow.", 3e6, 0.5)
     waiting = ReadyToPause(PrecopyProgress(CSV, (MUCH,), decision=asked), since_s=1.0)
 
@@ -234,7 +234,7 @@ def test_the_throttle_follows_the_policy_and_each_change_is_noted_with_its_reaso
     assert note.text.endswith("The guest is throttled by 20 %.")
 
 
-def test_from_the_pause_on_the_guests_time_is_its_own() -> None:
+def test_throttle_is_released_right_after_pause() -> None:
     state, _ = copied(AUTO, 4)
     state, _ = step(state, RoundSent(A, a_round(4, left=1)), AUTO, at(), 1.0)
 
@@ -246,7 +246,7 @@ def test_from_the_pause_on_the_guests_time_is_its_own() -> None:
     assert actions[-2:] == (SetHolds(VM, E, Hold.ATTEMPT), SetThrottle(VM, 0.0)), "the pause first"
 
 
-def test_a_guest_is_not_throttled_while_nobody_could_hear_the_consent() -> None:
+def test_throttle_is_released_while_waiting_for_leader() -> None:
     state, _ = copied(AUTO, 4)
     state, _ = step(state, RoundSent(A, a_round(4, left=1)), AUTO, at(), 1.0)
     landed = PeerMessageReceived(A, RoundReceived(A, 4, PAGES))
@@ -261,7 +261,7 @@ def test_a_guest_is_not_throttled_while_nobody_could_hear_the_consent() -> None:
 
 @pytest.mark.parametrize("end", [PeerLost(A, "reset"), ABORTED], ids=["lost link", "cancelled"])
 @pytest.mark.parametrize("rounds", [2, 4])
-def test_whoever_ends_the_attempt_the_throttle_ends_with_it(end: object, rounds: int) -> None:
+def test_throttle_is_released_on_peer_loss_or_abort(end: object, rounds: int) -> None:
     state, _ = copied(AUTO, rounds)
 
     after, actions = step(state, end, AUTO, at(), 2.0)  # type: ignore[arg-type]
@@ -270,10 +270,8 @@ def test_whoever_ends_the_attempt_the_throttle_ends_with_it(end: object, rounds:
     assert shares(actions) == [0.0]
 
 
-def test_no_state_and_no_event_leaves_a_guest_throttled_that_no_round_needs() -> None:
-    """Every state meets every event: after each, what was ordered is what the state says, and only
-    a state that copies says anything but 0.
-    """
+def test_guest_is_throttled_only_in_copying_states() -> None:
+    """After any event in any state, the commanded throttle matches the state's."""
     for state in STATES:
         for event in EVENTS:
             for place in (at(), at(has_leader=False), at(holds=Hold.ATTEMPT)):
@@ -295,7 +293,7 @@ def test_no_state_and_no_event_leaves_a_guest_throttled_that_no_round_needs() ->
     policy=st.sampled_from([*BUILT_IN.known, "lab.wild"]),
     moves=st.lists(st.tuples(st.integers(0, 99), st.integers(0, 64)), max_size=60),
 )
-def test_every_life_of_an_attempt_ends_with_a_guest_that_has_its_time(
+def test_random_event_sequence_ends_with_unthrottled_guest(
     policy: str, moves: list[tuple[int, int]]
 ) -> None:
     order = replace(ORDER, policy=policy)
@@ -320,7 +318,7 @@ def test_every_life_of_an_attempt_ends_with_a_guest_that_has_its_time(
 
 
 def likely(state: State, chance: int, left: int) -> object:
-    """Mostly what goes on, and sometimes anything; the end of all is an abort."""
+    """Return the expected next event, sometimes an arbitrary one; 99 ends the attempt."""
     if chance == 99:
         return ABORTED if not isinstance(state, CleaningUp) else COMMITTED
     if chance >= 90:
@@ -358,7 +356,7 @@ class BreaksFirst(Breaks):
         raise KeyError("travel")
 
 
-def test_a_policy_that_breaks_costs_the_attempt_and_the_guest_stays() -> None:
+def test_policy_exception_aborts_attempt_and_releases_throttle() -> None:
     place = at(policies=BUILT_IN.joined([Breaks, BreaksFirst], {}))
     for policy, rounds in (("lab.breaks", 1), ("lab.breaks-first", 0)):
         order = replace(ORDER, policy=policy)
@@ -389,7 +387,7 @@ class ThinksAgain(Policy):
         return Another("more")
 
 
-def test_a_plug_in_that_refuses_in_the_middle_costs_the_attempt_and_no_more() -> None:
+def test_policy_constructor_failure_mid_attempt_aborts_attempt() -> None:
     shelf = BUILT_IN.joined([ThinksAgain], {})
     order = replace(ORDER, policy="lab.thinks-again")
     assert shelf.why_not("lab.thinks-again") is None
@@ -400,7 +398,7 @@ def test_a_plug_in_that_refuses_in_the_middle_costs_the_attempt_and_no_more() ->
     assert after.report.reason.endswith("': not twice.")
 
 
-def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
+def test_requested_downtime_overrides_node_limit_in_policy() -> None:
     order = replace(ORDER, options=MigrationOptions(downtime_s=0.3))
     roomy = Limits(blackout_max_s=0.01)
 
@@ -412,7 +410,7 @@ def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
     assert not isinstance(asked, Another)
 
 
-def test_how_long_a_round_was_on_its_way_is_told_to_the_policy() -> None:
+def test_round_ack_latency_affects_stop_decision() -> None:
     # 50 pages left of 64 that took 0.1 s: 0.08 s. In 0.05 s on the way the guest writes 25 more.
     order = replace(ORDER, options=MigrationOptions(downtime_s=0.1))
     for lag_s, kind in ((0.0, Pausing), (0.05, Copying)):
@@ -424,7 +422,7 @@ def test_how_long_a_round_was_on_its_way_is_told_to_the_policy() -> None:
         assert isinstance(after, kind)
 
 
-def test_states_that_have_no_guest_to_slow_say_so() -> None:
+def test_unthrottled_states_report_zero_throttle() -> None:
     assert all(current_throttle(state) == 0.0 for state in BEFORE_CONSENT)
 
 
@@ -444,7 +442,7 @@ def of(kind: type, actions: tuple[Action, ...]) -> list[Action]:
     [(Copying(TRIP), 1), (AwaitingRoundAck(TRIP, 1.0), 0), (ReadyToPause(TRIP, 1.0), 1)],
     ids=["on its way", "sent", "enough"],
 )
-def test_a_break_before_the_pause_lets_the_guest_run_and_the_round_go_on(
+def test_connection_break_before_pause_reconnects_and_resumes_round(
     state: State, number: int
 ) -> None:
     after, actions = step(state, BROKE, ORDER, here(), 2.0)
@@ -463,7 +461,7 @@ def test_a_break_before_the_pause_lets_the_guest_run_and_the_round_go_on(
     assert actions[-1] == SendRound(A, number, 3_000_000)
 
 
-def test_a_guest_loses_no_time_while_nothing_travels_and_as_much_as_before_afterwards() -> None:
+def test_throttle_is_released_while_reconnecting_and_restored_afterwards() -> None:
     state, actions = step(Copying(TRIP), BROKE, ORDER, here(), 2.0)
     assert of(SetThrottle, actions) == [SetThrottle(VM, 0.0)]
 
@@ -471,7 +469,7 @@ def test_a_guest_loses_no_time_while_nothing_travels_and_as_much_as_before_after
     assert of(SetThrottle, actions) == [SetThrottle(VM, 0.5)]
 
 
-def test_the_record_of_the_round_tells_how_it_went_on_and_that_of_the_next_does_not() -> None:
+def test_round_record_reports_reconnects_and_counters_reset_for_next_round() -> None:
     state: State = Copying(PrecopyProgress(CSV))
     for now, network in ((2.0, LAN), (4.0, CSV)):
         state, _ = step(state, BROKE, ORDER, here(), now)
@@ -492,7 +490,7 @@ def test_the_record_of_the_round_tells_how_it_went_on_and_that_of_the_next_does_
     assert (state.precopy.reconnects, state.precopy.stalled_s) == (0, 0.0)
 
 
-def test_after_the_grace_time_the_guest_stays_and_nobody_waits() -> None:
+def test_reconnect_timeout_aborts_attempt() -> None:
     limits = Limits(resume_grace_s=4.0)
     state = Reconnecting(PrecopyProgress(CSV), 2.0, "it was reset")
     assert deadline_s(state, limits) == 6.0
@@ -506,19 +504,19 @@ def test_after_the_grace_time_the_guest_stays_and_nobody_waits() -> None:
 
 
 @pytest.mark.parametrize("end", [ABORTED, VmLost("it ended"), PeerLost(A, "turned away")], ids=str)
-def test_what_else_ends_an_attempt_ends_it_while_it_reconnects(end: object) -> None:
+def test_abort_vm_loss_or_peer_loss_ends_attempt_while_reconnecting(end: object) -> None:
     after, actions = step(Reconnecting(TRIP, 2.0), end, ORDER, here(), 3.0)  # type: ignore[arg-type]
 
     assert isinstance(after, AbortedLocally | Done)
     assert of(CloseAttempt, actions) == [CloseAttempt(A)]
 
 
-def test_a_leader_that_is_heard_meanwhile_changes_nothing() -> None:
+def test_leader_connect_while_reconnecting_changes_nothing() -> None:
     state = Reconnecting(TRIP, 2.0)
     assert step(state, LeaderConnected(), ORDER, here(), 3.0) == (state, ())
 
 
-def test_a_round_that_breaks_over_and_over_is_given_up() -> None:
+def test_attempt_aborts_after_too_many_reconnects_in_one_round() -> None:
     state: State = Copying(TRIP)
     for _ in range(RESUMES_MAX):
         state, _ = step(state, BROKE, ORDER, here(), 2.0)
@@ -529,7 +527,7 @@ def test_a_round_that_breaks_over_and_over_is_given_up() -> None:
     assert isinstance(state, AbortedLocally)
 
 
-def test_from_the_pause_on_a_break_ends_the_attempt() -> None:
+def test_connection_break_after_pause_aborts_attempt() -> None:
     after, _ = step(SendingLastPages(Switchover(TRIP, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
 
     assert isinstance(after, AbortedLocally)
@@ -538,7 +536,7 @@ def test_from_the_pause_on_a_break_ends_the_attempt() -> None:
 # ---- the target
 
 
-def test_the_target_keeps_its_place_and_counts_from_the_round_that_broke_off() -> None:
+def test_target_keeps_reservation_and_resumes_at_interrupted_round() -> None:
     state, actions = target.step(Receiving(2), ConnectionBroken(A, "reset"), RESERVED, here(), 2.0)
     assert (state, actions) == (AwaitingSource(2.0, "reset"), (AwaitSource(A),))
 
@@ -546,7 +544,7 @@ def test_the_target_keeps_its_place_and_counts_from_the_round_that_broke_off() -
     assert (state, actions) == (Receiving(1), ())
 
 
-def test_a_place_that_no_source_comes_back_to_is_given_back() -> None:
+def test_target_releases_reservation_when_source_does_not_reconnect() -> None:
     limits = Limits(resume_grace_s=4.0)
     state = AwaitingSource(2.0, "reset")
     assert target_states.deadline_s(state, limits) == 14.0
@@ -557,7 +555,7 @@ def test_a_place_that_no_source_comes_back_to_is_given_back() -> None:
     assert of(DestroyVm, actions) == [DestroyVm(VM)]
 
 
-def test_a_target_that_has_heard_of_the_pause_waits_for_nobody() -> None:
+def test_target_aborts_on_connection_break_after_device_state() -> None:
     after, _ = target.step(
         AwaitingLastPages(DEVICE), ConnectionBroken(A, "reset"), RESERVED, here(), 2.0
     )

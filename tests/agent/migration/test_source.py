@@ -245,7 +245,7 @@ REFUSED = {
 }
 
 
-def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
+def test_all_state_event_pairs_match_declared_transitions() -> None:
     with_files = replace(here(), has_files=True)
     heres = [here(), here(linked=False), here(holds=Hold.ATTEMPT), here(limits=HASTY), with_files]
 
@@ -284,7 +284,7 @@ that of the last pages, and in time.
 """
 
 
-def test_the_picture_shows_every_state() -> None:
+def test_diagram_shows_every_state() -> None:
     picture = diagram()
 
     assert picture.startswith("stateDiagram-v2\n    [*] --> Connecting\n")
@@ -292,7 +292,7 @@ def test_the_picture_shows_every_state() -> None:
         assert state.__name__ in picture
 
 
-def test_every_state_has_a_step_by_its_name() -> None:
+def test_every_state_maps_to_a_progress_step() -> None:
     assert current_step(Copying(PrecopyProgress(CSV))) is Step.FIRST_ROUND
     assert current_step(Copying(TRIP)) is Step.ROUND
     assert current_step(AbortedLocally(TOLD)) is Step.ROUND
@@ -303,7 +303,7 @@ ALL = (PeerMessageReceived(A, StorageOpened(A)),)
 SENT = LastPagesSent(A, LAST, b"", 0.0)
 
 
-def test_what_is_not_compared_and_has_no_files_is_asked_for_when_the_guest_stands() -> None:
+def test_switchover_is_pipelined_only_without_verification_and_files() -> None:
     paused = here(holds=Hold.ATTEMPT)
     _, actions = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, paused, 1.002)
     assert actions[:-1] == (
@@ -316,7 +316,7 @@ def test_what_is_not_compared_and_has_no_files_is_asked_for_when_the_guest_stand
     assert not any(isinstance(action, SendToPeer) for action in actions)
 
 
-def test_the_pause_is_counted_from_when_the_guest_was_told() -> None:
+def test_pause_part_of_blackout_is_measured_from_pause_command() -> None:
     state, _ = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, here(), SWITCH.part_s + 0.5)
 
     assert isinstance(state, SendingLastPages)
@@ -326,7 +326,7 @@ def test_the_pause_is_counted_from_when_the_guest_was_told() -> None:
 
 
 @pytest.mark.parametrize("sent_after", [0, 1])
-def test_it_consents_once_all_is_sent_received_and_opened_in_whatever_order(
+def test_commit_is_requested_after_last_pages_and_storage_in_any_order(
     sent_after: int,
 ) -> None:
     paused, events = here(holds=Hold.ATTEMPT), list[Event](ALL)
@@ -346,7 +346,7 @@ def test_it_consents_once_all_is_sent_received_and_opened_in_whatever_order(
     assert [part.name for part in state.switchover.parts] == ["last pages", "storage"]
 
 
-def test_a_migration_that_meets_no_trouble() -> None:
+def test_successful_migration_from_connect_to_done() -> None:
     state, actions = begin(ORDER, here())
     assert isinstance(actions[1], Connect)
     assert actions[1].networks == (CSV, LAN)
@@ -403,7 +403,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
 
 
 @pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
-def test_until_the_consent_a_lost_target_costs_nothing(state: State) -> None:
+def test_target_loss_before_commit_request_resumes_guest(state: State) -> None:
     after, actions = step(state, PeerLost(A, "reset"), ORDER, here(holds=Hold.ATTEMPT), 2.0)
 
     assert isinstance(after, AbortedLocally)
@@ -426,7 +426,7 @@ def test_failure_on_the_source_before_the_commit_request_resumes_the_guest(state
 
 
 @pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
-def test_until_the_consent_an_abort_gives_the_guest_back_under_its_new_epoch(state: State) -> None:
+def test_abort_before_commit_request_resumes_guest_at_new_epoch(state: State) -> None:
     held = here(holds=Hold.ATTEMPT | Hold.OPERATOR)
     after, actions = step(state, ABORTED, ORDER, held, 2.0)
 
@@ -439,7 +439,7 @@ def test_until_the_consent_an_abort_gives_the_guest_back_under_its_new_epoch(sta
 # ---- How an attempt ends
 
 
-def test_after_the_consent_nothing_but_the_decision_ends_it() -> None:
+def test_only_decision_ends_attempt_after_commit_request() -> None:
     state = AwaitingDecision(SWITCH)
     for event in EVENTS:
         if isinstance(event, Decided | IoCompletion):
@@ -449,7 +449,7 @@ def test_after_the_consent_nothing_but_the_decision_ends_it() -> None:
         assert not any(isinstance(action, SetHolds | DestroyVm) for action in actions)
 
 
-def test_the_consent_is_told_again_to_a_leader_who_may_not_have_heard_it() -> None:
+def test_commit_request_is_resent_when_leader_connects() -> None:
     _, actions = step(AwaitingDecision(SWITCH), LeaderConnected(), ORDER, here(), 2.0)
 
     (said,) = actions
@@ -457,7 +457,7 @@ def test_the_consent_is_told_again_to_a_leader_who_may_not_have_heard_it() -> No
     assert isinstance(said.message, CommitRequest)
 
 
-def test_an_abort_after_the_consent_lets_the_guest_run_on_here() -> None:
+def test_abort_after_commit_request_resumes_guest_on_source() -> None:
     after, actions = step(AwaitingDecision(SWITCH), ABORTED, ORDER, here(holds=Hold.ATTEMPT), 1.5)
 
     assert actions[:2] == (SetHolds(VM, Epoch(5), Hold.NONE), CloseAttempt(A))
@@ -465,7 +465,7 @@ def test_an_abort_after_the_consent_lets_the_guest_run_on_here() -> None:
     assert after.ended.parts == (*SWITCH.parts, BlackoutPart("commit", 0.5))
 
 
-def test_a_consent_that_nobody_could_hear_is_not_given() -> None:
+def test_commit_request_waits_for_leader() -> None:
     opened = PeerMessageReceived(A, StorageOpened(A))
 
     state, actions = step(OpeningStorage(SWITCH), opened, ORDER, here(linked=False), 1.1)
@@ -474,7 +474,7 @@ def test_a_consent_that_nobody_could_hear_is_not_given() -> None:
     assert isinstance(state, AwaitingDecision)
 
 
-def test_memory_that_differs_is_never_handed_over() -> None:
+def test_memory_digest_mismatch_aborts_and_resumes_guest() -> None:
     differs = PeerMessageReceived(A, StateReceived(A, b"x", 0.0))
 
     state, actions = step(AwaitingStateAck(SWITCH), differs, ORDER, here(holds=Hold.ATTEMPT), 1.1)
@@ -496,7 +496,7 @@ def test_without_a_digest_nothing_is_claimed_to_be_verified() -> None:
     assert state.ended.verified is None
 
 
-def test_a_guest_does_not_wait_for_ever_for_a_target_that_says_nothing() -> None:
+def test_switchover_timeout_resumes_guest_but_decision_has_no_timeout() -> None:
     assert deadline_s(Copying(TRIP), Limits()) == float("inf")
     assert deadline_s(AwaitingStateAck(SWITCH), Limits(switch_max_s=30.0)) == 31.0
     assert deadline_s(AwaitingDecision(SWITCH), Limits()) == float("inf"), (
@@ -510,14 +510,14 @@ def test_a_guest_does_not_wait_for_ever_for_a_target_that_says_nothing() -> None
     assert SetHolds(VM, E, Hold.NONE) in actions
 
 
-def test_a_target_that_speaks_out_of_turn_is_left() -> None:
+def test_unexpected_message_from_target_aborts_attempt() -> None:
     state, _ = step(Copying(TRIP), PeerMessageReceived(A, StorageOpened(A)), ORDER, here(), 1.0)
 
     assert isinstance(state, AbortedLocally)
     assert state.report.reason == "Unexpected message StorageOpened from the target."
 
 
-def test_giving_up_is_told_again_until_the_row_says_so() -> None:
+def test_local_abort_is_resent_until_decision_arrives() -> None:
     given_up = AbortedLocally(TOLD)
 
     _, actions = step(given_up, LeaderConnected(), ORDER, here(), 2.0)
@@ -530,7 +530,7 @@ def test_giving_up_is_told_again_until_the_row_says_so() -> None:
 # ---- Draining disk requests after the pause (S8)
 
 
-def test_a_guest_whose_disk_has_not_answered_all_is_not_moved_before_it_has() -> None:
+def test_last_pages_wait_for_outstanding_disk_requests_to_drain() -> None:
     paused = here(holds=Hold.ATTEMPT)
     state, actions = step(
         Pausing(SWITCH), GuestPaused(VM, 9, 0.001, unanswered=2), ORDER, paused, 1.1
@@ -543,7 +543,7 @@ def test_a_guest_whose_disk_has_not_answered_all_is_not_moved_before_it_has() ->
     assert SendLastPages(A, 1, Verify.FULL) in actions
 
 
-def test_storage_that_is_busy_ends_the_attempt_and_the_guest_runs_on() -> None:
+def test_drain_timeout_aborts_attempt_and_resumes_guest() -> None:
     paused, draining = here(holds=Hold.ATTEMPT), Draining(SWITCH, 2)
     assert deadline_s(draining, Limits()) == SWITCH.requested_s + Limits().drain_max_s
 
@@ -555,7 +555,7 @@ def test_storage_that_is_busy_ends_the_attempt_and_the_guest_runs_on() -> None:
     assert actions[0] == SetHolds(VM, E, Hold.NONE)
 
 
-def test_a_disk_that_does_not_answer_holds_its_guest_until_it_does() -> None:
+def test_stalled_disk_pauses_guest_until_it_recovers() -> None:
     vms = VmRegistry()
     vms.start(VM, E, SPEC)
     vms.on_created(VM)
@@ -570,7 +570,7 @@ def test_a_disk_that_does_not_answer_holds_its_guest_until_it_does() -> None:
     assert vms.on_disk_event(VmDiskRecovered(VM)) == []
 
 
-def test_the_fault_of_a_disk_leaves_the_holds_of_others() -> None:
+def test_disk_fault_and_migration_pause_reasons_are_independent() -> None:
     vms = VmRegistry()
     vms.start(VM, E, SPEC)
     vms.on_created(VM)
@@ -582,7 +582,7 @@ def test_the_fault_of_a_disk_leaves_the_holds_of_others() -> None:
     assert vms.on_disk_event(VmDiskRecovered(VM))[-1] == SetHolds(VM, Epoch(E + 1), Hold.NONE)
 
 
-def test_a_disk_that_is_gone_for_good_ends_the_guest_as_a_failure() -> None:
+def test_lost_disk_destroys_vm_and_reports_failure() -> None:
     vms = VmRegistry()
     vms.start(VM, E, SPEC)
     vms.on_created(VM)
@@ -597,7 +597,7 @@ def test_a_disk_that_is_gone_for_good_ends_the_guest_as_a_failure() -> None:
     assert vms.on_disk_event(VmDiskLost(VM, "late")) == []
 
 
-def test_while_an_attempt_decides_a_disk_that_is_gone_only_holds_the_guest() -> None:
+def test_lost_disk_only_pauses_guest_during_migration() -> None:
     vms = VmRegistry()
     vms.start(VM, E, SPEC)
     vms.on_created(VM)
@@ -607,7 +607,7 @@ def test_while_an_attempt_decides_a_disk_that_is_gone_only_holds_the_guest() -> 
     assert vms.on_disk_event(VmDiskLost(VM, "Epoch 3 is over."))[-1] == DestroyVm(VM)
 
 
-def test_what_was_refused_is_told_to_the_coordinator() -> None:
+def test_rejected_disk_request_is_reported_to_coordinator() -> None:
     vms = VmRegistry()
 
     note, told = vms.on_disk_event(VmDiskRequestRejected(VM, E, "write"))

@@ -220,7 +220,7 @@ REFUSED = {
 }
 
 
-def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
+def test_all_state_event_pairs_match_declared_transitions() -> None:
     moves, refused = set(), set()
     for order in (ORDER, BLIND):
         made, no = meet_all(
@@ -250,7 +250,7 @@ TWICE = {("Received", "DeviceState", "AbortedLocally")}
 """Where no page is missing it has been told before."""
 
 
-def test_the_picture_shows_every_state() -> None:
+def test_diagram_shows_every_state() -> None:
     picture = diagram()
 
     assert picture.startswith("stateDiagram-v2\n    [*] --> Reserving\n")
@@ -258,14 +258,14 @@ def test_the_picture_shows_every_state() -> None:
         assert state.__name__ in picture
 
 
-def test_every_state_has_a_step_by_its_name() -> None:
+def test_every_state_maps_to_a_progress_step() -> None:
     assert current_step(Receiving()) is Step.FIRST_ROUND
     assert current_step(Receiving(0)) is Step.ROUND
     assert current_step(AbortedLocally(TOLD, True)) is Step.ROUND
     assert all(isinstance(current_step(state), Step) for state in STATES)
 
 
-def test_a_migration_that_meets_no_trouble() -> None:
+def test_successful_migration_from_reserve_to_done() -> None:
     state, actions = begin(ORDER, here())
     (reserve,) = actions
     assert isinstance(reserve, agent.actions.Reserve)
@@ -317,7 +317,7 @@ OPENS = agent.actions.OpenStorage(A, VM, Epoch(E + 1))
 READY = SendToPeer(A, StorageOpened(A))
 
 
-def test_the_disks_are_opened_while_the_last_pages_come_and_both_are_told_together() -> None:
+def test_disks_open_in_parallel_with_last_pages_and_ready_waits_for_both() -> None:
     state, actions = step(Receiving(0), PeerMessageReceived(A, UNCOMPARED), BLIND, here(), 1.0)
     assert actions == (OPENS,)
 
@@ -329,21 +329,21 @@ def test_the_disks_are_opened_while_the_last_pages_come_and_both_are_told_togeth
     assert step(state, RoundArrived(A, 1, 3), BLIND, here(), 1.0) == (OpeningDisks(), ())
 
 
-def test_last_pages_that_overtake_their_state_leave_only_the_disks_to_be_opened() -> None:
+def test_device_state_after_last_pages_goes_straight_to_opening_disks() -> None:
     assert step(Receiving(1), PeerMessageReceived(A, UNCOMPARED), BLIND, here(), 1.0) == (
         OpeningDisks(),
         (OPENS,),
     )
 
 
-def test_a_blackout_ends_when_the_guest_runs_however_late_that_is_heard() -> None:
+def test_resume_part_of_blackout_excludes_event_delivery_delay() -> None:
     state, _ = step(Resuming(CAME, Epoch(5), 1.0), GuestResumed(VM, 0.75), ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
     assert [(part.name, part.seconds) for part in state.ended.parts] == [("resume", 0.25)]
 
 
-def test_disks_that_fail_beside_the_last_pages_end_the_attempt_and_are_closed() -> None:
+def test_early_disk_open_failure_aborts_attempt_and_closes_storage() -> None:
     failed = StorageFailed(A, "the volume is offline")
 
     state, actions = step(OpeningDisksEarly(UNCOMPARED), failed, BLIND, here(), 1.0)
@@ -352,7 +352,7 @@ def test_disks_that_fail_beside_the_last_pages_end_the_attempt_and_are_closed() 
     assert CloseStorage(VM, A) in actions
 
 
-def test_disks_are_not_opened_before_a_memory_that_is_to_be_compared() -> None:
+def test_disks_are_not_opened_before_memory_verification() -> None:
     state, _ = step(
         AwaitingLastPages(DEVICE), PeerMessageReceived(A, OpenStorage(A, E)), ORDER, here(), 1.0
     )
@@ -365,7 +365,7 @@ def test_disks_are_not_opened_before_a_memory_that_is_to_be_compared() -> None:
     )
 
 
-def test_what_the_source_did_not_digest_is_not_digested_here() -> None:
+def test_digest_is_skipped_when_verification_is_off() -> None:
     state, actions = step(Receiving(1), PeerMessageReceived(A, DEVICE), BLIND, here(), 1.0)
 
     assert state == Received()
@@ -373,7 +373,7 @@ def test_what_the_source_did_not_digest_is_not_digested_here() -> None:
 
 
 @pytest.mark.parametrize("state", BEFORE_PREPARED, ids=lambda state: type(state).__name__)
-def test_until_the_disks_are_open_a_lost_source_leaves_nothing_behind(state: State) -> None:
+def test_source_loss_before_prepared_aborts_and_cleans_up(state: State) -> None:
     after, actions = step(state, PeerLost(A, "reset"), ORDER, here(), 2.0)
 
     assert isinstance(after, AbortedLocally)
@@ -383,7 +383,7 @@ def test_until_the_disks_are_open_a_lost_source_leaves_nothing_behind(state: Sta
     assert [*actions] == [*closed, CloseAttempt(A), DestroyVm(VM), SendToCoordinator(after.report)]
 
 
-def test_once_the_disks_are_open_nothing_but_the_decision_ends_it() -> None:
+def test_only_decision_ends_attempt_once_prepared() -> None:
     for event in EVENTS:
         if isinstance(event, Decided) or type(event).__name__ in EDGE:
             continue
@@ -395,7 +395,7 @@ def test_once_the_disks_are_open_nothing_but_the_decision_ends_it() -> None:
 # ---- How an attempt ends
 
 
-def test_an_abort_takes_everything_away_before_it_is_confirmed() -> None:
+def test_abort_is_confirmed_only_after_vm_is_destroyed() -> None:
     state, actions = step(Prepared(), ABORTED, ORDER, here(holds=Hold.ATTEMPT), 2.0)
     assert actions == (CloseStorage(VM, A), CloseAttempt(A), DestroyVm(VM))
 
@@ -404,14 +404,14 @@ def test_an_abort_takes_everything_away_before_it_is_confirmed() -> None:
     assert actions == (SendToCoordinator(state.ended),)
 
 
-def test_a_commit_of_a_vm_whose_worker_is_gone_is_confirmed_all_the_same() -> None:
+def test_commit_is_confirmed_even_if_worker_is_gone() -> None:
     state, actions = step(Prepared(lost=True), COMMITTED, ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
     assert actions == (CloseAttempt(A), SendToCoordinator(state.ended))
 
 
-def test_a_source_that_never_comes_does_not_keep_the_place_for_ever() -> None:
+def test_listen_timeout_releases_reservation() -> None:
     assert deadline_s(Listening(1.0), Limits(listen_max_s=60.0)) == 61.0
     assert deadline_s(Prepared(), Limits()) == float("inf")
 
@@ -420,7 +420,7 @@ def test_a_source_that_never_comes_does_not_keep_the_place_for_ever() -> None:
     assert DestroyVm(VM) in actions
 
 
-def test_disks_that_cannot_be_opened_end_it_in_a_sentence() -> None:
+def test_disk_open_failure_aborts_and_sends_reason_to_source() -> None:
     state, actions = step(
         OpeningDisks(), StorageFailed(A, "the volume is offline"), ORDER, here(), 2.0
     )
@@ -431,7 +431,7 @@ def test_disks_that_cannot_be_opened_end_it_in_a_sentence() -> None:
     assert SendToPeer(A, Abandoned(A, state.report.reason)) in actions
 
 
-def test_the_reservation_is_told_again_to_a_new_leader() -> None:
+def test_reservation_is_resent_when_leader_connects() -> None:
     _, actions = step(Listening(1.0), LeaderConnected(), ORDER, here(), 2.0)
 
     (told,) = actions

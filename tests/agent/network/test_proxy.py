@@ -26,7 +26,7 @@ def said(client: int) -> TunnelData:
     return TunnelData(client, 0, 0, b"hi")
 
 
-def test_what_the_relay_has_not_heard_goes_along_with_the_places() -> None:
+def test_unacknowledged_output_and_slots_survive_migration() -> None:
     here = resumed()
     here.on_segment(said(ONE))
     here.on_segment(said(TWO))
@@ -40,7 +40,7 @@ def test_what_the_relay_has_not_heard_goes_along_with_the_places() -> None:
     assert (there.port(first), there.port(second)) == (ECHO_PORT, HTTP_PORT)
 
 
-def test_whom_the_relay_does_not_know_any_more_the_guest_hears_to_be_gone() -> None:
+def test_client_unknown_to_relay_after_migration_reads_eof() -> None:
     here = resumed()
     here.on_segment(said(ONE))
     (place,) = here.readable_slots()
@@ -51,7 +51,7 @@ def test_whom_the_relay_does_not_know_any_more_the_guest_hears_to_be_gone() -> N
     assert list(there.readable_slots()) == []
 
 
-def test_for_whom_the_memory_has_no_room_is_gone() -> None:
+def test_client_too_large_to_serialize_is_dropped() -> None:
     here = resumed()
     here.on_segment(said(ONE))
     (place,) = here.readable_slots()
@@ -61,7 +61,7 @@ def test_for_whom_the_memory_has_no_room_is_gone() -> None:
     assert list(there.readable_slots()) == [place]
 
 
-def test_who_comes_when_every_place_is_taken_is_told_goodbye() -> None:
+def test_new_client_is_closed_when_all_slots_are_taken() -> None:
     here = resumed()
     for nth in range(CONNECTION_SLOTS):
         here.on_segment(said(make_client_id(nth, ECHO_PORT)))
@@ -72,7 +72,7 @@ def test_who_comes_when_every_place_is_taken_is_told_goodbye() -> None:
     assert (goodbye.client, goodbye.is_last) == (last, True)
 
 
-def test_a_client_that_does_not_listen_is_not_waited_for() -> None:
+def test_send_fails_when_client_buffer_is_full() -> None:
     here = resumed()
     here.on_segment(said(ONE))
     (place,) = here.readable_slots()
@@ -89,7 +89,7 @@ def test_a_client_that_does_not_listen_is_not_waited_for() -> None:
         TunnelData(make_client_id(2, 22), 0, 0, b"to a port where nobody is"),
     ],
 )
-def test_a_relay_that_does_not_keep_to_what_both_have_counted_is_not_believed(
+def test_segment_with_invalid_offset_or_port_is_refused(
     wrong: TunnelData,
 ) -> None:
     here = resumed()
@@ -101,7 +101,7 @@ def test_a_relay_that_does_not_keep_to_what_both_have_counted_is_not_believed(
 @given(st.binary(max_size=300))
 @example(b"\1\0\0\0\0\0\0\0")
 @example(b"\0\0\0\0\2\0\0\0\5\0\5\0")
-def test_bytes_that_nobody_packed_are_refused_or_are_clients(data: bytes) -> None:
+def test_arbitrary_state_is_refused_or_round_trips(data: bytes) -> None:
     clients = ProxiedClients()
     with contextlib.suppress(ConnectionStateError):
         clients = ProxiedClients(data)

@@ -61,7 +61,7 @@ CONNECTIONS = st.lists(
 
 
 @given(CONNECTIONS, st.binary(max_size=9))
-def test_connections_arrive_as_they_left_whatever_lies_behind_them(
+def test_connections_round_trip_despite_trailing_bytes(
     connections: list[Connection], behind: bytes
 ) -> None:
     free = set(range(20)) - {one.slot for one in connections}
@@ -72,7 +72,7 @@ def test_connections_arrive_as_they_left_whatever_lies_behind_them(
     )
 
 
-def test_who_finds_no_room_is_named_and_the_others_travel() -> None:
+def test_oversized_connection_is_dropped_and_others_are_serialized() -> None:
     large = connection(1, bytes(5000))
     data, left = serialize_connections([connection(0), large, connection(2)], [7], 4096)
     assert left == (1,)
@@ -80,26 +80,26 @@ def test_who_finds_no_room_is_named_and_the_others_travel() -> None:
     assert deserialize_connections(data).gone == (7, 1)
 
 
-def test_a_vm_without_connections_has_none() -> None:
+def test_empty_state_deserializes_to_no_connections() -> None:
     assert deserialize_connections(b"") == SavedConnections()
     assert deserialize_connections(serialize_connections((), (), 4096)[0]) == SavedConnections()
 
 
 @given(st.binary(min_size=1, max_size=300))
-def test_bytes_that_nobody_packed_are_refused_or_are_connections(data: bytes) -> None:
+def test_arbitrary_state_is_refused_or_has_unique_slots(data: bytes) -> None:
     found = SavedConnections()
     with contextlib.suppress(ConnectionStateError):
         found = deserialize_connections(data)
     assert len({one.slot for one in found.connections}) == len(found.connections)
 
 
-def test_two_connections_with_one_place_are_refused() -> None:
+def test_duplicate_slot_is_refused() -> None:
     data, _ = serialize_connections([connection(4), connection(4)], (), 4096)
     with pytest.raises(ConnectionStateError, match="duplicate"):
         deserialize_connections(data)
 
 
-def test_a_connection_at_a_port_of_somebody_else_is_refused() -> None:
+def test_connection_on_unserved_port_is_refused() -> None:
     data, _ = serialize_connections([connection(4, port=22)], (), 4096)
     with pytest.raises(ConnectionStateError, match="port that is not served"):
         deserialize_connections(data)

@@ -11,7 +11,7 @@ OWN = b"\x0a\x00\x01\xfe"
 
 
 def segment(packet: bytes) -> tuple[int, ...]:
-    """The numbers of a TCP segment without options, once its sum is found right."""
+    """Verify the checksum of an option-less TCP segment and return its header fields."""
     pseudo = packet[12:20] + struct.pack("!HH", socket.IPPROTO_TCP, len(packet) - 20)
     total = sum(struct.unpack(f"!{(len(packet) - 8) // 2}H", pseudo + packet[20:]))
     assert total % 0xFFFF == 0
@@ -19,7 +19,7 @@ def segment(packet: bytes) -> tuple[int, ...]:
 
 
 @pytest.mark.parametrize("said", [2, 0, 2**32 - 1])
-def test_a_peer_is_told_how_much_it_may_say_and_nothing_else_that_is_new(said: int) -> None:
+def test_window_packet_advertises_window_with_current_sequence_numbers(said: int) -> None:
     window = struct.pack("=5I", 0, 0, 0, 12800, 2**32 - 100)
     one = replace(connection(0), write_seq=said, rcv_nxt=28, window=window, unsent=b"later")
     own, port, at, heard, _, room, _, _ = segment(window_packet(one, OWN, is_open=True))

@@ -1,6 +1,4 @@
-"""A guest that writes and a wire that sends, page by page and by chance: what policies are judged
-with. Nothing in it knows a formula.
-"""
+"""A stochastic page-level model of guest writes and pre-copy, for testing policies."""
 
 import dataclasses
 from dataclasses import dataclass
@@ -24,7 +22,7 @@ class Guest:
 
 @dataclass(frozen=True, slots=True)
 class Trip:
-    """What came of a migration: its rounds, why it ended, and what was left for the pause."""
+    """Result of a migration: its rounds, final decision and pages left for the pause."""
 
     rounds: tuple[RoundRecord, ...]
     end: Decision | Failed
@@ -37,12 +35,12 @@ class Trip:
 
     @property
     def downtime_s(self) -> float:
-        """How long what is left takes on the wire: the pause without its constant parts."""
+        """Transfer time of the remaining pages, without the pause's fixed costs."""
         return self.left_pages * PAGE_BYTES / self.wire_bytes_per_s
 
     @property
     def sent_bytes(self) -> int:
-        """Of all rounds, and of the pause."""
+        """Bytes sent in all rounds and during the pause."""
         return sum(record.pages for record in self.rounds) * PAGE_BYTES + (
             self.left_pages * PAGE_BYTES
         )
@@ -62,7 +60,7 @@ def migrate(
     rounds_max: int = 500,
     **seen: float,
 ) -> Trip:
-    """Rounds as the policy wants them, until it wants no more."""
+    """Run rounds until the policy ends pre-copy."""
     random = np.random.default_rng(seed)
     rounds: tuple[RoundRecord, ...] = ()
     asked: tuple[Another, ...] = ()

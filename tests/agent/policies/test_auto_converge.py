@@ -5,7 +5,7 @@ from tests.agent.policies.test_interface import a_round
 
 
 def throttles(*left: int) -> list[float]:
-    """What the guest loses after each round of 1000 pages that left so many."""
+    """Return the throttle after each 1000-page round that left `left` pages dirty."""
     rounds: tuple[RoundRecord, ...] = ()
     seen = []
     for number, pages in enumerate(left):
@@ -14,19 +14,19 @@ def throttles(*left: int) -> list[float]:
     return seen
 
 
-def test_every_second_round_that_leaves_more_than_half_takes_more_from_the_guest() -> None:
+def test_throttle_rises_every_second_round_that_leaves_over_half_dirty() -> None:
     assert throttles(*[501] * 7) == [0, 0.2, 0.2, 0.3, 0.3, 0.4, 0.4]
 
 
-def test_a_round_that_leaves_half_is_calm_and_forgets_nothing() -> None:
+def test_round_leaving_half_dirty_neither_counts_nor_resets_counter() -> None:
     assert throttles(501, 500, 501, 500) == [0, 0, 0.2, 0.2]
 
 
-def test_a_guest_is_never_stopped_altogether() -> None:
+def test_throttle_is_capped_at_99_percent() -> None:
     assert throttles(*[900] * 40)[-1] == 0.99
 
 
-def test_its_decision_carries_the_throttle_and_says_what_it_costs() -> None:
+def test_decision_includes_throttle_and_states_it_in_reason() -> None:
     rounds = tuple(a_round(number, 1000, left=900) for number in range(2))
 
     decision = AutoConverge().decide(Seen(rounds, 1000))

@@ -19,13 +19,13 @@ def test_pre_copy_ends_when_what_is_left_travels_in_the_allowed_blackout() -> No
     )
 
 
-def test_2008_r2_goes_on_while_too_much_is_left_even_if_it_does_not_shrink() -> None:
+def test_2008_r2_continues_even_if_dirty_set_grows() -> None:
     grows = three(a_round(0, 1000, left=900), a_round(1, 900, left=950))
 
     assert isinstance(Windows2008R2().decide(grows), Another)
 
 
-def test_2008_r2_ends_with_its_rounds() -> None:
+def test_2008_r2_stops_at_round_limit() -> None:
     decision = Windows2008R2().decide(three(*(a_round(n, 1000, left=900) for n in range(3))))
 
     assert decision == Stop(
@@ -37,13 +37,13 @@ def test_a_guest_that_writes_nothing_stops_after_a_round_of_nothing() -> None:
     assert isinstance(Windows2008R2().decide(three(a_round(0, 0, left=0, seconds=0.0))), Stop)
 
 
-def test_a_downtime_target_counts_no_rounds() -> None:
+def test_downtime_policy_has_no_round_limit() -> None:
     many = Seen(tuple(a_round(n, 1000, left=900) for n in range(150)), 100_000)
 
     assert isinstance(Downtime().decide(many), Another)
 
 
-def test_post_copy_comes_after_its_rounds() -> None:
+def test_postcopy_starts_after_configured_rounds() -> None:
     one = three(a_round(0, 1000, left=900))
     two = three(*one.rounds, a_round(1, 900, left=900))
 

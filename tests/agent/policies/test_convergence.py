@@ -1,6 +1,4 @@
-"""The policies against the mathematics of pre-copy: a guest and a wire that know no formula must
-come to what the formulas say.
-"""
+"""Policies run on a page-level model must match the analytic results for pre-copy."""
 
 import math
 
@@ -25,17 +23,17 @@ ROUND, SENT = MigrationOptions(marking=Marking.ROUND), MigrationOptions(marking=
 
 
 def spread(dirty: float) -> Guest:
-    """Writes so widely that it hardly ever hits the same page twice: the set without limits."""
+    """A guest that writes across all of its memory, rarely hitting a page twice."""
     return Guest(M, M, dirty * R)
 
 
 def hot(dirty: float, set_bytes: float = 64e6) -> Guest:
-    """Writes to a set that it covers many times while all pages travel."""
+    """A guest that rewrites a small hot set many times during the first round."""
     return Guest(M, int(set_bytes / PAGE_BYTES), dirty * R)
 
 
 def lambert(x: float) -> float:
-    """W0, by Newton."""
+    """Lambert W0, by Newton's method."""
     w = -0.5
     for _ in range(100):
         w -= (w * math.exp(w) - x) / (math.exp(w) * (w + 1))
@@ -43,9 +41,7 @@ def lambert(x: float) -> float:
 
 
 def plateau(ratio: float, marking: Marking) -> float:
-    """The share of the set that every round leaves, where the guest writes `ratio` times as fast as
-    the wire carries.
-    """
+    """Steady-state dirty fraction of the set at dirty rate / link rate = `ratio`."""
     if marking is Marking.SENT:
         return 1 - 1 / ratio
     return 1 + lambert(-ratio * math.exp(-ratio)) / ratio
@@ -77,7 +73,7 @@ def test_rounds_shrink_by_the_ratio_until_the_target_is_met(ratio: float, target
 
 
 @pytest.mark.parametrize("ratio", [0.05, 0.1])
-def test_the_series_itself_predicts_a_guest_that_writes_slowly(ratio: float) -> None:
+def test_geometric_series_predicts_rounds_at_low_dirty_rate(ratio: float) -> None:
     trip = ended(migrate(Downtime(), spread(ratio), R, travel=ROUND), Stop)
 
     size, threshold = M * PAGE_BYTES, R * 0.05
@@ -102,7 +98,7 @@ def test_2008_r2_keeps_the_bounds_that_its_ten_rounds_imply(ratio: float) -> Non
 
 @pytest.mark.parametrize("ratio", [1.1, 1.2, 1.5, 2.0, 3.0, 5.0])
 @pytest.mark.parametrize("travel", [ROUND, SENT], ids=["round", "sent"])
-def test_a_guest_that_is_faster_than_the_wire_leaves_what_the_plateau_says(
+def test_dirty_set_settles_at_predicted_plateau_when_guest_outruns_link(
     ratio: float, travel: MigrationOptions
 ) -> None:
     policy, guest = Downtime(), hot(ratio)
@@ -115,7 +111,7 @@ def test_a_guest_that_is_faster_than_the_wire_leaves_what_the_plateau_says(
     assert sum(settled) / len(settled) == pytest.approx(expected, rel=near)
 
 
-def test_marking_when_sent_lowers_the_plateau_as_much_as_the_table_says() -> None:
+def test_plateau_formula_matches_reference_table() -> None:
     table = {1.2: (0.314, 0.167), 2.0: (0.797, 0.5), 5.0: (0.993, 0.8)}
 
     for ratio, shares in table.items():
@@ -123,7 +119,7 @@ def test_marking_when_sent_lowers_the_plateau_as_much_as_the_table_says() -> Non
         assert found == pytest.approx(shares, abs=0.001)
 
 
-def test_2008_r2_never_asks_whether_it_shrinks() -> None:
+def test_2008_r2_runs_all_ten_rounds_without_convergence() -> None:
     stuck = ended(migrate(Windows2008R2(), hot(3.0), R, travel=ROUND), Stop)
     calm = ended(migrate(Windows2008R2(), hot(0.8, 400e6), R, travel=ROUND), Stop)
 
@@ -132,7 +128,7 @@ def test_2008_r2_never_asks_whether_it_shrinks() -> None:
     assert len(calm.rounds) <= 10
 
 
-def test_a_downtime_target_below_the_plateau_ends_only_at_the_bound() -> None:
+def test_downtime_target_below_plateau_stops_at_hard_round_limit() -> None:
     trip = ended(migrate(Downtime(), hot(2.0), R, travel=ROUND), Stop)
 
     assert len(trip.rounds) == 200
@@ -143,7 +139,7 @@ def test_a_downtime_target_below_the_plateau_ends_only_at_the_bound() -> None:
 
 
 @pytest.mark.parametrize("ratio", [1.2, 2.0, 5.0, 20.0])
-def test_auto_converge_ends_where_nothing_shrinks_and_takes_no_more_than_it_must(
+def test_auto_converge_converges_without_excess_throttling(
     ratio: float,
 ) -> None:
     trip = ended(migrate(AutoConverge(), hot(ratio), R, travel=ROUND), Stop)
@@ -157,7 +153,7 @@ def test_auto_converge_ends_where_nothing_shrinks_and_takes_no_more_than_it_must
     assert "can be sent within 50.0 ms" in str(trip.end)
 
 
-def test_a_guest_that_keeps_up_is_never_throttled() -> None:
+def test_auto_converge_does_not_throttle_converging_guest() -> None:
     trip = migrate(AutoConverge(), hot(0.4), R, travel=ROUND)
 
     assert {asked.throttle for asked in trip.asked} == {0.0}
@@ -175,7 +171,7 @@ def test_the_ramp_ends_at_the_first_step_that_is_not_below_the_plateau(ratio: fl
     assert needed * start_s * 0.95 <= trip.downtime_s <= steps * start_s
 
 
-def test_the_ramp_leaves_a_calm_guest_the_short_pause() -> None:
+def test_ramp_meets_initial_downtime_target_for_converging_guest() -> None:
     trip = ended(migrate(Ramp(), hot(0.5), R, travel=ROUND), Stop)
 
     assert trip.downtime_s <= 0.05
@@ -193,7 +189,7 @@ def test_clark_ends_whatever_the_guest_does(ratio: float) -> None:
         assert asked.rate_bytes_per_s <= high
 
 
-def test_clark_sends_a_calm_guest_gently_and_pauses_it_for_little() -> None:
+def test_clark_uses_low_rate_and_leaves_few_pages_for_slow_writer() -> None:
     calm = Guest(M, M, 1e6)
 
     trip = ended(migrate(Clark(), calm, R, travel=ROUND), Stop)
@@ -212,7 +208,7 @@ def test_post_copy_leaves_what_was_written_in_its_rounds() -> None:
     assert trip.left_pages == pytest.approx(expected, rel=0.01)
 
 
-def test_whatever_a_policy_wants_no_round_is_without_an_answer() -> None:
+def test_every_builtin_policy_terminates_without_failure() -> None:
     for policy in (Windows2008R2(), Downtime(), Clark(), AutoConverge(), Ramp(), PostCopyAfter()):
         for ratio in (0.0, 0.7, 4.0):
             trip = migrate(policy, hot(ratio, 16e6), R, travel=ROUND, bound_rounds=30)
@@ -234,7 +230,7 @@ RESUME_S = 0.02
 
 
 @pytest.mark.parametrize("dirty", WORKED_OUT)
-def test_a_vm_of_4_gib_on_a_gigabit_wire_costs_what_was_worked_out_by_hand(dirty: int) -> None:
+def test_4_gib_vm_on_gigabit_link_matches_reference_table(dirty: int) -> None:
     wire = 117e6
     guest = Guest(1 << 20, int(200e6 / PAGE_BYTES), dirty * 1e6)
 

@@ -15,7 +15,7 @@ def seen(*rounds: RoundRecord) -> Seen:
     return Seen(rounds, 100_000)
 
 
-def test_written_pages_are_not_taken_to_be_as_fast_as_those_of_round_0() -> None:
+def test_throughput_of_round_0_is_discounted_for_dirty_pages() -> None:
     first = a_round(0, 1_200_000, left=900_000)
 
     assert seen(first).pages_in(1.0) == 400_000
@@ -27,7 +27,7 @@ def test_zero_pages_do_not_make_the_network_look_fast() -> None:
     assert seen(a_round(0, 10_000, left=0, zero=10_000)).pages_in(1.0) == 10_000
 
 
-def test_pages_that_the_target_has_do_not_make_the_network_look_fast() -> None:
+def test_cached_pages_do_not_inflate_throughput_estimate() -> None:
     kept = replace(a_round(0, 10_000, left=0), kept_pages=9_000)
 
     assert seen(kept).pages_in(1.0) == 1_000
@@ -40,13 +40,13 @@ def test_a_round_without_pages_says_nothing_about_the_speed() -> None:
     assert seen(idle).pages_in(1.0) == 0
 
 
-def test_a_burst_is_not_taken_for_a_speed_that_the_limit_forbids() -> None:
+def test_throughput_estimate_is_capped_by_rate_limit() -> None:
     burst = replace(seen(a_round(1, 1_000, left=900, seconds=0.001)), travel=limited(4096 * 500))
 
     assert burst.pages_in(1.0) == 500
 
 
-def test_a_limit_counts_bytes_on_the_wire_so_packed_pages_may_be_more() -> None:
+def test_rate_limit_counts_wire_bytes_so_compression_raises_page_rate() -> None:
     packed = replace(a_round(1, 1_000, left=900, seconds=0.1), wire_bytes=1_000 * 1024)
 
     assert replace(seen(packed), travel=limited(4096 * 500)).pages_in(1.0) == 2_000
@@ -56,7 +56,7 @@ def limited(rate_bytes_per_s: int) -> MigrationOptions:
     return MigrationOptions(rate_bytes_per_s=rate_bytes_per_s)
 
 
-def test_what_is_written_while_a_round_lands_is_left_too() -> None:
+def test_pages_dirtied_during_ack_lag_count_as_remaining() -> None:
     round_of_a_second = seen(a_round(0, 1_000, left=100))
 
     assert round_of_a_second.fits(0.1)
@@ -64,25 +64,25 @@ def test_what_is_written_while_a_round_lands_is_left_too() -> None:
     assert not replace(round_of_a_second, lag_s=0.02).fits(0.101)
 
 
-def test_a_guest_that_was_quiet_for_one_short_round_is_not_idle_while_a_target_sleeps() -> None:
+def test_long_ack_lag_counts_even_after_one_quiet_round() -> None:
     quiet_at_last = seen(a_round(0, 1_000, left=100), a_round(1, 100, left=0, seconds=0.1))
 
     assert replace(quiet_at_last, lag_s=0.1).fits(0.1)
     assert not replace(quiet_at_last, lag_s=2.0).fits(0.1)
 
 
-def test_the_pause_to_aim_at_is_the_one_that_was_asked_for() -> None:
+def test_requested_downtime_overrides_node_default() -> None:
     usual = Seen((), 1, pause_max_s=0.05)
 
     assert usual.downtime_s == 0.05
     assert replace(usual, travel=MigrationOptions(downtime_s=0.3)).downtime_s == 0.3
 
 
-def test_the_first_pass_is_not_counted_as_time_that_a_policy_took() -> None:
+def test_copy_time_excludes_round_0() -> None:
     assert seen(a_round(0, 9, 9, seconds=100.0), a_round(1, 9, 9, seconds=2.0)).copied_s == 2.0
 
 
-def test_the_switch_itself_takes_its_part_of_a_pause_but_never_all_of_it() -> None:
+def test_switchover_overhead_reduces_copy_budget_but_never_to_zero() -> None:
     fast = replace(seen(a_round(0, 10_000, left=50)), switch_s=0.004)
 
     assert fast.copying_s(0.015) == pytest.approx(0.011)

@@ -13,7 +13,7 @@ AFTER = Seen((a_round(0, 1000, left=900),), 1000)
 
 
 class Answers(Policy):
-    """Answers what it is told to, or does it."""
+    """A policy that returns `answer`, or its result if it is callable."""
 
     name = "lab.answers"
 
@@ -44,7 +44,7 @@ def raises(error: BaseException) -> Any:
     ],
     ids=lambda error: type(error).__name__,
 )
-def test_a_policy_that_breaks_ends_the_attempt_with_a_sentence(error: BaseException) -> None:
+def test_policy_exception_becomes_failed_with_reason(error: BaseException) -> None:
     for seen, when in ((BEFORE, "before the first round"), (AFTER, "after 1 round")):
         answer = ask(Answers(raises(error)), seen)
 
@@ -68,20 +68,20 @@ def test_a_policy_that_breaks_ends_the_attempt_with_a_sentence(error: BaseExcept
     ],
     ids=str,
 )
-def test_an_answer_that_is_none_ends_the_attempt_with_a_sentence(answer: Any, wrong: str) -> None:
+def test_invalid_decision_becomes_failed_with_reason(answer: Any, wrong: str) -> None:
     said = ask(Answers(answer), AFTER)
 
     assert isinstance(said, Failed)
     assert wrong in said.reason
 
 
-def test_nothing_can_be_stopped_before_a_page_was_sent() -> None:
+def test_stop_or_postcopy_before_first_round_fails() -> None:
     for answer in (Stop("enough"), PostCopy("enough")):
         assert isinstance(ask(Answers(answer), BEFORE), Failed)
         assert ask(Answers(answer), AFTER) == answer
 
 
-def test_a_policy_that_finds_no_end_is_stopped_after_so_many_rounds() -> None:
+def test_endless_policy_is_stopped_at_hard_round_limit() -> None:
     endless = Answers(Another("more"))
     rounds = tuple(a_round(number, 1000, left=900) for number in range(200))
 
@@ -91,7 +91,7 @@ def test_a_policy_that_finds_no_end_is_stopped_after_so_many_rounds() -> None:
     )
 
 
-def test_a_policy_that_finds_no_end_is_stopped_after_so_long() -> None:
+def test_endless_policy_is_stopped_at_hard_time_limit() -> None:
     endless = Answers(Another("more"))
     first = a_round(0, 1000, left=900, seconds=9000.0)
     slow = a_round(1, 1000, left=900, seconds=3600.0)
@@ -102,7 +102,7 @@ def test_a_policy_that_finds_no_end_is_stopped_after_so_long() -> None:
     )
 
 
-def test_what_a_policy_says_is_one_line_that_every_message_has_room_for() -> None:
+def test_reason_is_collapsed_to_one_line_and_truncated() -> None:
     for answer in (Another("a\n b"), Stop("a\n b"), PostCopy("a\n b")):
         assert ask(Answers(answer), AFTER) == type(answer)("a b")
     long = ask(Answers(Stop("x" * 10_000_000)), AFTER)
@@ -112,7 +112,7 @@ def test_what_a_policy_says_is_one_line_that_every_message_has_room_for() -> Non
         assert len(said.reason) == REASON_MAX
 
 
-def test_no_policy_leaves_a_trace_in_the_interpreter() -> None:
+def test_recursion_error_in_policy_leaves_recursion_limit_unchanged() -> None:
     limit = sys.getrecursionlimit()
 
     ask(Answers(raises(RecursionError())), AFTER)

@@ -8,19 +8,19 @@ def steps(*left: int) -> list[int]:
     return [Ramp().step(Seen(rounds[: end + 1], 1000)) for end in range(len(rounds))]
 
 
-def test_while_it_shrinks_the_target_stays() -> None:
+def test_downtime_target_is_unchanged_while_dirty_set_shrinks() -> None:
     assert steps(900, 800, 700, 600, 500) == [1] * 5
 
 
-def test_every_two_rounds_in_which_nothing_shrinks_the_target_grows_by_its_own_length() -> None:
+def test_downtime_target_grows_one_step_every_two_stalled_rounds() -> None:
     assert steps(900, 890, 880, 900, 870, 880) == [1, 1, 2, 2, 3, 3]
 
 
-def test_it_grows_to_seven_times_its_length_and_no_further() -> None:
+def test_downtime_target_is_capped_at_seven_steps() -> None:
     assert steps(*[900] * 30)[-1] == 7
 
 
-def test_it_ends_as_soon_as_what_is_left_fits_the_grown_target() -> None:
+def test_precopy_stops_when_remaining_pages_fit_raised_target() -> None:
     stalled = [a_round(number, 1000, left=90) for number in range(2)]
 
     assert isinstance(Ramp().decide(Seen(stalled, 1000)), Another)

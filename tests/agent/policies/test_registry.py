@@ -23,15 +23,15 @@ class Odd(Policy):
         return Another("Odd.", throttle=self.share)
 
 
-def test_policies_are_known_by_name_in_any_case_and_no_name_is_the_default() -> None:
+def test_lookup_is_case_insensitive_and_empty_name_gives_default() -> None:
     assert BUILT_IN.find("2008R2") == BUILT_IN.find("") == Windows2008R2()
 
 
-def test_every_policy_that_can_be_asked_for_is_known_to_the_source() -> None:
+def test_registry_contains_every_protocol_policy_name() -> None:
     assert tuple(BUILT_IN.known) == names.POLICIES
 
 
-def test_numbers_may_follow_the_name() -> None:
+def test_parameters_are_parsed_from_policy_name() -> None:
     chosen = BUILT_IN.find("clark:delta_bytes_per_s=1e6,high_bytes_per_s=9e7")
 
     assert chosen == Clark(delta_bytes_per_s=1e6, high_bytes_per_s=9e7)
@@ -56,7 +56,7 @@ def test_numbers_may_follow_the_name() -> None:
         ("lab.broken", "'lab.broken' cannot be used: it has no end"),
     ],
 )
-def test_what_cannot_be_followed_is_refused_in_a_sentence(text: str, sentence: str) -> None:
+def test_invalid_policy_spec_is_refused_with_reason(text: str, sentence: str) -> None:
     shelf = BUILT_IN.joined([Odd], {"lab.broken": "it has no end"})
 
     why = shelf.why_not(text)
@@ -67,7 +67,7 @@ def test_what_cannot_be_followed_is_refused_in_a_sentence(text: str, sentence: s
         shelf.find(text)
 
 
-def test_plug_ins_stand_beside_what_is_built_in() -> None:
+def test_plugins_are_registered_alongside_builtin_policies() -> None:
     shelf = BUILT_IN.joined([Odd], {})
 
     assert shelf.find("lab.odd:share=0.25") == Odd(0.25)

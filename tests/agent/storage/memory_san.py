@@ -1,6 +1,4 @@
-"""A disk in memory with persistent reservations, and each node's way to it: what volumes need of a
-SAN, without one.
-"""
+"""An in-memory SAN: a disk with persistent reservations and each node's path to it."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -15,7 +13,7 @@ DISK = DiskId("6001405000000001")
 
 @dataclass(slots=True)
 class MemoryDisk:
-    """The LUN itself: bytes, who is registered, who reserved it. `accepted` logs every write."""
+    """The LUN: content, registrations and reservation. `accepted` logs every write."""
 
     blocks: int = 64 * 1024
     disk: DiskId = DISK
@@ -29,7 +27,7 @@ class MemoryDisk:
 
 
 class MemoryLun:
-    """The way of one node. `cut` and `heal` its path; `stall` keeps writes under way."""
+    """One node's path: `cut` and `heal` it, or set `stalled` to keep writes in flight."""
 
     def __init__(self, node: str, there: MemoryDisk) -> None:
         self.node = node
@@ -166,7 +164,7 @@ class MemoryLun:
 
 
 class MemoryLuns:
-    """All that one node sees: one disk."""
+    """The LUNs that one node sees: a single disk."""
 
     def __init__(self, node: str, there: MemoryDisk) -> None:
         self.lun = MemoryLun(node, there)

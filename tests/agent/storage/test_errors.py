@@ -3,7 +3,7 @@ import pytest
 from agent.storage.errors import FileInUse, MediumError, VolumeError, error_from_code
 
 
-def test_what_an_owner_says_is_the_same_error_here() -> None:
+def test_error_code_from_owner_maps_to_same_exception_type() -> None:
     for kind in (FileInUse, MediumError):
         error = error_from_code(kind.__name__, "sql01 has it open")
         assert type(error) is kind
@@ -13,6 +13,6 @@ def test_what_an_owner_says_is_the_same_error_here() -> None:
 @pytest.mark.parametrize(
     "code", ["", "closed", "Conflict", "PathLost", "ClusterError", "ClassVar", "__name__", "told"]
 )
-def test_a_word_that_is_no_refusal_is_one_all_the_same(code: str) -> None:
-    """It came over a network: neither a bug nor the loss of the disk follows from it."""
+def test_unknown_error_code_maps_to_generic_volume_error(code: str) -> None:
+    """The code comes from the network, so it must not imply a bug or a lost disk."""
     assert type(error_from_code(code, "no")) is VolumeError

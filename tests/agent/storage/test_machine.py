@@ -1,4 +1,4 @@
-"""What a node obeys about disks, and what one life of it never does again."""
+"""The storage state machine: disk commands, and epochs and keys that are never reused."""
 
 import pytest
 
@@ -109,30 +109,30 @@ def owner(epoch: int = 5) -> Storage:
     return storage
 
 
-def test_an_order_to_use_is_carried_out_once() -> None:
+def test_use_disks_is_idempotent() -> None:
     assert used().on_order(use(DISK)) == []
 
 
-def test_a_disk_that_is_not_named_any_more_is_let_go() -> None:
+def test_disk_omitted_from_use_disks_is_no_longer_used() -> None:
     assert used().on_order(use(OTHER)) == [
         events.UseDisk(OTHER, KEYS[0]),
         events.StopUsingDisk(DISK),
     ]
 
 
-def test_nothing_is_owned_without_a_grant() -> None:
+def test_own_disk_is_refused_without_grant() -> None:
     (said,) = reports(used().on_order(own(1)), messages.DiskOwned)
 
     assert isinstance(said, messages.DiskOwned)
     assert said.reason
 
 
-def test_a_late_grant_says_nothing_new() -> None:
+def test_duplicate_grant_is_ignored() -> None:
     storage = granted()
     assert storage.on_order(messages.GrantDisk(*HEAD, DISK, 1)) == []
 
 
-def test_what_is_owned_is_told_again_and_taken_once() -> None:
+def test_repeated_own_disk_is_reported_again_without_reacquiring() -> None:
     storage = owner()
 
     (said,) = storage.on_order(own(5))
@@ -141,7 +141,7 @@ def test_what_is_owned_is_told_again_and_taken_once() -> None:
     assert isinstance(said.to_message(*HEAD), messages.DiskOwned)
 
 
-def test_a_release_is_told_when_it_has_come_about_and_lasts() -> None:
+def test_release_is_reported_on_completion_and_blocks_older_epochs() -> None:
     storage = owner()
     assert storage.on_order(release(5)) == [events.RelinquishDisk(DISK, Epoch(5), clear=False)]
     assert storage.on_order(release(5)) == []
@@ -156,7 +156,7 @@ def test_a_release_is_told_when_it_has_come_about_and_lasts() -> None:
     assert storage.on_order(own(6)) == [events.AcquireDisk(CLUSTER, DISK, Epoch(6), VOLUME)]
 
 
-def test_a_release_of_what_is_not_owned_is_a_promise_too() -> None:
+def test_release_of_unowned_disk_blocks_that_epoch() -> None:
     storage = granted()
 
     (done,) = reports(storage.on_order(release(7)), messages.DiskReleased)
@@ -166,7 +166,7 @@ def test_a_release_of_what_is_not_owned_is_a_promise_too() -> None:
     assert reports(storage.on_order(own(7)), messages.DiskReleased)
 
 
-def test_an_unclean_end_takes_another_key_and_is_told_until_a_higher_epoch_is_heard() -> None:
+def test_unclean_release_rotates_key_and_is_reported_until_higher_epoch() -> None:
     storage = owner()
 
     out = storage.on_event(events.DiskRelinquished(DISK, Epoch(5), False, "the path was cut"))
@@ -185,7 +185,7 @@ def test_an_unclean_end_takes_another_key_and_is_told_until_a_higher_epoch_is_he
     assert later.is_clean
 
 
-def test_a_key_that_was_given_up_is_followed_by_the_next_one() -> None:
+def test_abandoned_key_is_replaced_by_next_generation() -> None:
     storage = granted()
 
     out = storage.on_event(events.KeyGivenUp(DISK, KEYS[0]))
@@ -235,7 +235,7 @@ def test_only_the_owner_formats_and_checks() -> None:
     )
 
 
-def test_an_older_place_of_a_volume_is_not_believed() -> None:
+def test_volume_location_with_stale_epoch_is_ignored() -> None:
     storage = granted()
     assert any(isinstance(one, events.AttachVolume) for one in storage.on_order(at(4)))
 
@@ -255,7 +255,7 @@ def test_a_fence_is_carried_out_and_answered() -> None:
     assert done.targets == lives
 
 
-def test_a_report_says_all_that_is_seen_and_how_it_is_used() -> None:
+def test_disk_report_lists_keys_grants_and_volume_status() -> None:
     storage = granted()
     storage.on_order(at(1))
     status = VolumeStatus(DISK, VOLUME, Epoch(1), VolumeAccess.DIRECT)
@@ -271,7 +271,7 @@ def test_a_report_says_all_that_is_seen_and_how_it_is_used() -> None:
     assert out[0] == events.DetachVolume(DISK)
 
 
-def test_who_lives_by_no_view_takes_no_disk_since_every_key_would_be_a_strangers() -> None:
+def test_disk_is_not_acquired_before_a_view_is_adopted() -> None:
     storage = Storage(ME)
     storage.on_event(seen())
     storage.on_order(use(DISK))
@@ -316,7 +316,7 @@ ORDERS = [
 
 @pytest.mark.parametrize("second", ORDERS, ids=lambda one: type(one).__name__)
 @pytest.mark.parametrize("first", ORDERS, ids=lambda one: type(one).__name__)
-def test_no_two_things_in_a_row_bring_back_what_was_given_up(first: object, second: object) -> None:
+def test_no_pair_of_inputs_reacquires_a_released_epoch(first: object, second: object) -> None:
     storage = owner()
     over = Epoch(0)
     for one in (first, second, own(5)):

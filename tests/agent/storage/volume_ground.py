@@ -1,4 +1,4 @@
-"""Nodes that share one disk in memory, and the coordinator's part played by hand."""
+"""Nodes that share one in-memory disk, with a scripted coordinator."""
 
 import asyncio
 from collections.abc import Callable
@@ -53,7 +53,7 @@ PATIENCE_S = 5.0
 
 
 class Node:
-    """The pure part and the edge of one life, joined as the driver joins them."""
+    """One incarnation's storage state machine and I/O layer, wired as in the driver."""
 
     def __init__(self, name: str, luns: Luns, folder: Path) -> None:
         self.me = Incarnation(f"{name}-1")
@@ -140,7 +140,7 @@ class Node:
 
 
 class Ground:
-    """`with` it: a disk, and nodes that were granted it."""
+    """Async context manager for a disk and the nodes that were granted it."""
 
     def __init__(
         self,
@@ -226,7 +226,7 @@ class Ground:
             )
 
     async def move(self, to: Node) -> None:
-        """Planned: the old owner gives it up first."""
+        """Move ownership in a planned way: the old owner releases the disk first."""
         old = self.owner
         assert old is not None
         old.tell(messages.ReleaseDisk(CLUSTER, TERM, old.me, self.disk, Epoch(self.epoch)))
@@ -240,7 +240,7 @@ class Ground:
         await self._own(to)
 
     async def kill(self, node: Node) -> None:
-        """Its process is gone; its registration stays."""
+        """End the node as if killed; its registration stays on the disk."""
         await node.end()
         self.set_view()
 

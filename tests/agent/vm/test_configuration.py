@@ -14,26 +14,26 @@ SPEC = VmSpec(
 )
 
 
-def test_a_configuration_says_what_the_vm_is_and_on_its_node_under_which_epoch() -> None:
+def test_configuration_lists_disks_and_includes_epoch_only_if_given() -> None:
     said = json.loads(format_configuration(VM, SPEC))
     assert said["disks"] == [["Volume1", "/sql01/data.vhd", 1 << 20]]
     assert "epoch" not in said
     assert json.loads(format_configuration(VM, SPEC, Epoch(3))) == said | {"epoch": 3}
 
 
-def test_a_vm_is_made_once_its_configuration_is_there() -> None:
+def test_vm_is_provisioned_once_configuration_exists() -> None:
     assert not is_provisioned(None, VM, SPEC)
     assert not is_provisioned("", VM, SPEC)
     assert is_provisioned(format_configuration(VM, SPEC), VM, SPEC)
 
 
 @pytest.mark.parametrize("other", [(VmName("sql02"), SPEC), (VM, replace(SPEC, seed=8))])
-def test_another_vms_place_is_not_taken(other: tuple[VmName, VmSpec]) -> None:
+def test_configuration_of_another_vm_is_refused(other: tuple[VmName, VmSpec]) -> None:
     with pytest.raises(Refused, match=r"/sql01/sql01\.json on Volume1 belongs to another VM"):
         is_provisioned(format_configuration(*other), VM, SPEC)
 
 
 @pytest.mark.parametrize("found", ["{", "[]", "7", '{"name": "sql01"}'])
-def test_what_nobody_can_read_is_nobodys_to_take(found: str) -> None:
+def test_unreadable_configuration_is_refused(found: str) -> None:
     with pytest.raises(Refused, match="cannot be read"):
         is_provisioned(found, VM, SPEC)

@@ -10,7 +10,7 @@ OUT = TransferFiles(*HEAD, Epoch(3), 1, SPEC, "/srv/backup", is_import=False)
 COPY = CopyFiles(VM, 1, Epoch(3), SPEC, "/srv/backup", is_import=False)
 
 
-def test_a_copy_is_begun_once_and_its_end_is_told_until_it_is_heard() -> None:
+def test_repeated_transfer_order_starts_one_copy_and_repeats_result() -> None:
     transfers = Transfers(set(), {})
 
     assert transfers.on_order(OUT) == [COPY]
@@ -23,7 +23,7 @@ def test_a_copy_is_begun_once_and_its_end_is_told_until_it_is_heard() -> None:
     assert transfers.on_order(OUT) == [ended]
 
 
-def test_only_what_is_under_way_is_cancelled() -> None:
+def test_cancel_affects_only_running_transfer() -> None:
     transfers = Transfers(set(), {})
     cancel = CancelTransfer(*HEAD, 1)
 
@@ -32,7 +32,7 @@ def test_only_what_is_under_way_is_cancelled() -> None:
     assert transfers.on_order(cancel) == [StopCopying(VM, 1)]
 
 
-def test_old_ends_are_forgotten() -> None:
+def test_finished_transfer_history_is_bounded() -> None:
     transfers = Transfers(set(), {})
     for number in range(ENDED_MAX + 3):
         transfers.on_event(FilesCopied(VM, number))

@@ -21,7 +21,7 @@ def test_a_lease_that_is_not_a_number_or_was_never_given_stops_the_guest() -> No
     assert not may_run(Hold.NONE, 0.0, 1.0)
 
 
-def test_a_hold_is_released_only_by_what_set_it() -> None:
+def test_setting_or_releasing_one_hold_leaves_others_unchanged() -> None:
     for holds, by in itertools.product(EVERY_SET, SETTERS):
         assert by in with_hold(holds, by)
         assert by not in without_hold(holds, by)
@@ -31,7 +31,7 @@ def test_a_hold_is_released_only_by_what_set_it() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from(SETTERS), st.booleans())))
-def test_the_holds_are_the_obvious_set_of_names(moves: list[tuple[Hold, bool]]) -> None:
+def test_holds_match_set_model(moves: list[tuple[Hold, bool]]) -> None:
     holds = Hold.NONE
     obvious: set[str | None] = set()
     for by, sets in moves:

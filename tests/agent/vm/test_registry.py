@@ -14,7 +14,7 @@ def running(epoch: Epoch = E1) -> VmRegistry:
     return vms
 
 
-def test_a_start_that_is_told_again_starts_nothing_twice() -> None:
+def test_repeated_start_is_idempotent() -> None:
     vms = VmRegistry()
     vms.start(VM, E1, SPEC)
 
@@ -23,7 +23,7 @@ def test_a_start_that_is_told_again_starts_nothing_twice() -> None:
     assert vms.start(VM, E1, SPEC) == [Started(VM, E1)]
 
 
-def test_what_was_lost_under_an_epoch_is_not_started_under_it_again() -> None:
+def test_failed_vm_is_not_restarted_at_same_epoch() -> None:
     vms = running()
 
     assert vms.on_failed(VM, "its worker ended") == [Stopped(VM, E1, "its worker ended")]
@@ -32,13 +32,13 @@ def test_what_was_lost_under_an_epoch_is_not_started_under_it_again() -> None:
     assert vms.start(VM, E2, SPEC) == [CreateVm(VM, E2, SPEC, Hold.NONE)]
 
 
-def test_a_start_under_an_older_epoch_is_refused_in_a_sentence() -> None:
+def test_start_at_stale_epoch_is_refused_with_reason() -> None:
     (said,) = running(E3).start(VM, E2, SPEC)
 
     assert said == Stopped(VM, E2, "Epoch 2 of sql01 is stale: the newest is 3.")
 
 
-def test_a_failed_start_is_told_with_its_reason() -> None:
+def test_failed_start_is_reported_with_reason() -> None:
     vms = VmRegistry()
     vms.start(VM, E1, SPEC)
 
@@ -46,7 +46,7 @@ def test_a_failed_start_is_told_with_its_reason() -> None:
     assert vms.on_created(VM) == []
 
 
-def test_a_start_under_a_newer_epoch_ends_what_is_here_first() -> None:
+def test_start_at_newer_epoch_destroys_old_instance_first() -> None:
     vms = running()
 
     assert vms.start(VM, E2, SPEC) == [DestroyVm(VM)]
@@ -54,7 +54,7 @@ def test_a_start_under_a_newer_epoch_ends_what_is_here_first() -> None:
     assert vms.on_destroyed(VM) == [CreateVm(VM, E2, SPEC, Hold.NONE)]
 
 
-def test_a_stop_is_answered_when_it_is_done_or_when_nothing_is_there() -> None:
+def test_stop_is_confirmed_after_destroy_or_if_vm_is_absent() -> None:
     vms = running()
 
     assert vms.stop(VM, E1) == [DestroyVm(VM)]
@@ -70,7 +70,7 @@ def test_a_stop_does_not_touch_what_runs_under_a_newer_epoch() -> None:
     assert vms.vms[VM].phase is Phase.HERE
 
 
-def test_a_stop_takes_back_a_start_that_waits_and_an_older_stop_does_not() -> None:
+def test_stop_cancels_pending_start_unless_its_epoch_is_older() -> None:
     vms = running()
     vms.start(VM, E2, SPEC)
 
@@ -79,7 +79,7 @@ def test_a_stop_takes_back_a_start_that_waits_and_an_older_stop_does_not() -> No
     assert vms.on_destroyed(VM) == [Stopped(VM, E2)]
 
 
-def test_a_vm_that_is_made_to_fail_ends_like_a_stop_and_is_told_as_a_failure() -> None:
+def test_stop_with_reason_destroys_vm_and_reports_failure() -> None:
     vms = running(E2)
 
     assert vms.stop(VM, E2, "told to") == [DestroyVm(VM)]
@@ -101,7 +101,7 @@ def test_after_a_stop_nothing_starts_under_its_epoch() -> None:
     assert isinstance(vms.start(VM, E3, SPEC)[0], CreateVm)
 
 
-def test_a_reserved_vm_is_not_this_nodes_until_its_hold_goes() -> None:
+def test_reserved_vm_is_not_reported_until_hold_is_released() -> None:
     vms = VmRegistry()
     vms.reserve(VM, E1, SPEC)
     assert vms.reports(has_lease=True) == ()
@@ -113,14 +113,14 @@ def test_a_reserved_vm_is_not_this_nodes_until_its_hold_goes() -> None:
     assert vms.is_stale(VM, E1)
 
 
-def test_the_end_of_a_reservation_is_the_attempts_to_tell() -> None:
+def test_registry_does_not_report_failure_of_reserved_vm() -> None:
     vms = VmRegistry()
     vms.reserve(VM, E1, SPEC)
 
     assert vms.on_failed(VM, "its worker ended") == []
 
 
-def test_a_vm_that_is_lost_before_its_guest_could_go_on_ends_as_a_failure() -> None:
+def test_memory_loss_before_resume_is_reported_as_failure() -> None:
     vms = VmRegistry()
     vms.reserve(VM, E1, SPEC)
 
@@ -140,7 +140,7 @@ def test_a_start_that_comes_during_an_attempt_waits_for_its_end() -> None:
     assert vms.start(VM, E2, SPEC) == [Started(VM, E2)]
 
 
-def test_a_start_that_is_newer_than_the_attempts_end_starts_anew() -> None:
+def test_deferred_start_with_newer_epoch_recreates_vm_after_attempt() -> None:
     vms = running()
     vms.start(VM, E3, SPEC, in_attempt=True)
 
@@ -148,9 +148,7 @@ def test_a_start_that_is_newer_than_the_attempts_end_starts_anew() -> None:
     assert vms.on_destroyed(VM) == [CreateVm(VM, E3, SPEC, Hold.NONE)]
 
 
-def test_a_start_that_comes_during_an_attempt_starts_when_the_attempt_has_taken_the_vm_away() -> (
-    None
-):
+def test_deferred_start_runs_after_attempt_destroys_vm() -> None:
     vms = running()
     vms.start(VM, E3, SPEC, in_attempt=True)
 
@@ -158,7 +156,7 @@ def test_a_start_that_comes_during_an_attempt_starts_when_the_attempt_has_taken_
     assert vms.on_destroyed(VM) == [CreateVm(VM, E3, SPEC, Hold.NONE)]
 
 
-def test_of_what_leaves_only_the_end_is_heard() -> None:
+def test_failure_or_duplicate_destroy_of_old_instance_is_ignored() -> None:
     vms = running()
     vms.start(VM, E2, SPEC)
 
@@ -168,7 +166,7 @@ def test_of_what_leaves_only_the_end_is_heard() -> None:
     assert vms.on_created(VM) == [Started(VM, E2)]
 
 
-def test_reports_tell_what_was_seen_last() -> None:
+def test_reports_reflect_latest_observation() -> None:
     vms = running()
     vms.on_observed(GuestObserved(VM, True, 10, 5e6))
     vms.on_paused(GuestPaused(VM, 12, 0.001))

@@ -1,4 +1,4 @@
-"""An agent's core saves a VM, and lets one go on that was saved."""
+"""Saving and restoring a VM in the agent core."""
 
 from dataclasses import replace
 
@@ -46,14 +46,14 @@ def stopped(core: AgentCore, reason: str = "", saved: bool = False) -> VmStopped
 
 
 def written(core: AgentCore) -> AgentCore:
-    """Up to where its pages are in the file."""
+    """Save the VM up to the point where its state is written."""
     told(core, save(core))
     core.handle(GuestPaused(VM, 7, 0.001), 0.0)
     assert core.handle(StateWritten(VM), 0.0) == [DestroyVm(VM)]
     return core
 
 
-def test_a_vm_is_written_once_its_guest_stands_and_ends_once_it_is_written() -> None:
+def test_save_pauses_drains_writes_state_and_destroys_vm() -> None:
     core = running(living())
 
     assert told(core, save(core)) == [SetHolds(VM, E1, Hold.OPERATOR)]
@@ -64,7 +64,7 @@ def test_a_vm_is_written_once_its_guest_stands_and_ends_once_it_is_written() -> 
     assert said([*core.handle(VmDestroyed(VM), 0.0)]) == [stopped(core, saved=True)]
 
 
-def test_that_a_vm_was_saved_is_told_again_to_whoever_asks() -> None:
+def test_saved_state_is_reported_again_on_save_start_or_stop() -> None:
     core = written(running(living()))
     assert told(core, save(core)) == [], "its memory is being given back"
     core.handle(VmDestroyed(VM), 0.0)
@@ -73,7 +73,7 @@ def test_that_a_vm_was_saved_is_told_again_to_whoever_asks() -> None:
         assert said(told(core, order)) == [stopped(core, saved=True)]
 
 
-def test_a_vm_that_cannot_be_written_runs_on() -> None:
+def test_failed_state_write_resumes_guest() -> None:
     core = running(living())
     told(core, save(core))
     core.handle(GuestPaused(VM, 7, 0.001), 0.0)
@@ -106,7 +106,7 @@ def test_a_vm_that_is_turned_off_while_it_is_written_is_not_saved() -> None:
     assert said([*core.handle(VmDestroyed(VM), 0.0)]) == [stopped(core)]
 
 
-def test_nothing_is_saved_that_moves_or_whose_disk_does_not_answer() -> None:
+def test_save_is_refused_during_migration_or_disk_stall() -> None:
     moving, stuck = running(living()), running(living())
     told(moving, migrate(moving))
     stuck.handle(VmDiskStalled(VM, "the volume is away"), 0.0)
@@ -136,7 +136,7 @@ def restored() -> AgentCore:
     return core
 
 
-def test_a_saved_guest_stands_until_its_file_is_used_up() -> None:
+def test_restored_guest_stays_paused_until_start_removes_saved_state() -> None:
     core = restored()
 
     out = told(core, StartVm(CLUSTER, TERM, core.incarnation, VM, E2, SPEC))
@@ -145,14 +145,14 @@ def test_a_saved_guest_stands_until_its_file_is_used_up() -> None:
     assert said(out) == [VmStarted(CLUSTER, TERM, core.incarnation, VM, E2)]
 
 
-def test_one_that_was_to_go_on_and_is_saved_again_before_it_did_keeps_its_file() -> None:
+def test_saving_restored_vm_before_resume_keeps_existing_file() -> None:
     core = restored()
 
     assert told(core, save(core, E2)) == [DestroyVm(VM)], "nothing is written over it"
 
 
 @pytest.mark.parametrize("is_here", [False, True])
-def test_a_state_is_dropped_only_where_nothing_runs(is_here: bool) -> None:
+def test_drop_state_is_ignored_while_vm_runs(is_here: bool) -> None:
     core = running(living()) if is_here else living()
     order = DropState(CLUSTER, TERM, core.incarnation, VM, SAVED)
 

@@ -1,4 +1,4 @@
-"""A move of storage on its node: every state meets every event."""
+"""The node's state machine for storage migration: every event in every state."""
 
 import itertools
 from dataclasses import replace
@@ -69,9 +69,7 @@ def kinds(done: tuple[object, ...]) -> list[object]:
 
 
 @pytest.mark.parametrize(("state", "event"), list(itertools.product(STATES, EVENTS)))
-def test_whatever_comes_only_the_decision_ends_what_was_consented_to(
-    state: State | None, event: MoveEvent
-) -> None:
+def test_only_decision_ends_mirrored_state(state: State | None, event: MoveEvent) -> None:
     after, done = step(state, event)
     told = kinds(done)
 
@@ -92,7 +90,7 @@ def test_whatever_comes_only_the_decision_ends_what_was_consented_to(
         assert told[-1:] == [StorageMoveEnded]
 
 
-def test_a_move_goes_from_the_order_to_the_switch() -> None:
+def test_successful_storage_move_from_order_to_switch() -> None:
     copying, began = step(None, MOVE)
     assert began == (MirrorStorage(VM, E, 2, NEW),)
     copying, said = step(copying, MirrorProgressed(VM, 2, 100, 512))
@@ -105,7 +103,7 @@ def test_a_move_goes_from_the_order_to_the_switch() -> None:
     )
 
 
-def test_before_its_consent_a_node_leaves_a_place_that_fails_and_afterwards_it_asks() -> None:
+def test_mirror_failure_aborts_while_copying_but_awaits_decision_once_mirrored() -> None:
     failed, done = step(Copying(MOVE), MirrorFailed(VM, 2, "full"))
     assert failed == Failed(MOVE, "full")
     assert kinds(done) == [AbortMirror, StorageMoveFailed]
@@ -117,14 +115,14 @@ def test_before_its_consent_a_node_leaves_a_place_that_fails_and_afterwards_it_a
     assert kinds(step(late, SWITCHED)[1]) == [SwitchStorage, StorageMoveEnded]
 
 
-def test_a_switch_that_nobody_consented_to_is_not_believed() -> None:
+def test_switch_decision_before_mirror_is_synced_is_ignored() -> None:
     for state in (Copying(MOVE), Failed(MOVE, "full")):
         after, done = step(state, SWITCHED)
         assert after == state
         assert kinds(done) == [Log]
 
 
-def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None:
+def test_move_is_refused_unless_vm_runs_at_epoch_and_destination_is_new() -> None:
     vms = VmRegistry()
     assert storage_move_dispatch.on_order(vms, MOVE) == [
         PendingReport(
@@ -145,7 +143,7 @@ def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None
     assert here.move is None
 
 
-def test_the_vm_has_its_new_files_from_the_decision_on() -> None:
+def test_spec_changes_to_new_files_only_at_decision() -> None:
     vms = VmRegistry()
     vms.vms[VM] = here = VmRecord(VM, E, OLD, Phase.HERE)
     storage_move_dispatch.on_order(vms, MOVE)

@@ -8,7 +8,7 @@ SECOND_NS = 1_000_000_000
 def played(
     turns: CpuThrottle, share: float, step_ns: int, rest_ns: int, seconds: int = 20
 ) -> float:
-    """The share of the time that a guest kept whose steps last so long; it sleeps whole rests."""
+    """Return the fraction of time that a guest runs, given its step and sleep lengths."""
     now_ns, own_s = 0, 0.0
     while now_ns < seconds * SECOND_NS:
         now_ns += step_ns if turns.is_open else rest_ns
@@ -19,7 +19,7 @@ def played(
 @pytest.mark.parametrize("share", [0.01, 0.2, 0.3, 0.5, 0.9, 0.99])
 @pytest.mark.parametrize("step_ns", [100_000, 300_000, 3_000_000])
 @pytest.mark.parametrize("rest_ns", [1_000_000, 10_000_000])
-def test_a_guest_keeps_exactly_what_is_not_taken(share: float, step_ns: int, rest_ns: int) -> None:
+def test_guest_run_time_is_one_minus_throttle(share: float, step_ns: int, rest_ns: int) -> None:
     kept = played(CpuThrottle(0), share, step_ns, rest_ns)
 
     assert kept == pytest.approx(1 - share, rel=0.02, abs=0.001)
@@ -29,7 +29,7 @@ def test_a_guest_without_a_throttle_has_all_its_time() -> None:
     assert played(CpuThrottle(0), 0.0, 100_000, 1_000_000) == pytest.approx(1.0)
 
 
-def test_a_turn_is_as_long_as_the_period_says() -> None:
+def test_duty_cycle_follows_configured_period() -> None:
     turns, changes, was = CpuThrottle(0), 0, True
     for now_ns in range(0, SECOND_NS, 100_000):
         turns.advance(now_ns, 0.4)
@@ -39,7 +39,7 @@ def test_a_turn_is_as_long_as_the_period_says() -> None:
     assert changes / 2 == pytest.approx(1 / PERIOD_S, rel=0.05)
 
 
-def test_a_throttle_that_is_taken_off_opens_at_once() -> None:
+def test_removing_throttle_resumes_guest_immediately() -> None:
     turns = CpuThrottle(0)
     now_ns = 0
     while turns.is_open:
@@ -51,7 +51,7 @@ def test_a_throttle_that_is_taken_off_opens_at_once() -> None:
     assert turns.opens_in_s == 0.0
 
 
-def test_a_worker_that_was_asleep_does_not_pay_for_it() -> None:
+def test_throttle_debt_is_bounded_after_worker_freeze() -> None:
     turns = CpuThrottle(0)
     turns.advance(1000, 0.99)
 

@@ -1,4 +1,4 @@
-"""Who holds a disk witness keeps the database there; who reaches it says what is kept."""
+"""The disk witness holder stores the database copy there; any node with access can read it."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -65,7 +65,7 @@ def one_store(actions: Iterable[object]) -> StoreDbCopy:
 LONG = b"rows" * PART_BYTES
 
 
-def test_a_whole_copy_is_kept_under_the_leaders_term_and_then_told() -> None:
+def test_complete_copy_is_stored_with_leader_term_and_acknowledged() -> None:
     core = holder()
     store = one_store(keep(core, LONG))
 
@@ -76,7 +76,7 @@ def test_a_whole_copy_is_kept_under_the_leaders_term_and_then_told() -> None:
     ]
 
 
-def test_a_disk_that_takes_nothing_is_told_of_with_the_reason() -> None:
+def test_store_failure_is_reported_with_reason() -> None:
     core = holder()
     store = one_store(keep(core, b"x"))
 
@@ -116,13 +116,13 @@ def test_parts_from_before_a_broken_link_are_forgotten() -> None:
 
 
 def core_note(actions: list[object]) -> Log:
-    """What it says of an order that came before its welcome."""
+    """Return the log entry for a command that arrived before the Welcome."""
     (note,) = actions
     assert isinstance(note, Log)
     return note
 
 
-def test_who_holds_no_disk_keeps_nothing_and_says_so_once() -> None:
+def test_non_holder_refuses_copy_once() -> None:
     core = living("a")
     parts = orders(core, b"x" * (PART_BYTES + 1))
 
@@ -132,7 +132,7 @@ def test_who_holds_no_disk_keeps_nothing_and_says_so_once() -> None:
     assert "does not hold" in kept.reason
 
 
-def test_a_file_share_keeps_nothing() -> None:
+def test_file_share_witness_refuses_copy() -> None:
     (kept,) = said(keep(holder(SHARE), b"x"))
 
     assert isinstance(kept, WitnessCopyWritten)
@@ -154,7 +154,7 @@ def test_an_older_leaders_copy_is_refused() -> None:
     assert not any(isinstance(done, StoreDbCopy) for done in told(core, order))
 
 
-def test_one_copy_is_written_at_a_time_and_then_the_newest() -> None:
+def test_copies_are_written_one_at_a_time_skipping_to_newest() -> None:
     core = holder()
     first = one_store(keep(core, b"1", revision=1))
     assert keep(core, b"2", revision=2) == []
@@ -199,7 +199,7 @@ def fetching(core: AgentCore) -> FetchDbCopy:
 
 
 @pytest.mark.parametrize("term", [Term(1), TERM, Term(99)])
-def test_whoever_asks_under_whatever_term_is_told_in_parts(term: Term) -> None:
+def test_copy_is_returned_in_parts_for_any_term(term: Term) -> None:
     core = holder()
     (fetch,) = want(core, term=term)
     assert isinstance(fetch, FetchDbCopy)
@@ -228,7 +228,7 @@ def test_a_disk_without_a_copy_of_this_cluster_offers_none(found: DatabaseCopy |
     assert offer.reason
 
 
-def test_a_disk_that_cannot_be_read_is_a_reason() -> None:
+def test_fetch_failure_is_reported_with_reason() -> None:
     core = holder()
     fetch = fetching(core)
 
@@ -238,14 +238,14 @@ def test_a_disk_that_cannot_be_read_is_a_reason() -> None:
     assert (offer.parts, offer.reason) == (0, "it is away")
 
 
-def test_who_knows_no_disk_says_so() -> None:
+def test_node_without_disk_witness_offers_no_copy() -> None:
     (offer,) = said(want(living("a")))
 
     assert isinstance(offer, WitnessCopyPart)
     assert offer.parts == 0
 
 
-def test_an_answer_for_who_has_gone_is_nobodys() -> None:
+def test_fetch_result_after_link_down_is_dropped() -> None:
     core = holder()
     fetch = fetching(core)
     core.handle(LinkDown("cut"), 1.0)
@@ -253,7 +253,7 @@ def test_an_answer_for_who_has_gone_is_nobodys() -> None:
     assert core.handle(DbCopyFetched(fetch, None), 2.0) == []
 
 
-def test_answers_of_an_earlier_life_are_not_looked_at() -> None:
+def test_result_of_earlier_fetch_is_ignored() -> None:
     core = holder()
     fetch = fetching(core)
     late = replace(fetch, started_at=0.5)

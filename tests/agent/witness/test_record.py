@@ -1,4 +1,4 @@
-"""The sums on which the witness rests."""
+"""Witness arithmetic: when its vote decides, and hold times under clock drift."""
 
 import pytest
 

@@ -50,7 +50,7 @@ H = TIMING.witness_hold_s
 
 
 class Lab:
-    """`groups` says who hears whom; `reaches` who reaches the witness."""
+    """`groups` are the network partitions; `reaches` the nodes with witness access."""
 
     def __init__(self, names: str, weight: int = 1) -> None:
         self.now = self.ping_s = 0.0
@@ -111,7 +111,7 @@ class Lab:
                     pass
 
     def run(self, until_s: float) -> None:
-        """Until then, with a leader that pings everybody once a second."""
+        """Run until `until_s`, with a leader that pings every node once a second."""
         while self.cores:
             name, core = min(self.cores.items(), key=lambda pair: pair[1].wake_at())
             if min(core.wake_at(), self.ping_s) > until_s:
@@ -149,7 +149,7 @@ class Lab:
         return "" if self.record is None else self.record.holder[:1]
 
 
-def test_one_of_two_nodes_lives_on_with_the_witness_when_the_other_is_dead() -> None:
+def test_survivor_of_two_nodes_keeps_lease_with_witness() -> None:
     for dies in "ab":
         lab = Lab("ab")
         lab.run(20.0)
@@ -173,7 +173,7 @@ def test_a_holder_whose_peer_dies_keeps_its_lease_without_a_break() -> None:
         assert lab.has_lease(holder)
 
 
-def test_of_two_halves_that_both_see_the_witness_one_lives_on() -> None:
+def test_even_split_leaves_lease_only_with_witness_holder_side() -> None:
     lab = Lab("abcd")
     lab.run(20.0)
     lab.cut({"a", "b"}, {"c", "d"})
@@ -184,7 +184,7 @@ def test_of_two_halves_that_both_see_the_witness_one_lives_on() -> None:
     assert lab.holder in alive
 
 
-def test_the_half_that_sees_the_witness_lives_on_even_if_the_other_half_held_it() -> None:
+def test_partition_with_witness_access_takes_over_from_holder_side() -> None:
     lab = Lab("abcd")
     lab.run(20.0)
     lab.cut({"a", "b"}, {"c", "d"})
@@ -197,7 +197,7 @@ def test_the_half_that_sees_the_witness_lives_on_even_if_the_other_half_held_it(
     assert alive == set("abcd") - first
 
 
-def test_where_only_the_disk_counts_one_node_with_it_is_enough_and_none_without() -> None:
+def test_disk_only_quorum_needs_only_the_witness_holder() -> None:
     lab = Lab("abc", weight=0)
     lab.run(20.0)
     assert all(lab.has_lease(name) for name in "abc"), "its holder promises the vote to the others"
@@ -224,7 +224,7 @@ def last_changes(lab: Lab) -> list[WitnessChanged]:
     return list(last.values())
 
 
-def test_shorter_clocks_do_not_shorten_what_the_holder_made_of_the_witness_before() -> None:
+def test_faster_timing_does_not_let_contender_overlap_previous_holder() -> None:
     lab = Lab("ab", weight=0)
     slow, fast = Timing(delay_s=2.0, threshold=10), Timing(delay_s=0.5)
     for timing, until_s in ((slow, 60.0), (fast, 62.0)):
@@ -282,7 +282,7 @@ def acked(lab: Lab, name: str) -> list[ViewAcked]:
     return [message for who, message in lab.said if who == name and isinstance(message, ViewAcked)]
 
 
-def test_the_witness_is_promised_only_with_support_and_never_for_longer_than_it_is_held() -> None:
+def test_witness_vote_is_relayed_only_for_remaining_hold_time() -> None:
     lab = Lab("ab")
     lab.run(20.0)
     holder = lab.cores[lab.holder]
@@ -308,7 +308,7 @@ def hears(lab: Lab, core: AgentCore) -> list[HeartbeatAnswer]:
     ]
 
 
-def test_hello_pong_and_each_change_tell_how_the_witness_is_found() -> None:
+def test_hello_and_pong_report_witness_status() -> None:
     lab = Lab("ab")
     lab.run(5.0)
     holder = lab.cores[lab.holder]
@@ -325,7 +325,7 @@ def test_hello_pong_and_each_change_tell_how_the_witness_is_found() -> None:
         assert (told.index, told.state, told.newest_view) == (1, WitnessState.HELD, 1)
 
 
-def test_a_restarted_node_looks_at_the_witness_of_the_votes_that_it_remembers() -> None:
+def test_restarted_node_reads_witness_of_persisted_vote_config() -> None:
     lab = Lab("ab")
     lab.run(20.0)
     again = agent("a", 2, lab.cores["a"].record)

@@ -1,4 +1,4 @@
-"""Holding the witness, and letting it go."""
+"""Renewing and releasing the witness."""
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessFailed, WitnessWritten
@@ -26,7 +26,7 @@ from tests.agent.witness.witness_bench import (
 # ---- holding
 
 
-def test_a_holder_renews_it_each_delay_and_counts_from_when_it_began() -> None:
+def test_renewal_is_periodic_and_counted_from_write_start() -> None:
     it = bench()
     it.takes()
 
@@ -40,7 +40,7 @@ def test_a_holder_renews_it_each_delay_and_counts_from_when_it_began() -> None:
     assert it.it.next_s == 102.0
 
 
-def test_a_renewal_that_fails_leaves_what_the_one_before_gave() -> None:
+def test_failed_renewal_keeps_previous_expiry() -> None:
     it = bench()
     it.takes()
     deed = it.one(101.0)
@@ -57,7 +57,7 @@ def test_a_renewal_that_fails_leaves_what_the_one_before_gave() -> None:
     assert it.state() is not WitnessState.HELD
 
 
-def test_a_holder_that_finds_another_there_stops_at_once() -> None:
+def test_holder_stops_using_vote_when_renewal_conflicts() -> None:
     it = bench()
     it.takes()
 
@@ -93,7 +93,7 @@ def test_a_holder_whose_view_is_older_than_the_witness_carries_no_vote() -> None
     assert behind.it.has_acknowledged(view(5))
 
 
-def test_who_lives_by_an_older_view_than_the_witness_does_not_contend_by_itself() -> None:
+def test_node_with_older_view_than_witness_does_not_contend() -> None:
     it = bench()
 
     it.reads(7, record(NO_HOLDER, 4))
@@ -116,7 +116,7 @@ def test_a_disk_witness_keeps_the_configuration_and_a_share_only_its_index() -> 
 # ---- letting go
 
 
-def test_a_holder_without_a_lease_stops_promising_and_releases_when_nothing_is_left() -> None:
+def test_holder_without_lease_releases_witness_after_its_grants_expire() -> None:
     it = bench()
     it.takes()
     spent = around(spent_until_s=108.0)
@@ -137,7 +137,7 @@ def test_a_holder_without_a_lease_stops_promising_and_releases_when_nothing_is_l
     assert it.it.usable_until_s == NEVER, "it may be another's by now, whatever comes back"
 
 
-def test_a_lease_that_comes_back_ends_the_letting_go() -> None:
+def test_regained_lease_cancels_release() -> None:
     it = bench()
     it.takes()
     spent = around(spent_until_s=110.0)
@@ -151,7 +151,7 @@ def test_a_lease_that_comes_back_ends_the_letting_go() -> None:
     assert it.it.usable_until_s == it.now + USABLE
 
 
-def test_a_witness_that_is_configured_no_more_hears_of_it_and_is_released() -> None:
+def test_removed_witness_records_new_view_and_is_released() -> None:
     it = bench()
     it.takes()
     without = view(2, votes(2, None, 0))
@@ -172,7 +172,7 @@ def test_a_witness_that_is_configured_no_more_hears_of_it_and_is_released() -> N
     assert it.it.has_acknowledged(without)
 
 
-def test_a_witness_in_the_place_of_another_is_vouched_for_by_itself() -> None:
+def test_replacement_witness_must_itself_acknowledge_view() -> None:
     it = bench()
     it.takes()
     other = Witness("v", WitnessKind.SHARE, "/v")
@@ -192,7 +192,7 @@ def test_a_witness_in_the_place_of_another_is_vouched_for_by_itself() -> None:
     assert it.it.has_acknowledged(changed)
 
 
-def test_under_shorter_clocks_the_record_holds_for_what_was_used_and_no_longer_is_used() -> None:
+def test_faster_timing_keeps_hold_covering_earlier_grants_and_limits_use() -> None:
     it, fast = bench(), Timing(delay_s=0.25)
     it.takes()
     it.it.timing = fast

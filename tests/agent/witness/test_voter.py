@@ -1,4 +1,4 @@
-"""Taking the witness, by need and by order; and every state with every event."""
+"""Acquiring the witness, on need or on request, and every event in every state."""
 
 from dataclasses import replace
 
@@ -36,7 +36,7 @@ from tests.agent.witness.witness_bench import (
 # ---- taking
 
 
-def test_a_witness_that_nobody_holds_is_taken_at_once_by_who_needs_its_vote() -> None:
+def test_free_witness_is_acquired_immediately_when_vote_is_needed() -> None:
     it = bench()
     assert it.state() is WitnessState.UNKNOWN
 
@@ -51,7 +51,7 @@ def test_a_witness_that_nobody_holds_is_taken_at_once_by_who_needs_its_vote() ->
     assert it.it.has_acknowledged(view())
 
 
-def test_who_has_a_quorum_without_it_only_looks() -> None:
+def test_node_with_quorum_only_reads_witness() -> None:
     it = bench()
 
     it.reads(3, record(), around(B))
@@ -76,7 +76,7 @@ def test_a_held_witness_is_taken_only_when_its_record_has_not_changed_for_long_e
     assert it.it.usable_until_s == 100.0 + EXPIRES + USABLE
 
 
-def test_every_renewal_that_is_seen_begins_the_wait_anew() -> None:
+def test_observed_renewal_restarts_expiry_wait() -> None:
     it = bench()
     it.reads(5, record(life("b")))
     it.reads(6, record(life("b")))
@@ -87,7 +87,7 @@ def test_every_renewal_that_is_seen_begins_the_wait_anew() -> None:
     assert it.it.next_s == 101.0 + EXPIRES
 
 
-def test_those_of_a_lower_name_go_first() -> None:
+def test_node_with_higher_name_delays_acquisition() -> None:
     it = Bench()
     it.it = WitnessVoter(B, life("b"), CLUSTER, None, TIMING)
     it.it.adopt_view(view(), CLUSTER, 100.0)
@@ -98,7 +98,7 @@ def test_those_of_a_lower_name_go_first() -> None:
     assert it.it.next_s == 101.0, "one delay later than a would"
 
 
-def test_who_loses_the_race_looks_again_before_it_does_anything() -> None:
+def test_loser_of_write_race_rereads_witness() -> None:
     it = bench()
     it.reads(0, None)
 
@@ -109,7 +109,7 @@ def test_who_loses_the_race_looks_again_before_it_does_anything() -> None:
     assert it.it.next_s == 101.0
 
 
-def test_a_write_without_an_answer_gives_nothing_even_if_it_was_done() -> None:
+def test_timed_out_write_gives_no_vote_even_if_applied() -> None:
     it = bench()
     it.reads(0, None)
     deed = it.one(100.0)
@@ -125,7 +125,7 @@ def test_a_write_without_an_answer_gives_nothing_even_if_it_was_done() -> None:
     assert it.it.usable_until_s == again.started_at + USABLE
 
 
-def test_an_answer_that_was_given_up_is_nobodys() -> None:
+def test_write_result_after_timeout_is_ignored() -> None:
     it = bench()
     it.reads(0, None)
     deed = it.one(100.0)
@@ -136,7 +136,7 @@ def test_an_answer_that_was_given_up_is_nobodys() -> None:
     assert it.it.usable_until_s == NEVER
 
 
-def test_an_edge_that_loses_an_answer_does_not_stop_it_for_ever() -> None:
+def test_operation_is_retried_when_its_result_is_lost() -> None:
     it = bench()
     it.one(100.0)
 
@@ -145,7 +145,7 @@ def test_an_edge_that_loses_an_answer_does_not_stop_it_for_ever() -> None:
     assert it.due(100.0 + RESULT_TIMEOUT_S) != []
 
 
-def test_after_the_arbitration_time_it_gives_up_and_rests() -> None:
+def test_contender_backs_off_after_arbitration_timeout() -> None:
     it = bench()
     version = 1
     while it.now < 100.0 + TIMING.arbitration_max_s:
@@ -172,7 +172,7 @@ def test_another_clusters_witness_is_not_touched() -> None:
     assert isinstance(it.one(101.0), ReadWitness)
 
 
-def test_a_disk_that_another_cluster_does_without_is_taken_from_the_beginning() -> None:
+def test_disk_released_by_other_cluster_is_acquired_with_fresh_record() -> None:
     disk = Witness("d", WitnessKind.DISK, "/d")
     given_up, in_use = votes(7, None), votes(7, disk)
     other = replace(record(number=9, index=7, cluster=ClusterId("c2")), copy=given_up)
@@ -203,7 +203,7 @@ def test_a_witness_that_was_emptied_is_waited_for_as_if_it_were_held() -> None:
 # ---- asked by a coordinator
 
 
-def test_who_is_asked_takes_it_before_any_view_and_promises_nothing() -> None:
+def test_requested_acquire_works_without_view_but_vote_needs_one() -> None:
     it = Bench()
     assert it.it.next_s == float("inf")
 
@@ -216,7 +216,7 @@ def test_who_is_asked_takes_it_before_any_view_and_promises_nothing() -> None:
     assert it.it.usable_until_s == 100.0 + USABLE
 
 
-def test_who_is_asked_for_an_older_configuration_knows_better() -> None:
+def test_acquire_request_with_older_vote_config_is_ignored() -> None:
     it = Bench(known=votes(3))
 
     it.it.request_acquire(votes(2), CLUSTER, 100.0)
@@ -240,7 +240,7 @@ def test_a_witness_of_a_newer_configuration_is_not_taken_for_an_older_one() -> N
     assert (status.newest_index, status.newest_view) == (3, 8)
 
 
-def test_votes_that_were_asked_for_and_never_came_are_forgotten() -> None:
+def test_requested_vote_config_is_dropped_after_arbitration_timeout() -> None:
     other = Witness("v", WitnessKind.SHARE, "/v")
     it = bench()
     it.reads(2, record(), around(B))
@@ -286,7 +286,9 @@ def in_state(state: WitnessState) -> Bench:
 @pytest.mark.parametrize("state", WitnessState)
 @pytest.mark.parametrize("near", [ALONE, around(B, lease_end_s=900.0)], ids=["alone", "two"])
 @pytest.mark.parametrize("kind", ["read", "empty", "written", "refused", "failed", "stray"])
-def test_every_state_meets_every_event(state: WitnessState, near: LeaseSnapshot, kind: str) -> None:
+def test_vote_is_extended_only_by_successful_write_in_any_state(
+    state: WitnessState, near: LeaseSnapshot, kind: str
+) -> None:
     it = in_state(state)
     before = it.it.usable_until_s
     due = it.due(max(it.now, it.it.next_s), near)

@@ -1,6 +1,4 @@
-"""Several carriers at one witness, with clocks that drift, answers that are late or lost, writes
-that are done long after they were given up, and nodes that freeze.
-"""
+"""Voters race for one witness under clock drift, late or lost replies, and freezes."""
 
 import heapq
 import itertools
@@ -40,7 +38,7 @@ ANSWER_MAX_S = 4.0
 
 @dataclass(frozen=True, slots=True)
 class Use:
-    """The vote was promised or counted by `node` under `view`, in true time."""
+    """An interval of real time in which `node` granted or counted the vote in `view`."""
 
     node: NodeName
     view: int
@@ -49,7 +47,7 @@ class Use:
 
 
 class Race:
-    """The world of one run. All that is random comes from one seed."""
+    """One simulated run; all randomness comes from the seed."""
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
@@ -79,7 +77,7 @@ class Race:
 
 
 class Racer:
-    """One node: its clock, its view, and an edge that forgets nothing that it ever began."""
+    """One node with its clock and view; every operation it starts eventually runs."""
 
     def __init__(self, race: Race, name: NodeName) -> None:
         self.race = race
@@ -124,7 +122,7 @@ class Racer:
         self.use()
 
     def use(self) -> None:
-        """Promise the vote to a peer, and count it: each for as long as that may be."""
+        """Record the longest interval for which the vote could be granted or counted."""
         usable_s = self.carrier.usable_until_s
         left_s = min(TIMING.grant_s, usable_s - self.now)
         if left_s <= 0.0:
@@ -136,7 +134,7 @@ class Racer:
         self.spent_s = max(self.spent_s, self.now + TIMING.grant_expiry_s)
 
     def arrives(self, deed: WitnessOperation) -> None:
-        """At the witness. Whether the answer finds its way back is another matter."""
+        """Execute the operation at the witness; the reply may be delayed or lost."""
         race = self.race
         answer: WitnessRead | WitnessWritten
         match deed:
@@ -195,7 +193,7 @@ def test_no_two_nodes_use_the_vote_at_the_same_time(seed: int) -> None:
 
 @settings(max_examples=150, deadline=None)
 @given(st.integers(0, 2**32))
-def test_what_the_witness_has_vouched_for_ends_every_use_under_an_older_view(seed: int) -> None:
+def test_older_view_cannot_use_vote_after_witness_acknowledges_newer_view(seed: int) -> None:
     race = Race(seed).run()
 
     for at_s, number in race.vouched:
@@ -203,7 +201,7 @@ def test_what_the_witness_has_vouched_for_ends_every_use_under_an_older_view(see
         assert older == []
 
 
-def test_the_races_are_no_walks() -> None:
+def test_random_races_include_enough_contention() -> None:
     races = [Race(seed).run() for seed in range(40)]
 
     assert sum(race.takes for race in races) > 100

@@ -1,4 +1,4 @@
-"""A carrier of the witness's vote, and the answers that a test gives it."""
+"""Harness that drives a WitnessVoter with scripted witness replies."""
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessRead, WitnessWritten
@@ -57,7 +57,7 @@ def record(
 
 
 class Bench:
-    """A carrier, and the answers that a test gives it."""
+    """A WitnessVoter with helpers that answer its reads and writes."""
 
     def __init__(self, lives_by: View | None = None, known: VoteConfig | None = None) -> None:
         self.it = WitnessVoter(A, life("a"), CLUSTER, known, TIMING)
@@ -74,7 +74,7 @@ class Bench:
         return deed
 
     def reads(self, version: int, found: WitnessRecord | None, near: LeaseSnapshot = ALONE) -> None:
-        """Waits for the next look, and answers it."""
+        """Advance to the next witness read and answer it."""
         deed = self.one(max(self.now, self.it.next_s), near)
         assert isinstance(deed, ReadWitness)
         self.it.on_read(WitnessRead(version, found, deed.started_at), self.now)

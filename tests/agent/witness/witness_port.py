@@ -1,6 +1,4 @@
-"""What every witness must do, wherever it lies. A port's tests inherit from this and give `port`,
-which makes one more way to the same witness each time it is called.
-"""
+"""Contract tests for witness stores. `port` returns a new handle to the same witness."""
 
 import threading
 from collections.abc import Callable
@@ -33,7 +31,7 @@ def record(holder: str, view: int = 1) -> WitnessRecord:
 
 
 class WitnessPortContract:
-    """Compare and set, and nothing else."""
+    """A witness is a compare-and-set register."""
 
     def test_a_new_witness_has_no_record(self, port: Ways) -> None:
         assert port().read() == (0, None)
@@ -45,7 +43,7 @@ class WitnessPortContract:
         assert port().write_if(1, record("", view=9))
         assert port().read() == (2, record("", view=9))
 
-    def test_who_names_another_version_than_the_newest_does_not_write(self, port: Ways) -> None:
+    def test_write_with_wrong_version_is_rejected(self, port: Ways) -> None:
         for version in range(40):
             assert port().write_if(version, record("a#1", version))
 
@@ -54,7 +52,7 @@ class WitnessPortContract:
 
         assert port().read() == (40, record("a#1", 39))
 
-    def test_of_many_who_name_the_same_version_one_writes(self, port: Ways) -> None:
+    def test_each_version_is_won_by_one_concurrent_writer(self, port: Ways) -> None:
         won: list[tuple[int, str]] = []
 
         def race(name: str) -> None:

@@ -37,7 +37,7 @@ def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
     assert all(words in said.out for words in ("Cluster demo", "250-2000 ms", "3-120", "read-only"))
 
 
-def test_show_as_data_has_the_values_by_name(api: FakeApi) -> None:
+def test_show_json_maps_property_names_to_values(api: FakeApi) -> None:
     api.say("GET /status", (200, STATUS))
     api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
 
@@ -47,7 +47,7 @@ def test_show_as_data_has_the_values_by_name(api: FakeApi) -> None:
     }
 
 
-def test_get_prints_values_whatever_the_capitals(api: FakeApi) -> None:
+def test_get_is_case_insensitive(api: FakeApi) -> None:
     api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
 
     said = call(api.url, "cluster", "get", "samesubnetdelay", "SameSubnetThreshold")
@@ -55,7 +55,7 @@ def test_get_prints_values_whatever_the_capitals(api: FakeApi) -> None:
     assert (said.code, said.out) == (EXIT_OK, "SameSubnetDelay=1000\nSameSubnetThreshold=5\n")
 
 
-def test_get_of_an_unknown_name_is_off(api: FakeApi) -> None:
+def test_get_of_an_unknown_property_is_a_usage_error(api: FakeApi) -> None:
     api.say("GET /cluster/properties", (200, [DELAY]))
 
     said = call(api.url, "cluster", "get", "Delay")
@@ -63,7 +63,7 @@ def test_get_of_an_unknown_name_is_off(api: FakeApi) -> None:
     assert (said.code, "unknown property 'Delay'" in said.err) == (EXIT_USAGE, True)
 
 
-def test_set_asks_for_all_at_once(api: FakeApi) -> None:
+def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
     changed = [{**DELAY, "value": 500}, {**THRESHOLD, "value": 10}, FORCED]
     api.say("PATCH /cluster/properties", (200, changed))
 
@@ -84,7 +84,7 @@ def test_set_asks_for_all_at_once(api: FakeApi) -> None:
         ([], "Missing argument 'NAME=VALUE...'"),
     ],
 )
-def test_words_that_set_nothing_are_off(api: FakeApi, words: list[str], says: str) -> None:
+def test_invalid_assignments_are_usage_errors(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "cluster", "set", *words)
 
     assert (said.code, says in said.err) == (EXIT_USAGE, True)
@@ -99,7 +99,7 @@ def test_words_that_set_nothing_are_off(api: FakeApi, words: list[str], says: st
         (409, "read-only", EXIT_FAILED),
     ],
 )
-def test_what_is_refused_is_one_sentence(
+def test_api_refusal_is_a_one_line_error(
     api: FakeApi, status: int, code: str, exit_code: int
 ) -> None:
     api.say("PATCH /cluster/properties", (status, error(code, "It is 250 to 2000.")))

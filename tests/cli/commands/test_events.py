@@ -29,7 +29,7 @@ def test_events_are_read_page_after_page_one_object_a_line(api: FakeApi) -> None
     assert [query["after"] for query in api.bodies("GET /log")] == ["0", "2", "3"]
 
 
-def test_followed_events_go_on_after_a_gap_and_a_broken_stream(api: FakeApi) -> None:
+def test_follow_resumes_after_a_gap_and_a_broken_stream(api: FakeApi) -> None:
     api.say("GET /log", (200, [happened(1)]), (200, []))
     api.streams = [
         b"id: 2\nevent: event\ndata: %s\n\nevent: state\ndata: {}\n\n"
@@ -58,7 +58,7 @@ def test_following_warns_and_resumes_at_the_end_of_a_shorter_log(api: FakeApi) -
     assert asked[:2] == ["9", "2"]
 
 
-def test_the_log_is_asked_for_by_time_level_node_id_and_group(api: FakeApi) -> None:
+def test_filter_options_become_query_parameters(api: FakeApi) -> None:
     api.say("GET /log", (200, [happened(1)]), (200, []))
     words = ("--since", "2023-11-14T00:00:00+00:00", "--until", "0s", "--level", "warning")
 
@@ -86,7 +86,7 @@ def test_the_log_is_asked_for_by_time_level_node_id_and_group(api: FakeApi) -> N
     }
 
 
-def test_what_is_followed_is_filtered_alike(api: FakeApi) -> None:
+def test_follow_applies_the_same_filters(api: FakeApi) -> None:
     api.say("GET /log", (200, []))
     other = {**happened(2), "node": "node2"}
     told = [other, {**happened(3), "level": "error"}, {**happened(4), "id": 7}, happened(5)]
@@ -126,7 +126,7 @@ def test_what_is_followed_is_filtered_alike(api: FakeApi) -> None:
         (["--id", "quorum"], "Invalid value for '--id'"),
     ],
 )
-def test_a_filter_that_is_off_is_one_sentence(api: FakeApi, words: list[str], says: str) -> None:
+def test_invalid_filter_is_a_usage_error(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "events", *words)
 
     assert (said.code, says in said.err) == (EXIT_USAGE, True)

@@ -27,7 +27,7 @@ def group(**fields: Any) -> dict[str, Any]:
     }
 
 
-def test_list_tells_state_owner_and_why_something_waits(api: FakeApi) -> None:
+def test_list_shows_state_owner_and_wait_reason(api: FakeApi) -> None:
     api.say("GET /groups", (200, [group(), group(name="web01", reason="no node has memory")]))
 
     said = call(api.url, "group", "list")
@@ -36,7 +36,7 @@ def test_list_tells_state_owner_and_why_something_waits(api: FakeApi) -> None:
     assert all(word in said.out for word in ("sql01", "node1", "web01", "no node has memory"))
 
 
-def test_show_tells_resources_with_their_order_and_settings(api: FakeApi) -> None:
+def test_show_lists_resources_and_settings(api: FakeApi) -> None:
     api.say("GET /groups/sql01", (200, group()))
 
     said = call(api.url, "group", "show", "sql01")
@@ -58,7 +58,7 @@ def test_set_sends_numbers_and_lists(api: FakeApi) -> None:
     ]
 
 
-def test_move_waits_until_it_is_there_in_the_state_that_it_had(api: FakeApi) -> None:
+def test_move_waits_for_the_previous_state_on_the_new_owner(api: FakeApi) -> None:
     pending = group(state="Pending", owner="node2")
     api.say("GET /groups/sql01", (200, group()), (200, pending), (200, group(owner="node2")))
     api.say("POST /groups/sql01/move", (202, {**pending, "node": "node2"}))
@@ -91,7 +91,7 @@ def test_start_and_stop_wait_for_the_state(api: FakeApi, word: str, state: str, 
     assert call(api.url, "group", word, "sql01").out == f"sql01 was {done}: {state} on node1.\n"
 
 
-def test_fail_means_the_vm_unless_another_resource_is_named(api: FakeApi) -> None:
+def test_fail_targets_the_vm_resource_by_default(api: FakeApi) -> None:
     api.say("POST /resources/Virtual Machine sql01/fail", (202, resource(VM)))
     api.say(f"POST /resources/{CONFIGURATION}/fail", (202, resource(CONFIGURATION)))
 
@@ -136,7 +136,7 @@ def test_possible_owners_are_a_list(api: FakeApi) -> None:
         (["resource", "fail", "no"], "POST /resources/no/fail", 404, EXIT_FAILED),
     ],
 )
-def test_what_is_unknown_or_out_of_range_is_one_sentence(
+def test_unknown_name_or_out_of_range_value_is_a_one_line_error(
     api: FakeApi, words: list[str], question: str, status: int, exit_code: int
 ) -> None:
     api.say(question, (status, error("some-code", "That is not so: name another.")))
@@ -157,7 +157,7 @@ def test_what_is_unknown_or_out_of_range_is_one_sentence(
         ["group", "move"],
     ],
 )
-def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str]) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str]) -> None:
     said = call(api.url, *words)
 
     assert (said.code, said.err.count("\n")) == (EXIT_USAGE, 1)

@@ -1,4 +1,4 @@
-"""What `hvlab migrate` sends for its options, and what is shown of one that waits."""
+"""The request that `hvlab migrate` sends for its options, and the queued status line."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ ASKED = "POST /vms/sql01/migrate"
         (["--queue", "--priority", "high"], {"priority": "high"}),
     ],
 )
-def test_only_what_is_said_is_asked_for(
+def test_request_contains_only_given_options_and_defaults(
     api: FakeApi, words: list[str], body: dict[str, Any]
 ) -> None:
     api.say(ASKED, (409, error("node-busy", "Node node2 is busy.")))
@@ -46,21 +46,21 @@ def test_only_what_is_said_is_asked_for(
         (["--priority", "highest"], "--priority"),
     ],
 )
-def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "migrate", "sql01", *words)
 
     assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
-def test_one_that_waits_says_for_what() -> None:
+def test_queued_migration_shows_its_reason() -> None:
     waits = {"state": "Queued", "live": None, "outcome": None, "reason": "Node b is busy: wait."}
 
     assert status_line(waits) == "queued: Node b is busy: wait"
 
 
 @pytest.mark.parametrize(("word", "rate"), [("118MB/s", 118_000_000), ("0", 0)])
-def test_a_node_is_limited_or_freed(api: FakeApi, word: str, rate: int) -> None:
+def test_node_rate_sets_or_clears_the_migration_limit(api: FakeApi, word: str, rate: int) -> None:
     row = {"name": "node1", "state": "Up", "votes": 1, "migration_rate_bytes_per_s": rate}
     api.say("PUT /nodes/node1/migration-rate", (200, row))
 
@@ -72,7 +72,7 @@ def test_a_node_is_limited_or_freed(api: FakeApi, word: str, rate: int) -> None:
     assert call(api.url, "node", "rate", "node1", "fast").code == EXIT_USAGE
 
 
-def test_a_network_is_limited(api: FakeApi) -> None:
+def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
     row = {
         **{"name": "csv", "state": "Up", "role": 1, "metric": 1000, "subnet": "10.0.0.0/24"},
         "migration_rate_bytes_per_s": 10**7,

@@ -17,7 +17,7 @@ ORDER: dict[str, Any] = {
 }
 
 
-def test_list_and_show_tell_role_metric_and_interfaces(api: FakeApi) -> None:
+def test_list_and_show_print_role_metric_and_interfaces(api: FakeApi) -> None:
     api.say("GET /networks", (200, [CSV]))
     api.say("GET /networks/csv", (200, CSV))
 
@@ -35,7 +35,7 @@ def test_list_and_show_tell_role_metric_and_interfaces(api: FakeApi) -> None:
         (["--role", "0", "--metric", "5"], {"role": 0, "metric": 5}),
     ],
 )
-def test_set_changes_what_is_said_and_nothing_else(
+def test_set_sends_only_the_given_options(
     api: FakeApi, words: list[str], body: dict[str, Any]
 ) -> None:
     api.say("PATCH /networks/csv", (200, CSV))
@@ -53,7 +53,7 @@ def test_set_changes_what_is_said_and_nothing_else(
         (["csv", "--metric", "5", "--auto-metric"], "mutually exclusive"),
     ],
 )
-def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "network", "set", *words)
 
     assert (said.code, says in said.err) == (EXIT_USAGE, True)
@@ -79,14 +79,16 @@ def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
         (["--default"], {"order": [], "exclude": []}),
     ],
 )
-def test_order_sets_what_is_named(api: FakeApi, words: list[str], body: dict[str, Any]) -> None:
+def test_order_sends_the_named_networks(
+    api: FakeApi, words: list[str], body: dict[str, Any]
+) -> None:
     api.say("PUT /migration-networks", (200, ORDER))
 
     assert call(api.url, "network", "order", *words).code == EXIT_OK
     assert api.bodies("PUT /migration-networks") == [body]
 
 
-def test_the_default_order_has_no_names(api: FakeApi) -> None:
+def test_order_default_with_names_is_a_usage_error(api: FakeApi) -> None:
     assert call(api.url, "network", "order", "csv", "--default").code == EXIT_USAGE
 
 
@@ -100,7 +102,7 @@ def test_the_default_order_has_no_names(api: FakeApi) -> None:
         (["order", "ghost"], "PUT /migration-networks", 404, EXIT_FAILED),
     ],
 )
-def test_what_the_cluster_refuses_is_its_sentence(
+def test_api_refusal_message_is_printed(
     api: FakeApi, words: list[str], question: str, status: int, exit_code: int
 ) -> None:
     api.say(question, (status, error("some-code", "It may not be: choose another.")))

@@ -19,7 +19,7 @@ def node(**fields: Any) -> dict[str, Any]:
     }
 
 
-def test_list_tells_state_weight_and_votes(api: FakeApi) -> None:
+def test_list_shows_state_and_memory(api: FakeApi) -> None:
     api.say("GET /nodes", (200, [node(), node(name="node2", state="Down", stopped=True)]))
 
     said = call(api.url, "node", "list")
@@ -29,7 +29,7 @@ def test_list_tells_state_weight_and_votes(api: FakeApi) -> None:
     )
 
 
-def test_show_tells_the_lease_the_addresses_and_the_routes(api: FakeApi) -> None:
+def test_show_prints_lease_addresses_and_routes(api: FakeApi) -> None:
     api.say("GET /nodes/node1", (200, node()))
 
     said = call(api.url, "node", "show", "node1")
@@ -37,7 +37,7 @@ def test_show_tells_the_lease_the_addresses_and_the_routes(api: FakeApi) -> None
     assert all(word in said.out for word in ("4.2 s", "127.1.0.1", "node2", "DOWN"))
 
 
-def test_show_tells_what_of_the_free_memory_are_kept_images(api: FakeApi) -> None:
+def test_show_prints_cached_images_as_part_of_free_memory(api: FakeApi) -> None:
     api.say("GET /nodes/node1", (200, node(memory_kept_bytes=2**30)))
 
     said = call(api.url, "node", "show", "node1")
@@ -62,16 +62,14 @@ def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) 
     ("word", "code", "state"),
     [("stop", "node-stopped", "Down"), ("start", "node-not-stopped", "Up")],
 )
-def test_a_node_that_is_as_was_wished_is_fine(
-    api: FakeApi, word: str, code: str, state: str
-) -> None:
+def test_stop_and_start_are_idempotent(api: FakeApi, word: str, code: str, state: str) -> None:
     api.say(f"POST /nodes/node1/{word}", (409, error(code, "It is already.")))
     api.say("GET /nodes/node1", (200, node(state=state, stopped=word == "stop")))
 
     assert call(api.url, "node", word, "node1").code == EXIT_OK
 
 
-def test_pause_and_resume_ask_for_it(api: FakeApi) -> None:
+def test_pause_and_resume_send_their_requests(api: FakeApi) -> None:
     api.say("POST /nodes/node1/pause", (202, {"node": "node1"}))
     api.say("POST /nodes/node1/resume", (202, {"node": "node1"}))
 
@@ -88,7 +86,7 @@ def test_a_node_joins(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize("votes", [0, 1])
-def test_weight_takes_the_vote_or_gives_it_back(api: FakeApi, votes: int) -> None:
+def test_weight_sets_the_nodes_vote(api: FakeApi, votes: int) -> None:
     api.say("PATCH /nodes/node1", (200, quorum()))
 
     assert call(api.url, "node", "weight", "node1", str(votes)).code == EXIT_OK
@@ -98,7 +96,7 @@ def test_weight_takes_the_vote_or_gives_it_back(api: FakeApi, votes: int) -> Non
 @pytest.mark.parametrize(
     ("words", "types"), [(["--yes"], None), (["--yes", "--json"], None), ([], "node3")]
 )
-def test_evict_is_done_for_whoever_confirms(
+def test_evict_proceeds_after_confirmation(
     api: FakeApi, words: list[str], types: str | None
 ) -> None:
     api.say("DELETE /nodes/node3", (200, {"node": "node3"}))
@@ -115,7 +113,7 @@ def test_evict_is_done_for_whoever_confirms(
         ([], "node1", "nothing was done"),
     ],
 )
-def test_without_confirmation_nobody_is_evicted(
+def test_evict_without_confirmation_sends_no_request(
     api: FakeApi, words: list[str], types: str | None, says: str
 ) -> None:
     said = call(api.url, "node", "evict", "node3", *words, types=types)
@@ -138,7 +136,7 @@ def test_without_confirmation_nobody_is_evicted(
         (["show", "ghost"], "GET /nodes/ghost", "unknown-node"),
     ],
 )
-def test_what_the_cluster_refuses_is_its_sentence(
+def test_api_refusal_message_is_printed(
     api: FakeApi, words: list[str], question: str, code: str
 ) -> None:
     api.say(question, (404 if code.startswith("unknown") else 409, error(code, "It may not be.")))
@@ -152,7 +150,7 @@ def test_what_the_cluster_refuses_is_its_sentence(
     "words",
     [["weight", "node1", "2"], ["weight", "node1", "one"], ["weight", "node1"], ["evict", ".."]],
 )
-def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str]) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str]) -> None:
     said = call(api.url, "node", *words, types="..")
 
     assert (said.code, said.err.count("\n")) == (EXIT_USAGE, 1)

@@ -11,7 +11,7 @@ from tests.cli.render.test_quorum import quorum
 DISK = {"kind": "Disk", "path": "/srv/w"}
 
 
-def test_show_draws_every_voter_and_says_what_may_fail(api: FakeApi) -> None:
+def test_show_lists_voters_and_tolerated_failures(api: FakeApi) -> None:
     api.say("GET /quorum", (200, quorum()))
 
     said = call(api.url, "quorum", "show")
@@ -21,7 +21,7 @@ def test_show_draws_every_voter_and_says_what_may_fail(api: FakeApi) -> None:
     assert "It can lose 1 more vote." in said.out
 
 
-def test_show_as_data_is_what_the_api_says(api: FakeApi) -> None:
+def test_show_json_is_the_api_response(api: FakeApi) -> None:
     api.say("GET /quorum", (200, quorum()))
 
     assert call(api.url, "quorum", "show", "--json").data == quorum()
@@ -46,7 +46,7 @@ def test_show_as_data_is_what_the_api_says(api: FakeApi) -> None:
         (["DiskOnly", "--witness", "/srv/w"], {"mode": "DiskOnly", "witness": DISK}),
     ],
 )
-def test_set_names_the_mode_and_the_kind_of_witness_that_it_needs(
+def test_set_sends_the_mode_and_its_witness_kind(
     api: FakeApi, words: list[str], body: dict[str, Any]
 ) -> None:
     api.say("PUT /quorum", (200, quorum()))
@@ -71,7 +71,7 @@ def test_set_names_the_mode_and_the_kind_of_witness_that_it_needs(
         ([], "Missing argument 'MODE'"),
     ],
 )
-def test_a_mode_without_its_witness_is_not_even_asked_for(
+def test_mode_without_its_witness_is_a_usage_error(
     api: FakeApi, words: list[str], says: str
 ) -> None:
     said = call(api.url, "quorum", "set", *words)
@@ -105,7 +105,7 @@ def test_a_mode_without_its_witness_is_not_even_asked_for(
         (409, "view-pending", "Another change does not hold yet: wait.", EXIT_FAILED),
     ],
 )
-def test_what_the_cluster_refuses_is_its_sentence(
+def test_api_refusal_message_is_printed(
     api: FakeApi, status: int, code: str, sentence: str, exit_code: int
 ) -> None:
     api.say("PUT /quorum", (status, error(code, sentence)))
@@ -124,14 +124,14 @@ def test_what_the_cluster_refuses_is_its_sentence(
         ["--oath", QUORUM_PHRASE, "--json"],
     ],
 )
-def test_force_is_done_for_whoever_swears(api: FakeApi, words: list[str]) -> None:
+def test_force_proceeds_with_the_confirmation_option(api: FakeApi, words: list[str]) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
 
     assert call(api.url, "quorum", "force", "node1", "node2", *words).code == EXIT_OK
     assert api.bodies("POST /quorum/force") == [{"nodes": ["node1", "node2"], "oath": True}]
 
 
-def test_force_asks_a_person_for_the_oath(api: FakeApi) -> None:
+def test_force_prompts_for_confirmation(api: FakeApi) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
 
     said = call(api.url, "quorum", "force", "node1", types=QUORUM_PHRASE)
@@ -149,7 +149,7 @@ def test_force_asks_a_person_for_the_oath(api: FakeApi) -> None:
         (["--oath", ""], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
     ],
 )
-def test_without_the_oath_nothing_is_forced(
+def test_force_without_confirmation_sends_no_request(
     api: FakeApi, words: list[str], types: str | None, says: str
 ) -> None:
     said = call(api.url, "quorum", "force", "node1", *words, types=types)
@@ -158,7 +158,7 @@ def test_without_the_oath_nothing_is_forced(
     assert api.asked == []
 
 
-def test_a_script_is_never_asked_for_the_oath(api: FakeApi) -> None:
+def test_force_with_json_never_prompts(api: FakeApi) -> None:
     said = call(api.url, "quorum", "force", "node1", "--json", types=QUORUM_PHRASE)
 
     assert (said.code, said.data["error"]["code"]) == (EXIT_USAGE, "bad-words")

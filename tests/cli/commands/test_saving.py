@@ -1,4 +1,4 @@
-"""`hvlab vm save`, `export` and `import`: what they ask, and how they tell of the end."""
+"""`hvlab vm save`, `export` and `import`: their requests and reported results."""
 
 import json
 from pathlib import Path
@@ -24,7 +24,7 @@ def copying(**fields: Any) -> dict[str, Any]:
     return {**OFF_AND_SAVED, "transfer": {**row, **fields}}
 
 
-def test_a_save_ends_once_the_vm_is_in_its_file(api: FakeApi) -> None:
+def test_save_waits_until_the_vm_is_saved(api: FakeApi) -> None:
     api.say("POST /vms/sql01/save", (202, VM))
     pending = {**VM, "state": "OfflinePending", "wish": "off", "saved": False}
     api.say("GET /vms/sql01", (200, pending), (200, OFF_AND_SAVED))
@@ -43,7 +43,7 @@ def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> 
     assert (said.code, "still running" in said.err) == (EXIT_FAILED, True)
 
 
-def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
+def test_export_shows_progress_and_result(api: FakeApi) -> None:
     api.say("POST /vms/sql01/export", (202, {"vm": "sql01", "transfer": 2}))
     api.say("GET /vms/sql01", (200, copying()), (200, copying(outcome="completed")))
 
@@ -54,7 +54,7 @@ def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
     assert api.bodies("POST /vms/sql01/export") == [{"folder": "/srv"}]
 
 
-def test_an_import_says_what_the_folder_says(api: FakeApi, tmp_path: Path) -> None:
+def test_import_sends_the_manifest_and_reports_failure(api: FakeApi, tmp_path: Path) -> None:
     folder = tmp_path / "sql01"
     folder.mkdir()
     (folder / "sql01.json").write_text(json.dumps(TOLD))
@@ -78,9 +78,7 @@ def test_an_import_says_what_the_folder_says(api: FakeApi, tmp_path: Path) -> No
         (("import", "/nowhere/sql01"), "not an exported VM"),
     ],
 )
-def test_a_folder_that_cannot_be_meant_is_refused(
-    api: FakeApi, words: tuple[str, ...], says: str
-) -> None:
+def test_invalid_folder_is_a_usage_error(api: FakeApi, words: tuple[str, ...], says: str) -> None:
     said = call(api.url, "vm", *words)
 
     assert (said.code, says in said.err, api.asked) == (EXIT_USAGE, True, [])

@@ -1,4 +1,4 @@
-"""`hvlab disk` and `hvlab csv`: what they ask, what they show, and words that are off."""
+"""`hvlab disk` and `hvlab csv`: requests, output and usage errors."""
 
 import os
 import signal
@@ -50,7 +50,7 @@ def test_all_disks_are_added_that_are_not_in_the_cluster(api: FakeApi) -> None:
     assert api.bodies("POST /disks") == [{"disk": "6002"}]
 
 
-def test_the_owner_of_a_disk_is_told_or_changed(api: FakeApi) -> None:
+def test_disk_owner_is_shown_or_changed(api: FakeApi) -> None:
     where = "/disks/Cluster Disk 1"
     api.say(f"GET {where}", (200, DISK))
     api.say(f"POST {where}/owner", (202, DISK))
@@ -60,7 +60,7 @@ def test_the_owner_of_a_disk_is_told_or_changed(api: FakeApi) -> None:
     assert api.bodies(f"POST {where}/owner") == [{"to": "node1"}]
 
 
-def test_enabling_shared_volumes_sets_the_property_of_the_field(api: FakeApi) -> None:
+def test_csv_enable_sets_the_enable_shared_volumes_property(api: FakeApi) -> None:
     rows = [{"name": "SharedVolumesRoot", "value": "ClusterStorage"}]
     api.say("PATCH /cluster/properties", (200, rows))
 
@@ -91,7 +91,7 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
         (["rename", "Volume1", "Data"], f"{AT}/rename", {"name": "Data"}),
     ],
 )
-def test_what_is_said_is_what_is_asked(
+def test_csv_commands_send_the_expected_request(
     api: FakeApi, words: list[str], route: str, body: dict[str, Any]
 ) -> None:
     api.say(f"POST {route}", (200, VOLUME))
@@ -123,7 +123,7 @@ def test_move_that_ends_on_another_node_fails_and_names_it(api: FakeApi, words) 
     assert call(api.url, *words, "--no-wait").code == EXIT_OK
 
 
-def test_a_check_that_finds_something_ends_with_one(api: FakeApi) -> None:
+def test_csv_check_with_findings_exits_with_code_1(api: FakeApi) -> None:
     sound = {"volume": "Volume1", "epoch": 3, "files": 2, "sound": True, "findings": []}
     hurt = {**sound, "sound": False, "findings": ["block 7 belongs to two files"]}
     api.say(f"POST {AT}/check", (200, sound), (200, hurt))
@@ -133,7 +133,7 @@ def test_a_check_that_finds_something_ends_with_one(api: FakeApi) -> None:
     assert (said.code, "two files" in said.out) == (EXIT_FAILED, True)
 
 
-def test_what_the_cluster_refuses_is_said_in_its_words(api: FakeApi) -> None:
+def test_api_refusal_message_is_printed(api: FakeApi) -> None:
     api.say(f"DELETE {AT}", (409, error("volume-in-use", "Volume1 has files of sql01 (5947).")))
 
     said = call(api.url, "csv", "remove", "Volume1")
@@ -155,7 +155,7 @@ def test_what_the_cluster_refuses_is_said_in_its_words(api: FakeApi) -> None:
         ),
     ],
 )
-def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, *words)
 
     assert (said.code, says in said.err) == (EXIT_USAGE, True)
@@ -166,7 +166,7 @@ def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: st
     "words",
     [["--confirm", DISK_PHRASE], ["--oath", DISK_PHRASE], ["--oath", " Those nodes  are OFF. "]],
 )
-def test_a_disk_is_forced_for_whoever_swears(api: FakeApi, words: list[str]) -> None:
+def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, words: list[str]) -> None:
     api.say("POST /disks/Cluster Disk 1/force", (200, DISK))
 
     assert call(api.url, "disk", "force", "Cluster Disk 1", *words).code == EXIT_OK
@@ -181,7 +181,7 @@ def test_a_disk_is_forced_for_whoever_swears(api: FakeApi, words: list[str]) -> 
         (["--oath", "no other node runs"], None, "nothing was done: expected the confirmation"),
     ],
 )
-def test_without_its_own_oath_no_disk_is_forced(
+def test_disk_force_without_its_confirmation_sends_no_request(
     api: FakeApi, words: list[str], types: str | None, says: str
 ) -> None:
     said = call(api.url, "disk", "force", "Cluster Disk 1", *words, types=types)
@@ -190,7 +190,7 @@ def test_without_its_own_oath_no_disk_is_forced(
     assert api.asked == []
 
 
-def test_the_volume_of_a_vm_is_in_what_its_creation_says(api: FakeApi) -> None:
+def test_vm_create_prints_the_volume_and_passes_local(api: FakeApi) -> None:
     api.say("POST /vms", (201, {}))
     api.say("GET /vms/x", (200, {"name": "x", "state": "Online", "node": "node1", "home": "V2"}))
 
@@ -206,7 +206,7 @@ def test_the_volume_of_a_vm_is_in_what_its_creation_says(api: FakeApi) -> None:
 
 
 def moving(state: str, outcome: str | None, copied_bytes: int) -> tuple[int, dict[str, Any]]:
-    """The VM whose files are, or were, on their way to Volume2."""
+    """Return a VM whose files are moving, or have moved, to Volume2."""
     how = {"move": 1, "to": "Volume2", "state": state, "outcome": outcome, "reason": ""}
     sizes = {"copied_bytes": copied_bytes, "total_bytes": 100, "seconds": 1.0}
     return 200, {"name": "sql01", "storage_move": {**how, **sizes}}
@@ -215,7 +215,7 @@ def moving(state: str, outcome: str | None, copied_bytes: int) -> tuple[int, dic
 CLOSED = moving("Closed", "completed", 100)
 
 
-def test_a_move_of_storage_goes_on_while_a_coordinator_is_away(api: FakeApi) -> None:
+def test_storage_move_waits_through_a_coordinator_outage(api: FakeApi) -> None:
     api.say("POST /vms/sql01/move-storage", (202, {"vm": "sql01", "move": 1}))
     api.say("GET /vms/sql01", moving("Copying", None, 10), *[(0, None)] * 5, CLOSED)
 
@@ -225,7 +225,7 @@ def test_a_move_of_storage_goes_on_while_a_coordinator_is_away(api: FakeApi) -> 
 
 
 class Impatient(FakeApi):
-    """Presses Ctrl-C at the first look, which comes too late."""
+    """Sends Ctrl-C at the first poll, when it is too late to cancel."""
 
     async def answer(self, request: Any) -> Any:
         if request.method == "POST" and request.path.endswith("/cancel-storage-move"):
@@ -249,7 +249,7 @@ def test_ctrl_c_that_is_too_late_for_a_move_of_storage_shows_how_it_ended() -> N
 
 
 class Waiting:
-    """A session whose clock jumps, before an API that says the same for ever."""
+    """A session with a jumping clock and an API that always returns the same row."""
 
     def __init__(self, row: dict[str, Any]) -> None:
         self.row, self.at = row, 0.0
@@ -265,7 +265,7 @@ class Waiting:
         self.at += 50.0
 
 
-async def test_whoever_waits_too_long_hears_how_it_is_still_and_why() -> None:
+async def test_wait_timeout_reports_the_current_state_and_reason() -> None:
     session: Any = Waiting({"state": "OnlinePending", "reason": "Nobody reaches it."})
 
     with pytest.raises(Inconclusive, match=r"^It is still OnlinePending after 120 s \(Nobody"):

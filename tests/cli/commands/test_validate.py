@@ -1,4 +1,4 @@
-"""`hvlab validate`: what it asks, what people read, and how it ends."""
+"""`hvlab validate`: its requests, output and exit codes."""
 
 from pathlib import Path
 from typing import Any
@@ -27,14 +27,16 @@ PAGE = {"report": ROW["report"], "html": "<!doctype html>"}
 
 @pytest.fixture
 def validated(api: FakeApi) -> FakeApi:
-    """One that is over after a while."""
+    """An API whose validation finishes after a while."""
     api.say("POST /validations", (202, {"validation": 3}))
     api.say("GET /validations/3", (200, RUNNING), (200, RUNNING), (200, ROW))
     api.say("GET /validations/3/report", (200, PAGE))
     return api
 
 
-def test_it_tells_what_it_does_and_what_wants_a_look(validated: FakeApi, tmp_path: Path) -> None:
+def test_validate_prints_progress_and_warnings_and_writes_the_report(
+    validated: FakeApi, tmp_path: Path
+) -> None:
     file = tmp_path / "report.html"
 
     said = call(validated.url, "validate", "node1", "node2", "--report", str(file))
@@ -53,7 +55,7 @@ def test_it_tells_what_it_does_and_what_wants_a_look(validated: FakeApi, tmp_pat
     ]
 
 
-def test_what_is_not_approved_is_a_failure(validated: FakeApi) -> None:
+def test_unapproved_validation_exits_with_code_1(validated: FakeApi) -> None:
     bad = {**ROW, "result": "ClusterNotApproved"}
     validated.say("GET /validations/3", (200, bad))
 
@@ -86,7 +88,7 @@ def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: Fak
     assert validated.bodies("POST /validations") == []
 
 
-def test_a_refusal_and_a_file_that_cannot_be_written_are_one_sentence(validated: FakeApi) -> None:
+def test_api_refusal_and_unwritable_report_are_one_line_errors(validated: FakeApi) -> None:
     nowhere = call(validated.url, "validate", "--report", "/no/such/folder/x.html")
     validated.say("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
     unknown = call(validated.url, "validate", "--include", "x")

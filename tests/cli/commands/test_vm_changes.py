@@ -26,7 +26,7 @@ VM = {"name": "sql01", "state": "Offline", "node": "node1", "home": "Volume1", "
         ("vm add-disk sql01 --path V1/a.vhd", "POST /vms/sql01/disks", {"path": "V1/a.vhd"}),
     ],
 )
-def test_only_what_was_given_is_requested(api, line, route, body):
+def test_request_contains_only_the_given_options(api, line, route, body):
     api.say(route, (200, {**VM, "disks": [DISK]}))
     assert call(api.url, *line.split()).code == EXIT_OK
     assert api.bodies(route) == [body]

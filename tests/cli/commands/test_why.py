@@ -1,4 +1,4 @@
-"""`hvlab why`: causes by their weight, with what the records say."""
+"""`hvlab why`: causes ranked by share, with evidence from the records."""
 
 from typing import Any
 
@@ -45,7 +45,7 @@ WHY = {
 
 
 @pytest.mark.parametrize(("name", "asked"), [("7", "/attempts/7/why"), ("sql01", "/vms/sql01/why")])
-def test_a_number_is_an_attempt_and_everything_else_a_vm(
+def test_numeric_argument_selects_an_attempt_and_any_other_a_vm(
     api: FakeApi, name: str, asked: str
 ) -> None:
     api.say(f"GET {asked}", (200, WHY))
@@ -55,7 +55,7 @@ def test_a_number_is_an_attempt_and_everything_else_a_vm(
     assert (said.code, said.data, said.err) == (EXIT_OK, WHY, "")
 
 
-def test_people_see_shares_times_and_evidence_and_small_causes_together(api: FakeApi) -> None:
+def test_output_shows_shares_times_and_evidence_and_merges_small_causes(api: FakeApi) -> None:
     api.say("GET /attempts/7/why", (200, WHY))
 
     lines = call(api.url, "why", "7").out.splitlines()
@@ -72,7 +72,7 @@ def test_people_see_shares_times_and_evidence_and_small_causes_together(api: Fak
     ]
 
 
-def test_what_is_not_there_is_one_sentence(api: FakeApi) -> None:
+def test_unknown_vm_is_a_one_line_error(api: FakeApi) -> None:
     sentence = "There is no VM 'ghost': name one that exists."
     api.say("GET /vms/ghost/why", (404, error("unknown-vm", sentence)))
 

@@ -1,4 +1,4 @@
-"""`hvlab estimate`, and what a drain says of itself before and after."""
+"""`hvlab estimate`, and the forecast and result of a drain."""
 
 from typing import Any
 
@@ -68,7 +68,7 @@ def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeAp
     assert api.bodies(WHERE) == [{"to": "node2"}]
 
 
-def test_what_is_chosen_is_asked_for_in_bytes_and_seconds(api: FakeApi) -> None:
+def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
     api.say(WHERE, (200, ESTIMATE))
 
     said = call(
@@ -110,7 +110,9 @@ def test_what_is_chosen_is_asked_for_in_bytes_and_seconds(api: FakeApi) -> None:
         (409, "vm-off", "VM sql01 is Offline: nothing is written. Start it first."),
     ],
 )
-def test_a_refusal_is_one_sentence(api: FakeApi, status: int, code: str, sentence: str) -> None:
+def test_api_refusal_is_a_one_line_error(
+    api: FakeApi, status: int, code: str, sentence: str
+) -> None:
     api.say(WHERE, (status, error(code, sentence)))
 
     said = call(api.url, "estimate", "sql01")
@@ -122,7 +124,7 @@ def test_a_refusal_is_one_sentence(api: FakeApi, status: int, code: str, sentenc
 @pytest.mark.parametrize(
     "words", [["--window", "soon"], ["--rate", "fast"], ["--marking", "never"], ["--streams", "99"]]
 )
-def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str]) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str]) -> None:
     said = call(api.url, "estimate", "sql01", *words)
 
     assert (said.code, api.asked) == (EXIT_USAGE, [])
@@ -147,7 +149,7 @@ def drained(api: FakeApi) -> None:
     api.say("GET /nodes", (200, [{"name": "node1", "state": "Paused", "draining": False}]))
 
 
-def test_a_drain_is_foretold_and_scored(api: FakeApi) -> None:
+def test_drain_prints_its_forecast_and_the_actual_duration(api: FakeApi) -> None:
     drained(api)
     api.say("POST /nodes/node1/estimate", (200, DRAIN))
 
@@ -159,7 +161,7 @@ def test_a_drain_is_foretold_and_scored(api: FakeApi) -> None:
     assert "outside the range of 2.2 s to 3.0 s" in said.out
 
 
-def test_a_drain_that_cannot_be_foretold_is_done_all_the_same(api: FakeApi) -> None:
+def test_drain_proceeds_if_the_forecast_fails(api: FakeApi) -> None:
     drained(api)
     api.say("POST /nodes/node1/estimate", (503, error("not-sampled", "It did not answer.")))
 
@@ -170,7 +172,7 @@ def test_a_drain_that_cannot_be_foretold_is_done_all_the_same(api: FakeApi) -> N
     assert said.data["took_s"] >= 0
 
 
-def test_the_record_of_a_migration_says_what_was_foretold(api: FakeApi) -> None:
+def test_migration_record_shows_the_prediction(api: FakeApi) -> None:
     predicted = {"rounds": 4.0, "wire_bytes": 2**28, "total_s": 1.5, "blackout_s": 0.05}
     record = {
         **RECORD,

@@ -41,14 +41,14 @@ def test_an_attempt_has_ended_when_it_is_decided_and_both_sides_have_cleaned_up(
     assert has_ended(attempt(outcome="completed", ended_at=12.5))
 
 
-def test_an_api_that_does_not_tell_ends_is_believed_by_the_outcome() -> None:
+def test_outcome_marks_the_end_if_the_api_omits_ended_at() -> None:
     row = attempt(outcome="failed")
     del row["ended_at"]
 
     assert has_ended(row)
 
 
-def test_progress_only_grows_and_is_whole_only_at_the_end() -> None:
+def test_progress_is_monotonic_and_reaches_100_percent_only_at_the_end() -> None:
     rows = [
         attempt(live=live("S5", 10)),
         attempt(live=live("S5", 900)),
@@ -63,12 +63,12 @@ def test_progress_only_grows_and_is_whole_only_at_the_end() -> None:
     assert [part for part in parts if part >= 1.0] == [1.0]
 
 
-def test_before_a_page_is_known_to_be_sent_nobody_says_how_far_it_is() -> None:
+def test_progress_is_unknown_before_any_page_is_sent() -> None:
     assert fraction(attempt(live=live("S5"))) is None
     assert fraction(attempt()) is None
 
 
-def test_the_rate_is_that_of_the_rounds_once_there_are_any() -> None:
+def test_rate_is_computed_from_completed_rounds() -> None:
     rounds = [{"pages": 1000, "seconds": 0.25}]
 
     assert rate_bytes_per_s(attempt(live=live("S6", 1000), rounds=rounds)) == 1000 * 4096 / 0.25
@@ -82,7 +82,7 @@ def test_rate_in_the_first_round_excludes_the_time_to_reserve_memory() -> None:
     assert rate_bytes_per_s({**row, "steps": {"S5": 0.5}}) is None
 
 
-def test_a_sentence_names_step_round_bytes_and_rate() -> None:
+def test_status_line_names_step_round_bytes_and_rate() -> None:
     assert (
         status_line(attempt(live=live("S6", 512, 3), steps={"S5": 0.0}))
         == "copying dirty pages, round 4, 2 MiB, 4.19 MB/s"
@@ -91,7 +91,7 @@ def test_a_sentence_names_step_round_bytes_and_rate() -> None:
     assert status_line(attempt()) == "waiting"
 
 
-def test_on_a_pipe_each_move_is_one_line() -> None:
+def test_piped_output_has_one_line_per_status_change() -> None:
     out = io.StringIO()
     with MigrationProgress(rich.console.Console(file=out, width=200)) as bars:
         for _ in range(3):
@@ -104,7 +104,7 @@ def test_on_a_pipe_each_move_is_one_line() -> None:
     ]
 
 
-def test_on_a_terminal_the_bar_is_there_and_for_a_script_nothing() -> None:
+def test_progress_bar_is_shown_on_a_terminal_unless_silent() -> None:
     shown, silent = io.StringIO(), io.StringIO()
     for out, is_silent in ((shown, False), (silent, True)):
         console = rich.console.Console(file=out, width=120, force_terminal=True)

@@ -38,19 +38,19 @@ def test_each_voter_has_a_line_with_its_state_its_vote_and_whether_it_counts() -
     assert line(text, "Witness")[3:] == ["held", "by", "node1", "1", "yes"]
 
 
-def test_the_bar_has_a_sign_for_each_vote_and_a_line_behind_those_that_are_needed() -> None:
+def test_vote_bar_has_one_mark_per_vote_and_a_quorum_divider() -> None:
     assert ballot.bar(quorum()) == "[###|.]"
     assert ballot.bar(quorum(votes=5, present=2, needed=3)) == "[##.|..]"
     assert ballot.bar(quorum(votes=1, present=1, needed=1)) == "[#|]"
 
 
-def test_a_lost_quorum_a_forced_one_and_a_pending_change_are_said_aloud() -> None:
+def test_lost_forced_and_pending_quorum_are_shown() -> None:
     assert "NO QUORUM, 1 of 4 votes" in printed(ballot.quorum(quorum(has_quorum=False, present=1)))
     assert "FORCED" in printed(ballot.quorum(quorum(forced=True)))
     assert "not yet committed" in printed(ballot.quorum(quorum(pending=True)))
 
 
-def test_a_node_that_is_heard_but_in_no_view_is_not_called_down() -> None:
+def test_reachable_node_outside_the_view_is_not_shown_as_down() -> None:
     text = printed(ballot.quorum(quorum(nodes=[voter("node1", state="Down")])))
 
     assert line(text, "node1") == ["node1", "node", "reachable", "1", "yes"]
@@ -62,9 +62,9 @@ def test_a_node_without_weight_is_shown_to_have_none() -> None:
     assert "0 (weight 0)" in printed(ballot.quorum(quorum(nodes=nodes)))
 
 
-def test_every_state_of_a_witness_is_said_in_words() -> None:
+def test_every_witness_state_has_a_label() -> None:
     assert {state.name.capitalize() for state in WitnessState} == set(ballot.WITNESS_STATES)
 
 
-def test_before_there_is_a_cluster_nobody_votes() -> None:
+def test_no_votes_are_shown_before_a_cluster_exists() -> None:
     assert "no votes" in printed(ballot.quorum({"mode": None}))

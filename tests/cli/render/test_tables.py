@@ -42,13 +42,13 @@ def printed(parts: Renderables) -> str:
     return out.getvalue()
 
 
-def test_a_blackout_whose_source_was_lost_is_told_as_far_as_it_is_known() -> None:
+def test_blackout_without_a_total_shows_the_measured_parts() -> None:
     half = {"blackout": {"resume": 0.004}, "blackout_s": None}
 
     assert tables.blackout(half) == "Blackout: total unknown; measured parts: resume 4.0 ms"
 
 
-def test_a_record_tells_rounds_blackout_throughput_and_verdict() -> None:
+def test_record_shows_rounds_blackout_throughput_and_verification() -> None:
     text = printed(tables.record(RECORD))
 
     assert "Migration 3 of sql01 from node1 to node2: completed in 1,250 ms (The rest fits" in text
@@ -98,7 +98,7 @@ def test_a_cluster_without_quorum_says_so() -> None:
     assert "sql01, web01" in text
 
 
-def test_status_tells_the_witness_who_forced_who_stands_by_and_what_waits() -> None:
+def test_status_shows_witness_forced_quorum_standbys_and_waiting_vms() -> None:
     data = {
         **{"cluster": "demo", "leader": None, "term": 4, "followers": ["c2", "c3"]},
         "quorum": {

@@ -44,7 +44,7 @@ def ui(browser, console_lab):
         yield ui
 
 
-def test_markup_in_a_name_stays_text(ui) -> None:
+def test_markup_in_a_name_is_escaped(ui) -> None:
     ui.page.reload()  # now the name is also part of the page's source
     expect(ui.title).to_have_text(f"Cluster {MARKUP}")
     expect(ui.actions.get_by_role("heading")).to_have_text(MARKUP)

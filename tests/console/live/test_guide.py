@@ -206,7 +206,7 @@ def guide(browser, tmp_path_factory) -> Iterator[Guide]:
 
 
 @pytest.mark.parametrize("step", STEPS, ids=lambda step: step.__name__.replace("_", "-"))
-def test_guide_by_mouse(guide: Guide, step) -> None:
+def test_guide_step_can_be_completed_with_the_mouse(guide: Guide, step) -> None:
     guide.play_until(STEPS.index(step))
 
     assert guide.done > STEPS.index(step)

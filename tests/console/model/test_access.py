@@ -10,7 +10,7 @@ from console.server.feed import Feed
 TOKENS = Tokens("full", "read")
 
 
-def test_each_token_and_its_cookie_give_its_access_and_nothing_else_does() -> None:
+def test_only_valid_tokens_and_their_cookies_grant_access() -> None:
     assert [TOKENS.login(token) for token in ("full", "read")] == list(Access)
     assert [TOKENS.session(TOKENS.cookie(access)) for access in Access] == list(Access)
     assert {TOKENS.login(text) for text in ("", "FULL", "fül", TOKENS.cookie(Access.FULL))} == {
@@ -42,7 +42,7 @@ def test_empty_token_admits_nobody() -> None:
         ({"host": "localhost", "sec-fetch-site": "same-site", "sec-fetch-dest": "script"}, False),
     ],
 )
-def test_host_and_origin(headers, is_allowed) -> None:
+def test_foreign_host_or_origin_is_detected(headers, is_allowed) -> None:
     assert (foreign_sender(headers, "https://lab.example") == "") is is_allowed
 
 

@@ -84,7 +84,7 @@ def test_shared_volumes_are_offered_until_they_are_enabled() -> None:
     assert menus.ENABLE_CSV not in menu(state, "cluster")
 
 
-def test_destructive_requests_ask_first() -> None:
+def test_destructive_requests_require_confirmation() -> None:
     state = cluster_state(vms=["Online", "Offline"], saved=["vm2"], volumes=[VOLUME])
     entries = [one for t in TARGETS for one in leaves(MENUS[t.kind](state, t))]
     requests = [entry.args for entry in entries if entry.command == "request"]

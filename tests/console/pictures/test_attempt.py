@@ -51,7 +51,7 @@ def drawn(attempt):
         ("refused", ("Refused", "No memory has been sent")),
     ],
 )
-def test_each_outcome_is_reported_and_names_stay_text(outcome, words):
+def test_each_outcome_is_reported_and_names_are_escaped(outcome, words):
     attempt = record(outcome)
     plain, marked = (drawn(renamed(attempt, ("sql01", "a", "b"), end)) for end in ("x", MARKUP))
 

@@ -17,7 +17,7 @@ def migrating():
     return with_storage(scene_data(world))
 
 
-def test_every_state_is_in_words():
+def test_every_state_has_a_text_label():
     shown = text_of(render(scene(migrating())))
 
     for words in (
@@ -47,7 +47,7 @@ def test_a_lost_node_shows_with_its_vote_and_its_fault():
     assert "Node c: Down, 1 vote, not connected, 0 VMs, has an injected fault" in shown
 
 
-def test_its_size_does_not_grow_with_the_vms():
+def test_picture_size_does_not_grow_with_the_vm_count():
     data = scene_data(formed())
 
     def drawn(count):
@@ -61,7 +61,7 @@ def test_its_size_does_not_grow_with_the_vms():
     assert {"1 failed", "666 online"} <= set(ParsedHtml(drawn(2000)).texts)
 
 
-def test_names_with_markup_stay_text():
+def test_markup_in_names_is_escaped():
     data = migrating()
     networks = [network["name"] for network in data["networks"]]
     names = ("a", "b", "c", "c1", "sql01", "web01", "Volume1", "quorum1", *networks)

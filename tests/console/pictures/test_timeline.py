@@ -29,7 +29,7 @@ def test_a_flood_of_events_is_bounded_and_its_worst_stays_visible():
     assert parsed.count("failed (and 1,000 others)") == parsed.count("Events before") == 1
 
 
-def test_markup_stays_text():
+def test_markup_is_escaped():
     plain, marked = (
         ParsedHtml(render([Entry(NOW, "info", name, name, 1)], [name], NOW, 60))
         for name in ("a", MARKUP)

@@ -25,7 +25,7 @@ def pong(lease_s: float = 5.0, up: bool = True, vms: tuple[VmReport, ...] = ()) 
     return Pong(ClusterId("x"), Term(1), HELLO.incarnation, 1, ViewNumber(1), lease_s, routes, vms)
 
 
-def test_a_nodes_newest_hello_replaces_the_link_before_it() -> None:
+def test_new_hello_replaces_previous_link_of_node() -> None:
     agents = Agents()
 
     assert agents.register(LinkId(1), HELLO, 0.0) is None
@@ -38,7 +38,7 @@ def test_a_nodes_newest_hello_replaces_the_link_before_it() -> None:
     assert agents.register(LinkId(2), HELLO, 2.0) is None, "the same link again"
 
 
-def test_agents_are_walked_by_name_and_all_can_be_let_go() -> None:
+def test_agents_iterate_by_name_and_forget_all_returns_their_links() -> None:
     agents = Agents()
     agents.register(LinkId(1), WORLD["b"].hello(), 0.0)
     agents.register(LinkId(2), HELLO, 0.0)
@@ -48,7 +48,7 @@ def test_agents_are_walked_by_name_and_all_can_be_let_go() -> None:
     assert list(agents) == []
 
 
-def test_only_a_welcomed_life_counts_as_living() -> None:
+def test_lookup_by_incarnation_finds_only_welcomed_agent() -> None:
     agents = Agents()
     agents.register(LinkId(1), HELLO, 0.0)
     agent = agents.by_node(HELLO.node)
@@ -61,7 +61,7 @@ def test_only_a_welcomed_life_counts_as_living() -> None:
     assert agents.heard_at() == {HELLO.node: 0.0}
 
 
-def test_a_pong_is_news_only_if_who_is_heard_or_the_lease_has_changed() -> None:
+def test_pong_counts_as_change_only_if_reachability_or_lease_changed() -> None:
     agents = Agents()
     agents.register(LinkId(1), HELLO, 0.0)
     agent = agents.by_node(HELLO.node)
@@ -79,7 +79,7 @@ def test_a_pong_is_news_only_if_who_is_heard_or_the_lease_has_changed() -> None:
     assert agent.no_lease_since is None
 
 
-def test_what_a_node_keeps_is_what_it_said_last() -> None:
+def test_cached_images_follow_latest_pong() -> None:
     agents = Agents()
     agents.register(LinkId(1), HELLO, 0.0)
     agent = agents.by_node(HELLO.node)
@@ -91,7 +91,7 @@ def test_what_a_node_keeps_is_what_it_said_last() -> None:
     assert agent.cached_images == {}
 
 
-def test_a_vm_whose_memory_is_still_being_made_is_not_online() -> None:
+def test_vm_is_online_only_when_reported_running_at_its_epoch() -> None:
     agents = Agents()
     agents.register(LinkId(1), HELLO, 0.0)
     agent = agents.by_node(HELLO.node)

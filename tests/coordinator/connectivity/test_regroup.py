@@ -25,7 +25,7 @@ def pattern(
     silent: Set[int] = frozenset(),
     holder: int | None = None,
 ) -> LinkGraph:
-    """Nodes n1, n2 ... with ids 1, 2 ... and these links, each in both directions."""
+    """Build a graph of nodes n1, n2 ... with ids 1, 2 ... and bidirectional links."""
     masks = [0] * count
     for a, b in links:
         masks[a - 1] |= 1 << (b - 1)
@@ -64,7 +64,7 @@ def names(*numbers: int) -> frozenset[NodeName]:
 
 
 def slowly(given: LinkGraph) -> frozenset[NodeName]:
-    """The obvious way: every subset, the best of those in which all see all."""
+    """Find the best fully connected subset by brute force."""
 
     def connected(subset: tuple[int, ...]) -> bool:
         return all(given.links[a] >> b & 1 for a in subset for b in subset if a != b)
@@ -88,7 +88,7 @@ def slowly(given: LinkGraph) -> frozenset[NodeName]:
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 4, 5])
-def test_the_largest_subset_is_that_of_the_obvious_way_for_every_graph(count: int) -> None:
+def test_best_clique_matches_brute_force_for_all_small_graphs(count: int) -> None:
     pairs = all_pairs(count)
     for chosen in range(1 << len(pairs)):
         links = [pair for at, pair in enumerate(pairs) if chosen >> at & 1]
@@ -96,7 +96,7 @@ def test_the_largest_subset_is_that_of_the_obvious_way_for_every_graph(count: in
         assert best_clique(given, anybody) == slowly(given), links
 
 
-def test_the_largest_subset_is_that_of_the_obvious_way_with_votes_and_a_witness() -> None:
+def test_best_clique_matches_brute_force_with_votes_and_witness() -> None:
     chance = random.Random(7)
     for _ in range(300):
         count = chance.choice([6, 7])
@@ -132,14 +132,14 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape", sorted(SHAPES))
-def test_a_shape_of_broken_links_becomes_one_view_or_none(shape: str) -> None:
+def test_partial_partition_yields_one_quorate_clique_or_none(shape: str) -> None:
     count, links, stays = SHAPES[shape]
     found = best_clique(pattern(count, links), majority(count))  # type: ignore[arg-type]
 
     assert found == (None if stays is None else names(*stays))
 
 
-def test_halves_go_to_the_side_that_carries_the_witness() -> None:
+def test_even_split_is_won_by_side_holding_witness() -> None:
     given = pattern(4, [(1, 2), (3, 4)], holder=3)
 
     def quorate(nodes: Set[NodeName]) -> bool:
@@ -148,13 +148,13 @@ def test_halves_go_to_the_side_that_carries_the_witness() -> None:
     assert best_clique(given, quorate) == names(3, 4)
 
 
-def test_a_node_without_a_vote_is_kept_where_it_costs_nothing() -> None:
+def test_best_clique_includes_connected_node_without_vote() -> None:
     given = pattern(4, without(4, (1, 4)), {3: 0})
 
     assert best_clique(given, anybody) == names(1, 2, 3)
 
 
-def test_with_many_members_the_answer_is_fully_connected_and_soon_there() -> None:
+def test_best_clique_of_large_graph_is_fully_connected() -> None:
     chance = random.Random(3)
     for count in (17, 24, 32):
         links = [pair for pair in all_pairs(count) if chance.random() < 0.8]
@@ -177,14 +177,14 @@ def advanced(machine: Regroup, given: LinkGraph, now: float, count: int = 5) -> 
 BRIDGE = [(1, 2), (1, 3), (2, 3), (3, 4), (3, 5), (4, 5)]
 
 
-def test_in_peace_nobody_goes() -> None:
+def test_fully_connected_cluster_removes_no_node() -> None:
     machine = Regroup()
     for now in range(20):
         assert advanced(machine, pattern(5, all_pairs(5), reported_at=now), now) == frozenset()
     assert machine.phase is Phase.QUIET
 
 
-def test_a_bridge_is_waited_for_through_opening_and_pruning_and_then_cut() -> None:
+def test_bridged_partition_is_pruned_after_opening_and_pruning_phases() -> None:
     machine, phases = Regroup(), []
     for now in range(12):
         cut = advanced(machine, pattern(5, BRIDGE, reported_at=float(now)), float(now))
@@ -195,7 +195,7 @@ def test_a_bridge_is_waited_for_through_opening_and_pruning_and_then_cut() -> No
     assert cut == names(4, 5)
 
 
-def test_links_that_come_back_in_time_end_the_regroup() -> None:
+def test_restored_links_cancel_regroup() -> None:
     machine = Regroup()
     for now in range(9):
         advanced(machine, pattern(5, BRIDGE, reported_at=float(now)), float(now))
@@ -214,7 +214,7 @@ def test_the_opening_ends_early_once_all_have_reported_and_agree() -> None:
     assert advanced(machine, pattern(5, isolated, reported_at=7.0), 7.0) == names(5)
 
 
-def test_who_has_not_reported_since_is_waited_for() -> None:
+def test_regroup_waits_until_timeout_for_nodes_with_stale_reports() -> None:
     machine = Regroup()
     halves = [(1, 2), (1, 3), (2, 3), (4, 5)]
     for now in range(10):
@@ -223,7 +223,7 @@ def test_who_has_not_reported_since_is_waited_for() -> None:
     assert advanced(machine, pattern(5, halves, reported_at=0.0), 10.0) == names(4, 5)
 
 
-def test_the_coordinator_does_not_wait_for_reports_of_those_it_does_not_hear() -> None:
+def test_regroup_does_not_wait_for_reports_from_silent_nodes() -> None:
     machine = Regroup()
     halves = [(1, 2), (1, 3), (2, 3), (4, 5)]
     advanced(machine, pattern(5, halves, reported_at=6.0, silent={4, 5}), 6.0)
@@ -231,7 +231,7 @@ def test_the_coordinator_does_not_wait_for_reports_of_those_it_does_not_hear() -
     assert advanced(machine, pattern(5, halves, reported_at=7.0, silent={4, 5}), 7.0) == names(4, 5)
 
 
-def test_where_no_subset_may_decide_nobody_goes_until_the_pattern_changes() -> None:
+def test_regroup_without_quorate_clique_removes_no_node_until_links_change() -> None:
     machine = Regroup()
     ring = [(1, 2), (2, 3), (3, 4), (4, 5), (1, 5)]
     for now in range(30):

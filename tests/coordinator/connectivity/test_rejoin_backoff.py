@@ -8,7 +8,7 @@ def life(number: int) -> Incarnation:
     return Incarnation(f"a-{number}")
 
 
-def test_who_was_never_sent_away_may_come() -> None:
+def test_rejoin_backoff_delays_only_the_removed_node() -> None:
     returns = RejoinBackoff()
     returns.record_removal(A, life(1), 5.0, 100.0)
 
@@ -17,7 +17,7 @@ def test_who_was_never_sent_away_may_come() -> None:
     assert returns.may_rejoin(A, 105.0)
 
 
-def test_the_wait_doubles_up_to_eight_leases_while_it_is_sent_away_again_and_again() -> None:
+def test_rejoin_backoff_doubles_up_to_eight_lease_periods() -> None:
     returns, now, waits = RejoinBackoff(), 0.0, []
     for number in range(6):
         returns.record_removal(A, life(number), 1.0, now)
@@ -29,7 +29,7 @@ def test_the_wait_doubles_up_to_eight_leases_while_it_is_sent_away_again_and_aga
     assert waits == [1.0, 2.0, 4.0, 8.0, 8.0, 8.0]
 
 
-def test_the_same_life_is_counted_once_and_a_long_stay_is_forgiven() -> None:
+def test_backoff_counts_incarnation_once_and_resets_after_long_membership() -> None:
     returns = RejoinBackoff()
     for now in (0.0, 0.5, 1.0):
         returns.record_removal(A, life(1), 1.0, now)

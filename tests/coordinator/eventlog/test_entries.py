@@ -24,7 +24,7 @@ DOCUMENT = ROOT / "docs/reference/events.md"
 
 
 def made(module: ModuleType) -> Iterator[LogEntry]:
-    """What each function of the module writes, of arguments of the right kinds."""
+    """Yield the entries that each function of the module builds from sample arguments."""
     for name, make in inspect.getmembers(module, inspect.isfunction):
         hints = get_type_hints(make)
         kind = hints.pop("return", None)
@@ -48,7 +48,7 @@ def every_note() -> list[LogEntry]:
     return [*made(entries), *made(reconciliation)]
 
 
-def test_every_line_is_one_sentence_with_a_known_level() -> None:
+def test_every_log_entry_has_known_level_and_well_formed_text() -> None:
     notes = every_note()
     assert len(notes) > 40
     for note in notes:
@@ -59,7 +59,7 @@ def test_every_line_is_one_sentence_with_a_known_level() -> None:
 
 
 def constants(node: ast.expr) -> set[Any]:
-    """What an argument may be: a constant, or one of two."""
+    """Return the possible values of a constant or conditional expression."""
     if isinstance(node, ast.IfExp):
         return constants(node.body) | constants(node.orelse)
     assert isinstance(node, ast.Constant), ast.unparse(node)
@@ -67,7 +67,7 @@ def constants(node: ast.expr) -> set[Any]:
 
 
 def raised() -> dict[int, set[str]]:
-    """Every id that the coordinator's code can raise, with its levels."""
+    """Return every event id that the coordinator can log, with its levels."""
     found: dict[int, set[str]] = {}
     for path in sorted((ROOT / "coordinator").rglob("*.py")):
         for call in ast.walk(ast.parse(path.read_text())):
@@ -77,14 +77,14 @@ def raised() -> dict[int, set[str]]:
     return found
 
 
-def test_the_table_of_events_has_every_id_that_is_raised_and_no_other() -> None:
+def test_documented_event_ids_and_levels_match_the_code() -> None:
     rows = re.findall(r"^\| (\d+) \| (\w+) \| (.+) \|$", DOCUMENT.read_text(), re.MULTILINE)
 
     assert len(rows) == len({number for number, _, _ in rows}), "an id has two rows"
     assert {int(number): {level} for number, level, _ in rows} == raised()
 
 
-def test_a_line_has_the_fields_of_the_contract() -> None:
+def test_log_entry_has_exactly_the_public_fields() -> None:
     note = LogEntry(1, "info", "Something.", NodeName("a"), VmName("v"), attempt=AttemptId(3))
 
     data = note.data(at=5.0, term=Term(2))

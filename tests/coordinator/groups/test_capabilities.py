@@ -36,7 +36,7 @@ def place(stage, node=None, spec=LINUX):
 
 
 @pytest.mark.parametrize("problem", [NO_QEMU, None])
-def test_node_that_lacks_something_is_never_chosen(problem):
+def test_node_without_linux_support_is_not_chosen_for_linux_vm(problem):
     stage = stage_of("", problem, "")
 
     assert place(stage) == C
@@ -44,7 +44,7 @@ def test_node_that_lacks_something_is_never_chosen(problem):
     assert place(stage, spec=replace(LINUX, guest=None, workload=Workload("idle"))) == B
 
 
-def test_failover_skips_such_a_node():
+def test_failover_skips_nodes_without_linux_support():
     stage = stage_of(NO_QEMU, NO_QEMU, "")
 
     assert choose_node(stage.state, stage.row(), stays=True) == C
@@ -82,14 +82,14 @@ def test_invalid_specification_is_refused(changes, code, named):
     assert named in refusal.message
 
 
-def test_specification_is_stored_whole():
+def test_linux_specification_round_trips():
     spec = replace(LINUX, guest=LinuxGuest("/k", "/i", "a=b"))
 
     assert read_spec(spec_data(spec)) == spec
 
 
 @pytest.mark.parametrize(("reason", "is_on"), [(POWERED_OFF, False), ("QEMU was killed.", True)])
-def test_power_off_is_no_failure(reason, is_on):
+def test_guest_power_off_turns_vm_off_but_crash_keeps_it_on(reason, is_on):
     stage = stage_of("", "")
     row = stage.row()
 

@@ -31,14 +31,14 @@ def sight(phase: Phase, told: VmReport | None = None, excused: bool = False) -> 
 
 
 class Looks:
-    """One look a second, each with a report that is as new as the look."""
+    """Feeds the health monitor one sample per second, each with a fresh report."""
 
     def __init__(self) -> None:
         self.watched: History | None = None
         self.now = 0.0
 
     def at(self, seconds: float, seen: Sample, late: bool = False) -> list[tuple[float, Finding]]:
-        """What is found until `seconds` have gone by."""
+        """Advance by `seconds` and return the findings with their times."""
         found = []
         for _ in range(round(seconds)):
             self.now += 1.0
@@ -49,19 +49,19 @@ class Looks:
         return found
 
 
-def test_the_intervals_are_those_of_the_type_unless_the_resource_has_its_own() -> None:
+def test_resource_settings_override_default_health_intervals() -> None:
     assert Limits(5.0, 60.0, 180.0, 300.0) == LIMITS
     own = ResourceRow((("IsAlivePollInterval", 1000), ("PendingTimeout", 20_000)))
     assert Limits(5.0, 1.0, 20.0, 300.0) == Limits.from_resource(own)
 
 
-def test_a_guest_that_gets_on_is_well() -> None:
+def test_guest_making_progress_is_healthy() -> None:
     looks = Looks()
     for steps in range(300):
         assert looks.at(1, sight(Phase.ONLINE, report(steps))) == []
 
 
-def test_a_guest_that_makes_no_step_in_a_minute_fails_is_alive_once() -> None:
+def test_guest_stalled_for_a_minute_fails_is_alive_once() -> None:
     looks = Looks()
     found = looks.at(200, sight(Phase.ONLINE, report(7)))
 
@@ -70,7 +70,7 @@ def test_a_guest_that_makes_no_step_in_a_minute_fails_is_alive_once() -> None:
     assert "IsAlive" in found[0][1].reason
 
 
-def test_a_guest_that_is_excused_or_makes_one_step_begins_its_minute_anew() -> None:
+def test_progress_or_expected_stall_resets_is_alive_timer() -> None:
     looks = Looks()
     assert looks.at(50, sight(Phase.ONLINE, report(7))) == []
     assert looks.at(1, sight(Phase.ONLINE, report(8))) == []
@@ -80,7 +80,7 @@ def test_a_guest_that_is_excused_or_makes_one_step_begins_its_minute_anew() -> N
     assert len(looks.at(2, sight(Phase.ONLINE, report(8)))) == 1
 
 
-def test_reports_that_are_late_raise_no_alarm() -> None:
+def test_late_reports_do_not_fail_health_check() -> None:
     looks = Looks()
     assert looks.at(50, sight(Phase.ONLINE, report(7))) == []
     assert looks.at(500, sight(Phase.ONLINE, None), late=True) == []
@@ -88,8 +88,8 @@ def test_reports_that_are_late_raise_no_alarm() -> None:
     assert looks.at(59, sight(Phase.ONLINE, report(7))) == []
 
 
-def test_a_report_that_is_old_news_is_no_proof_that_a_vm_is_gone() -> None:
-    """With pings far apart the newest report may be from before the start."""
+def test_stale_report_does_not_mark_vm_as_missing() -> None:
+    """With a long ping interval, the latest report may predate the VM's start."""
     first = replace(sight(Phase.ONLINE), reported_at=0.0)
     watched, _ = evaluate(None, first, LIMITS, 1.0)
 
@@ -99,7 +99,7 @@ def test_a_report_that_is_old_news_is_no_proof_that_a_vm_is_gone() -> None:
     )
 
 
-def test_a_vm_that_its_node_has_no_more_fails_looks_alive_after_five_seconds() -> None:
+def test_vm_missing_from_reports_fails_looks_alive_after_five_seconds() -> None:
     looks = Looks()
     looks.at(1, sight(Phase.ONLINE, report(7)))
 
@@ -109,7 +109,7 @@ def test_a_vm_that_its_node_has_no_more_fails_looks_alive_after_five_seconds() -
     assert "LooksAlive" in found[0][1].reason
 
 
-def test_a_start_may_take_three_minutes_and_one_that_is_held_any_time() -> None:
+def test_start_times_out_after_three_minutes_unless_paused_by_operator() -> None:
     looks = Looks()
     assert looks.at(180, sight(Phase.STARTING, report())) == []
     assert len(looks.at(100, sight(Phase.STARTING, report()))) == 1
@@ -118,13 +118,13 @@ def test_a_start_may_take_three_minutes_and_one_that_is_held_any_time() -> None:
     assert held.at(1000, sight(Phase.STARTING, report(0, Hold.OPERATOR))) == []
 
 
-def test_a_stop_without_an_answer_is_told_once_after_five_minutes() -> None:
+def test_stop_timeout_is_reported_once_after_five_minutes() -> None:
     looks = Looks()
     assert looks.at(1000, sight(Phase.STOPPING, report(7))) == [(301.0, StopTimedOut(300.0))]
 
 
 @pytest.mark.parametrize("change", ["life", "epoch", "phase"])
-def test_another_life_epoch_or_phase_is_looked_at_anew(change: str) -> None:
+def test_new_incarnation_epoch_or_phase_resets_health_history(change: str) -> None:
     looks = Looks()
     looks.at(60, sight(Phase.ONLINE, report(7)))
     other = {
@@ -136,7 +136,7 @@ def test_another_life_epoch_or_phase_is_looked_at_anew(change: str) -> None:
     assert looks.at(60, other) == []
 
 
-def test_who_need_not_make_steps() -> None:
+def test_stall_is_expected_for_idle_paused_or_leaseless_guest() -> None:
     wave, idle, slow = Workload("wave"), Workload("idle"), Workload("wave", 10)
     assert [makes_steps(work) for work in (wave, idle, slow)] == [True, False, False]
     assert not makes_steps(Workload("service"))  # it waits to be asked

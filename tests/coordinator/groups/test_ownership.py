@@ -19,7 +19,7 @@ FELL = FailOver(SQL, life("a"))
 # ---- whom a VM is given to
 
 
-def test_a_vm_is_given_to_a_life_of_the_held_view_under_the_next_epoch() -> None:
+def test_placement_assigns_committed_view_member_and_increments_epoch() -> None:
     stage = Stage()
     stage.vm(live=False, owner_incarnation=None, epoch=4, waiting="no room")
 
@@ -31,7 +31,7 @@ def test_a_vm_is_given_to_a_life_of_the_held_view_under_the_next_epoch() -> None
 
 
 def no_life_may_own() -> list[Stage]:
-    """Each time another reason why no connected node may be given anything."""
+    """Return stages in which, each for a different reason, no node may own a VM."""
     reborn = Stage()
     for name in "abc":
         reborn.connect(name, number=2)
@@ -58,7 +58,7 @@ def no_life_may_own() -> list[Stage]:
 
 
 @pytest.mark.parametrize("index", range(5))
-def test_no_plan_gives_a_vm_to_a_life_that_is_not_in_the_held_view_and_staying(index: int) -> None:
+def test_no_plan_places_vm_on_ineligible_incarnation(index: int) -> None:
     def stage() -> Stage:
         return no_life_may_own()[index]
 
@@ -81,7 +81,7 @@ def test_no_plan_gives_a_vm_to_a_life_that_is_not_in_the_held_view_and_staying(i
     assert (row["live"], row["owner"]) == (False, "a")
 
 
-def test_why_a_vm_has_no_place_is_written_once() -> None:
+def test_placement_failure_reason_is_recorded_once() -> None:
     stage = Stage(memory_bytes=32 * MIB)
     stage.vm(live=False)
 
@@ -95,7 +95,7 @@ def test_why_a_vm_has_no_place_is_written_once() -> None:
 
 
 @pytest.mark.parametrize("fields", [{"on": False}, {"live": True}, {"failed": "it crashed"}])
-def test_nothing_is_given_that_is_off_or_live_or_failed(fields: dict[str, Any]) -> None:
+def test_placement_skips_off_live_and_failed_vms(fields: dict[str, Any]) -> None:
     stage = Stage()
     stage.vm(**{"live": False, **fields})
 
@@ -103,7 +103,7 @@ def test_nothing_is_given_that_is_off_or_live_or_failed(fields: dict[str, Any]) 
     assert PlaceVm(VmName("nope")).prepare(stage.state) is None
 
 
-def test_a_vm_starts_where_nothing_of_its_last_attempt_is_being_cleaned_up() -> None:
+def test_placement_avoids_nodes_cleaning_up_last_migration() -> None:
     stage = Stage()
     stage.vm(live=False)
     stage.aborted()
@@ -117,7 +117,7 @@ def test_a_vm_starts_where_nothing_of_its_last_attempt_is_being_cleaned_up() -> 
 # ---- an owner that is gone
 
 
-def test_fail_over_does_nothing_while_the_owner_is_in_the_held_view() -> None:
+def test_failover_waits_for_committed_view_without_owner() -> None:
     stage = Stage()
     stage.vm()
     stage.die("a")
@@ -131,7 +131,7 @@ def test_fail_over_does_nothing_while_the_owner_is_in_the_held_view() -> None:
     assert rows_of(stage.draft(FELL))["vm/sql01"]["owner"] == "b"
 
 
-def test_fail_over_is_for_the_life_that_is_gone_and_no_other() -> None:
+def test_failover_ignores_other_incarnation_and_vm_that_is_not_live() -> None:
     stage = Stage()
     stage.vm(number=2)
     stage.view("a2", "b", "c")
@@ -158,7 +158,7 @@ def test_fail_over_aborts_the_open_attempt_in_the_same_transaction() -> None:
     assert ids_of(stage.draft(FELL)) == [1069, 21502, 1200]
 
 
-def test_fail_over_leaves_a_decided_attempt_as_it_was_decided() -> None:
+def test_failover_leaves_decided_attempt_unchanged() -> None:
     stage = Stage()
     stage.vm(owner="b", epoch=2)
     stage.attempt(decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
@@ -181,7 +181,7 @@ def test_a_vm_that_was_being_stopped_is_off_once_its_node_is_gone() -> None:
 # ---- epochs that the store has lost
 
 
-def test_an_epoch_is_raised_above_one_that_was_heard_and_never_lowered() -> None:
+def test_epoch_is_raised_above_reported_epoch_and_never_lowered() -> None:
     stage = Stage()
     stage.vm(epoch=3)
 
@@ -192,7 +192,7 @@ def test_an_epoch_is_raised_above_one_that_was_heard_and_never_lowered() -> None
     assert RaiseEpoch(VmName("nope"), Epoch(7)).prepare(stage.state) is None
 
 
-def test_the_epoch_of_an_open_attempt_is_not_raised_under_it() -> None:
+def test_epoch_is_not_raised_during_open_attempt() -> None:
     stage = Stage()
     stage.vm()
     stage.attempt()
@@ -214,7 +214,7 @@ def test_the_epoch_of_an_open_attempt_is_not_raised_under_it() -> None:
         TurnOn(ASKER, VmName("off")),
     ],
 )
-def test_whatever_gives_a_vm_to_a_node_compares_the_view(plan: Plan) -> None:
+def test_every_ownership_change_has_view_in_its_read_set(plan: Plan) -> None:
     stage = Stage("abcd")
     stage.vm(owner="a")
     stage.vm(WEB, live=False)

@@ -29,7 +29,7 @@ def remedy(of: GroupRow, has_other: bool = True, wall: float = 10.0) -> Remedy:
 @pytest.mark.parametrize("restarts", [0, 1])
 @pytest.mark.parametrize("failovers", [0, 1, 2])
 @pytest.mark.parametrize("has_other", [False, True])
-def test_every_case_of_the_policy(
+def test_restart_policy_decision_table(
     action: int, restarts: int, failovers: int, has_other: bool
 ) -> None:
     row = group((), (("RestartAction", action),), restarts=restarts, failovers=failovers)
@@ -45,7 +45,7 @@ def test_every_case_of_the_policy(
     assert remedy(row, has_other) is expected
 
 
-def test_counts_are_of_the_present_period_only() -> None:
+def test_restart_and_failover_counts_expire_with_their_period() -> None:
     row = group(restarts=1)
     assert remedy(row, wall=900.0) is Remedy.FAIL_OVER
     assert remedy(row, wall=900.1) is Remedy.RESTART
@@ -55,7 +55,7 @@ def test_counts_are_of_the_present_period_only() -> None:
     assert remedy(full, wall=6 * 3600.1) is Remedy.FAIL_OVER
 
 
-def test_a_failover_gives_the_next_node_its_own_restarts() -> None:
+def test_failover_resets_restart_count() -> None:
     moved = decide_remedy(group(restarts=1), "machine", True, 3, 10.0).group
 
     assert (moved.failovers, moved.failovers_since, moved.machine.restarts) == (1, 10.0, 0)
@@ -75,7 +75,7 @@ def test_a_failed_group_is_tried_again_after_its_retry_period(
     assert decide_remedy(row, "machine", True, 3, 10.0).group.retry_at == at
 
 
-def test_a_retry_forgives_restarts_and_an_operator_everything() -> None:
+def test_retry_resets_restarts_and_operator_reset_clears_failovers() -> None:
     row = replace(group(restarts=1, failovers=2), retry_at=5.0)
 
     assert (reset_restarts(row).machine.restarts, reset_restarts(row).failovers) == (0, 2)

@@ -10,7 +10,7 @@ def names(count: int) -> list[VmName]:
     return [VmName(f"vm{number:03d}") for number in range(count)]
 
 
-def test_32_start_at_once_and_the_rest_follow_in_their_order() -> None:
+def test_starts_beyond_32_per_node_are_queued_in_order() -> None:
     starts = StartLimiter()
     begun = [vm for vm in names(40) if starts.try_acquire(A, vm)]
 
@@ -25,7 +25,7 @@ def test_32_start_at_once_and_the_rest_follow_in_their_order() -> None:
     assert starts.release(A, VmName("vm001")) == "vm033"
 
 
-def test_what_is_starting_may_be_told_again() -> None:
+def test_start_in_flight_can_be_resent_at_the_limit() -> None:
     starts = StartLimiter()
     for vm in names(32):
         starts.try_acquire(A, vm)
@@ -46,7 +46,7 @@ def test_what_is_starting_may_be_told_again() -> None:
         (1, VmReport(SQL, Epoch(0), True, Hold.NONE, 9), 0, True),
     ],
 )
-def test_what_is_in_flight_is_seen_from_orders_and_reports(
+def test_is_starting_is_derived_from_orders_and_reports(
     asked: int, report: VmReport | None, online: int, starting: bool
 ) -> None:
     stage = Stage()
@@ -63,7 +63,7 @@ def test_what_is_in_flight_is_seen_from_orders_and_reports(
     assert is_starting(agent, row) is starting
 
 
-def test_a_pass_counts_anew_what_is_in_flight() -> None:
+def test_recount_frees_start_slots_of_online_vms() -> None:
     stage, starts = Stage(), StartLimiter()
     for vm in names(40):
         starts.try_acquire(A, vm)

@@ -38,7 +38,7 @@ def lost(world: World, *names: str) -> World:
 
 
 def again(second: World) -> None:
-    """Whoever was hung up on connects anew."""
+    """Reconnect every agent whose link was closed."""
     second.connect(*(name for name in second.agents if name not in second.links))
 
 
@@ -53,7 +53,7 @@ def rows(world: World, *without: str) -> dict[str, Any]:
 
 
 def many() -> World:
-    """A database of several transactions."""
+    """Return a cluster whose database takes several transactions to restore."""
     world = disk()
     for number in range(250):
         world.ask_later(CreateVm(VmName(f"off{number}"), spec(2 * MIB), None, False))
@@ -63,7 +63,7 @@ def many() -> World:
 
 
 def aged() -> tuple[World, MemoryStore]:
-    """Three nodes and a disk that votes; the backup is from before a VM and a change of votes."""
+    """Return a cluster with a disk witness, and a backup before a VM and a vote change."""
     world = lab("abc", NODES_DISK, DISK)
     backup = copy.deepcopy(world.store)
     with_vm(world)

@@ -1,4 +1,4 @@
-"""One coordinator's way through the election, and two of them in a world that loses words."""
+"""The election state machine: one candidate, and several with lost replies and pauses."""
 
 import random
 
@@ -42,7 +42,7 @@ def elected(now: float = 100.0) -> Candidacy:
     return one
 
 
-def test_a_follower_looks_again_and_again_and_leaves_a_held_election_alone() -> None:
+def test_follower_polls_and_does_not_campaign_while_key_is_held() -> None:
     one = Candidacy(LEASE_S, 100.0)
     assert one.wake_at() == 100.0
     assert one.handle(Tick(), 100.0) == (ReadHolder(),)
@@ -53,7 +53,7 @@ def test_a_follower_looks_again_and_again_and_leaves_a_held_election_alone() -> 
     assert one.handle(Tick(), one.wake_at()) == (ReadHolder(),)
 
 
-def test_an_election_that_another_won_is_looked_at_again() -> None:
+def test_candidate_polls_again_after_losing_election() -> None:
     one = Candidacy(LEASE_S, 100.0)
     one.handle(HolderObserved(None), 100.0)
     assert one.role is ElectionRole.CAMPAIGNING
@@ -62,7 +62,7 @@ def test_an_election_that_another_won_is_looked_at_again() -> None:
     assert one.handle(Tick(), one.wake_at()) == (ReadHolder(),)
 
 
-def test_a_leader_keeps_its_lease_and_counts_it_from_when_it_asked() -> None:
+def test_leader_lease_is_counted_from_renewal_request() -> None:
     one = elected()
     assert one.handle(Tick(), one.wake_at()) == (RenewLease(),)
     one.handle(LeaseRenewed(101.0), 101.4)
@@ -74,7 +74,7 @@ def test_a_leader_keeps_its_lease_and_counts_it_from_when_it_asked() -> None:
 
 
 @pytest.mark.parametrize("event", [LeaseEnded(), Deposed()])
-def test_a_leader_that_lost_its_right_lets_go_at_once(event: Event) -> None:
+def test_leader_steps_down_when_lease_ends_or_it_is_deposed(event: Event) -> None:
     one = elected()
     let_go, give_back = one.handle(event, 100.5)
     assert isinstance(let_go, StepDown)
@@ -83,20 +83,20 @@ def test_a_leader_that_lost_its_right_lets_go_at_once(event: Event) -> None:
 
 
 @pytest.mark.parametrize("event", [Tick(), QuorumChanged(True), LeaseRenewed(100.5)])
-def test_a_leader_that_was_frozen_lets_go_with_the_first_event_of_any_kind(event: Event) -> None:
+def test_paused_leader_steps_down_on_first_event_after_lease_expiry(event: Event) -> None:
     one = elected()
     first = one.handle(event, 160.0)
     assert isinstance(first[0], StepDown)
 
 
-def test_a_victory_that_is_told_too_late_is_none() -> None:
+def test_election_won_after_lease_expiry_is_given_up() -> None:
     one = Candidacy(LEASE_S, 100.0)
     one.handle(HolderObserved(None), 100.0)
     assert one.handle(Won(100.0), 103.0) == (RevokeLease(),)
     assert one.role is ElectionRole.FOLLOWER
 
 
-def test_one_that_no_quorum_comes_to_makes_room_and_waits_longer_the_next_time() -> None:
+def test_leader_without_quorum_steps_down_and_doubles_its_next_timeout() -> None:
     one, now = elected(), 100.0
     one.handle(QuorumChanged(False), now)
 
@@ -124,7 +124,7 @@ def test_one_that_no_quorum_comes_to_makes_room_and_waits_longer_the_next_time()
     assert ended - begun == pytest.approx(2 * QUORUM_TIMEOUT_MIN_S, abs=0.3)
 
 
-def test_one_that_decides_stays_however_long() -> None:
+def test_leader_with_quorum_stays_elected() -> None:
     one = elected()
     one.handle(QuorumChanged(True), 100.0)
     for step in range(1, 1000):
@@ -136,7 +136,7 @@ def test_one_that_decides_stays_however_long() -> None:
 
 
 class Etcd:
-    """The key and its lease, as they truly are; an answer may come late or never."""
+    """A model of the election key and its lease in etcd."""
 
     def __init__(self) -> None:
         self.holder: str | None = None
@@ -169,8 +169,8 @@ def answered(etcd: Etcd, me: str, action: Action, now: float) -> Event | None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_never_do_two_lead_and_soon_somebody_does(seed: int) -> None:
-    """Answers are lost, candidates are frozen, and the one rule holds at every moment."""
+def test_at_most_one_leader_and_bounded_time_without_one(seed: int) -> None:
+    """Safety and liveness hold under lost replies and paused candidates."""
     chance, etcd, now = random.Random(seed), Etcd(), 100.0
     names = ("c1", "c2", "c3")
     all_of_them = {name: Candidacy(LEASE_S, now) for name in names}

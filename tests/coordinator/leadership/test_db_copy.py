@@ -1,4 +1,4 @@
-"""Who holds the disk witness is given the cluster database: when it changed, and not too often."""
+"""The disk witness's holder is sent the database when it changes, at a limited rate."""
 
 from coordinator.eventlog import entries
 from coordinator.leadership.db_copy import MIN_INTERVAL_S, RETRY_INTERVAL_S
@@ -26,20 +26,20 @@ def register(world: World) -> Register:
 
 
 def given(world: World) -> list[WriteWitnessCopy]:
-    """The copies that were given out, by their first parts."""
+    """Return the first part of each database copy that was sent."""
     orders = [send.message for send in world.sent(WriteWitnessCopy)]
     return [order for order in orders if isinstance(order, WriteWitnessCopy) and order.part == 0]
 
 
 def kept(world: World) -> set[str]:
-    """The VMs that the copy on the disk knows."""
+    """Return the names of the VMs in the copy on the witness disk."""
     parts = register(world).copy
     content = b"".join(part.content for part in parts)
     found = deserialize(content, parts[0].term, parts[0].revision)
     return set(found.cache.vms)
 
 
-def test_the_holder_is_given_the_database_and_it_says_what_the_store_says() -> None:
+def test_witness_holder_receives_current_database() -> None:
     world = with_vm(disk())
     world.after(MIN_INTERVAL_S + 2)
 
@@ -49,7 +49,7 @@ def test_the_holder_is_given_the_database_and_it_says_what_the_store_says() -> N
     assert newest.revision >= world.store.get("vm/sql01").revision
 
 
-def test_a_database_that_did_not_change_is_not_given_again() -> None:
+def test_unchanged_database_is_not_resent() -> None:
     world = disk()
     world.after(5)
     before = len(given(world))
@@ -59,7 +59,7 @@ def test_a_database_that_did_not_change_is_not_given_again() -> None:
     assert len(given(world)) == before
 
 
-def test_many_changes_make_few_copies() -> None:
+def test_database_copies_are_rate_limited() -> None:
     world = disk()
     world.after(10)
     before = len(given(world))
@@ -73,7 +73,7 @@ def test_many_changes_make_few_copies() -> None:
     assert len(kept(world)) == 40
 
 
-def test_changed_votes_do_not_wait() -> None:
+def test_vote_change_is_copied_without_waiting_for_interval() -> None:
     world = disk("abc")
     world.after(10)
     world.ask(CreateVm(SQL, spec(), None, False))
@@ -86,7 +86,7 @@ def test_changed_votes_do_not_wait() -> None:
     assert len(given(world)) == before + 1
 
 
-def test_a_migration_that_runs_makes_no_copy_with_each_of_its_steps() -> None:
+def test_migration_causes_at_most_two_database_copies() -> None:
     world = with_vm(disk())
     world.after(10)
     before = len(given(world))
@@ -96,7 +96,7 @@ def test_a_migration_that_runs_makes_no_copy_with_each_of_its_steps() -> None:
     assert 1 <= len(given(world)) - before <= 2
 
 
-def test_a_thousand_vms_fit_and_travel_in_parts() -> None:
+def test_database_of_thousand_vms_is_copied_in_bounded_parts() -> None:
     world = disk()
     for number in range(1000):
         world.ask_later(CreateVm(VmName(f"vm{number:04}"), spec(4096), None, False))
@@ -107,14 +107,14 @@ def test_a_thousand_vms_fit_and_travel_in_parts() -> None:
     assert all(len(part.content) <= PART_BYTES for part in register(world).copy)
 
 
-def test_a_file_share_is_given_nothing() -> None:
+def test_file_share_witness_gets_no_database_copy() -> None:
     world = with_vm(lab("ab", NODES_SHARE, SHARE))
     world.after(30)
 
     assert not given(world)
 
 
-def test_a_new_holder_is_given_it_anew() -> None:
+def test_new_witness_holder_receives_database() -> None:
     world = disk("abc")
     world.after(10)
     first = given(world)[-1].incarnation
@@ -127,7 +127,7 @@ def test_a_new_holder_is_given_it_anew() -> None:
     assert given(world)[-1].incarnation == other.incarnation
 
 
-def test_a_disk_that_takes_no_copy_is_told_of_once_and_tried_again() -> None:
+def test_failed_copy_is_logged_once_and_retried() -> None:
     world = disk()
     register(world).full = "it is full"
     with_vm(world)
@@ -144,7 +144,7 @@ def test_a_disk_that_takes_no_copy_is_told_of_once_and_tried_again() -> None:
     assert world.events().count(NOT_KEPT) == 2
 
 
-def test_an_answer_for_another_term_counts_for_nothing() -> None:
+def test_copy_acknowledgement_with_wrong_term_is_ignored() -> None:
     world = disk()
 
     def lie(order: WriteWitnessCopy) -> None:

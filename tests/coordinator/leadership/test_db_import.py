@@ -1,4 +1,4 @@
-"""A database is put back in a few transactions, and nobody leads between the first and the last."""
+"""A database restore takes several transactions, and no coordinator leads until the last."""
 
 from collections.abc import Callable
 
@@ -21,7 +21,7 @@ from tests.coordinator.leadership.lost_stores import again, disk, lost, many, on
 
 
 def broken_off(second: World, after: int) -> None:
-    """The coordinator dies when it has written so many transactions of the import."""
+    """Make every import transaction after the first `after` fail, as in a crash."""
     seen = [0]
 
     def spoil(action: Transact, honest: Callable[[], Result]) -> Result:
@@ -36,7 +36,7 @@ def broken_off(second: World, after: int) -> None:
 
 
 @pytest.mark.parametrize("after", range(5))
-def test_an_import_that_broke_off_is_done_again_and_nobody_leads_in_between(after: int) -> None:
+def test_interrupted_import_blocks_forming_and_is_redone_by_next_leader(after: int) -> None:
     world = many()
     before = rows(world)
     second = lost(world)
@@ -57,7 +57,7 @@ def test_an_import_that_broke_off_is_done_again_and_nobody_leads_in_between(afte
     assert rows(third) == before
 
 
-def test_an_import_that_was_begun_waits_for_the_disk() -> None:
+def test_partial_import_blocks_leading_until_witness_copy_is_readable() -> None:
     world = many()
     before = rows(world)
     second = lost(world)
@@ -84,7 +84,7 @@ def test_an_import_that_was_begun_waits_for_the_disk() -> None:
     assert rows(third) == before
 
 
-def test_answers_that_are_lost_change_nothing() -> None:
+def test_import_completes_despite_lost_transaction_replies() -> None:
     world = many()
     before = rows(world)
     second = lost(world)
@@ -113,7 +113,7 @@ def snapshot(world: World) -> Snapshot:
     return database.deserialize(DatabaseEncoder().encode(cache), Term(3), 7)
 
 
-def test_what_the_copy_has_not_goes() -> None:
+def test_import_deletes_rows_missing_from_copy() -> None:
     old = disk()
     found = snapshot(old)
     with_vm(old, "later")
@@ -126,7 +126,7 @@ def test_what_the_copy_has_not_goes() -> None:
     assert gone == {"vm/later"}
 
 
-def test_the_rows_that_make_a_cluster_come_last() -> None:
+def test_import_writes_cluster_and_view_rows_last() -> None:
     found = snapshot(many())
     store = lost(World("")).core._context.state.cache
     plans = list(import_plans(store, found))

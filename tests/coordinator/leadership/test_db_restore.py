@@ -1,4 +1,4 @@
-"""A store that is empty or old is put back from the disk witness, where that is proven right."""
+"""An empty or stale store is restored from the disk witness when that is provably safe."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -27,7 +27,7 @@ from tests.coordinator.quorum.test_assignment import NODES_SHARE, SHARE, lab
 # ---- an empty store
 
 
-def test_an_empty_store_gets_everything_back_once_all_nodes_were_heard() -> None:
+def test_empty_store_is_restored_once_all_nodes_have_connected() -> None:
     world = disk()
     before = rows(world)
     second = lost(world, "a")
@@ -47,7 +47,7 @@ def test_an_empty_store_gets_everything_back_once_all_nodes_were_heard() -> None
     assert second.row("vm/sql01")["epoch"] == before["vm/sql01"]["epoch"]
 
 
-def test_it_leads_under_a_term_and_a_view_above_all_that_was_there() -> None:
+def test_term_and_view_after_restore_exceed_earlier_ones() -> None:
     world = disk()
     term, view = int(world.core.term), world.row("view")["number"]
     second = lost(world, "a", "b")
@@ -61,7 +61,7 @@ def test_it_leads_under_a_term_and_a_view_above_all_that_was_there() -> None:
     assert second.row("view")["number"] > view
 
 
-def test_a_vm_that_was_created_is_there_again_and_can_be_started() -> None:
+def test_stopped_vm_can_be_started_after_restore() -> None:
     world = disk()
     world.ask(CreateVm(VmName("off"), spec(), None, False))
     world.after(5)
@@ -76,7 +76,7 @@ def test_a_vm_that_was_created_is_there_again_and_can_be_started() -> None:
     assert any("off" in vms for vms in second.running().values())
 
 
-def test_a_share_keeps_no_database_and_its_nodes_are_turned_away() -> None:
+def test_empty_store_with_file_share_witness_rejects_nodes() -> None:
     world = with_vm(lab("ab", NODES_SHARE, SHARE))
     second = lost(world, "a", "b")
     second.after(30)
@@ -86,7 +86,7 @@ def test_a_share_keeps_no_database_and_its_nodes_are_turned_away() -> None:
     assert len(second.sent(HelloRejected)) == 2
 
 
-def test_a_disk_without_a_copy_turns_its_nodes_away() -> None:
+def test_empty_store_without_witness_copy_rejects_nodes() -> None:
     world = disk()
     register = world["a"].witness
     assert register is not None
@@ -99,7 +99,7 @@ def test_a_disk_without_a_copy_turns_its_nodes_away() -> None:
     assert second.sent(HelloRejected)
 
 
-def test_a_node_of_another_cluster_does_not_keep_anybody_from_forming_one() -> None:
+def test_node_of_lost_cluster_does_not_block_forming_a_new_one() -> None:
     world = disk()
     second = lost(world, "a")
     fresh = second.add(NodeName("z"))
@@ -150,7 +150,7 @@ def has_a_witness_that_remembers_more(agent: Scripted) -> None:
         has_a_witness_that_remembers_more,
     ],
 )
-def test_a_copy_that_is_older_than_anything_heard_is_not_put_back(
+def test_copy_older_than_any_reported_state_is_not_restored(
     newer: Callable[[Scripted], None],
 ) -> None:
     world = disk()
@@ -162,7 +162,7 @@ def test_a_copy_that_is_older_than_anything_heard_is_not_put_back(
     assert STALE in second.events()
 
 
-def test_a_node_whose_own_record_is_gone_was_not_heard() -> None:
+def test_node_that_lost_its_own_record_does_not_count_for_restore() -> None:
     world = disk()
     second = lost(world)
     second["b"].cluster = second["b"].votes = None
@@ -173,7 +173,7 @@ def test_a_node_whose_own_record_is_gone_was_not_heard() -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"x", b"\x00" * 70_000])
-def test_bytes_that_are_no_database_are_refused(content: bytes) -> None:
+def test_corrupt_copy_is_not_restored(content: bytes) -> None:
     world = disk()
     register = world["a"].witness
     assert register is not None
@@ -186,7 +186,7 @@ def test_bytes_that_are_no_database_are_refused(content: bytes) -> None:
     assert second.core.leads, "and it can form another cluster"
 
 
-def test_parts_that_nobody_asked_for_are_not_looked_at() -> None:
+def test_unsolicited_copy_parts_are_ignored() -> None:
     world = disk()
     assert world["a"].witness is not None
     (part,) = world["a"].witness.copy
@@ -200,7 +200,7 @@ def test_parts_that_nobody_asked_for_are_not_looked_at() -> None:
     assert rows(world) == before
 
 
-def test_a_node_that_does_not_answer_is_passed_over() -> None:
+def test_copy_is_read_from_another_node_after_timeout() -> None:
     world = disk()
     second = lost(world)
     holder = next(agent for agent in second.agents.values() if agent.holds)
@@ -218,7 +218,7 @@ def test_a_node_that_does_not_answer_is_passed_over() -> None:
 # ---- an old store
 
 
-def test_an_old_store_gets_what_it_has_lost() -> None:
+def test_stale_store_is_restored_from_witness_copy() -> None:
     world, backup = aged()
     before = rows(world)
     second = on(world, backup, "a", "b", "c")
@@ -231,7 +231,7 @@ def test_an_old_store_gets_what_it_has_lost() -> None:
     assert PUT_BACK in second.events()
 
 
-def test_before_all_were_heard_it_waits_and_says_for_whom() -> None:
+def test_restore_waits_for_missing_node_and_names_it() -> None:
     world, backup = aged()
     second = on(world, backup, "a", "b")
     second.after(30)
@@ -243,7 +243,7 @@ def test_before_all_were_heard_it_waits_and_says_for_whom() -> None:
     assert "1561" in answer.message
 
 
-def test_who_forces_the_quorum_need_not_wait_for_the_copy() -> None:
+def test_forced_quorum_skips_waiting_for_restore() -> None:
     world, backup = aged()
     second = on(world, backup, "a", "b")
     second.after(5)
@@ -253,7 +253,7 @@ def test_who_forces_the_quorum_need_not_wait_for_the_copy() -> None:
     assert second.core.leads
 
 
-def test_a_store_that_has_more_than_the_copy_is_not_overwritten() -> None:
+def test_store_newer_than_copy_is_not_overwritten() -> None:
     world = disk()
     register = world["a"].witness
     assert register is not None

@@ -1,4 +1,4 @@
-"""A Hello that cannot be true is turned away in a sentence, and moves nothing."""
+"""An invalid Hello is rejected with a reason and changes no state."""
 
 from dataclasses import replace
 
@@ -52,7 +52,7 @@ def stranger(
 
 
 def answer(world: World, hello: Hello) -> str:
-    """Why it was turned away; empty if it was not."""
+    """Send `hello` and return the rejection reason, or "" if it was accepted."""
     world.actions.clear()
     world.inbox.append(AgentMessage(STRANGER, hello))
     world.drain()
@@ -80,7 +80,7 @@ def answer(world: World, hello: Hello) -> str:
     ],
 )
 @pytest.mark.parametrize("leads", [True, False])
-def test_an_endpoint_that_nobody_can_reach_is_turned_away_and_takes_nobodys_place(
+def test_hello_with_invalid_endpoint_is_rejected_and_displaces_no_agent(
     leads: bool, endpoint: Endpoint, words: str
 ) -> None:
     world = formed() if leads else World()
@@ -99,7 +99,7 @@ def test_an_endpoint_that_nobody_can_reach_is_turned_away_and_takes_nobodys_plac
 
 
 @pytest.mark.parametrize("cluster", [ClusterId("another"), None])
-def test_a_view_that_no_node_of_this_cluster_tells_of_counts_for_nothing(
+def test_view_number_from_foreign_node_is_ignored(
     cluster: ClusterId | None,
 ) -> None:
     world = formed()
@@ -111,7 +111,7 @@ def test_a_view_that_no_node_of_this_cluster_tells_of_counts_for_nothing(
     assert world.row("view") == before
 
 
-def test_before_it_leads_strangers_count_for_nothing_either() -> None:
+def test_view_number_from_foreign_node_is_ignored_before_leading() -> None:
     first = formed()
     second = World("", "c2", store=first.store)
     second.agents = first.agents
@@ -138,7 +138,7 @@ def test_before_it_leads_strangers_count_for_nothing_either() -> None:
         ),
     ],
 )
-def test_a_number_that_no_leader_can_have_reached_is_turned_away(
+def test_hello_with_implausible_term_view_or_attempt_is_rejected(
     leads: bool, said: dict[str, object], word: str
 ) -> None:
     world = formed()
@@ -167,7 +167,7 @@ def test_a_number_that_no_leader_can_have_reached_is_turned_away(
     assert world.row("view")["number"] < FAR
 
 
-def test_an_epoch_that_no_leader_can_have_reached_raises_nothing() -> None:
+def test_implausible_reported_epoch_is_ignored() -> None:
     world = with_vm(formed())
     row = world.row("vm/sql01")
     agent = world["b"]
@@ -180,7 +180,7 @@ def test_an_epoch_that_no_leader_can_have_reached_raises_nothing() -> None:
     assert world.row("vm/sql01")["epoch"] == row["epoch"]
 
 
-def test_what_the_furthest_believed_numbers_lead_to_can_still_be_sent() -> None:
+def test_messages_stay_encodable_after_largest_accepted_term_jumps() -> None:
     world = formed()
     for _ in range(3):
         furthest = Term(world.core.term + LEAP_MAX)
@@ -194,7 +194,7 @@ def test_what_the_furthest_believed_numbers_lead_to_can_still_be_sent() -> None:
     assert all(encode(a.message) for a in world.actions if isinstance(a, Send))
 
 
-def test_a_vote_configuration_that_nobody_ever_gave_out_is_turned_away() -> None:
+def test_hello_with_implausible_vote_index_is_rejected() -> None:
     world = formed("abc")
     hello = replace(stranger(cluster=world.core._context.cluster), votes=VoteConfig(FAR, ()))
 
@@ -202,7 +202,7 @@ def test_a_vote_configuration_that_nobody_ever_gave_out_is_turned_away() -> None
     assert world.core.leads
 
 
-def test_what_nobody_can_have_read_in_a_witness_is_not_believed() -> None:
+def test_implausible_witness_status_is_ignored() -> None:
     world = formed("abc")
     agent = world["b"]
     status = WitnessStatus(1, WitnessState.HELD, newest_index=FAR, newest_view=ViewNumber(FAR))

@@ -18,13 +18,13 @@ from tests.coordinator.ground import TIMING
 
 
 def restarted(world: World) -> World:
-    """The same cluster under a new coordinator; nobody has called it yet."""
+    """Return a new coordinator on the same store, with no agent connected yet."""
     second = another(world)
     second.begin()
     return second
 
 
-def test_without_a_cluster_it_leads_an_empty_lab_at_once() -> None:
+def test_coordinator_without_cluster_leads_immediately() -> None:
     world = World("ab")
     world.begin()
 
@@ -33,7 +33,7 @@ def test_without_a_cluster_it_leads_an_empty_lab_at_once() -> None:
     assert [node["name"] for node in world.core.snapshot().available] == ["a", "b"]
 
 
-def test_it_decides_nothing_before_a_quorum_said_hello() -> None:
+def test_coordinator_does_not_lead_until_a_quorum_has_connected() -> None:
     second = restarted(with_vm(formed("abcde")))
     second.connect("a", "b")
 
@@ -48,7 +48,7 @@ def test_it_decides_nothing_before_a_quorum_said_hello() -> None:
     assert second.core.leads
 
 
-def test_it_starts_above_every_term_and_view_that_was_heard() -> None:
+def test_new_leader_exceeds_every_reported_term_and_view() -> None:
     world = formed("abc")
     second = another(world)
     second["b"].term = Term(40)
@@ -65,7 +65,7 @@ def test_it_starts_above_every_term_and_view_that_was_heard() -> None:
     assert view["holds"]
 
 
-def test_it_raises_an_epoch_that_the_store_has_lost() -> None:
+def test_new_leader_raises_stored_epoch_above_reported_one() -> None:
     world = with_vm(formed("abc"))
     second = another(world)
     second["a"].vms = {VmName("sql01"): Epoch(9)}
@@ -77,7 +77,7 @@ def test_it_raises_an_epoch_that_the_store_has_lost() -> None:
     assert second["a"].vms == {VmName("sql01"): second.row("vm/sql01")["epoch"]}
 
 
-def test_a_leader_that_nobody_answers_for_a_lease_resigns_and_leads_anew() -> None:
+def test_leader_without_quorum_resigns_and_leads_again_on_reconnect() -> None:
     world = with_vm(formed("abc"))
     term = world.core.term
     world.disconnect("a", "b", "c")
@@ -106,7 +106,7 @@ def test_a_leader_that_a_quorum_answers_does_not_resign() -> None:
     assert world.core.term == 1
 
 
-def test_a_new_cluster_is_asked_at_once_and_keeps_its_leader_however_short_its_leases() -> None:
+def test_new_cluster_with_short_leases_keeps_its_leader() -> None:
     world = World("abc")
     world.all_hear_all()
     world.begin()
@@ -122,7 +122,7 @@ def test_a_new_cluster_is_asked_at_once_and_keeps_its_leader_however_short_its_l
     assert 1177 not in world.events()
 
 
-def test_an_old_leader_changes_nothing_and_knows_it() -> None:
+def test_superseded_leader_writes_nothing_and_is_deposed() -> None:
     world = with_vm(formed("abc"))
     before = {row.key: row for row in world.store.range("")}
     second = restarted(world)
@@ -146,7 +146,7 @@ def test_an_old_leader_changes_nothing_and_knows_it() -> None:
     assert second.core.leads
 
 
-def test_an_old_leader_that_writes_is_deposed_and_its_asker_is_told_so() -> None:
+def test_write_by_superseded_leader_deposes_it_and_returns_503() -> None:
     world = with_vm(formed("abc"))
     restarted(world)
 
@@ -161,7 +161,7 @@ def test_an_old_leader_that_writes_is_deposed_and_its_asker_is_told_so() -> None
     )
 
 
-def test_a_higher_term_heard_while_leading_is_checked_with_the_store() -> None:
+def test_leader_takes_new_term_above_higher_reported_term() -> None:
     world = formed("abc")
     world["c"].term = Term(30)
     world.connect("c")
@@ -171,7 +171,7 @@ def test_a_higher_term_heard_while_leading_is_checked_with_the_store() -> None:
     assert world.core.term == 31
 
 
-def test_a_store_that_fails_is_asked_again() -> None:
+def test_failed_store_calls_at_startup_are_retried() -> None:
     world = World("")
     (take,) = world.core.begin(0.0)
     assert isinstance(take, TakeTerm)
@@ -196,7 +196,7 @@ def test_a_store_that_fails_is_asked_again() -> None:
     assert world.core.leads
 
 
-def test_while_it_checks_its_term_an_indefinite_answer_is_asked_again() -> None:
+def test_term_check_is_retried_after_indefinite_result() -> None:
     world = formed("abc")
     world.disconnect("a", "b", "c")
     world.spoil = lambda action, honest: Indefinite("slow")
@@ -210,7 +210,7 @@ def test_while_it_checks_its_term_an_indefinite_answer_is_asked_again() -> None:
     assert world.core.leads
 
 
-def test_a_term_check_that_says_stale_deposes() -> None:
+def test_stale_term_check_deposes_leader() -> None:
     world = formed("abc")
     world.disconnect("a", "b", "c")
     world.spoil = lambda action, honest: StaleTerm(9)
@@ -219,7 +219,7 @@ def test_a_term_check_that_says_stale_deposes() -> None:
     assert world.core.deposed
 
 
-def test_resigning_answers_everybody_who_waits() -> None:
+def test_resigning_answers_pending_requests_with_unknown_outcome() -> None:
     world = World("ab")
     world.begin()
     world.connect()
@@ -232,7 +232,7 @@ def test_resigning_answers_everybody_who_waits() -> None:
     assert isinstance(world.answers[1], Unknown)
 
 
-def test_a_deposed_coordinator_hangs_up_on_everybody() -> None:
+def test_deposed_coordinator_closes_new_links() -> None:
     world = formed("a")
     world.store.take_term(1, "c2")
     world.ask(StartVm(VmName("x")))
@@ -245,7 +245,7 @@ def test_a_deposed_coordinator_hangs_up_on_everybody() -> None:
     assert [type(action) for action in actions] == [CloseLink]
 
 
-def test_welcomes_come_before_everything_else_on_a_link() -> None:
+def test_welcome_is_first_message_on_every_link() -> None:
     world = with_vm(formed("abc"))
     told: dict[LinkId, list[type]] = {}
     for action in world.actions:
@@ -256,7 +256,7 @@ def test_welcomes_come_before_everything_else_on_a_link() -> None:
     assert all(ProposeView in messages and Ping in messages for messages in told.values())
 
 
-def test_an_answer_that_comes_while_not_leading_is_not_looked_at() -> None:
+def test_transaction_result_is_ignored_while_not_leading() -> None:
     world = World("")
     (take,) = world.core.begin(0.0)
     assert isinstance(take, TakeTerm)
@@ -264,7 +264,7 @@ def test_an_answer_that_comes_while_not_leading_is_not_looked_at() -> None:
     assert world.core.handle(TxnCompleted(take.work, Indefinite("?")), 1.0) == ()
 
 
-def test_a_leader_with_nothing_to_write_still_learns_that_another_has_a_newer_term() -> None:
+def test_idle_leader_detects_newer_term() -> None:
     world = formed("abc")
     world.store.take_term(1, "c2")
     world.after(TIMING.grant_s + 1)
@@ -273,7 +273,7 @@ def test_a_leader_with_nothing_to_write_still_learns_that_another_has_a_newer_te
     assert world.links == {}, "its agents are free to call the other"
 
 
-def test_one_that_gathers_in_vain_learns_it_too() -> None:
+def test_coordinator_awaiting_quorum_detects_newer_term() -> None:
     second = restarted(formed("abc"))
     second.connect("a")
     second.store.take_term(1, "c3")
@@ -283,7 +283,7 @@ def test_one_that_gathers_in_vain_learns_it_too() -> None:
     assert second.links == {}
 
 
-def test_one_that_gathers_under_the_newest_term_goes_on_waiting() -> None:
+def test_coordinator_awaiting_quorum_keeps_its_term() -> None:
     second = restarted(formed("abc"))
     second.connect("a")
     second.after(60)

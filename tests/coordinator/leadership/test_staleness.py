@@ -1,4 +1,4 @@
-"""A store that was put back from a backup gives no number out again that somebody still knows."""
+"""A store restored from a backup never reissues a number that a node still knows."""
 
 import copy
 
@@ -25,13 +25,13 @@ def restored_in_mid_migration() -> World:
     return second
 
 
-def test_a_new_attempt_has_an_id_above_those_that_nodes_still_take_part_in() -> None:
+def test_new_attempt_id_exceeds_ids_reported_by_nodes() -> None:
     world = restored_in_mid_migration()
 
     assert world.ask(MigrateVm(SQL, C, "2008r2", Verify.OFF)) == Accepted({"attempt": 2})
 
 
-def test_a_refusal_has_such_an_id_too() -> None:
+def test_refused_attempt_id_exceeds_ids_reported_by_nodes() -> None:
     world = restored_in_mid_migration()
 
     world.ask(MigrateVm(SQL, C, "no such policy", Verify.OFF))
@@ -50,7 +50,7 @@ def put_back(world: World, store: MemoryStore, *names: str) -> World:
 
 
 def aged() -> tuple[World, MemoryStore]:
-    """A cluster, and its backup from before a node's second life and a change of votes."""
+    """Return a cluster and its backup from before a node restart and a vote change."""
     world = formed("abc")
     backup = copy.deepcopy(world.store)
     world["c"].reborn()
@@ -61,7 +61,7 @@ def aged() -> tuple[World, MemoryStore]:
     return world, backup
 
 
-def test_on_a_store_that_is_older_than_its_nodes_nobody_leads_before_every_node_was_heard() -> None:
+def test_stale_store_blocks_leading_until_every_node_has_connected() -> None:
     second = put_back(*aged(), "a", "b")
     second.after(30)
 
@@ -75,7 +75,7 @@ def test_on_a_store_that_is_older_than_its_nodes_nobody_leads_before_every_node_
     assert second.core.leads
 
 
-def test_once_all_were_heard_it_leads_above_all_that_they_know() -> None:
+def test_leader_on_stale_store_exceeds_reported_view_and_vote_index() -> None:
     world, backup = aged()
     newest = world.row("view")
     second = put_back(world, backup, "a", "b", "c")
@@ -87,7 +87,7 @@ def test_once_all_were_heard_it_leads_above_all_that_they_know() -> None:
     assert now["votes"]["index"] > newest["votes"]["index"]
 
 
-def test_a_leader_that_hears_of_more_than_its_store_has_resigns_until_all_are_heard() -> None:
+def test_leader_resigns_and_regathers_when_node_reports_newer_view() -> None:
     world = formed("abc")
     world.die("c")
     world.after(15)
@@ -102,8 +102,8 @@ def test_a_leader_that_hears_of_more_than_its_store_has_resigns_until_all_are_he
     assert entries.store_is_stale(()).id in world.events()
 
 
-def test_the_witness_tells_of_what_the_store_has_lost() -> None:
-    """A share keeps no copy, only how new the newest was."""
+def test_witness_view_number_reveals_stale_store() -> None:
+    """A file share witness stores no database copy, only the newest view number."""
     world = lab("ab", NODES_SHARE, SHARE)
     backup = copy.deepcopy(world.store)
     world.die("b")
@@ -123,7 +123,7 @@ def test_the_witness_tells_of_what_the_store_has_lost() -> None:
     assert second.core.leads
 
 
-def test_what_the_oath_covers_need_not_be_heard() -> None:
+def test_forced_quorum_leads_on_stale_store_without_missing_nodes() -> None:
     second = put_back(*aged(), "a", "b")
     second.ask(ForceQuorum((A, B), confirmed=True))
     second.after(TIMING.grant_expiry_s + 3)
@@ -132,7 +132,7 @@ def test_what_the_oath_covers_need_not_be_heard() -> None:
     assert second.row("view")["held"] is True
 
 
-def test_a_skeleton_of_a_forgotten_attempt_is_destroyed() -> None:
+def test_reservation_of_attempt_missing_from_store_is_released() -> None:
     world = restored_in_mid_migration()
 
     assert world["b"].targets == {}

@@ -1,4 +1,4 @@
-"""A coordinator dies at any moment, and the next one ends what it has begun."""
+"""After a coordinator crash at any point, the next leader finishes its migrations."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.coordinator.ground import MOVE, SQL, TIMING
 
 
 def handed_over(world: World) -> World:
-    """A new coordinator whom all agents call; what the old one knew is gone."""
+    """Return a new coordinator on the same store, with all agents connected."""
     second = another(world)
     second.begin()
     second.connect()
@@ -16,7 +16,7 @@ def handed_over(world: World) -> World:
 
 
 @pytest.mark.parametrize("prepared", [True, False])
-def test_a_consented_attempt_commits_after_a_restart_if_the_target_has_it_all(
+def test_commit_request_survives_takeover_only_if_target_is_prepared(
     prepared: bool,
 ) -> None:
     world = with_vm(formed(a={"consents": False}))
@@ -48,7 +48,7 @@ def test_an_attempt_that_still_copies_goes_on_after_a_restart() -> None:
     assert second.attempt(1)["outcome"] == "completed"
 
 
-def test_an_attempt_whose_source_is_silent_is_aborted_after_two_leases() -> None:
+def test_attempt_with_silent_source_is_aborted_two_leases_after_takeover() -> None:
     world = with_vm(formed("abcde", a={"consents": False}))
     world.ask(MOVE)
     second = another(world)
@@ -65,7 +65,7 @@ def test_an_attempt_whose_source_is_silent_is_aborted_after_two_leases() -> None
     assert second["a"].vms == {SQL: 2}
 
 
-def test_a_decided_attempt_is_told_by_the_next_leader() -> None:
+def test_next_leader_resends_decision_and_completes_record() -> None:
     world = with_vm(formed(a={"ends": False}, b={"ends": False}))
     world.ask(MOVE)
     assert world.attempt(1)["decision"] == "committed"
@@ -83,7 +83,7 @@ def test_a_decided_attempt_is_told_by_the_next_leader() -> None:
 
 
 @pytest.mark.parametrize("crash_at", range(1, 40))
-def test_a_coordinator_that_dies_at_any_event_leaves_a_story_that_its_heir_can_end(
+def test_crash_at_any_migration_step_leaves_one_owner_after_takeover(
     crash_at: int,
 ) -> None:
     world = with_vm(formed())

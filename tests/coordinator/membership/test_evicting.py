@@ -36,7 +36,7 @@ def evict(world: World, node: str) -> None:
     assert isinstance(world.answers[max(world.answers)], Accepted), world.answers
 
 
-def test_a_node_goes_with_its_row_and_its_vote_and_is_told() -> None:
+def test_eviction_removes_node_from_view_and_notifies_it() -> None:
     world = old_cluster()
     evict(world, "c")
 
@@ -49,7 +49,7 @@ def test_a_node_goes_with_its_row_and_its_vote_and_is_told() -> None:
     assert 1135 not in world.events(), "nothing was lost"
 
 
-def test_a_node_that_was_away_is_told_when_it_comes_back() -> None:
+def test_node_evicted_while_down_is_notified_on_reconnect() -> None:
     world = old_cluster()
     world.die("c")
     world.after(10)
@@ -86,7 +86,7 @@ def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
     assert world.store.get("evicted/c").value is None
 
 
-def test_a_wall_clock_that_was_set_back_keeps_no_node_out_for_longer() -> None:
+def test_evict_delay_is_not_extended_by_clock_set_back() -> None:
     state = Stage().state
     state.cache.evicted[C] = EvictedRow(C, state.wall + 288.0, Term(state.term - 1))
     state.leading_since = state.now
@@ -100,7 +100,7 @@ def test_a_wall_clock_that_was_set_back_keeps_no_node_out_for_longer() -> None:
     assert late is None
 
 
-def test_what_must_not_be_evicted_is_refused_with_its_reason() -> None:
+def test_evicting_unknown_last_or_group_owning_node_is_refused() -> None:
     world = with_vm(old_cluster("ab"), node="a")
     assert declined(world, "x") == "unknown-node"
     assert declined(world, "a") == "node-owns-groups"
@@ -109,7 +109,7 @@ def test_what_must_not_be_evicted_is_refused_with_its_reason() -> None:
     assert declined(formed("a"), "a") == "last-node"
 
 
-def test_the_quorum_is_not_evicted() -> None:
+def test_eviction_that_would_lose_quorum_is_refused() -> None:
     world = old_cluster("abcd")
     world.die("d")
     world.after(8)
@@ -126,7 +126,7 @@ def test_the_last_node_is_not_evicted() -> None:
     assert declined(world, "a") == "last-node"
 
 
-def test_vms_that_are_off_on_it_belong_to_another_node() -> None:
+def test_eviction_reassigns_stopped_vms() -> None:
     world = with_vm(old_cluster(), node="c", start=False)
     evict(world, "c")
 

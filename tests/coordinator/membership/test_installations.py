@@ -1,4 +1,4 @@
-"""Nodes that are set up, and those that no cluster can have yet."""
+"""Node installation settings, and nodes that lack the failover clustering feature."""
 
 import pytest
 
@@ -23,7 +23,7 @@ BARE = Installation(clustering=False, managed_by=())
 
 
 def with_bare(installation: Installation = BARE) -> World:
-    """A cluster of a, b and c; d is connected, and nobody has set it up."""
+    """Return a cluster of a, b and c, and a connected node d with `installation`."""
     world = formed()
     world.add(D).installation = installation
     world.all_hear_all()
@@ -37,7 +37,7 @@ def refusal(world: World, body: Request) -> tuple[str, str]:
     return answer.code, answer.message
 
 
-def test_a_node_without_the_feature_joins_no_cluster_before_it_is_installed() -> None:
+def test_join_is_refused_until_clustering_feature_is_installed() -> None:
     world = with_bare()
 
     code, sentence = refusal(world, JoinNode(D))
@@ -49,7 +49,7 @@ def test_a_node_without_the_feature_joins_no_cluster_before_it_is_installed() ->
     assert 9004 in world.events()
 
 
-def test_no_cluster_is_formed_with_such_a_node() -> None:
+def test_forming_is_refused_until_clustering_feature_is_installed() -> None:
     world = World("ab")
     world["b"].installation = BARE
     world.all_hear_all()
@@ -63,8 +63,8 @@ def test_no_cluster_is_formed_with_such_a_node() -> None:
     assert isinstance(world.ask(FormCluster("lab", (A, NodeName("b")), TIMING)), Accepted)
 
 
-def test_a_feature_that_is_being_removed_counts_as_gone() -> None:
-    """The node hears that it joins behind the order to remove the feature."""
+def test_join_is_refused_while_feature_removal_is_pending() -> None:
+    """The node would receive the join after the order to remove the feature."""
     world = with_bare(DEFAULT_INSTALLATION)
     world[D].answers = False
 
@@ -88,7 +88,7 @@ def test_a_member_keeps_the_feature_until_it_is_evicted() -> None:
     assert world.ask(SetInstallation(A, clustering=False)) == Accepted({"node": "a"})
 
 
-def test_standard_has_no_such_feature() -> None:
+def test_standard_edition_cannot_install_clustering() -> None:
     world = with_bare(Installation(Edition.STANDARD_CORE, clustering=False))
 
     code, sentence = refusal(world, SetInstallation(D, clustering=True))
@@ -101,12 +101,12 @@ def test_standard_has_no_such_feature() -> None:
     )
 
 
-def test_who_is_not_there_is_not_set_up() -> None:
+def test_installation_change_on_unconnected_node_is_refused() -> None:
     assert refusal(formed(), SetInstallation(D, clustering=True))[0] == "node-unreachable"
 
 
 @pytest.mark.parametrize("how", ["silent", "gone"])
-def test_a_node_that_says_nothing_is_not_waited_for(how: str) -> None:
+def test_unanswered_installation_change_returns_unknown_outcome(how: str) -> None:
     world = with_bare()
     world[D].answers = False
     wanted = SetInstallation(D, clustering=True)
@@ -120,7 +120,7 @@ def test_a_node_that_says_nothing_is_not_waited_for(how: str) -> None:
     assert isinstance(world.answers[asked], Unknown)
 
 
-def test_an_answer_of_an_earlier_life_is_nobodys() -> None:
+def test_installation_change_sent_to_earlier_incarnation_does_not_count() -> None:
     world = with_bare()
     world[D].answers = False
     world.ask(SetInstallation(D, clustering=True))

@@ -1,4 +1,4 @@
-"""Broken links between members that the coordinator hears, through the whole core."""
+"""Regroup through the whole core when links break between nodes that it can still reach."""
 
 from coordinator.membership.links import build_graph
 from protocol.names import NodeName
@@ -15,7 +15,7 @@ def old_cluster(names: str = "abcde") -> World:
 
 
 def sever(world: World, *pairs: str) -> None:
-    """Neither end of these pairs hears the other."""
+    """Cut the heartbeats between each pair of nodes, in both directions."""
     for pair in pairs:
         one, other = pair[0], pair[1]
         world[one].hears.discard(NodeName(other))
@@ -27,7 +27,7 @@ def members(world: World) -> list[str]:
 
 
 def comes_back(world: World, *names: str) -> None:
-    """They ended the life that was sent away, and say Hello in the next."""
+    """Restart these agents and connect them as new incarnations."""
     for name in names:
         world.disconnect(name)
         world[name].reborn()
@@ -37,7 +37,7 @@ def comes_back(world: World, *names: str) -> None:
 BRIDGE = ("ad", "ae", "bd", "be")
 
 
-def test_a_bridge_ends_in_one_fully_connected_view_after_opening_and_pruning() -> None:
+def test_bridged_partition_ends_in_fully_connected_view() -> None:
     world = old_cluster()
     sever(world, *BRIDGE)
     world.after(9)
@@ -50,7 +50,7 @@ def test_a_bridge_ends_in_one_fully_connected_view_after_opening_and_pruning() -
     assert world.events().count(1135) == 2
 
 
-def test_a_link_that_comes_back_in_time_costs_nobody_the_membership() -> None:
+def test_links_restored_in_time_remove_no_member() -> None:
     world = old_cluster()
     sever(world, *BRIDGE)
     world.after(8)
@@ -60,7 +60,7 @@ def test_a_link_that_comes_back_in_time_costs_nobody_the_membership() -> None:
     assert members(world) == ["a-1", "b-1", "c-1", "d-1", "e-1"]
 
 
-def test_an_isolated_node_goes_as_soon_as_all_agree_though_its_control_link_is_whole() -> None:
+def test_isolated_node_is_removed_early_despite_working_control_link() -> None:
     world = old_cluster("abc")
     sever(world, "ac", "bc")
     world.after(3)
@@ -85,7 +85,7 @@ def test_where_no_fully_connected_part_has_a_quorum_the_view_stays() -> None:
     assert {world.node(name)["state"] for name in "abcde"} == {"Up"}
 
 
-def test_who_was_sent_away_comes_back_later_each_time_and_is_up_only_with_whole_links() -> None:
+def test_removed_node_rejoins_with_backoff_and_is_up_only_if_fully_connected() -> None:
     world = old_cluster()
     sever(world, *BRIDGE)
     world.after(13)
@@ -111,7 +111,7 @@ def test_who_was_sent_away_comes_back_later_each_time_and_is_up_only_with_whole_
     assert world.node("d")["state"] == "Up"
 
 
-def test_who_waits_outside_is_let_in_at_once_where_its_vote_is_needed() -> None:
+def test_rejoin_backoff_is_skipped_when_vote_is_needed_for_quorum() -> None:
     world = old_cluster()
     sever(world, *BRIDGE)
     world.after(13)
@@ -124,7 +124,7 @@ def test_who_waits_outside_is_let_in_at_once_where_its_vote_is_needed() -> None:
     assert members(world) == ["b-1", "c-1", "d-2", "e-2"]
 
 
-def test_links_of_a_member_that_is_not_heard_are_taken_as_the_others_see_them() -> None:
+def test_links_of_disconnected_member_are_taken_from_peer_reports() -> None:
     world = old_cluster("abc")
     world.disconnect("c")
     world.after(60)
@@ -135,7 +135,7 @@ def test_links_of_a_member_that_is_not_heard_are_taken_as_the_others_see_them() 
     assert members(world) == ["a-1", "b-1"], "those who are heard can acknowledge"
 
 
-def test_nobody_who_just_came_is_sent_away_before_it_could_be_heard() -> None:
+def test_new_member_is_not_removed_during_grace_period() -> None:
     world = old_cluster("abc")
     for name in "ab":
         world[name].hears.discard(NodeName("c"))
@@ -147,7 +147,7 @@ def test_nobody_who_just_came_is_sent_away_before_it_could_be_heard() -> None:
     assert world.node("c")["state"] == "Joining"
 
 
-def test_the_pattern_knows_who_reported_and_who_is_silent() -> None:
+def test_link_graph_marks_disconnected_node_as_silent() -> None:
     world = old_cluster("abc")
     world.disconnect("c")
     state = world.core._context.state
@@ -159,7 +159,7 @@ def test_the_pattern_knows_who_reported_and_who_is_silent() -> None:
     assert pattern.is_complete
 
 
-def test_a_change_of_the_membership_in_between_does_not_begin_the_wait_anew() -> None:
+def test_membership_change_does_not_restart_regroup_timer() -> None:
     world = old_cluster()
     sever(world, *BRIDGE)
     world.after(6)

@@ -1,4 +1,4 @@
-"""Pausing, resuming and draining: the plans, and how a drain goes on."""
+"""Pausing, resuming and draining a node: the plans and the drain controller."""
 
 from dataclasses import replace
 from typing import Any
@@ -37,7 +37,7 @@ def test_a_paused_node_accepts_no_groups_until_it_is_resumed() -> None:
     assert (row.paused, row.draining) == (False, False)
 
 
-def test_what_cannot_be_paused_or_resumed_is_refused_with_the_reason() -> None:
+def test_invalid_pause_or_resume_is_refused() -> None:
     stage = Stage()
     assert stage.declined(Pause(ASKER, X, drain=False)).status == 404
     assert stage.declined(Resume(ASKER, X)).status == 404
@@ -54,7 +54,7 @@ def test_what_cannot_be_paused_or_resumed_is_refused_with_the_reason() -> None:
     assert (down.code, "is Down" in down.message) == ("node-down", True)
 
 
-def test_the_end_of_a_drain_leaves_the_pause_and_names_what_could_not_be_moved() -> None:
+def test_ending_drain_keeps_node_paused_and_logs_remaining_vms() -> None:
     stage = Stage()
     assert EndDrain(A).prepare(stage.state) is None
     stage.node("a", paused=True, draining=True)
@@ -79,7 +79,7 @@ def draining(*vms: VmName) -> Stage:
     return stage
 
 
-def test_vms_go_one_after_the_other_by_name_and_only_those_that_run() -> None:
+def test_drain_moves_running_vms_one_at_a_time_in_name_order() -> None:
     stage = draining(WEB, SQL)
     stage.vm(VmName("off"), on=False, live=False)
     row = stage.state.cache.nodes[A]
@@ -156,7 +156,7 @@ def test_a_drain_ends_without_a_vm_that_no_other_node_can_run(lacks: dict[str, A
     assert [drain.tick() for _ in range(3)] == [[], [], [EndDrain(A)]]
 
 
-def test_a_node_that_is_paused_anew_has_its_tries_anew() -> None:
+def test_reset_tries_lets_drain_retry_a_vm() -> None:
     drain = Drain(draining(SQL))
     for attempt in (1, 2):
         drain.tick()
@@ -178,7 +178,7 @@ def test_a_vm_without_room_anywhere_does_not_keep_a_drain_waiting_for_ever() -> 
 
 
 @pytest.mark.parametrize("why", ["pending", "unreachable"])
-def test_a_drain_waits_for_what_mends_by_itself(why: str) -> None:
+def test_drain_waits_for_pending_vm_or_unreachable_source(why: str) -> None:
     stage = draining(SQL)
     if why == "pending":
         stage.agent("a").vms.clear()
@@ -189,7 +189,7 @@ def test_a_drain_waits_for_what_mends_by_itself(why: str) -> None:
     assert [drain.tick() for _ in range(9)] == [[]] * 9
 
 
-def test_what_has_room_goes_first_when_the_others_have_to_wait() -> None:
+def test_drain_skips_vm_that_fits_nowhere_and_moves_the_next() -> None:
     stage = draining()
     stage.vm(SQL, memory_bytes=NODE_BYTES - 64 * MIB)
     stage.vm(WEB)

@@ -1,4 +1,4 @@
-"""Remove-Cluster: refused while anything is left, told to all, and the nodes can be another one."""
+"""Remove-Cluster: refused while anything remains; afterwards the nodes are free for reuse."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ def removed(names: str = "abc") -> World:
     return world
 
 
-def test_all_nodes_are_told_and_are_free() -> None:
+def test_removal_notifies_all_nodes_and_makes_them_available() -> None:
     world = removed()
 
     assert [world[name].cluster for name in "abc"] == [None] * 3
@@ -41,7 +41,7 @@ def test_all_nodes_are_told_and_are_free() -> None:
     assert world.events()[-2:] == [9005, 9001]
 
 
-def test_its_nodes_can_be_another_cluster_that_begins_from_the_beginning() -> None:
+def test_nodes_of_removed_cluster_form_new_cluster_from_view_1() -> None:
     world = removed()
     world.connect()
 
@@ -54,7 +54,7 @@ def test_its_nodes_can_be_another_cluster_that_begins_from_the_beginning() -> No
     assert [node["name"] for node in world.core.snapshot().available] == ["c"]
 
 
-def test_a_node_that_was_away_is_told_when_it_comes_back_and_revives_nothing() -> None:
+def test_node_absent_during_removal_is_evicted_and_triggers_no_restore() -> None:
     world = formed()
     world.after(10)
     world.die("c")
@@ -75,7 +75,7 @@ def test_a_node_that_was_away_is_told_when_it_comes_back_and_revives_nothing() -
         assert not world.sent(ReadWitnessCopy)
 
 
-def test_a_cluster_with_groups_stays_as_it_is() -> None:
+def test_removal_is_refused_while_groups_remain() -> None:
     world = with_vm(formed())
 
     refusal = world.ask(RemoveCluster())
@@ -117,7 +117,7 @@ def while_validating(stage: Stage) -> None:
         (while_validating, "cluster-busy"),
     ],
 )
-def test_what_keeps_a_cluster_is_named(change: Any, code: str) -> None:
+def test_removal_refusal_names_the_blocker(change: Any, code: str) -> None:
     stage, plan = Stage(), DestroyCluster(RequestId(1))
     assert isinstance(plan.prepare(stage.state), WriteSet)
 

@@ -88,7 +88,7 @@ def test_groups_without_auto_start_stay_offline():
     assert world.running() == {**NOTHING, "a": ["auto"]}
 
 
-def test_node_by_node_the_cluster_starts_with_a_quorum_and_the_rest_stay_down():
+def test_starting_nodes_one_by_one_starts_cluster_at_quorum():
     world, _, _ = stopped()
     accepted(world, StartNode("a"))
     assert (node_states(world), world.running()) == (["Joining", "Down", "Down"], NOTHING)

@@ -18,7 +18,7 @@ def members(world: World) -> list[str]:
     return [member["incarnation"] for member in world.row("view")["members"]]
 
 
-def test_a_stopped_node_gives_its_groups_away_cleanly_and_leaves_without_a_wait() -> None:
+def test_stopped_node_moves_its_groups_and_leaves_without_failure_events() -> None:
     world = with_vm(old_cluster(), node="a")
     assert world.ask(StopNode(A)) == Accepted({"node": "a", "state": "Paused"})
     world.after(3)
@@ -51,7 +51,7 @@ def test_a_stopped_node_stays_out_and_down_until_it_is_started() -> None:
     assert world.node("a")["state"] == "Up"
 
 
-def test_nothing_is_given_to_a_stopped_node() -> None:
+def test_no_vm_is_placed_on_stopped_node() -> None:
     world = old_cluster()
     world.ask(StopNode(A))
     world = with_vm(world, node=None)
@@ -60,7 +60,7 @@ def test_nothing_is_given_to_a_stopped_node() -> None:
     assert not any(isinstance(message, StartVm) for message in world["a"].heard)
 
 
-def test_the_last_node_of_a_quorum_is_not_stopped_by_itself() -> None:
+def test_node_stop_that_would_lose_quorum_is_refused() -> None:
     world = old_cluster()
     world.ask(StopNode(NodeName("c")))
     world.after(3)
@@ -71,7 +71,7 @@ def test_the_last_node_of_a_quorum_is_not_stopped_by_itself() -> None:
     assert "Stop-Cluster" in answer.message
 
 
-def test_what_is_stopped_is_not_stopped_again_nor_what_runs_started() -> None:
+def test_redundant_or_unknown_node_stop_and_start_are_refused() -> None:
     world = old_cluster()
     codes = []
     for body in (StartNode(A), StopNode(NodeName("x")), StartNode(NodeName("x"))):
@@ -86,7 +86,7 @@ def test_what_is_stopped_is_not_stopped_again_nor_what_runs_started() -> None:
     assert again.code == "node-stopped"
 
 
-def test_the_holder_of_a_witness_that_is_needed_leaves_and_the_other_takes_it() -> None:
+def test_witness_passes_to_other_node_when_its_holder_is_stopped() -> None:
     world = pair()
     world.after(20)
     assert isinstance(world.ask(StopNode(A)), Accepted)

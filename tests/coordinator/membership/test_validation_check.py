@@ -1,4 +1,4 @@
-"""The last validation of nodes stands with their cluster, and is gone against only by force."""
+"""The last validation is recorded with the cluster, and only force overrides a failed one."""
 
 from dataclasses import replace
 
@@ -19,12 +19,12 @@ def form(world: World, *nodes: NodeName, force: bool = False) -> object:
 
 
 def formation(world: World) -> str:
-    """What the log says of it."""
+    """Return the text of the event that logs the cluster's formation."""
     rows = [row.value or {} for row in world.store.range("event/", limit=1000)]
     return next(str(row["text"]) for row in rows if row["id"] == 1061)
 
 
-def test_the_last_validation_stands_with_each_node_and_in_the_log() -> None:
+def test_last_validation_is_recorded_on_node_and_in_log() -> None:
     world = waiting()
     measuring(world)
     report = validate(world, A, B)["report"]
@@ -35,7 +35,7 @@ def test_the_last_validation_stands_with_each_node_and_in_the_log() -> None:
     assert formation(world).endswith(f"ended with ClusterApproved: {report}.")
 
 
-def test_nodes_that_nobody_has_validated_are_taken_and_that_is_written_down() -> None:
+def test_unvalidated_nodes_are_accepted_and_logged() -> None:
     world = waiting()
     measuring(world)
     validate(world, A, B)
@@ -46,7 +46,7 @@ def test_nodes_that_nobody_has_validated_are_taken_and_that_is_written_down() ->
     assert formation(world).endswith("No validation covered all members together.")
 
 
-def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> None:
+def test_forming_after_failed_validation_requires_force() -> None:
     world = waiting()
     measuring(world, silent="b")
     validate(world, A, B)
@@ -62,7 +62,7 @@ def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> No
     assert "ClusterNotApproved" in formation(world)
 
 
-def test_a_node_joins_by_a_validation_of_all_members_with_it() -> None:
+def test_joining_after_failed_validation_requires_force() -> None:
     world = formed("ab")
     world.add(C)
     world.all_hear_all()
@@ -80,7 +80,7 @@ def test_a_node_joins_by_a_validation_of_all_members_with_it() -> None:
     assert world.node("c")["validation"]["result"] == "ClusterNotApproved"
 
 
-def test_the_newest_one_counts_wherever_it_was_made_and_none_that_was_cancelled() -> None:
+def test_latest_validation_includes_other_clusters_and_skips_cancelled() -> None:
     stage = Stage("ab")
     here = {"state": "Completed", "nodes": ["a", "b"], "report": "one", "result": "x"}
     rows = (here | {"ended_at": 10.0}, here | {"ended_at": 30.0, "state": "Canceled"})

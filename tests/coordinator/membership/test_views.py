@@ -23,7 +23,7 @@ def connected(names: str = "abc") -> World:
     return world
 
 
-def test_forming_is_answered_once_the_first_view_holds() -> None:
+def test_forming_is_answered_once_first_view_is_committed() -> None:
     world = connected()
     for name in "abc":
         world[name].acks = False
@@ -38,7 +38,7 @@ def test_forming_is_answered_once_the_first_view_holds() -> None:
     assert world.row("view")["held"] is True
 
 
-def test_what_cannot_be_formed_is_refused_and_nothing_is_half_made() -> None:
+def test_invalid_form_request_is_refused_and_writes_no_rows() -> None:
     world = connected()
     a, b = NodeName("a"), NodeName("b")
     world["b"].cluster = "other"  # type: ignore[assignment]
@@ -65,7 +65,7 @@ def test_what_cannot_be_formed_is_refused_and_nothing_is_half_made() -> None:
     assert "form one first" in early.message
 
 
-def test_a_member_without_a_link_stays_while_others_hear_it() -> None:
+def test_disconnected_member_stays_while_peers_get_its_heartbeats() -> None:
     world = formed()
     world.disconnect("c")
     world.after(60)
@@ -74,7 +74,7 @@ def test_a_member_without_a_link_stays_while_others_hear_it() -> None:
     assert world.node("c")["state"] == "Up"
 
 
-def test_a_member_that_nobody_hears_is_removed_also_with_its_link_open() -> None:
+def test_silent_member_is_removed_despite_open_link() -> None:
     world = formed()
     world["c"].hear = lambda message: None  # type: ignore[method-assign]
     for name in "ab":
@@ -85,7 +85,7 @@ def test_a_member_that_nobody_hears_is_removed_also_with_its_link_open() -> None
     assert members(world) == ["a-1", "b-1"]
 
 
-def test_a_member_that_has_had_no_lease_for_a_lease_is_removed() -> None:
+def test_member_without_lease_for_a_lease_period_is_removed() -> None:
     world = formed()
     world["c"].lease_s = 0.0
     world.after(TIMING.grant_s)
@@ -95,7 +95,7 @@ def test_a_member_that_has_had_no_lease_for_a_lease_is_removed() -> None:
     assert world["c"].left, "it was shown the view that it is not in"
 
 
-def test_a_newcomer_is_awaited_that_knows_no_clocks_but_the_usual_ones() -> None:
+def test_joining_node_gets_default_timeout_until_it_acknowledges_view() -> None:
     world = connected("abcd")
     fast = Timing(delay_s=0.2, threshold=5)
     world.ask(FormCluster("test", (NodeName("a"), NodeName("b"), NodeName("c")), fast))
@@ -114,7 +114,7 @@ def test_a_newcomer_is_awaited_that_knows_no_clocks_but_the_usual_ones() -> None
     assert members(world) == ["a-1", "b-1", "c-1"], "or never"
 
 
-def test_a_newcomer_that_never_lives_by_a_view_is_not_awaited_for_ever() -> None:
+def test_joining_node_that_never_acknowledges_is_removed() -> None:
     world = connected("abcd")
     world.ask(FormCluster("test", (NodeName("a"), NodeName("b"), NodeName("c")), TIMING))
     world["d"].acks, world["d"].lease_s = False, 0.0
@@ -132,7 +132,7 @@ def test_members_without_a_lease_stay_when_too_few_would_be_left() -> None:
     assert members(world) == ["a-1", "b-1", "c-1", "d-1"], "the dead one goes all the same"
 
 
-def test_several_changes_make_one_view() -> None:
+def test_concurrent_rejoins_take_at_most_two_views() -> None:
     world = formed("abcde")
     world["a"].reborn()
     world["b"].reborn()
@@ -147,7 +147,7 @@ def test_several_changes_make_one_view() -> None:
     assert members(world) == ["a-2", "b-2", "c-1", "d-1", "e-1"]
 
 
-def test_a_pending_view_is_replaced_when_one_of_its_members_dies_with_it() -> None:
+def test_pending_view_is_replaced_when_another_member_dies() -> None:
     world = formed("abcde")
     for name in "abcde":
         world[name].acks = False
@@ -167,7 +167,7 @@ def test_a_pending_view_is_replaced_when_one_of_its_members_dies_with_it() -> No
     assert set(world.row("view")["left"]) == {"d-1", "e-1"}
 
 
-def test_a_changed_vote_configuration_needs_quorums_of_the_old_and_of_the_new() -> None:
+def test_vote_change_needs_quorum_of_old_and_new_configuration() -> None:
     world = formed("abc")
     for name in "abc":
         world[name].acks = False
@@ -190,10 +190,10 @@ def test_a_changed_vote_configuration_needs_quorums_of_the_old_and_of_the_new() 
 
 
 @pytest.mark.parametrize(("weight_of_a", "lets_in"), [(0, True), (1, False)])
-def test_a_pending_view_lets_in_who_wants_in_only_if_it_lacks_the_votes(
+def test_pending_view_admits_rejoining_node_only_if_it_lacks_quorum(
     weight_of_a: int, lets_in: bool
 ) -> None:
-    """The votes changed while c was on its way out, and now a and b alone may be too few."""
+    """The votes changed while c was leaving, so a and b alone may lack a quorum."""
     world = formed()
     world.die("c")
     world.after(8)
@@ -214,7 +214,7 @@ def _weights(**weights: int) -> tuple[tuple[NodeName, int], ...]:
     return tuple((NodeName(node), weight) for node, weight in weights.items())
 
 
-def test_numbers_only_grow_and_nothing_is_wanted_in_peace() -> None:
+def test_stable_cluster_needs_no_view_change_and_next_number_is_higher() -> None:
     world = formed()
     state = world.core._context.state
 
@@ -222,7 +222,7 @@ def test_numbers_only_grow_and_nothing_is_wanted_in_peace() -> None:
     assert next_view_number(state) == world.row("view")["number"] + 1
 
 
-def test_a_member_that_missed_the_view_is_shown_it_again_with_the_next_ping() -> None:
+def test_unacknowledged_view_is_resent_with_pings() -> None:
     world = formed()
     world["b"].acks = False
     world["c"].reborn()
@@ -234,7 +234,7 @@ def test_a_member_that_missed_the_view_is_shown_it_again_with_the_next_ping() ->
     assert world.row("view")["held"] is True
 
 
-def test_a_vm_is_given_only_to_lives_that_are_in_the_view_and_stay_in_it() -> None:
+def test_member_leaving_in_pending_view_may_not_own_vms() -> None:
     world = with_vm(formed())
     state = world.core._context.state
     a, life = NodeName("a"), world["a"].incarnation

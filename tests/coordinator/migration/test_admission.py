@@ -58,7 +58,7 @@ REFUSALS: list[tuple[Spoil, VmName, str | None, int, str, tuple[str, ...]]] = [
 
 
 @pytest.mark.parametrize(("spoil", "vm", "target", "status", "code", "words"), REFUSALS)
-def test_a_migration_is_refused_with_what_is_wrong_and_what_would_be_right(
+def test_migration_refusal_names_cause_and_remedy(
     spoil: Spoil, vm: VmName, target: str | None, status: int, code: str, words: tuple[str, ...]
 ) -> None:
     stage = Stage()
@@ -104,7 +104,7 @@ def test_a_decided_attempt_keeps_its_nodes_busy_until_both_ends_have_cleaned_up(
     assert not isinstance(admission.migration_target(stage.state, WEB, B), Declined)
 
 
-def test_without_a_target_that_could_be_chosen_the_sentence_says_what_is_needed() -> None:
+def test_refusal_without_eligible_target_names_memory_needed() -> None:
     stage = Stage("ab")
     stage.vm()
     paused(stage)
@@ -153,12 +153,12 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
 @pytest.mark.parametrize(
     "policy", ["", "2008R2", "auto-converge:step=0.05", "ramp", "acme.mine", "acme.mine:pays=1"]
 )
-def test_a_policy_that_a_node_may_have_is_let_through(policy: str) -> None:
+def test_builtin_or_plugin_policy_is_admitted(policy: str) -> None:
     assert admission.check_policy(policy) is None
 
 
 @pytest.mark.parametrize("policy", ["never", "never:step=0.5", ":step=1"])
-def test_a_policy_that_no_node_has_is_refused_before_memory_is_reserved(policy: str) -> None:
+def test_unknown_policy_is_refused_at_admission(policy: str) -> None:
     declined = admission.check_policy(policy)
 
     assert declined is not None

@@ -46,7 +46,7 @@ def ask(target: str = "b", request: RequestId | None = ASKER) -> Open:
 # ---- opening
 
 
-def test_an_attempt_names_both_lives_and_the_epoch_that_it_is_for() -> None:
+def test_attempt_records_both_incarnations_and_epoch() -> None:
     stage = Stage()
     stage.vm(epoch=4)
     write_set = stage.write(ask())
@@ -83,7 +83,7 @@ def test_a_refusal_leaves_its_record_and_changes_no_vm() -> None:
     assert stage.write(ask("b")).attempt == 2, "its number is never used again"
 
 
-def test_a_drain_that_is_refused_leaves_no_record() -> None:
+def test_refused_drain_migration_leaves_no_record() -> None:
     stage = Stage()
     stage.vm()
 
@@ -117,7 +117,7 @@ def test_the_commit_compares_the_attempt_the_vm_and_the_view_and_writes_both_row
     assert set(rows_of(stage.draft(COMMIT))) == {ATTEMPT_ROW, VM_ROW}
 
 
-def test_what_was_seen_is_written_after_the_commit_and_not_with_it() -> None:
+def test_measurements_are_saved_after_commit_transaction() -> None:
     stage = moving()
     write_set = stage.write(COMMIT)
     assert rows_of(write_set)[ATTEMPT_ROW]["rounds"] == []
@@ -141,7 +141,7 @@ def test_what_was_seen_is_written_after_the_commit_and_not_with_it() -> None:
         {"owner": "c"},
     ],
 )
-def test_a_vm_that_its_source_does_not_own_any_more_is_not_committed(
+def test_commit_is_refused_if_source_no_longer_owns_vm(
     fields: dict[str, Any],
 ) -> None:
     stage = moving()
@@ -159,7 +159,9 @@ def test_a_deleted_vm_is_not_committed() -> None:
 
 
 @pytest.mark.parametrize("members", [("a", "c"), ("a", "b2", "c")])
-def test_nothing_is_committed_to_a_life_that_left(members: tuple[str, ...]) -> None:
+def test_commit_is_refused_unless_target_is_in_committed_and_pending_view(
+    members: tuple[str, ...],
+) -> None:
     gone = moving()
     gone.view(*members, number=2)
     refusal = gone.declined(COMMIT)
@@ -196,7 +198,7 @@ def test_an_abort_leaves_the_vm_with_the_source_under_the_next_epoch() -> None:
     assert {ATTEMPT_ROW, VM_ROW} <= moving().compared(Abort(FIRST, ""))
 
 
-def test_a_cancel_is_told_from_a_failure() -> None:
+def test_cancelled_attempt_has_its_own_outcome_and_event() -> None:
     stage = moving()
     write_set = stage.write(Abort(FIRST, "an operator cancelled it", cancelled=True))
 
@@ -204,7 +206,7 @@ def test_a_cancel_is_told_from_a_failure() -> None:
     assert ids_of(write_set) == [9040]
 
 
-def test_an_abort_raises_no_epoch_of_a_vm_that_has_gone_on_without_it() -> None:
+def test_abort_leaves_epoch_alone_if_vm_has_a_new_owner() -> None:
     stage = moving()
     stage.vm(owner="c", epoch=5, attempt=FIRST)
     stage.write(Abort(FIRST, "the source left"))
@@ -220,7 +222,7 @@ def test_an_abort_raises_no_epoch_of_a_vm_that_has_gone_on_without_it() -> None:
         (Decision.ABORTED, Outcome.REFUSED, "refused"),
     ],
 )
-def test_what_is_decided_cannot_be_cancelled(
+def test_decided_attempt_cannot_be_cancelled(
     decision: Decision, outcome: Outcome, word: str
 ) -> None:
     stage = moving(decision=decision, outcome=outcome)
@@ -250,7 +252,7 @@ def test_closing_completes_the_record_and_frees_the_vm() -> None:
     assert Close(FIRST, more).prepare(stage.state) is None
 
 
-def test_an_open_attempt_is_not_closed_and_a_newer_one_keeps_its_vm() -> None:
+def test_close_ignores_open_attempt_and_keeps_vm_linked_to_newer_one() -> None:
     assert Close(FIRST, SEEN).prepare(moving().state) is None
 
     stage = moving(decision=Decision.ABORTED, outcome=Outcome.FAILED)
@@ -259,7 +261,7 @@ def test_an_open_attempt_is_not_closed_and_a_newer_one_keeps_its_vm() -> None:
     assert stage.row().attempt == 2
 
 
-def test_what_was_seen_is_added_to_what_the_record_has() -> None:
+def test_measurements_are_merged_into_record() -> None:
     row = Stage().attempt(rounds=(ROUND,), parts=(("commit", 0.003),), network="csv")
     newer = RoundRecord(1, 7, 0, 28_000, 0.01, 2)
 

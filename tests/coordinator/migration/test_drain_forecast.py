@@ -1,4 +1,4 @@
-"""How long a drain takes where several VMs move at once, with and without a limit."""
+"""Drain time estimates for concurrent migrations, with and without a rate limit."""
 
 import pytest
 
@@ -24,18 +24,18 @@ def foretold_s(world: World) -> float:
     return float(body["total_s"]["likely"])
 
 
-def test_with_shares_of_a_limit_vms_go_side_by_side_and_the_third_waits_for_a_place() -> None:
+def test_rate_limited_drain_estimate_queues_third_vm_behind_two_slots() -> None:
     world = at_once(2)
     world.ask(LimitNode(NodeName("a"), 100_000_000))
 
     assert foretold_s(world) == pytest.approx(2 * ONE_S)
 
 
-def test_without_a_limit_they_share_the_wire_and_only_what_lies_around_overlaps() -> None:
+def test_unlimited_concurrent_drain_estimate_shares_bandwidth() -> None:
     assert 2 * ONE_S < foretold_s(at_once(2)) < 3 * ONE_S
 
 
-def test_one_after_the_other_the_times_add_up_with_a_limit_and_without() -> None:
+def test_sequential_drain_estimate_is_sum_of_migration_times() -> None:
     limited = at_once(1)
     limited.ask(LimitNode(NodeName("a"), 100_000_000))
 

@@ -56,7 +56,7 @@ def test_a_failed_drain_names_the_vm_and_the_cause_and_can_be_repeated():
     assert (status(world), world.node("a")["drain_reason"]) == ("Completed", "")
 
 
-def test_a_drain_that_a_stop_of_the_node_interrupts_has_failed():
+def test_stopping_node_during_drain_fails_the_drain():
     world = formed()
     add_vm(world, "stays")
     pin(world, "stays", "a")
@@ -66,7 +66,7 @@ def test_a_drain_that_a_stop_of_the_node_interrupts_has_failed():
     assert status(world) == "Failed"
 
 
-def test_a_target_gets_everything_that_it_can_run():
+def test_drain_to_named_target_moves_every_vm_that_can_run_there():
     world = formed()
     for name in ("one", "two", "other"):
         add_vm(world, name)
@@ -87,7 +87,7 @@ def test_bad_targets_are_refused_before_the_node_is_paused():
     assert world.node("a")["state"] == "Up"
 
 
-def test_a_forced_drain_saves_what_cannot_move_and_fails_if_it_stays():
+def test_forced_drain_saves_unmovable_vm_and_fails_if_it_stays():
     world, _, _ = shared()
     add_vm(world, "stays", shared=True)
     pin(world, "stays", "a")
@@ -127,7 +127,7 @@ def test_a_drain_fails_if_its_vms_leave_because_the_node_died():
 
 
 def paused_owner_of_the_volume(drain):
-    """The volume has left node a for c, and b has not heard of that yet."""
+    """Pause node a so that the volume moves to c before b learns of the move."""
     world, san, disk = shared()
     assert owner_of(world, disk) == "a"
     add_vm(world, "runs", shared=True)

@@ -1,4 +1,4 @@
-"""Questions to nodes what their guests write, through the one door."""
+"""Migration and drain estimates through the core, from samples of guest writes."""
 
 from dataclasses import replace
 from typing import Any
@@ -46,7 +46,7 @@ def last(world: World) -> Any:
 # ---- a VM
 
 
-def test_the_node_with_the_vm_is_asked_and_its_answer_told() -> None:
+def test_estimate_samples_owner_node_and_returns_its_forecasts() -> None:
     world = with_vm(formed())
     assert world.ask(EstimateVm(SQL, B, "", (("rate_bytes_per_s", 118_000_000),), 2.0)) is None
     (order,) = orders(world)
@@ -63,7 +63,7 @@ def test_the_node_with_the_vm_is_asked_and_its_answer_told() -> None:
     assert world.running()["a"] == [SQL], "nothing is moved"
 
 
-def test_without_a_target_it_is_the_one_that_placement_would_take() -> None:
+def test_estimate_without_target_chooses_another_node() -> None:
     world = with_vm(formed())
     world.ask(EstimateVm(SQL))
     says(world, "a")
@@ -71,7 +71,7 @@ def test_without_a_target_it_is_the_one_that_placement_would_take() -> None:
     assert last(world).body["target"] in (B, "c")
 
 
-def test_an_unknown_vm_and_an_unknown_node_are_named() -> None:
+def test_estimate_for_unknown_vm_or_node_is_refused() -> None:
     world = with_vm(formed())
 
     refusal = world.ask(EstimateVm(VmName("ghost")))
@@ -80,7 +80,7 @@ def test_an_unknown_vm_and_an_unknown_node_are_named() -> None:
     assert declined(world, target=NodeName("z")).code == "unknown-node"
 
 
-def test_a_vm_that_is_off_writes_nothing() -> None:
+def test_estimate_for_offline_vm_is_refused() -> None:
     world = with_vm(formed())
     world.ask(StopVm(SQL))
     world.after(1.0)
@@ -88,7 +88,7 @@ def test_a_vm_that_is_off_writes_nothing() -> None:
     assert declined(world).message.startswith("VM sql01 is Offline")
 
 
-def test_a_node_that_is_away_is_named() -> None:
+def test_estimate_is_refused_if_source_is_disconnected() -> None:
     world = with_vm(formed())
     world.disconnect("a")
     world.after(0.1)
@@ -104,7 +104,9 @@ def test_a_node_that_is_away_is_named() -> None:
         ({"options": (("streams", 99),)}, "bad-travel"),
     ],
 )
-def test_what_could_not_be_carried_out_is_not_foretold(fields: dict[str, Any], code: str) -> None:
+def test_estimate_with_invalid_target_policy_or_options_is_refused(
+    fields: dict[str, Any], code: str
+) -> None:
     assert declined(with_vm(formed()), **fields).code == code
 
 
@@ -115,7 +117,7 @@ def test_a_target_that_is_paused_is_refused() -> None:
     assert declined(world, target=B).code == "node-paused"
 
 
-def test_what_the_node_cannot_see_is_told_in_its_own_words() -> None:
+def test_sampling_failure_is_returned_with_the_nodes_reason() -> None:
     world = with_vm(formed())
     world.ask(EstimateVm(SQL, B))
 
@@ -124,7 +126,7 @@ def test_what_the_node_cannot_see_is_told_in_its_own_words() -> None:
     assert last(world) == Declined(409, "not-sampled", "The guest stands still.")
 
 
-def test_a_node_that_does_not_answer_is_not_waited_for_without_end() -> None:
+def test_estimate_times_out_if_node_does_not_answer() -> None:
     world = with_vm(formed())
     world.ask(EstimateVm(SQL, B))
     world.after(5.0)
@@ -136,7 +138,7 @@ def test_a_node_that_does_not_answer_is_not_waited_for_without_end() -> None:
     assert last(world).code == "not-sampled"
 
 
-def test_an_answer_to_nobodys_question_changes_nothing() -> None:
+def test_forecast_from_wrong_node_or_for_unknown_request_is_ignored() -> None:
     world = with_vm(formed())
     world.ask(EstimateVm(SQL, B))
     order = orders(world)[0]
@@ -149,7 +151,7 @@ def test_an_answer_to_nobodys_question_changes_nothing() -> None:
     assert world.answers == before
 
 
-def test_a_coordinator_that_leads_no_more_leaves_the_question_open() -> None:
+def test_pending_estimate_is_answered_when_leader_resigns() -> None:
     world = with_vm(formed())
     world.ask(EstimateVm(SQL, B))
     world.disconnect("a", "b", "c")
@@ -160,7 +162,7 @@ def test_a_coordinator_that_leads_no_more_leaves_the_question_open() -> None:
 
 
 @pytest.mark.parametrize(("pass_s", "longest_s"), [(0.1, 1.0), (2.0, 2.0), (60.0, 5.0)])
-def test_a_guest_is_watched_for_as_long_as_its_first_pass_takes(
+def test_sampling_window_is_first_round_duration_within_limits(
     pass_s: float, longest_s: float
 ) -> None:
     world = with_vm(formed())
@@ -173,7 +175,7 @@ def test_a_guest_is_watched_for_as_long_as_its_first_pass_takes(
 # ---- a drain
 
 
-def test_a_drain_is_foretold_vm_by_vm_in_its_order_and_the_times_add_up() -> None:
+def test_drain_estimate_covers_vms_in_order_and_sums_their_times() -> None:
     world = with_vm(with_vm(formed(), "sql01"), "web01")
     world.ask(EstimateDrain(A))
     asked = orders(world)
@@ -190,7 +192,7 @@ def test_a_drain_is_foretold_vm_by_vm_in_its_order_and_the_times_add_up() -> Non
     assert (body["at_once"], body["stay"]) == (1, [])
 
 
-def test_what_cannot_be_foretold_is_named_and_does_not_hold_up_the_rest() -> None:
+def test_drain_estimate_reports_unsampled_vm_and_covers_the_rest() -> None:
     world = with_vm(with_vm(formed(), "sql01"), "web01")
     world.ask(EstimateDrain(A))
     first, second = orders(world)
@@ -206,7 +208,7 @@ def test_what_cannot_be_foretold_is_named_and_does_not_hold_up_the_rest() -> Non
     )
 
 
-def test_an_empty_node_takes_no_time() -> None:
+def test_drain_estimate_of_empty_node_is_zero() -> None:
     world = formed()
     world.ask(EstimateDrain(A))
 
@@ -233,7 +235,7 @@ def foreseeing() -> World:
 MOVE = MigrateVm(SQL, B, "2008r2", Verify.OFF)
 
 
-def test_the_source_is_asked_while_the_target_makes_room_and_the_record_has_it() -> None:
+def test_source_is_sampled_during_reservation_and_prediction_is_recorded() -> None:
     world = foreseeing()
     world["b"].reserves = False
     world.ask(MOVE)
@@ -244,7 +246,7 @@ def test_the_source_is_asked_while_the_target_makes_room_and_the_record_has_it()
     assert world.attempt(1)["predicted"]["total_s"] == FORECAST.total_s.likely, "already"
 
 
-def test_what_comes_when_the_attempt_is_over_is_kept_all_the_same() -> None:
+def test_prediction_arriving_after_completion_is_stored() -> None:
     world = foreseeing()
     world.ask(MOVE)
     world.after(1.0)
@@ -258,7 +260,7 @@ def test_what_comes_when_the_attempt_is_over_is_kept_all_the_same() -> None:
     assert world.row("attempt/000000001")["predicted"]["zero_share"] == 0.0
 
 
-def test_what_comes_in_time_is_in_the_row_once_it_is_over() -> None:
+def test_prediction_arriving_during_attempt_is_stored_at_its_end() -> None:
     world = foreseeing()
     world["a"].consents = False
     world.ask(MOVE)
@@ -271,7 +273,7 @@ def test_what_comes_in_time_is_in_the_row_once_it_is_over() -> None:
     assert world.row("attempt/000000001")["predicted"]["forecast"]["policy"] == "2008r2"
 
 
-def test_where_nothing_could_be_seen_nothing_is_foretold() -> None:
+def test_failed_sampling_leaves_no_prediction() -> None:
     world = foreseeing()
     world.ask(MOVE)
 
@@ -281,15 +283,15 @@ def test_where_nothing_could_be_seen_nothing_is_foretold() -> None:
     assert world.attempt(1)["predicted"] is None
 
 
-def test_a_coordinator_that_was_not_told_to_asks_nobody() -> None:
+def test_migration_is_not_sampled_when_forecasts_are_disabled() -> None:
     world = with_vm(formed())
     world.ask(MOVE)
 
     assert orders(world) == []
 
 
-def test_what_an_estimate_saw_is_known_to_the_attempt_that_follows() -> None:
-    """Which can watch only while the target makes room."""
+def test_samples_from_estimate_are_reused_by_next_attempt() -> None:
+    """The attempt itself can sample only while the target reserves memory."""
     world = foreseeing()
     world.ask(EstimateVm(SQL, B))
     says(world, "a")
@@ -299,7 +301,7 @@ def test_what_an_estimate_saw_is_known_to_the_attempt_that_follows() -> None:
     assert orders(world)[-1].known == WINDOWS
 
 
-def test_what_a_migration_showed_is_known_instead_of_an_older_estimate() -> None:
+def test_samples_from_migration_replace_those_of_older_estimate() -> None:
     world = foreseeing()
     world.ask(EstimateVm(SQL, B))
     says(world, "a")

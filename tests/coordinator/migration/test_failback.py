@@ -27,7 +27,7 @@ ALL_DAY = (("AutoFailbackType", 1), ("PreferredOwners", ("a", "b")))
 
 
 def on(stage: Stage, owner: str, passed: tuple[str, ...] = (), **settings: Any) -> GroupRow:
-    """SQL runs on `owner`; lives of `passed` were there when it came."""
+    """Put SQL on `owner`. The nodes in `passed` were already up when it moved."""
     stage.vm(owner=owner)
     row = GroupRow(SQL, tuple(sorted({**dict(ALL_DAY), **settings}.items())))
     row = replace(row, passed=tuple(life(name) for name in passed))
@@ -39,7 +39,7 @@ def back_to(stage: Stage, hour: int = 12) -> str | None:
     return failback_target(stage.state, stage.row(), stage.state.cache.group(SQL), hour)
 
 
-def test_the_window_for_every_hour_and_every_pair_of_its_ends() -> None:
+def test_failback_window_for_every_start_end_and_hour() -> None:
     for start, end, hour in itertools.product(range(24), range(24), range(24)):
         hours = {start}
         at = start
@@ -51,14 +51,14 @@ def test_the_window_for_every_hour_and_every_pair_of_its_ends() -> None:
     assert in_window(3, NONE, 12)
 
 
-def test_the_hour_is_the_local_one() -> None:
+def test_failback_hour_uses_local_time() -> None:
     state = Stage().state
     state.config = replace(state.config, wall_offset_s=23 * 3600.0, local_offset_s=7200.0)
 
     assert local_hour(state) == 1
 
 
-def test_a_group_goes_back_to_the_best_owner_that_came_after_it_had_moved() -> None:
+def test_failback_picks_best_preferred_owner_that_joined_after_the_move() -> None:
     stage = Stage()
     on(stage, "c")
     assert back_to(stage) == A
@@ -72,7 +72,7 @@ def test_a_group_goes_back_to_the_best_owner_that_came_after_it_had_moved() -> N
     assert back_to(stage) is None
 
 
-def test_a_vm_that_runs_goes_back_only_where_it_can_go_on() -> None:
+def test_running_vm_fails_back_only_to_compatible_cpu() -> None:
     stage = Stage()
     on(stage, "c")
     agent = stage.agent("a")
@@ -95,7 +95,7 @@ def test_a_vm_that_runs_goes_back_only_where_it_can_go_on() -> None:
         {"FailbackWindowStart": 1, "FailbackWindowEnd": 3},
     ],
 )
-def test_it_stays_without_failback_without_owners_and_outside_its_hours(
+def test_no_failback_if_disabled_without_preferred_owners_or_outside_window(
     settings: dict[str, Any],
 ) -> None:
     stage = Stage()
@@ -104,7 +104,7 @@ def test_it_stays_without_failback_without_owners_and_outside_its_hours(
     assert back_to(stage) is None
 
 
-def test_what_runs_is_migrated_and_a_try_that_fails_is_not_repeated_at_once() -> None:
+def test_failback_migrates_running_vm_and_retries_after_delay() -> None:
     stage = Stage()
     on(stage, "c")
     desk = CoreContext(stage.state)
@@ -124,7 +124,7 @@ def test_what_runs_is_migrated_and_a_try_that_fails_is_not_repeated_at_once() ->
     assert plans() == [back]
 
 
-def test_what_is_off_only_changes_hands() -> None:
+def test_failback_of_offline_vm_only_changes_its_owner() -> None:
     stage = Stage()
     on(stage, "c")
     stage.vm(owner="c", on=False, live=False)
@@ -137,7 +137,7 @@ def test_what_is_off_only_changes_hands() -> None:
     assert back_to(stage) is None
 
 
-def test_a_group_goes_home_by_live_migration_when_its_node_has_come_back() -> None:
+def test_group_fails_back_by_live_migration_when_preferred_owner_returns() -> None:
     world = with_vm(formed())
     world.ask(SetGroup(SQL, ALL_DAY))
     world.die("a")
@@ -155,7 +155,7 @@ def test_a_group_goes_home_by_live_migration_when_its_node_has_come_back() -> No
     assert world.vm("sql01")["epoch"] == epoch + 1
 
 
-def test_it_does_not_run_home_from_where_an_operator_has_taken_it() -> None:
+def test_manually_moved_group_does_not_fail_back() -> None:
     world = with_vm(formed())
     world.ask(SetGroup(SQL, ALL_DAY))
     world.ask(MoveGroup(SQL, C))

@@ -1,4 +1,4 @@
-"""What is reckoned with comes from migrations that were alike."""
+"""Path estimates are derived from comparable earlier migrations."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ def ahead(stage: Stage, travel: MigrationOptions | None = None) -> PathEstimate:
     return estimate_path(stage.state, A, B, MEMORY, travel or MigrationOptions())
 
 
-def test_without_any_migration_the_bounds_are_wide_and_say_so() -> None:
+def test_path_estimate_without_history_uses_defaults() -> None:
     way = ahead(Stage())
 
     assert way.wire_bytes_per_s == DEFAULT_THROUGHPUT
@@ -33,7 +33,7 @@ def test_without_any_migration_the_bounds_are_wide_and_say_so() -> None:
     assert way.setup_s.likely > SETUP_S
 
 
-def test_the_wire_is_as_fast_as_it_was_between_these_two() -> None:
+def test_throughput_is_estimated_from_migrations_between_same_nodes() -> None:
     stage = Stage()
     completed(stage, 1, speed=100e6)
     completed(stage, 2, speed=120e6)
@@ -47,7 +47,7 @@ def test_the_wire_is_as_fast_as_it_was_between_these_two() -> None:
     assert way.switch_s.likely == pytest.approx(0.01)
 
 
-def test_other_nodes_tell_something_where_these_two_do_not() -> None:
+def test_throughput_estimate_falls_back_to_other_node_pairs() -> None:
     stage = Stage()
     completed(stage, 1, speed=200e6, target="c")
 
@@ -57,7 +57,7 @@ def test_other_nodes_tell_something_where_these_two_do_not() -> None:
     assert way.basis == "the last migration between other nodes"
 
 
-def test_a_limit_makes_the_speed_where_it_is_lower_than_the_wire() -> None:
+def test_rate_limit_below_link_speed_caps_throughput_estimate() -> None:
     stage = Stage()
     completed(stage, 1, speed=2e9)
 
@@ -67,7 +67,7 @@ def test_a_limit_makes_the_speed_where_it_is_lower_than_the_wire() -> None:
     assert way.basis == "the limit of 118 MB/s"
 
 
-def test_what_a_limit_held_down_says_nothing_of_the_wire_but_how_limits_are_used() -> None:
+def test_rate_limited_history_gives_only_lower_bound_on_link_speed() -> None:
     stage = Stage()
     completed(stage, 1, speed=0.95 * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT))
 
@@ -78,7 +78,7 @@ def test_what_a_limit_held_down_says_nothing_of_the_wire_but_how_limits_are_used
     assert held.wire_bytes_per_s.likely == pytest.approx(0.95 * LIMIT)
 
 
-def test_a_limit_above_the_wire_changes_nothing_that_is_likely() -> None:
+def test_rate_limit_above_link_speed_leaves_likely_throughput_unchanged() -> None:
     stage = Stage()
     completed(stage, 1, speed=50e6)
 
@@ -87,7 +87,7 @@ def test_a_limit_above_the_wire_changes_nothing_that_is_likely() -> None:
     assert way.wire_bytes_per_s.likely == pytest.approx(50e6)
 
 
-def test_compressed_migrations_are_held_against_compressed_ones() -> None:
+def test_compressed_and_uncompressed_history_are_kept_apart() -> None:
     stage = Stage()
     completed(stage, 1, speed=100e6)
     completed(stage, 2, speed=30e6, travel=MigrationOptions(compress=Compress.ZSTD))
@@ -97,7 +97,7 @@ def test_compressed_migrations_are_held_against_compressed_ones() -> None:
     assert packed.wire_bytes_per_s.likely == pytest.approx(30e6)
 
 
-def test_encrypted_migrations_and_others_say_nothing_of_each_other() -> None:
+def test_encrypted_and_unencrypted_history_are_kept_apart() -> None:
     stage = Stage()
     completed(stage, 1, speed=900e6)
     encrypted = MigrationOptions(encrypted=True)
@@ -110,7 +110,9 @@ def test_encrypted_migrations_and_others_say_nothing_of_each_other() -> None:
 
 
 @pytest.mark.parametrize("fields", [{"policy": "clark"}, {"ended_at": None}, {"rounds": ()}])
-def test_what_is_paced_or_not_over_or_empty_tells_nothing(fields: dict[str, Any]) -> None:
+def test_paced_unfinished_or_empty_migrations_are_excluded_from_history(
+    fields: dict[str, Any],
+) -> None:
     stage = Stage()
     policy = fields.pop("policy", None)
     completed(stage, 1, **fields)
@@ -121,7 +123,7 @@ def test_what_is_paced_or_not_over_or_empty_tells_nothing(fields: dict[str, Any]
     assert ahead(stage).wire_bytes_per_s == DEFAULT_THROUGHPUT
 
 
-def test_what_lies_around_is_as_long_as_it_was() -> None:
+def test_setup_time_comes_from_history_and_grows_with_memory() -> None:
     stage = Stage()
     completed(stage, 1)
 
@@ -132,7 +134,7 @@ def test_what_lies_around_is_as_long_as_it_was() -> None:
     assert twice.setup_s.likely > 3 * way.setup_s.likely, "more memory takes longer to make"
 
 
-def test_the_limit_of_the_network_that_comes_first_counts() -> None:
+def test_rate_limit_of_first_migration_network_caps_estimate() -> None:
     stage = Stage()
     stage.put(
         "network/migration",
@@ -148,7 +150,7 @@ def test_the_limit_of_the_network_that_comes_first_counts() -> None:
     assert ahead(stage).wire_bytes_per_s.most <= 52_000_000
 
 
-def test_the_first_round_of_the_last_migration_says_what_the_guest_writes_in_that_time() -> None:
+def test_first_round_of_last_migration_becomes_a_write_sample() -> None:
     stage = Stage()
     stage.vm()
     completed(stage, 1, predicted=PREDICTION)
@@ -161,14 +163,14 @@ def test_the_first_round_of_the_last_migration_says_what_the_guest_writes_in_tha
     assert previous_write_samples(stage.state, VmName("other")) == ()
 
 
-def test_marks_that_go_with_the_sending_say_only_what_the_windows_said() -> None:
+def test_first_round_is_no_write_sample_if_dirty_bits_clear_on_send() -> None:
     stage = Stage()
     completed(stage, 1, predicted=PREDICTION, travel=MigrationOptions(marking=Marking.SENT))
 
     assert previous_write_samples(stage.state, SQL) == WINDOWS
 
 
-def test_one_slow_migration_under_a_limit_is_held_against_those_that_used_it() -> None:
+def test_one_slow_rate_limited_migration_lowers_only_the_lower_bound() -> None:
     stage = Stage()
     for number, share in enumerate((0.99, 0.7, 0.98), start=1):
         completed(

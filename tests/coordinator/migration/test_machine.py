@@ -83,12 +83,12 @@ EVENTS: list[Event] = [
 ]
 
 
-def test_every_state_and_every_event_is_in_the_lists() -> None:
+def test_sample_lists_cover_every_state_and_event_type() -> None:
     assert {type(state) for state in STATES} == set(get_args(State))
     assert {type(event) for event in EVENTS} == set(get_args(Event))
 
 
-def test_every_event_in_every_state_keeps_the_rules() -> None:
+def test_invariants_hold_for_every_state_and_event() -> None:
     for state, event in itertools.product(STATES, EVENTS):
         check_step(state, event)
 
@@ -147,7 +147,7 @@ def test_a_migration_goes_through_its_steps_in_order() -> None:
         assert given == orders, event
 
 
-def test_after_an_abort_the_source_is_told_first() -> None:
+def test_abort_decision_is_sent_to_source_first() -> None:
     _, orders = step(Deciding(commit=False), DecisionWritten(Decision.ABORTED))
 
     assert orders[0] == SendDecision(True, Decision.ABORTED)
@@ -160,19 +160,19 @@ def test_a_target_that_does_not_reserve_in_time_ends_the_attempt() -> None:
     assert isinstance(orders[0], WriteAbort)
 
 
-def test_orders_that_a_broken_link_may_have_lost_are_given_again() -> None:
+def test_reserve_and_migrate_are_resent_on_reconnect() -> None:
     assert step(Reserving(10.0), PeerReconnected(False, None))[1] == (SendReserve(),)
     assert step(Transferring(), PeerReconnected(True, None))[1] == (SendMigrate(),)
 
 
-def test_a_source_that_has_begun_and_knows_nothing_any_more_ends_the_attempt() -> None:
+def test_attempt_aborts_if_source_reconnects_without_it_after_progress() -> None:
     after, orders = step(Transferring(has_progress=True), PeerReconnected(True, None))
 
     assert after == Deciding(commit=False)
     assert isinstance(orders[0], WriteAbort)
 
 
-def test_a_decision_is_told_again_to_whoever_has_not_ended() -> None:
+def test_decision_is_resent_to_peer_that_has_not_finished() -> None:
     state = Settled(Decision.ABORTED, source_ended=True)
 
     assert step(state, TimePassed(1.0))[1] == (SendDecision(False, Decision.ABORTED),)
@@ -196,7 +196,7 @@ COMMITS = {("consented", "prepared")}
 
 @pytest.mark.parametrize("source", SOURCE_WORDS)
 @pytest.mark.parametrize("target", TARGET_WORDS)
-def test_an_open_attempt_that_a_new_leader_finds_is_judged_once_both_were_heard(
+def test_new_leader_resolves_open_attempt_after_both_reports_or_timeout(
     source: str, target: str
 ) -> None:
     state: State = Reconciling(10.0)
@@ -217,7 +217,7 @@ def test_an_open_attempt_that_a_new_leader_finds_is_judged_once_both_were_heard(
         assert isinstance(orders[0], WriteAbort)
 
 
-def test_a_consent_that_is_told_again_counts_as_the_sources_word() -> None:
+def test_resent_commit_request_counts_as_source_report() -> None:
     state, orders = step(Reconciling(10.0), CommitRequested())
     assert orders == ()
 
@@ -225,6 +225,6 @@ def test_a_consent_that_is_told_again_counts_as_the_sources_word() -> None:
     assert orders == (WriteCommit(),)
 
 
-def test_steps_are_compared_by_their_place_and_not_by_their_letters() -> None:
+def test_steps_compare_by_sequence_not_by_name() -> None:
     assert has_reached(Step.STORAGE, Step.LAST_PAGES)
     assert not has_reached(Step.LAST_PAGES, Step.STORAGE)

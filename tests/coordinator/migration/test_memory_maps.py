@@ -77,7 +77,7 @@ def test_during_the_switchover_the_last_map_is_repeated():
     assert len(queries(world)) == 1
 
 
-def test_a_source_of_the_first_release_is_asked_once_and_named_as_the_cause():
+def test_source_without_map_support_is_asked_once_and_reported_unsupported():
     world = copying()
     world.ask(READ)
     (query,) = queries(world)
@@ -89,7 +89,7 @@ def test_a_source_of_the_first_release_is_asked_once_and_named_as_the_cause():
     assert len(queries(world)) == 1
 
 
-def test_a_silent_source_does_not_hold_the_request():
+def test_map_request_times_out_if_source_is_silent():
     world = copying()
     world.ask(READ)
     world.after(REPLY_TIMEOUT_S + 1)

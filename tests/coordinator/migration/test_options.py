@@ -1,4 +1,4 @@
-"""How pages travel where nobody or somebody says so, and at which rate."""
+"""Migration options: cluster defaults, overrides for one request, and rate limits."""
 
 from dataclasses import replace
 
@@ -39,14 +39,14 @@ def limited(stage: Stage, network: str, rate_bytes_per_s: int) -> None:
     stage.put(network_key(name), row.data())
 
 
-def test_a_cluster_that_was_never_told_moves_vms_as_protocol_travel_says() -> None:
+def test_unconfigured_cluster_uses_default_migration_options() -> None:
     stage = Stage()
 
     assert options.defaults(stage.state.cache) == DEFAULT_MIGRATION_OPTIONS
     assert options.slots_per_node(stage.state.cache) == 1
 
 
-def test_the_properties_of_the_cluster_are_its_defaults() -> None:
+def test_cluster_properties_set_default_migration_options() -> None:
     stage = Stage()
     settings = (
         *(("MigrationStreams", 4), ("MigrationCompression", "Auto")),
@@ -81,20 +81,18 @@ def test_the_properties_of_the_cluster_are_its_defaults() -> None:
         ("MigrationsPerNode", 2, "2012"),
     ],
 )
-def test_a_default_that_nobody_can_carry_out_is_refused(
-    name: str, value: int | str, words: str
-) -> None:
+def test_invalid_migration_property_is_refused(name: str, value: int | str, words: str) -> None:
     refusal = Stage().declined(Configure(ASKER, ((name, value),)))
 
     assert words in refusal.message
 
 
-def test_the_least_of_all_limits_counts_and_none_is_none() -> None:
+def test_lowest_limit_ignores_zero_as_unlimited() -> None:
     assert options.lowest_limit(0, 0) == options.lowest_limit() == 0
     assert options.lowest_limit(0, 5, 0, 3) == 3
 
 
-def test_a_migration_is_as_fast_as_both_its_nodes_allow() -> None:
+def test_migration_rate_is_lowest_of_own_source_and_target_limits() -> None:
     stage = Stage()
     stage.node("a", migration_rate_bytes_per_s=80 * MB)
     stage.node("b", migration_rate_bytes_per_s=50 * MB)
@@ -109,7 +107,7 @@ def test_a_migration_is_as_fast_as_both_its_nodes_allow() -> None:
     assert rate(0, NodeName("c")) == 0
 
 
-def test_where_several_may_go_at_once_each_has_its_share_and_the_limit_is_never_exceeded() -> None:
+def test_rate_limits_are_divided_among_migration_slots_with_a_floor() -> None:
     stage = with_places(Stage(), 3)
     stage.node("a", migration_rate_bytes_per_s=90 * MB)
     stage.node("b", migration_rate_bytes_per_s=2 * MB)
@@ -147,9 +145,7 @@ def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
         (("downtime_s", 9999.0), "0 to 3600"),
     ],
 )
-def test_a_choice_that_nobody_can_carry_out_is_refused_and_leaves_its_record(
-    choice: tuple[str, object], words: str
-) -> None:
+def test_invalid_option_is_refused_and_recorded(choice: tuple[str, object], words: str) -> None:
     stage = Stage()
     stage.vm()
 
@@ -162,7 +158,7 @@ def test_a_choice_that_nobody_can_carry_out_is_refused_and_leaves_its_record(
     assert (row.outcome, row.travel) == (Outcome.REFUSED, DEFAULT_MIGRATION_OPTIONS)
 
 
-def test_a_network_is_set_back_to_no_limit_by_nought() -> None:
+def test_zero_removes_network_rate_limit() -> None:
     stage = Stage()
     limited(stage, "csv", 5 * MB)
     limited(stage, "csv", 0)

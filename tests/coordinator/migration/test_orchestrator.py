@@ -50,7 +50,7 @@ MIGRATION = NetworkName("migration")
 
 
 class Led:
-    """One attempt of sql01 from a to b, led on a stage."""
+    """An orchestrator on a stage, with one attempt to migrate sql01 from a to b."""
 
     def __init__(self) -> None:
         self.stage = Stage()
@@ -91,7 +91,7 @@ class Led:
         return self.conductor.attempts[FIRST].state
 
 
-def test_the_target_is_asked_first_and_the_source_once_that_one_has_reserved() -> None:
+def test_migrate_is_sent_to_source_only_after_target_has_reserved() -> None:
     led = Led().opened()
     (reserve,) = led.orders()
     assert isinstance(reserve, Reserve)
@@ -105,7 +105,7 @@ def test_the_target_is_asked_first_and_the_source_once_that_one_has_reserved() -
     assert migrate.token == reserve.token
 
 
-def test_the_source_is_told_how_pages_travel_and_how_fast_on_which_network() -> None:
+def test_migrate_order_carries_options_and_network_rates() -> None:
     led = Led()
     travel, rates = MigrationOptions(streams=2, rate_bytes_per_s=10**8), ((MIGRATION, 10**7),)
     led.row = led.stage.attempt(travel=travel, rates=rates)
@@ -122,7 +122,7 @@ def test_the_source_is_told_how_pages_travel_and_how_fast_on_which_network() -> 
 
 
 @pytest.mark.parametrize("stranger", ["c", "a2", "b2"])
-def test_words_of_lives_that_take_no_part_change_nothing(stranger: str) -> None:
+def test_messages_from_non_participants_are_ignored(stranger: str) -> None:
     led = Led().travelling()
     node, number = stranger[0], int(stranger[1:] or 1)
     if number > 1:
@@ -135,7 +135,7 @@ def test_words_of_lives_that_take_no_part_change_nothing(stranger: str) -> None:
     assert (led.state, led.plans(), led.orders()) == (Transferring(), [], [])
 
 
-def test_a_consent_of_the_source_for_the_attempts_epoch_is_committed_and_no_other() -> None:
+def test_commit_request_is_accepted_only_from_source_at_attempt_epoch() -> None:
     led = Led().travelling()
     led.consents("b")
     led.consents("a", epoch=2)
@@ -147,7 +147,7 @@ def test_a_consent_of_the_source_for_the_attempts_epoch_is_committed_and_no_othe
 
 
 @pytest.mark.parametrize("plan", [Commit(FIRST), Abort(FIRST, "the link broke")])
-def test_it_is_awaited_from_the_stop_decision_until_the_decision_is_told(plan: Plan) -> None:
+def test_switchover_lasts_from_stop_decision_until_decision_is_written(plan: Plan) -> None:
     led = Led().travelling()
     for step in (Step.FIRST_ROUND, Step.ROUND, Step.STOP_DECISION):
         assert not led.conductor.is_in_switchover
@@ -162,7 +162,7 @@ def test_it_is_awaited_from_the_stop_decision_until_the_decision_is_told(plan: P
     assert not led.conductor.is_in_switchover
 
 
-def test_the_record_keeps_what_the_source_tells_on_the_way() -> None:
+def test_progress_messages_update_measurements_without_duplicates() -> None:
     led = Led().travelling()
     progress = Progress(*led.head("a"), FIRST, Step.ROUND, MIGRATION, 1000, 500, ROUND)
     led.says("a", progress)
@@ -177,7 +177,7 @@ def test_the_record_keeps_what_the_source_tells_on_the_way() -> None:
     assert led.desk.actions.count(PublishProgress(FIRST)) == 2
 
 
-def test_last_pages_that_travel_beside_the_commit_do_not_lead_back_behind_it() -> None:
+def test_last_pages_progress_after_commit_request_does_not_rewind_step() -> None:
     led = Led().travelling()
     led.consents()
 
@@ -188,7 +188,7 @@ def test_last_pages_that_travel_beside_the_commit_do_not_lead_back_behind_it() -
     assert steps[-2:] == [Step.COMMIT.value, Step.LAST_PAGES.value]
 
 
-def test_an_end_that_gives_up_or_leaves_the_view_aborts_the_attempt() -> None:
+def test_attempt_aborts_when_target_gives_up_or_leaves_view() -> None:
     led = Led().travelling()
     head = led.head("b")
     led.says("b", AttemptAbandoned(*head, FIRST, SQL, Epoch(1), False, Step.ROUND, "no memory"))
@@ -242,7 +242,7 @@ def test_vm_that_arrived_since_the_last_report_stays_online_after_an_abort():
     assert not source.is_online(SQL, Epoch(3))
 
 
-def test_both_are_told_what_was_written_until_both_have_ended() -> None:
+def test_decision_is_resent_until_both_peers_have_ended() -> None:
     led = Led().travelling()
     led.stage.write(Abort(FIRST, "the link broke"))
     led.conductor.on_decided(FIRST)
@@ -266,7 +266,7 @@ def test_both_are_told_what_was_written_until_both_have_ended() -> None:
     assert close.measurements.parts == (part,)
 
 
-def test_the_source_tells_the_rest_of_the_record_once_no_guest_waits() -> None:
+def test_ended_message_from_source_completes_the_record() -> None:
     led = Led().travelling()
     led.stage.write(Commit(FIRST))
     led.conductor.on_decided(FIRST)
@@ -283,7 +283,7 @@ def test_the_source_tells_the_rest_of_the_record_once_no_guest_waits() -> None:
     assert (dict(row.parts), row.waited_s) == ({"pause": 0.001, "commit": 0.003}, 0.5)
 
 
-def test_what_is_known_of_one_that_goes_on_after_its_commit_is_written_at_the_next_tick() -> None:
+def test_postcopy_measurements_are_saved_once_at_next_tick() -> None:
     led = Led().travelling()
     led.stage.write(Commit(FIRST))
     led.conductor.on_decided(FIRST)
@@ -300,7 +300,7 @@ def test_what_is_known_of_one_that_goes_on_after_its_commit_is_written_at_the_ne
     assert led.plans() == [], "once, until there is more to keep"
 
 
-def test_an_end_that_is_out_of_the_view_has_ended() -> None:
+def test_peer_removed_from_view_counts_as_ended() -> None:
     led = Led().travelling()
     led.stage.view("a", "c", number=2)
     led.stage.write(Abort(FIRST, "node b left"))
@@ -338,7 +338,7 @@ def test_a_target_that_does_not_reserve_in_time_ends_the_attempt() -> None:
     assert [type(plan) for plan in led.plans()] == [Abort]
 
 
-def test_a_new_leader_hears_both_ends_of_an_open_attempt_before_it_goes_on() -> None:
+def test_new_leader_resumes_open_attempt_after_both_peers_report() -> None:
     led = Led()
     led.conductor.resume_all()
     assert type(led.conductor.attempts[FIRST].state) is Reconciling
@@ -351,7 +351,7 @@ def test_a_new_leader_hears_both_ends_of_an_open_attempt_before_it_goes_on() -> 
     assert led.plans() == []
 
 
-def test_a_new_leader_tells_what_an_earlier_one_has_decided() -> None:
+def test_new_leader_resends_stored_decision() -> None:
     led = Led()
     led.stage.attempt(decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
     led.conductor.resume_all()
@@ -377,7 +377,7 @@ def test_an_attempt_that_is_closed_is_forgotten() -> None:
 
 
 def with_own_disk(led: Led) -> Led:
-    """The VM's files are on a disk that its group has, and that node a has online."""
+    """Put the VM's files on a disk of its own group, online on node a."""
     disk, volume = DiskId("6001"), VolumeName("Cluster Disk 1")
     home = replace(led.stage.state.cache.vms[SQL].spec, home=volume)
     led.stage.put(vm_key(SQL), replace(led.stage.state.cache.vms[SQL], spec=home).data())
@@ -391,7 +391,7 @@ def at(led: Led, node: str, step: Step) -> None:
     led.says(node, progress)
 
 
-def test_the_disk_of_the_group_moves_once_the_guest_stands_still_and_no_sooner() -> None:
+def test_group_disk_is_handed_over_at_storage_step_and_not_before() -> None:
     led = with_own_disk(Led()).travelling()
     at(led, "a", Step.LAST_PAGES)
     assert led.plans() == []
@@ -399,13 +399,13 @@ def test_the_disk_of_the_group_moves_once_the_guest_stands_still_and_no_sooner()
     assert led.plans() == [HandOverDisks(FIRST)]
 
 
-def test_what_the_disk_of_a_vm_needs_is_nothing_to_a_vm_on_a_shared_volume() -> None:
+def test_vm_without_group_disk_needs_no_disk_handover() -> None:
     led = Led().travelling()
     at(led, "a", Step.STORAGE)
     assert led.plans() == []
 
 
-def test_a_hand_over_that_was_not_possible_is_tried_again_until_the_attempt_ends() -> None:
+def test_disk_handover_is_retried_until_attempt_ends() -> None:
     led = with_own_disk(Led()).travelling()
     at(led, "a", Step.STORAGE)
     led.plans()
@@ -419,7 +419,7 @@ def test_a_hand_over_that_was_not_possible_is_tried_again_until_the_attempt_ends
     assert [type(plan) for plan in led.plans()] == [Abort]
 
 
-def test_a_new_leader_hands_over_what_the_source_waits_for() -> None:
+def test_new_leader_resumes_pending_disk_handover() -> None:
     led = with_own_disk(Led())
     led.conductor.resume_all()
     for node, is_source in (("a", True), ("b", False)):

@@ -1,4 +1,4 @@
-"""Migrations through the one door: how each attempt ends, and where the guest is then."""
+"""Migrations through the core: each outcome, and where the guest runs afterwards."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.ground import MOVE, SQL, A
 
 
-def test_reserve_names_the_source_and_the_token_that_the_source_will_show() -> None:
+def test_reserve_order_carries_source_and_token() -> None:
     world = with_vm(formed())
     world.ask(MOVE)
     (reserve,) = [action.message for action in world.sent(Reserve)]
@@ -22,7 +22,7 @@ def test_reserve_names_the_source_and_the_token_that_the_source_will_show() -> N
     assert not any(isinstance(action.message, CommitRequest) for action in world.sent(Reserve))
 
 
-def test_the_commit_is_on_its_way_in_the_same_turn_as_the_consent() -> None:
+def test_commit_request_triggers_transaction_before_any_message() -> None:
     world = with_vm(formed(a={"consents": False}))
     world.ask(MOVE)
     world.after(1)
@@ -41,7 +41,7 @@ def test_the_commit_is_on_its_way_in_the_same_turn_as_the_consent() -> None:
     assert not any(isinstance(action, Send) for action in actions), "nobody is told before"
 
 
-def test_the_record_has_every_field_of_the_contract() -> None:
+def test_completed_record_has_outcome_rounds_and_blackout_parts() -> None:
     world = with_vm(formed())
     world.ask(MOVE)
     world.after(1)
@@ -95,7 +95,7 @@ def test_a_cancelled_migration_says_so_and_cannot_be_cancelled_twice() -> None:
     assert unknown.status == 404
 
 
-def test_a_consent_that_comes_after_the_abort_was_written_changes_nothing() -> None:
+def test_commit_request_after_abort_is_ignored() -> None:
     world = with_vm(formed(a={"consents": False}))
     world.ask(MOVE)
     world["a"].ends = False

@@ -1,4 +1,4 @@
-"""What was foretold beside what came, and the sentence that explains the difference."""
+"""Predicted against actual migration figures, and the explanation of the difference."""
 
 import json
 from dataclasses import replace
@@ -32,7 +32,7 @@ def row(**fields: Any) -> AttemptRow:
     return replace(done, **{"predicted": PREDICTION, **facts, **fields})
 
 
-def test_a_record_shows_what_was_foretold_with_its_bounds_and_its_curve() -> None:
+def test_record_shows_prediction_with_bounds_and_dirtying_curve() -> None:
     told = predicted_data(row())
 
     assert told is not None
@@ -42,7 +42,7 @@ def test_a_record_shows_what_was_foretold_with_its_bounds_and_its_curve() -> Non
     assert told["basis"] == "the last migration"
 
 
-def test_what_was_not_foretold_is_null() -> None:
+def test_record_without_prediction_has_null_prediction_and_explanation() -> None:
     assert predicted_data(row(predicted=None)) is None
     assert explained_data(row(predicted=None)) is None
 
@@ -50,12 +50,12 @@ def test_what_was_not_foretold_is_null() -> None:
 @pytest.mark.parametrize(
     "fields", [{"ended_at": None}, {"outcome": Outcome.FAILED}], ids=["open", "failed"]
 )
-def test_only_what_has_come_to_its_end_is_explained(fields: dict[str, Any]) -> None:
+def test_only_completed_migration_is_explained(fields: dict[str, Any]) -> None:
     assert explained_data(row(**fields)) is None
     assert predicted_data(row(**fields)) is not None
 
 
-def test_what_came_as_foretold_needs_no_explanation() -> None:
+def test_result_within_bounds_is_reported_as_predicted() -> None:
     found = explained_data(row())
 
     assert found is not None
@@ -64,7 +64,7 @@ def test_what_came_as_foretold_needs_no_explanation() -> None:
     assert found["errors"]["total_s"] == pytest.approx(-0.1 / 1.5)
 
 
-def test_a_slower_wire_and_a_busier_guest_explain_a_longer_migration() -> None:
+def test_lower_throughput_and_more_dirtying_explain_longer_migration() -> None:
     slow = (
         RoundRecord(0, 17_000, 0, 70_000_000, 1.4, 3000, cpu_s=1.4),
         RoundRecord(1, 3000, 0, 12_000_000, 0.3, 0),
@@ -83,7 +83,7 @@ def test_a_slower_wire_and_a_busier_guest_explain_a_longer_migration() -> None:
     )
 
 
-def test_pages_that_were_reckoned_to_be_there_and_were_not_are_named() -> None:
+def test_explanation_names_more_bytes_sent_than_predicted() -> None:
     known = Savings(Spread(0.5, 0.4, 0.6), None, NOTHING_LESS, NONE)
     foretold = replace(PREDICTION, way=replace(PREDICTION.way, savings=known))
 
@@ -94,7 +94,7 @@ def test_pages_that_were_reckoned_to_be_there_and_were_not_are_named() -> None:
     assert "sent 201% of the predicted bytes" in found["sentence"]
 
 
-def test_a_round_of_pages_that_the_target_had_says_nothing_of_the_wire() -> None:
+def test_round_of_cached_pages_does_not_affect_goodput_ratio() -> None:
     kept = RoundRecord(0, 17_000, 0, 1_000_000, 0.7, 1000, kept_pages=16_900)
 
     found = explained_data(row(rounds=(kept,)))
@@ -126,7 +126,7 @@ def test_error_without_a_large_cause_says_so() -> None:
     assert found["sentence"].endswith("-28% against the prediction: no single cause stands out.")
 
 
-def test_waiting_and_verifying_are_not_held_against_the_forecast() -> None:
+def test_queue_wait_and_verify_times_do_not_count_as_prediction_error() -> None:
     plain, waited = explained_data(row()), row(ended_at=102.4, queued_s=6.0, waited_s=3.0)
     verified = replace(waited, ended_at=103.4, parts=(*waited.parts, ("verify", 1.0)))
 
@@ -148,13 +148,13 @@ def test_waiting_and_verifying_are_not_held_against_the_forecast() -> None:
         ),
     ],
 )
-def test_a_prediction_survives_the_store(savings: Savings | None) -> None:
+def test_prediction_round_trips_through_json(savings: Savings | None) -> None:
     told = replace(PREDICTION, way=replace(PREDICTION.way, savings=savings))
     assert Prediction.read(told.data()) == told
     assert Prediction.read(json.loads(json.dumps(told.data()))) == told
 
 
-def test_a_prediction_of_before_savings_were_known_can_be_read() -> None:
+def test_prediction_without_savings_field_can_be_read() -> None:
     data = PREDICTION.data()
     del data["way"]["savings"]
 

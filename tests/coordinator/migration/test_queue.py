@@ -1,4 +1,4 @@
-"""In which order migrations begin that wait, and what they keep from those behind them."""
+"""The order of queued migrations, and the slots that they reserve against later ones."""
 
 from coordinator.migration import queue
 from coordinator.requests import Declined
@@ -27,7 +27,7 @@ def waits(
     return row
 
 
-def test_the_higher_priority_goes_first_then_who_asked_first() -> None:
+def test_queue_is_ordered_by_priority_then_arrival() -> None:
     stage = Stage()
     for number, priority in enumerate((Priority.LOW, Priority.HIGH, Priority.HIGH), start=1):
         waits(stage, number, SQL, B, priority)
@@ -48,7 +48,7 @@ def busy() -> Stage:
     return stage
 
 
-def test_who_waits_for_one_node_keeps_both_from_those_behind_it() -> None:
+def test_queued_migration_reserves_slots_on_both_its_nodes() -> None:
     stage = busy()
     waits(stage, 8, WEB, B, Priority.HIGH)
     waits(stage, 9, MAIL, C, Priority.LOW)
@@ -65,7 +65,7 @@ def test_who_waits_for_one_node_keeps_both_from_those_behind_it() -> None:
     assert (second.code, "ahead in the queue" in second.message) == ("node-busy", True)
 
 
-def test_who_needs_neither_of_its_nodes_goes_past_one_that_waits() -> None:
+def test_migration_on_other_nodes_overtakes_blocked_one() -> None:
     stage = Stage("abcdef")
     stage.vm()
     stage.vm(WEB, owner="c")
@@ -82,7 +82,7 @@ def test_who_needs_neither_of_its_nodes_goes_past_one_that_waits() -> None:
     assert second[1] == "e"
 
 
-def test_who_waits_for_something_else_keeps_nothing() -> None:
+def test_migration_not_blocked_by_busy_node_reserves_no_slots() -> None:
     stage = busy()
     stage.agent("c").vms.clear()
     waits(stage, 8, WEB, D, Priority.HIGH)
@@ -90,7 +90,7 @@ def test_who_waits_for_something_else_keeps_nothing() -> None:
     assert queue.reserved_slots(stage.state, queue.in_order(stage.state.cache)) == {}
 
 
-def test_its_record_says_since_when_it_waits_and_from_where_it_would_go() -> None:
+def test_queued_record_shows_wait_time_source_and_target() -> None:
     stage = busy()
     row = waits(stage, 8, WEB, B, Priority.HIGH)
 

@@ -1,4 +1,4 @@
-"""Limits of nodes and networks, as operators set them."""
+"""Setting migration rate limits on nodes and networks."""
 
 import pytest
 
@@ -13,7 +13,7 @@ ASKER = RequestId(1)
 CSV = NetworkName("csv")
 
 
-def test_a_node_is_limited_and_freed_again() -> None:
+def test_node_rate_limit_can_be_set_and_removed() -> None:
     stage = Stage()
 
     write_set = stage.write(SetLimit(ASKER, A, 118_000_000))
@@ -28,11 +28,13 @@ def test_a_node_is_limited_and_freed_again() -> None:
 @pytest.mark.parametrize(
     ("node", "rate", "code"), [("x", 10**6, "unknown-node"), ("a", 5, "bad-rate")]
 )
-def test_what_cannot_be_limited_is_refused(node: str, rate: int, code: str) -> None:
+def test_rate_limit_with_unknown_node_or_invalid_rate_is_refused(
+    node: str, rate: int, code: str
+) -> None:
     assert Stage().declined(SetLimit(ASKER, NodeName(node), rate)).code == code
 
 
-def test_a_network_is_limited_without_its_role_and_metric_being_touched() -> None:
+def test_network_rate_limit_is_independent_of_role_and_metric() -> None:
     stage = Stage()
     wanted = SetNetwork(CSV, migration_rate_bytes_per_s=10**7)
 

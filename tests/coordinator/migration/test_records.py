@@ -21,7 +21,7 @@ CONTRACT = {
 }  # fmt: skip
 
 
-def test_a_record_has_the_fields_of_the_contract() -> None:
+def test_record_has_the_public_fields() -> None:
     record = attempt_record(ATTEMPT)
 
     assert record.keys() >= CONTRACT
@@ -40,7 +40,7 @@ def test_a_record_has_the_fields_of_the_contract() -> None:
     assert record["blackout_s"] == 0.25
 
 
-def test_the_rate_of_a_record_is_the_least_limit_also_of_the_network_it_took() -> None:
+def test_recorded_rate_is_lowest_of_own_limit_and_network_limit() -> None:
     row = replace(ATTEMPT, rates=((NetworkName("lan"), 5_000_000), (NetworkName("other"), 1)))
 
     def rate(row: AttemptRow) -> int:
@@ -52,7 +52,7 @@ def test_the_rate_of_a_record_is_the_least_limit_also_of_the_network_it_took() -
     assert rate(replace(row, travel=DEFAULT_MIGRATION_OPTIONS, rates=())) == 0
 
 
-def test_what_is_not_known_yet_is_none() -> None:
+def test_unknown_record_values_are_none() -> None:
     record = attempt_record(replace(ATTEMPT, ended_at=None, outcome=None, parts=()))
 
     assert record["total_s"] is record["outcome"] is record["blackout_s"] is None
@@ -60,7 +60,7 @@ def test_what_is_not_known_yet_is_none() -> None:
     assert only_targets["blackout_s"] is None, "its source was lost before it told its parts"
 
 
-def test_parts_stand_in_their_order_and_count_once() -> None:
+def test_merged_blackout_parts_are_ordered_and_deduplicated() -> None:
     first = merge_parts((), [BlackoutPart("resume", 3.0), BlackoutPart("pause", 1.0)])
     again = merge_parts(
         first, [BlackoutPart("pause", 1.0), BlackoutPart("commit", 2.0), BlackoutPart("else", 9.0)]
@@ -69,7 +69,7 @@ def test_parts_stand_in_their_order_and_count_once() -> None:
     assert [name for name, _ in again] == ["pause", "commit", "resume", "else"]
 
 
-def test_a_round_that_is_told_again_takes_the_place_of_the_first_telling() -> None:
+def test_repeated_round_report_replaces_earlier_one() -> None:
     one, two = RoundRecord(0, 5, 0, 5, 1.0, 2), RoundRecord(1, 2, 0, 2, 1.0, 0)
     rounds = merge_rounds(merge_rounds((), [two, one]), [replace(two, pages=3)])
 

@@ -1,4 +1,4 @@
-"""What is reckoned not to travel is what did not travel of the same VM before."""
+"""Savings from cached images, deltas and compression are estimated from the VM's history."""
 
 from dataclasses import replace
 
@@ -23,7 +23,7 @@ PACKED = MigrationOptions(compress=Compress.ZSTD)
 
 
 def stage_with_vm(*, image_bytes: int = 64 << 20) -> Stage:
-    """On `a`; `b` keeps an image of it."""
+    """Return a stage with a VM on `a` and a cached memory image of it on `b`."""
     stage = Stage()
     stage.vm()
     agent = stage.state.agents.by_node(B)
@@ -48,7 +48,7 @@ def known(stage: Stage, travel: MigrationOptions) -> Savings:
 def rounds(
     first_share: float = 1.0, later_share: float = 1.0, kept: float = 0.0, seconds: float = 0.5
 ) -> tuple[RoundRecord, ...]:
-    """Of all pages and then of some; `first_share` is of those that the target has not."""
+    """Return a full and a partial round; `first_share` applies to the uncached pages."""
     left = round(PAGES * (1 - kept))
     wire_bytes = round(left * PAGE_BYTES * first_share)
     later_bytes = round(1000 * PAGE_BYTES * later_share)
@@ -58,20 +58,20 @@ def rounds(
     )
 
 
-def test_where_every_page_travels_nothing_is_saved() -> None:
+def test_default_options_estimate_no_savings() -> None:
     assert ahead(stage_with_vm(), MigrationOptions()) is None
 
 
-def test_a_target_without_an_image_of_that_size_has_none_of_the_pages() -> None:
+def test_no_savings_without_cached_image_of_matching_size() -> None:
     for image_bytes in (0, 32 << 20):
         assert ahead(stage_with_vm(image_bytes=image_bytes), KEPT) is None
 
 
-def test_what_an_image_saves_is_anything_before_it_was_seen_once() -> None:
+def test_cached_share_uses_default_without_history() -> None:
     assert known(stage_with_vm(), KEPT).kept_share == DEFAULT_CACHED_SHARE
 
 
-def test_what_an_image_saves_is_what_it_saved_and_may_be_nothing() -> None:
+def test_cached_share_follows_history_with_zero_lower_bound() -> None:
     stage = stage_with_vm()
     for number, share in enumerate((0.8, 0.9, 0.95), 1):
         completed(stage, number, travel=KEPT, rounds=rounds(kept=share))
@@ -83,14 +83,14 @@ def test_what_an_image_saves_is_what_it_saved_and_may_be_nothing() -> None:
     assert 0.95 < found.most <= 1.0
 
 
-def test_a_migration_to_a_node_without_an_image_says_nothing_of_images() -> None:
+def test_migration_without_cached_image_does_not_affect_cached_share() -> None:
     stage = stage_with_vm()
     completed(stage, 1, travel=KEPT, rounds=rounds())
 
     assert known(stage, KEPT).kept_share == DEFAULT_CACHED_SHARE
 
 
-def test_deltas_are_as_small_as_they_were_and_may_be_no_use() -> None:
+def test_delta_share_follows_history_with_upper_bound_of_one() -> None:
     stage = stage_with_vm()
     assert known(stage, DELTA).delta_share == DEFAULT_DELTA_SHARE
 
@@ -103,7 +103,7 @@ def test_deltas_are_as_small_as_they_were_and_may_be_no_use() -> None:
     assert found.most == 1.0
 
 
-def test_deltas_of_packed_pages_are_told_beside_what_packing_leaves() -> None:
+def test_delta_share_is_relative_to_compressed_size() -> None:
     stage, both = stage_with_vm(), replace(PACKED, delta_bytes=64 << 20)
     completed(stage, 1, travel=both, rounds=rounds(0.4, 0.1))
 
@@ -114,7 +114,7 @@ def test_deltas_of_packed_pages_are_told_beside_what_packing_leaves() -> None:
     assert found.delta_share.likely == pytest.approx(0.25, abs=0.001)
 
 
-def test_packing_is_held_against_the_same_packing_only() -> None:
+def test_compression_share_uses_only_history_with_same_mode_and_level() -> None:
     stage = stage_with_vm()
     completed(stage, 1, travel=PACKED, rounds=rounds(0.4))
 
@@ -126,7 +126,7 @@ def test_packing_is_held_against_the_same_packing_only() -> None:
     assert known(stage, MigrationOptions(compress=Compress.AUTO)).packed_share is None
 
 
-def test_whether_packing_pays_is_held_against_a_like_rate() -> None:
+def test_auto_compression_share_uses_only_history_with_similar_rate() -> None:
     stage, auto = (
         stage_with_vm(),
         MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=100_000_000),
@@ -138,7 +138,7 @@ def test_whether_packing_pays_is_held_against_a_like_rate() -> None:
     assert known(stage, replace(auto, rate_bytes_per_s=0)).packed_share is None
 
 
-def test_another_vm_says_nothing_of_this_one() -> None:
+def test_history_of_other_vms_is_ignored() -> None:
     stage = stage_with_vm()
     completed(stage, 1, travel=DELTA, rounds=rounds(later_share=0.1))
     stage.put("attempt/000000001", {**_data(stage), "vm": VmName("other")})
@@ -151,7 +151,7 @@ def _data(stage: Stage) -> dict[str, object]:
     return row.data()
 
 
-def test_pages_that_need_not_travel_take_the_time_that_they_took() -> None:
+def test_cost_per_cached_page_comes_from_history() -> None:
     stage = stage_with_vm()
     assert known(stage, KEPT).page_s == DEFAULT_PAGE_COST_S
 
@@ -160,7 +160,7 @@ def test_pages_that_need_not_travel_take_the_time_that_they_took() -> None:
     assert known(stage, KEPT).page_s.likely == pytest.approx(2e-6, rel=0.01)
 
 
-def test_a_limit_that_made_pages_wait_says_nothing_of_their_own_time() -> None:
+def test_rate_limited_history_does_not_affect_page_cost() -> None:
     stage, held = stage_with_vm(), replace(KEPT, rate_bytes_per_s=1_000_000)
     completed(stage, 1, travel=held, rounds=rounds(kept=0.99, seconds=0.7))
 

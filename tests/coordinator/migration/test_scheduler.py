@@ -1,4 +1,4 @@
-"""Migrations that wait begin when there is a place, by themselves and whoever leads."""
+"""Queued migrations start automatically when a slot is free, even after a leader change."""
 
 from dataclasses import replace
 from typing import Any
@@ -38,7 +38,7 @@ HIGH, MEDIUM, LOW = Priority
 
 
 def busy(names: str = "abc") -> World:
-    """sql01 is on its way from a to b and does not get further."""
+    """Return a world in which the migration of sql01 from a to b is stalled."""
     world = with_vm(with_vm(formed(names, a={"copies": False})), "web01", "c")
     assert world.ask(MOVE) == Accepted({"attempt": 1})
     return world
@@ -60,7 +60,7 @@ def attempts_of(world: World, node: str) -> list[tuple[type, int]]:
     return [(type(order), order.attempt) for order in heard if isinstance(order, kinds)]
 
 
-def test_without_a_priority_a_busy_node_is_a_refusal_as_in_2008_r2() -> None:
+def test_migration_without_priority_is_refused_if_node_is_busy() -> None:
     world = busy()
 
     refused = ask(world, priority=None)
@@ -70,7 +70,7 @@ def test_without_a_priority_a_busy_node_is_a_refusal_as_in_2008_r2() -> None:
     assert world.core.snapshot().attempts[-1]["outcome"] == "refused"
 
 
-def test_with_one_it_waits_says_for_what_and_begins_when_the_node_is_free() -> None:
+def test_migration_with_priority_is_queued_and_starts_when_node_is_free() -> None:
     world = busy()
     assert ask(world) == Accepted({"attempt": 2})
 
@@ -91,7 +91,7 @@ def test_with_one_it_waits_says_for_what_and_begins_when_the_node_is_free() -> N
     assert world.store.range("queued/") == ()
 
 
-def test_one_that_waits_may_be_cancelled_and_nobody_is_told() -> None:
+def test_cancelling_queued_migration_sends_no_orders() -> None:
     world = busy()
     ask(world)
     told = attempts_of(world, "b")
@@ -106,7 +106,7 @@ def test_one_that_waits_may_be_cancelled_and_nobody_is_told() -> None:
     assert again.code == "attempt-decided"
 
 
-def test_it_waits_on_under_the_next_coordinator() -> None:
+def test_queued_migration_survives_leader_change() -> None:
     world = busy()
     ask(world)
 
@@ -121,7 +121,7 @@ def test_it_waits_on_under_the_next_coordinator() -> None:
     assert shown(heir, 2)["outcome"] == "completed"
 
 
-def test_a_vm_waits_once_and_what_waiting_does_not_cure_is_refused_at_once() -> None:
+def test_duplicate_or_invalid_request_is_refused_instead_of_queued() -> None:
     world = busy()
     ask(world)
 
@@ -134,7 +134,7 @@ def test_a_vm_waits_once_and_what_waiting_does_not_cure_is_refused_at_once() -> 
     assert len(world.store.range("queued/")) == 1
 
 
-def test_of_two_that_wait_for_one_node_the_higher_priority_goes_first() -> None:
+def test_higher_priority_migration_starts_first() -> None:
     world = with_vm(busy("abcd"), "mail01", "d")
     ask(world, WEB, priority=LOW)
     ask(world, Vm("mail01"), priority=HIGH)
@@ -146,7 +146,7 @@ def test_of_two_that_wait_for_one_node_the_higher_priority_goes_first() -> None:
     assert begun == [1, 3, 2]
 
 
-def test_one_that_could_begin_does_not_overtake_a_higher_one_that_waits_for_its_node() -> None:
+def test_lower_priority_migration_cannot_take_slot_reserved_by_higher() -> None:
     world = with_vm(busy("abcd"), "mail01", "d")
     ask(world, WEB, B, HIGH)
 
@@ -165,7 +165,7 @@ def test_one_that_could_begin_does_not_overtake_a_higher_one_that_waits_for_its_
         (PauseNode(B, False), "Paused"),
     ],
 )
-def test_what_became_impossible_is_refused_when_its_turn_comes(spoil: Any, words: str) -> None:
+def test_queued_migration_that_became_invalid_is_refused_on_dequeue(spoil: Any, words: str) -> None:
     world = busy()
     ask(world)
     world.ask(spoil)
@@ -178,7 +178,7 @@ def test_what_became_impossible_is_refused_when_its_turn_comes(spoil: Any, words
     assert record["ended_at"] is not None
 
 
-def test_what_is_gone_from_the_queue_does_not_begin() -> None:
+def test_start_queued_ignores_missing_or_blocked_entry() -> None:
     world = busy()
     assert StartQueued(AttemptId(9)).prepare(world.core._context.state) is None
     ask(world)
@@ -189,7 +189,7 @@ def test_what_is_gone_from_the_queue_does_not_begin() -> None:
 
 
 def at_once(places: int) -> World:
-    """Node a has three VMs and copies nothing."""
+    """Return a cluster with `places` slots per node; a has three VMs and never copies."""
     world = World("abcd")
     world["a"].copies = False
     world.all_hear_all()
@@ -204,7 +204,7 @@ def at_once(places: int) -> World:
     return world
 
 
-def test_with_two_places_a_node_takes_part_in_two_and_queues_a_third() -> None:
+def test_node_with_two_slots_runs_two_migrations_and_queues_third() -> None:
     world = at_once(2)
     asked = [
         world.ask(MigrateVm(Vm(f"vm{n}"), to, "2008r2", Verify.OFF))
@@ -221,7 +221,7 @@ def test_with_two_places_a_node_takes_part_in_two_and_queues_a_third() -> None:
     assert all(row.decision is Decision.OPEN for row in open_rows)
 
 
-def test_a_drain_uses_the_places_that_there_are() -> None:
+def test_drain_fills_all_migration_slots() -> None:
     world = at_once(2)
     world.ask(SetProperty("MigrationStreams", 3))
 
@@ -233,7 +233,7 @@ def test_a_drain_uses_the_places_that_there_are() -> None:
     assert {row.travel for row in under_way} == {MigrationOptions(streams=3)}
 
 
-def test_an_attempt_that_waited_is_what_was_asked_for() -> None:
+def test_dequeued_attempt_keeps_requested_options() -> None:
     world = busy()
     ask(world, priority=HIGH)
     queued = world.core._context.state.cache.queued[AttemptId(2)]

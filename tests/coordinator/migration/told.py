@@ -1,4 +1,4 @@
-"""Answers of nodes that watched a guest, and rows of migrations that are over."""
+"""Sample forecasts from agents, and rows of completed migrations."""
 
 from dataclasses import replace
 from typing import Any
@@ -38,7 +38,7 @@ PREDICTION = Prediction(FORECAST, WAY, WINDOWS, 0.0, 1.0)
 
 
 def answer(order: SampleWrites, **fields: Any) -> WritesForecast:
-    """What the node would say to that order."""
+    """Return the forecast that a node would send in reply to `order`."""
     names = order.policies or ("2008r2", "clark")
     told = WritesForecast(
         order.cluster,
@@ -55,7 +55,7 @@ def answer(order: SampleWrites, **fields: Any) -> WritesForecast:
 
 
 def completed(stage: Stage, number: int, speed: float = 100e6, **fields: Any) -> None:
-    """A migration of 64 MiB at `speed` bytes/s that is over: rounds of 64 and 4 MiB, 1 MiB last."""
+    """Add a completed migration at `speed` bytes/s, with rounds of 64, 4 and 1 MiB."""
     sizes = (64 << 20, 4 << 20, 1 << 20)
     rounds = tuple(
         RoundRecord(nth, size // 4096, 0, size, size / speed, 100) for nth, size in enumerate(sizes)

@@ -1,4 +1,4 @@
-"""What one cluster has no other of the same coordinator takes."""
+"""Clusters under one coordinator never share a name, node, disk or VM address."""
 
 from dataclasses import replace
 
@@ -55,7 +55,7 @@ def another() -> Neighbours:
     return collect_neighbours([stage.state.cache, StoreCache()])
 
 
-def test_all_that_a_cluster_has_is_known_by_its_name() -> None:
+def test_neighbours_list_names_nodes_disks_and_addresses() -> None:
     found = another()
 
     assert found.names == ("test",), "a place without a cluster has nothing"
@@ -64,7 +64,7 @@ def test_all_that_a_cluster_has_is_known_by_its_name() -> None:
     assert found.addresses == {"10.0.1.254"}
 
 
-def test_a_node_of_another_cluster_is_not_taken() -> None:
+def test_node_of_another_cluster_cannot_join() -> None:
     stage = Stage("ab")
     stage.state.neighbours = another()
 
@@ -74,7 +74,7 @@ def test_a_node_of_another_cluster_is_not_taken() -> None:
     assert (refusal.code, "cluster test" in refusal.message) == ("node-taken", True)
 
 
-def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -> None:
+def test_disk_of_another_cluster_cannot_be_added_tested_or_made_witness() -> None:
     stage = Stage("ab")
     stage.state.neighbours = another()
 
@@ -89,7 +89,7 @@ def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -
     assert witness.code == "disk-in-use"
 
 
-def test_a_cluster_is_not_renamed_to_what_another_one_is_called() -> None:
+def test_rename_to_name_of_another_cluster_is_refused() -> None:
     stage = Stage("ab")
     stage.state.neighbours = Neighbours(names=("c2",))
 
@@ -99,7 +99,7 @@ def test_a_cluster_is_not_renamed_to_what_another_one_is_called() -> None:
     assert refusal.code == "cluster-exists"
 
 
-def test_no_two_vms_have_one_address_whatever_their_clusters() -> None:
+def test_vm_addresses_are_unique_across_clusters() -> None:
     stage = stage_on("10.0.1.0/24")
     stage.state.neighbours = another()
 
@@ -122,7 +122,7 @@ def test_no_two_vms_have_one_address_whatever_their_clusters() -> None:
         (PauseNode(A, drain=False), (), False),
     ],
 )
-def test_what_reaches_beyond_a_cluster_is_known(
+def test_requests_that_claim_shared_resources_are_identified(
     request_: Request, nodes: tuple[str, ...], reaches: bool
 ) -> None:
     assert (requested_nodes(request_), claims_shared_resources(request_)) == (nodes, reaches)

@@ -1,4 +1,4 @@
-"""Whose a node's link is, where one coordinator leads several clusters."""
+"""Routing of agent connections when one coordinator leads several clusters."""
 
 import pytest
 
@@ -36,24 +36,24 @@ FREE, MEMBER = stranger(), stranger(cluster=ClusterId("c2"))
         (MEMBER, [NOTHING, NOTHING], 1, 0),
     ],
 )
-def test_a_link_is_the_rooms_that_knows_most_of_its_node(
+def test_connection_is_routed_to_best_matching_slot(
     said: Hello, known: list[SlotMatch], wanted_by: int, place: int
 ) -> None:
     assert route_connection(said, known, wanted_by) == place
 
 
-def test_only_free_nodes_of_other_rooms_are_called() -> None:
+def test_only_free_nodes_in_other_slots_are_asked_to_reconnect() -> None:
     assert nodes_to_reconnect((A, B, C), {A: 0, B: 1}, to=1) == {A}
     assert nodes_to_reconnect((), {A: 0}, to=1) == set()
 
 
-def test_a_cluster_is_formed_in_the_first_room_that_has_none() -> None:
+def test_new_cluster_uses_first_vacant_slot() -> None:
     assert slot_for_new_cluster([False, True, True], grows=True) == 1
     assert slot_for_new_cluster([True], grows=False) == 0
     assert slot_for_new_cluster([False, False], grows=True) == 2
 
 
-def test_there_are_only_so_many_clusters() -> None:
+def test_new_cluster_is_refused_when_no_slot_is_available() -> None:
     shared, full = (
         slot_for_new_cluster([False], False),
         slot_for_new_cluster([False] * SLOTS_MAX, True),

@@ -6,7 +6,7 @@ from hypothesis import strategies as some
 from coordinator.networks.debounce import Change, Debouncer
 
 
-def test_a_change_is_told_once_and_only_after_it_has_lasted() -> None:
+def test_change_is_reported_once_after_hold_time() -> None:
     steady: Debouncer[str, str] = Debouncer("up")
 
     assert steady.update({"lan": "down"}, 5.0, 10.0) == []
@@ -15,14 +15,14 @@ def test_a_change_is_told_once_and_only_after_it_has_lasted() -> None:
     assert steady.update({"lan": "down"}, 5.0, 99.0) == []
 
 
-def test_what_goes_back_before_is_never_told() -> None:
+def test_change_reverted_within_hold_time_is_not_reported() -> None:
     steady: Debouncer[str, str] = Debouncer("up")
 
     for second in range(100):
         assert steady.update({"lan": "down" if second % 4 else "up"}, 5.0, float(second)) == []
 
 
-def test_a_change_of_the_change_begins_to_last_anew() -> None:
+def test_further_change_restarts_hold_time() -> None:
     steady: Debouncer[str, str] = Debouncer("up")
     steady.update({"lan": "down"}, 5.0, 0.0)
 
@@ -30,7 +30,7 @@ def test_a_change_of_the_change_begins_to_last_anew() -> None:
     assert steady.update({"lan": "torn"}, 5.0, 10.0) == [Change("lan", "up", "torn", 5.0)]
 
 
-def test_what_is_gone_is_forgotten() -> None:
+def test_removed_key_is_forgotten() -> None:
     steady: Debouncer[str, str] = Debouncer("up")
     steady.update({"lan": "down"}, 0.0, 0.0)
     steady.update({}, 0.0, 1.0)
@@ -38,7 +38,7 @@ def test_what_is_gone_is_forgotten() -> None:
     assert steady.update({"lan": "up"}, 0.0, 2.0) == []
 
 
-def test_after_a_pause_nothing_has_lasted_yet() -> None:
+def test_restart_timers_restarts_hold_time() -> None:
     steady: Debouncer[str, str] = Debouncer("up")
     steady.update({"lan": "down"}, 5.0, 0.0)
     steady.restart_timers()
@@ -47,9 +47,7 @@ def test_after_a_pause_nothing_has_lasted_yet() -> None:
 
 
 @given(some.lists(some.sampled_from("abc")), some.integers(1, 5))
-def test_never_more_than_one_change_in_the_time_that_one_must_last(
-    states: list[str], lasting: int
-) -> None:
+def test_at_most_one_change_is_reported_per_hold_time(states: list[str], lasting: int) -> None:
     steady: Debouncer[str, str] = Debouncer("a")
     told = [
         now

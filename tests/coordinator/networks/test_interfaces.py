@@ -1,4 +1,4 @@
-"""Where a fault lies, from who says that it reaches whom."""
+"""Network and interface states derived from the nodes' reachability reports."""
 
 from collections.abc import Iterable
 from itertools import permutations
@@ -47,7 +47,7 @@ TABLE = [
 
 
 def reports(nodes: str, broken: Iterable[str]) -> list[PathReport]:
-    """Both ends of each path between nodes that are up say the same of it."""
+    """Return symmetric reports for every path between nodes that are up."""
     here = [NodeName(node.lower()) for node in nodes if node.isupper()]
     out = {frozenset(path) for path in broken}
     return [PathReport(a, b, frozenset((a, b)) not in out) for a, b in permutations(here, 2)]
@@ -77,7 +77,7 @@ def test_of_two_reports_on_one_path_the_worse_counts() -> None:
     assert set(found.interfaces.values()) == {InterfaceState.UNREACHABLE}
 
 
-def test_a_path_of_which_nobody_reports_says_nothing() -> None:
+def test_unreported_path_is_not_a_fault() -> None:
     nodes = {NodeName(node): True for node in "abc"}
 
     assert network_health(nodes, []).network is NetworkState.UP
@@ -106,7 +106,9 @@ def test_renaming_the_nodes_changes_nothing_but_the_names(
 
 
 @given(UP_OR_NOT, BROKEN)
-def test_the_states_say_what_their_words_mean(up: list[bool], broken: set[str]) -> None:
+def test_network_and_interface_states_satisfy_their_definitions(
+    up: list[bool], broken: set[str]
+) -> None:
     found = judged(named(up), broken)
     here = {node for node, is_up in zip("abcde", up, strict=True) if is_up}
     gone = {path for path in PATHS if path in broken and set(path) <= here}
@@ -132,7 +134,7 @@ def test_the_states_say_what_their_words_mean(up: list[bool], broken: set[str]) 
 
 
 @given(UP_OR_NOT, BROKEN, some.sampled_from(PATHS))
-def test_mending_a_path_never_breaks_a_network_that_is_whole(
+def test_network_without_broken_paths_is_up_or_unavailable(
     up: list[bool], broken: set[str], path: str
 ) -> None:
     if not broken - {path}:

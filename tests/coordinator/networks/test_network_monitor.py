@@ -1,4 +1,4 @@
-"""Faults of networks become events: once, when they last, and while somebody leads."""
+"""Network faults are logged as events once, and only if they persist."""
 
 from typing import Any
 
@@ -29,7 +29,7 @@ def told(world: World) -> list[tuple[int, str, str | None]]:
     return [(e["id"], e["level"], e["node"]) for e in found if e["id"] in OF_NETWORKS]
 
 
-def test_a_failed_interface_is_told_of_once_and_when_it_is_back() -> None:
+def test_interface_failure_and_recovery_are_each_logged_once() -> None:
     world = formed()
     cut(world, CSV, "ab", "ac")
 
@@ -53,7 +53,7 @@ def test_a_fault_that_cannot_be_located_partitions_the_network() -> None:
     ]
 
 
-def test_a_network_that_nobody_uses_is_down_and_up_again() -> None:
+def test_network_down_and_up_are_logged() -> None:
     world = formed("ab")
     cut(world, CSV, "ab")
     world.after(LASTING_S)
@@ -64,7 +64,7 @@ def test_a_network_that_nobody_uses_is_down_and_up_again() -> None:
     assert told(world)[-1] == (1131, "info", None)
 
 
-def test_flapping_fills_no_log() -> None:
+def test_flapping_is_not_logged() -> None:
     world = formed()
     for _ in range(20):
         cut(world, CSV, "ab", "ac")
@@ -75,7 +75,7 @@ def test_flapping_fills_no_log() -> None:
     assert told(world) == []
 
 
-def test_the_death_of_a_node_is_no_fault_of_its_networks() -> None:
+def test_node_death_logs_no_network_fault() -> None:
     world = formed()
     world.die("c")
     world.after(5 * LASTING_S)
@@ -83,7 +83,7 @@ def test_the_death_of_a_node_is_no_fault_of_its_networks() -> None:
     assert (1135 in world.events(), told(world)) == (True, [])
 
 
-def test_a_member_that_is_connected_again_after_a_while_is_told_of() -> None:
+def test_member_reconnect_after_long_gap_is_logged() -> None:
     world = formed()
     world.disconnect("c")
     world.after(3 * LASTING_S)
@@ -94,7 +94,7 @@ def test_a_member_that_is_connected_again_after_a_while_is_told_of() -> None:
     assert told(world) == [(1592, "info", "c")]
 
 
-def test_traffic_of_the_cluster_moves_to_another_network_while_one_is_down() -> None:
+def test_csv_traffic_moves_to_another_network_while_one_is_down() -> None:
     world = formed("ab")
 
     def carrying() -> list[str]:

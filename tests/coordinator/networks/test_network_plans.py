@@ -1,4 +1,4 @@
-"""What operators may change of networks, and what they are told."""
+"""Changing network roles, metrics and migration order, with the refusals and warnings."""
 
 from dataclasses import replace
 from typing import Any
@@ -62,7 +62,7 @@ def test_automatic_metrics_step_by_100_from_1000_and_with_a_gateway_from_10000()
     assert [network.metric for network in given] == [1000, 10000, 1100, 10100]
 
 
-def test_a_metric_of_its_own_takes_no_step_and_the_others_follow_by_rule() -> None:
+def test_manual_metric_is_skipped_in_automatic_numbering() -> None:
     stage = Stage()
     stage.write(change("csv", auto_metric=True))
     stage.write(change("migration", auto_metric=True))
@@ -78,7 +78,7 @@ def test_a_metric_of_its_own_takes_no_step_and_the_others_follow_by_rule() -> No
     assert (metrics(stage)["csv"], metrics(stage)["migration"]) == ((1000, True), (1100, True))
 
 
-def test_auto_metric_false_keeps_the_metric_that_there_is() -> None:
+def test_disabling_auto_metric_keeps_current_metric() -> None:
     stage = Stage()
     stage.write(change("migration", auto_metric=True))
 
@@ -87,7 +87,7 @@ def test_auto_metric_false_keeps_the_metric_that_there_is() -> None:
     assert metrics(stage)["migration"] == (1000, False)
 
 
-def test_a_row_of_a_network_that_is_not_configured_any_more_says_nothing() -> None:
+def test_row_of_unconfigured_network_is_ignored() -> None:
     stage = Stage()
     stage.write(change("csv", metric=5))
 
@@ -113,16 +113,14 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("plan", "code", "words"), REFUSED)
-def test_what_is_wrong_is_said_in_a_sentence_and_nothing_is_written(
-    plan: Any, code: str, words: str
-) -> None:
+def test_invalid_network_change_is_refused(plan: Any, code: str, words: str) -> None:
     refusal = Stage().declined(plan)
 
     assert (refusal.code, words in refusal.message) == (code, True), refusal
 
 
 @pytest.mark.parametrize("metric", [1, METRIC_MAX])
-def test_the_ends_of_the_range_are_in_it(metric: int) -> None:
+def test_minimum_and_maximum_metric_are_accepted(metric: int) -> None:
     stage = Stage()
 
     stage.write(change(metric=metric))
@@ -133,7 +131,7 @@ def test_the_ends_of_the_range_are_in_it(metric: int) -> None:
 # ---- role 0
 
 
-def test_the_last_network_for_the_cluster_stays() -> None:
+def test_last_cluster_network_cannot_be_disabled() -> None:
     stage = Stage()
     stage.write(change("csv", role=0))
     stage.write(change("management", role=0))
@@ -144,7 +142,7 @@ def test_the_last_network_for_the_cluster_stays() -> None:
     assert "5066" in refusal.message
 
 
-def test_the_last_network_on_which_two_nodes_reach_each_other_stays() -> None:
+def test_last_network_between_two_nodes_cannot_be_disabled() -> None:
     stage = Stage()
     stage.agent("a").routes = tuple(
         RouteReport(NodeName(node), name, node != "b" or name == CSV)
@@ -158,7 +156,7 @@ def test_the_last_network_on_which_two_nodes_reach_each_other_stays() -> None:
     stage.write(change("migration", role=0))
 
 
-def test_a_network_of_role_0_leaves_the_view_and_comes_back_with_its_role() -> None:
+def test_role_0_removes_network_from_view_one_change_at_a_time() -> None:
     stage = Stage()
     assert updated_members(stage.state) is None
 
@@ -180,7 +178,7 @@ def addresses_proposed(world: World) -> set[str]:
     return {network for member in members for network, _ in member.endpoint.addresses}
 
 
-def test_agents_hear_of_a_network_that_is_closed_and_opened_while_the_cluster_runs() -> None:
+def test_network_role_changes_reach_agents_in_new_views() -> None:
     world = formed()
 
     assert isinstance(world.ask(SetNetwork(CSV, role=0)), Accepted)
@@ -202,7 +200,7 @@ def tried(stage: Stage) -> list[str]:
     return list(migration_networks(stage.state, a, b))
 
 
-def test_one_order_counts_for_the_next_migration_of_any_vm() -> None:
+def test_migration_network_order_and_exclusions_take_effect() -> None:
     stage = Stage()
     assert tried(stage) == ["migration", "management", "csv"]
 
@@ -216,7 +214,7 @@ def test_one_order_counts_for_the_next_migration_of_any_vm() -> None:
     assert tried(stage) == ["migration", "management", "csv"]
 
 
-def test_the_answer_tells_the_order_and_warns_where_csv_shares_it() -> None:
+def test_response_shows_order_and_warns_if_csv_shares_first_network() -> None:
     world = formed("ab")
 
     shared = world.ask(SetMigrationNetworks((CSV, COPY), ()))
@@ -251,7 +249,7 @@ def _with_gateway(stage: Stage) -> Any:
 # ---- what outlives a leader, and who begins with a closed network
 
 
-def test_another_leader_reads_what_was_set() -> None:
+def test_network_settings_survive_leader_change() -> None:
     world = formed("ab")
     world.ask(SetNetwork(CSV, metric=20000))
     world.ask(SetMigrationNetworks((COPY,), (LAN,)))
@@ -278,7 +276,7 @@ def test_a_network_that_is_configured_with_role_0_is_in_no_view() -> None:
     assert tried(stage) == ["management", "migration"]  # by metric; the lowest left carries CSV
 
 
-def test_a_node_that_is_only_on_closed_networks_is_not_taken_in() -> None:
+def test_forming_is_refused_if_all_networks_have_role_0() -> None:
     world = World("ab")
     state = world.core._context.state
     state.config = replace(state.config, networks=tuple(replace(n, role=0) for n in NETWORKS))
@@ -291,7 +289,7 @@ def test_a_node_that_is_only_on_closed_networks_is_not_taken_in() -> None:
     assert (refusal.code, "1569" in refusal.message) == ("no-cluster-network", True)
 
 
-def test_a_migration_that_is_told_to_may_use_a_network_of_role_0() -> None:
+def test_migration_uses_role_0_network_if_listed_in_order() -> None:
     world = with_vm(formed("ab"))
     world.ask(SetNetwork(CSV, role=0))
     world.ask(SetMigrationNetworks((CSV, LAN), ()))

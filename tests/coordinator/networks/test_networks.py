@@ -61,7 +61,7 @@ def test_only_networks_that_both_nodes_are_on_are_tried() -> None:
     assert migration_networks(scene_of(world), agent(world, "a").as_member(), b) == (LAN,)
 
 
-def test_an_order_that_was_set_is_kept_and_what_is_excluded_is_left_out() -> None:
+def test_configured_order_and_exclusions_are_applied() -> None:
     world = formed("ab")
     state = scene_of(world)
     state.config = replace(state.config, migration_order=(CSV, LAN, COPY), migration_exclude=(LAN,))
@@ -92,7 +92,7 @@ NAMES = some.lists(some.sampled_from("abcdefgh"), unique=True, max_size=6)
 
 @some.composite
 def networks(draw: some.DrawFn) -> tuple[Network, ...]:
-    """Any few networks, with automatic metrics and others."""
+    """Generate a few networks with automatic and manual metrics."""
     return with_automatic_metrics(
         Network(
             NetworkName(name),

@@ -31,7 +31,7 @@ def lose(stage: Stage, node: str) -> None:
     agent.hello = replace(agent.hello, switches=())
 
 
-def test_a_migration_to_a_node_without_the_switch_is_refused_and_told_where_one_is(
+def test_migration_to_node_without_switch_is_refused_with_alternatives(
     stage: Stage,
 ) -> None:
     refusal = admission.migration_target(stage.state, SQL, C)
@@ -44,14 +44,14 @@ def test_a_migration_to_a_node_without_the_switch_is_refused_and_told_where_one_
     )
 
 
-def test_a_migration_goes_to_a_node_that_has_the_switch_asked_or_chosen(stage: Stage) -> None:
+def test_named_or_chosen_target_with_switch_is_accepted(stage: Stage) -> None:
     for target in (B, None):
         found = admission.migration_target(stage.state, SQL, target)
         assert not isinstance(found, Declined)
         assert found[1] == B
 
 
-def test_where_no_other_node_has_the_switch_the_reason_is_the_switch_and_not_memory(
+def test_refusal_blames_switch_not_memory_when_no_other_node_has_it(
     stage: Stage,
 ) -> None:
     lose(stage, "b")
@@ -62,7 +62,7 @@ def test_where_no_other_node_has_the_switch_the_reason_is_the_switch_and_not_mem
     assert "no other node has a virtual switch 'external'" in refusal.message
 
 
-def test_a_failover_passes_by_the_nodes_without_the_switch(stage: Stage) -> None:
+def test_failover_skips_nodes_without_the_switch(stage: Stage) -> None:
     stage.die("a")
     assert choose_node(stage.state, stage.state.cache.vms[SQL]) == B
 
@@ -74,7 +74,7 @@ def test_a_failover_passes_by_the_nodes_without_the_switch(stage: Stage) -> None
     )
 
 
-def test_a_new_vm_is_placed_where_its_switch_is_and_refused_where_it_is_not(stage: Stage) -> None:
+def test_new_vm_is_placed_only_on_nodes_with_its_switch(stage: Stage) -> None:
     on_dmz = replace(ON_EXTERNAL, switch="dmz")
     for wanted in (None, B, C):
         body = CreateVm(WEB, on_dmz, wanted, True, False, "")
@@ -91,6 +91,6 @@ def test_a_new_vm_is_placed_where_its_switch_is_and_refused_where_it_is_not(stag
     )
 
 
-def test_a_vm_that_is_on_no_switch_goes_anywhere(stage: Stage) -> None:
+def test_vm_without_switch_can_run_on_any_node(stage: Stage) -> None:
     assert switches.nodes_without_switch(stage.state, spec()) == set()
     assert switches.check(stage.state, C, SQL, spec()) is None

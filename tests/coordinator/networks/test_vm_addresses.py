@@ -14,7 +14,7 @@ LAN, INNER = NetworkName("lan"), NetworkName("inner")
 
 
 def stage_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> Stage:
-    """Two nodes on a network for clients, which comes behind one that is not."""
+    """Return two nodes on a client network that is listed after a cluster-only one."""
     stage = Stage("ab")
     networks = (Network(INNER, "10.0.9.0/24", 1, 1000), Network(LAN, subnet, role, 10000))
     stage.state.config = replace(stage.state.config, networks=networks)
@@ -37,7 +37,7 @@ def refused(stage: Stage, wanted: VmSpec = SERVICE) -> str:
     return found.message
 
 
-def test_a_service_gets_the_highest_address_that_no_vm_has() -> None:
+def test_service_vm_gets_highest_free_address() -> None:
     stage = stage_on("10.0.1.0/24")
     assert given(stage) == "10.0.1.254"
     stage.vm(SQL, owner="a")
@@ -46,7 +46,7 @@ def test_a_service_gets_the_highest_address_that_no_vm_has() -> None:
     assert given(stage) == "10.0.1.253"
 
 
-def test_where_a_relay_has_the_clients_it_is_an_address_that_is_the_relays() -> None:
+def test_service_vm_behind_relay_gets_address_from_relay_subnet() -> None:
     stage = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
     networks = tuple(replace(one, vms="127.9.101.0/24") for one in stage.state.config.networks)
     stage.state.config = replace(stage.state.config, networks=networks)
@@ -70,9 +70,7 @@ def test_other_guests_have_no_address() -> None:
         (stage_on("10.0.1.0/24", addresses="127.0.1.{}"), SERVICE, "hvlab up starts one"),
     ],
 )
-def test_where_it_can_have_none_the_refusal_says_what_would_help(
-    stage: Stage, wanted: VmSpec, says: str
-) -> None:
+def test_address_refusal_names_the_remedy(stage: Stage, wanted: VmSpec, says: str) -> None:
     assert says in refused(stage, wanted)
 
 

@@ -1,6 +1,4 @@
-"""The witness's vote, as the coordinator counts it: who carries it, who is asked to take it, and
-which views it lets hold.
-"""
+"""The witness vote: who holds it, who is asked to acquire it, and which views it commits."""
 
 from dataclasses import replace
 
@@ -35,7 +33,7 @@ def register(world: World) -> Register:
 
 
 def asked(world: World) -> list[str]:
-    """Who was told to take the witness, in order."""
+    """Return the nodes that were told to arbitrate for the witness, in order."""
     links = {link: name for name, link in world.links.items()}
     return [links.get(send.link, "?") for send in world.sent(Arbitrate)]
 
@@ -45,7 +43,7 @@ def members(world: World) -> list[str]:
 
 
 def restarted(world: World, *names: str) -> World:
-    """Another coordinator on the same store, and every agent in a new life."""
+    """Return a new coordinator on the same store, with every agent restarted."""
     second = another(world)
     register(world).holder = None
     for agent in second.agents.values():
@@ -59,7 +57,7 @@ def restarted(world: World, *names: str) -> World:
 # ---- leading
 
 
-def test_half_of_the_nodes_and_the_witness_lead() -> None:
+def test_half_of_nodes_with_witness_have_quorum() -> None:
     second = restarted(pair(), "b")
     second["b"].hears.clear()
 
@@ -70,7 +68,7 @@ def test_half_of_the_nodes_and_the_witness_lead() -> None:
     assert second.row("view")["held"] is True
 
 
-def test_half_of_the_nodes_do_not_lead_while_another_holds_the_witness() -> None:
+def test_half_of_nodes_have_no_quorum_while_another_holds_witness() -> None:
     world = pair()
     second = another(world)
     second.begin()
@@ -86,7 +84,7 @@ def test_half_of_the_nodes_do_not_lead_while_another_holds_the_witness() -> None
     assert second.core.leads
 
 
-def test_nobody_is_asked_for_a_witness_whose_vote_would_not_be_enough() -> None:
+def test_no_arbitration_if_witness_vote_would_not_give_quorum() -> None:
     world = lab("abcd", NODES_SHARE, SHARE)
     second = another(world)
     second.begin()
@@ -97,7 +95,7 @@ def test_nobody_is_asked_for_a_witness_whose_vote_would_not_be_enough() -> None:
     assert not second.core.leads
 
 
-def test_who_cannot_reach_the_witness_is_passed_over() -> None:
+def test_arbitration_skips_node_that_cannot_reach_witness() -> None:
     world = lab("abcd", NODES_SHARE, SHARE)
     at = register(world)
     second = another(world)
@@ -112,7 +110,7 @@ def test_who_cannot_reach_the_witness_is_passed_over() -> None:
     assert second["b"].holds
 
 
-def test_a_holder_that_must_first_adopt_a_newer_view_counts_for_leading() -> None:
+def test_witness_holder_without_current_view_counts_for_quorum() -> None:
     world = pair()
     second = another(world)
     register(world).holder = None
@@ -127,7 +125,7 @@ def test_a_holder_that_must_first_adopt_a_newer_view_counts_for_leading() -> Non
     assert second.row("view")["number"] > 1
 
 
-def test_a_leader_goes_on_with_the_holder_of_the_witness_alone() -> None:
+def test_leader_keeps_quorum_with_only_the_witness_holder() -> None:
     world = with_vm(pair(), node="b")
     world.die("b")
     world.after(20)
@@ -138,7 +136,7 @@ def test_a_leader_goes_on_with_the_holder_of_the_witness_alone() -> None:
     assert world.running()["a"] == ["sql01"]
 
 
-def test_a_leader_whose_holder_died_leads_again_once_another_has_the_witness() -> None:
+def test_quorum_returns_when_survivor_acquires_witness_of_dead_holder() -> None:
     world = with_vm(pair(), node="a")
     world.die("a")
     world.after(TIMING.grant_s + 2)
@@ -155,8 +153,8 @@ def test_a_leader_whose_holder_died_leads_again_once_another_has_the_witness() -
     assert 1177 in world.events()
 
 
-def test_no_view_leaves_out_the_holder_of_the_witness_whose_vote_it_needs() -> None:
-    """It is alive on the other side, and its guests run on."""
+def test_unreachable_witness_holder_is_not_removed_if_its_vote_is_needed() -> None:
+    """The holder is alive on the other side of the partition, and its guests still run."""
     world = with_vm(pair(), node="a")
     world.disconnect("a")
     world["b"].hears.clear()
@@ -167,7 +165,7 @@ def test_no_view_leaves_out_the_holder_of_the_witness_whose_vote_it_needs() -> N
     assert world.row("view")["left"] == []
 
 
-def test_nobody_who_was_told_to_join_only_helps_to_form() -> None:
+def test_node_with_prevent_quorum_does_not_count_for_forming_but_joins() -> None:
     world = lab("abc")
     second = another(world)
     for agent in second.agents.values():
@@ -184,7 +182,7 @@ def test_nobody_who_was_told_to_join_only_helps_to_form() -> None:
     assert "b" in members(second), "it joins"
 
 
-def test_a_member_that_was_told_to_join_only_counts_once_it_has() -> None:
+def test_node_with_prevent_quorum_counts_once_it_is_a_member() -> None:
     world = lab("abc")
     second = another(world)
     second["b"].prevents = True
@@ -197,7 +195,7 @@ def test_a_member_that_was_told_to_join_only_counts_once_it_has() -> None:
 # ---- keeping it
 
 
-def test_a_leader_has_the_witness_taken_before_anybody_needs_it() -> None:
+def test_leader_has_witness_acquired_before_it_is_needed() -> None:
     world = lab("abcd", NODES_DISK, DISK)
     assert world["a"].holds
     assert entries.witness_acquired("", A).id in world.events()
@@ -208,7 +206,7 @@ def test_a_leader_has_the_witness_taken_before_anybody_needs_it() -> None:
     assert entries.witness_failed("", "").id in world.events()
 
 
-def test_a_witness_that_somebody_cannot_reach_is_told_of_once() -> None:
+def test_unreachable_witness_is_logged_once() -> None:
     world = lab("abcd", NODES_SHARE, SHARE)
     world["c"].witness = None
     world.after(10)
@@ -220,7 +218,7 @@ def test_a_witness_that_somebody_cannot_reach_is_told_of_once() -> None:
 # ---- views
 
 
-def test_a_view_holds_with_the_witness_only_when_it_has_written_the_view_down() -> None:
+def test_view_commits_only_after_witness_holder_acknowledges() -> None:
     world = pair()
     state = world.core._context.state
     world["a"].acks = False
@@ -238,7 +236,7 @@ def test_a_view_holds_with_the_witness_only_when_it_has_written_the_view_down() 
     assert world.row("view")["held"] is True
 
 
-def test_a_witness_that_only_the_old_votes_count_is_taken_so_that_the_new_ones_hold() -> None:
+def test_witness_of_old_configuration_is_acquired_to_commit_new_one() -> None:
     world = lab("ab", NODES_DISK, DISK, Personality.R2012)
     witness = register(world)
     assert world["a"].holds
@@ -257,7 +255,7 @@ def test_a_witness_that_only_the_old_votes_count_is_taken_so_that_the_new_ones_h
     assert world.row("view")["held"] is True
 
 
-def test_an_acknowledgement_with_another_witness_is_none_of_the_old_ones() -> None:
+def test_witness_holder_does_not_count_for_a_different_witness() -> None:
     world = lab("abcd", NODES_DISK, DISK)
     state = world.core._context.state
     row = state.cache.view
@@ -271,7 +269,7 @@ def test_an_acknowledgement_with_another_witness_is_none_of_the_old_ones() -> No
     assert holders(state, other) == set()
 
 
-def test_the_witness_counts_with_those_who_hold_it() -> None:
+def test_witness_vote_counts_only_together_with_its_holder() -> None:
     world = lab("abcd", NODES_DISK, DISK)
     state = world.core._context.state
 
@@ -290,7 +288,7 @@ def agent(name: str, state: WitnessState | None = None) -> Agent:
     return Agent(LinkId(1), hello, 0.0, {}, {}, witness=status)
 
 
-def test_one_is_asked_at_a_time_and_the_next_when_its_time_is_over() -> None:
+def test_arbitration_rotates_to_next_candidate_after_timeout() -> None:
     turns = Arbitration()
     agents = [agent("b"), agent("a")]
     order = []
@@ -303,7 +301,7 @@ def test_one_is_asked_at_a_time_and_the_next_when_its_time_is_over() -> None:
 
 
 @pytest.mark.parametrize("state", [WitnessState.OTHER, WitnessState.CONTENDING, None])
-def test_who_does_not_reach_it_comes_last(state: WitnessState | None) -> None:
+def test_arbitration_prefers_nodes_that_can_reach_witness(state: WitnessState | None) -> None:
     turns = Arbitration()
     agents = [agent("a", WitnessState.UNREACHABLE), agent("b", state)]
 
@@ -314,7 +312,7 @@ def test_who_does_not_reach_it_comes_last(state: WitnessState | None) -> None:
     assert turns.next_candidate(6.0, [], 1.0, 20.0) is None
 
 
-def test_settled_everybody_may_be_asked_anew() -> None:
+def test_reset_allows_immediate_new_arbitration() -> None:
     turns = Arbitration()
     first = turns.next_candidate(0.0, [agent("a")], 1.0, 20.0)
     turns.reset()

@@ -1,4 +1,4 @@
-"""Who is dealt which votes, and which changes are refused: modes, weights, personalities."""
+"""Vote assignment by quorum mode, node weight and personality, and refused changes."""
 
 from dataclasses import replace
 
@@ -82,14 +82,14 @@ def test_the_mode_follows_the_number_of_nodes_and_the_witness(
     assert default_mode(nodes, witness) is mode
 
 
-def test_static_votes_are_the_weights_whoever_is_up() -> None:
+def test_static_votes_equal_node_weights() -> None:
     config = assign_votes(7, NODES_DISK, DISK, {B: 0, A: 1})
 
     assert (config.index, config.votes) == (7, ((A, 1), (B, 0)))
     assert (config.witness_votes, config.total, config.needed) == (1, 2, 2)
 
 
-def test_with_a_disk_alone_no_node_has_a_vote() -> None:
+def test_disk_only_mode_gives_nodes_no_votes() -> None:
     config = assign_votes(1, DISK_ONLY, DISK, {A: 1, B: 1})
 
     assert (config.votes, config.total, config.needed) == (((A, 0), (B, 0)), 1, 1)
@@ -105,7 +105,7 @@ def test_dynamic_votes_keep_the_sum_odd() -> None:
     assert (dict(alone.votes), alone.needed) == ({A: 1, B: 0, C: 0, D: 0}, 1)
 
 
-def test_2012_deals_votes_to_who_is_up_and_leaves_an_even_sum_as_it_is() -> None:
+def test_2012_gives_votes_to_live_nodes_and_allows_even_total() -> None:
     weights = {A: 1, B: 1, C: 1, D: 1}
 
     with_disk = assign_votes(1, NODES_DISK, DISK, weights, {A, B, C}, keeps_odd=False)
@@ -117,19 +117,19 @@ def test_2012_deals_votes_to_who_is_up_and_leaves_an_even_sum_as_it_is() -> None
 # ---- forming and joining
 
 
-def test_a_cluster_is_formed_in_the_mode_that_fits() -> None:
+def test_default_quorum_mode_depends_on_node_count_and_witness() -> None:
     assert lab("ab", witness=DISK).row("view")["votes"]["mode"] == "NodeAndDiskMajority"
     assert lab("ab", witness=SHARE).row("view")["votes"]["mode"] == "NodeAndFileShareMajority"
     odd = lab("abc", witness=DISK).row("view")["votes"]
     assert (odd["mode"], odd["witness"]) == ("NodeMajority", None)
 
 
-def test_an_even_number_without_a_witness_is_warned_of() -> None:
+def test_even_node_count_without_witness_logs_warning() -> None:
     assert entries.witness_recommended(2).id in formed("ab").events()
     assert entries.witness_recommended(2).id not in formed("abc").events()
 
 
-def test_nodes_get_their_ids_in_the_order_in_which_they_come() -> None:
+def test_node_ids_are_assigned_in_join_order() -> None:
     world = formed("abc")
     world.add(D)
     world.connect("d")
@@ -138,7 +138,7 @@ def test_nodes_get_their_ids_in_the_order_in_which_they_come() -> None:
     assert [world.row(f"node/{name}")["id"] for name in "abcd"] == [1, 2, 3, 4]
 
 
-def test_what_does_not_fit_the_mode_is_refused_when_forming() -> None:
+def test_forming_with_mismatched_mode_and_witness_is_refused() -> None:
     world = World("ab")
     world.begin()
     world.connect()
@@ -204,7 +204,7 @@ def test_the_mode_changes_while_the_cluster_runs() -> None:
     assert world.row("view")["votes"]["witness_votes"] == 0
 
 
-def test_what_is_set_already_is_answered_at_once_and_writes_nothing() -> None:
+def test_unchanged_quorum_setting_is_accepted_without_new_view() -> None:
     world = lab("abc")
     number = world.row("view")["number"]
 
@@ -213,7 +213,7 @@ def test_what_is_set_already_is_answered_at_once_and_writes_nothing() -> None:
     assert world.row("view")["number"] == number
 
 
-def test_one_change_at_a_time_and_none_in_the_calm_after_it() -> None:
+def test_vote_change_is_refused_during_quiet_period() -> None:
     world = lab("abcd")
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
 
@@ -222,7 +222,7 @@ def test_one_change_at_a_time_and_none_in_the_calm_after_it() -> None:
     assert isinstance(world.ask(SetQuorum(NODES, None)), Accepted)
 
 
-def test_a_disk_becomes_the_only_voter_once_a_node_has_shown_that_it_holds_it() -> None:
+def test_disk_only_mode_requires_witness_disk_to_be_held_first() -> None:
     world = lab("abc")
     assert "NodeAndDiskMajority" in told(world, SetQuorum(DISK_ONLY, DISK)).message
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
@@ -238,7 +238,7 @@ def test_a_disk_becomes_the_only_voter_once_a_node_has_shown_that_it_holds_it() 
     assert [m["node"] for m in world.row("view")["members"]] == ["a"]
 
 
-def test_a_witness_that_nobody_holds_yet_does_not_help_a_change_through() -> None:
+def test_new_witness_does_not_count_towards_its_own_vote_change() -> None:
     world = lab("abcd")
     world.die("d")
     world.after(15)
@@ -250,7 +250,7 @@ def test_a_witness_that_nobody_holds_yet_does_not_help_a_change_through() -> Non
     assert "5954" in answer.message
 
 
-def test_a_weight_is_taken_and_given_back() -> None:
+def test_node_weight_can_be_set_to_zero_and_back() -> None:
     world = lab("abc")
 
     done = world.ask(SetWeight(C, 0))
@@ -263,7 +263,7 @@ def test_a_weight_is_taken_and_given_back() -> None:
     assert votes(world) == {"a": 1, "b": 1, "c": 1}
 
 
-def test_weights_that_are_none_or_would_lose_the_quorum_are_refused() -> None:
+def test_invalid_or_quorum_losing_weight_change_is_refused() -> None:
     world = lab("abc")
     assert told(world, SetWeight(NodeName("x"), 0)).code == "unknown-node"
     assert told(world, SetWeight(A, 2)).status == 422
@@ -280,7 +280,7 @@ def test_weights_that_are_none_or_would_lose_the_quorum_are_refused() -> None:
 # ---- what would lose the quorum
 
 
-def test_a_node_is_not_let_go_where_the_rest_would_be_too_few() -> None:
+def test_stop_or_eviction_that_would_lose_quorum_is_refused() -> None:
     world = lab("abc")
     state = world.core._context.state
     assert check_quorum_without(state, C) is None
@@ -299,7 +299,7 @@ def test_a_node_is_not_let_go_where_the_rest_would_be_too_few() -> None:
     assert "weight" not in evicted.message, "it would not be let go then, either"
 
 
-def test_one_of_two_is_let_go_once_it_has_no_weight_and_the_refusal_says_so() -> None:
+def test_one_of_two_nodes_can_be_evicted_once_its_weight_is_zero() -> None:
     world = lab("ab")
     state = world.core._context.state
     refusal = check_quorum_without(state, B, evict=True)
@@ -312,7 +312,7 @@ def test_one_of_two_is_let_go_once_it_has_no_weight_and_the_refusal_says_so() ->
     assert check_quorum_without(state, B) is None
 
 
-def test_from_disk_only_the_refusal_names_the_way() -> None:
+def test_refusal_to_leave_disk_only_mode_names_intermediate_mode() -> None:
     world = lab("abc", NODES_DISK, DISK)
     assert isinstance(world.ask(SetQuorum(DISK_ONLY, DISK)), Accepted)
     world.after(8)
@@ -320,7 +320,7 @@ def test_from_disk_only_the_refusal_names_the_way() -> None:
     assert "NodeAndDiskMajority with the same disk" in told(world, SetQuorum(NODES, None)).message
 
 
-def test_a_witness_that_is_held_lets_one_of_two_go_and_never_the_last() -> None:
+def test_held_witness_allows_stopping_one_of_two_nodes_but_not_both() -> None:
     world = lab("ab", NODES_DISK, DISK)
     state = world.core._context.state
     assert check_quorum_without(state, A) is None

@@ -1,4 +1,4 @@
-"""Running without a quorum, because an operator swears that nobody else runs."""
+"""Forced quorum: the operator confirms that no other node is running."""
 
 from coordinator.eventlog import entries
 from coordinator.requests import (
@@ -17,7 +17,7 @@ from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, lab
 
 
 def alone(world: World, *names: str) -> World:
-    """A coordinator that hears only these."""
+    """Return a new coordinator to which only these nodes are connected."""
     second = another(world)
     second.all_hear_all()
     for name in names:
@@ -38,7 +38,7 @@ def quorum(world: World) -> dict[str, object]:
     return dict(world.row("view")["votes"])
 
 
-def test_without_an_oath_the_answer_says_what_must_be_sworn() -> None:
+def test_unconfirmed_force_is_refused_and_names_missing_nodes() -> None:
     world = alone(formed("abcde"), "a", "b")
     answer = refused(world, ForceQuorum((A, B), confirmed=False))
 
@@ -47,7 +47,7 @@ def test_without_an_oath_the_answer_says_what_must_be_sworn() -> None:
     assert not world.core.leads
 
 
-def test_nodes_that_are_unknown_twice_or_not_here_are_refused() -> None:
+def test_force_with_unknown_duplicate_or_unreachable_nodes_is_refused() -> None:
     world = alone(formed("abc"), "a")
 
     assert refused(world, ForceQuorum((), True)).status == 422
@@ -57,7 +57,7 @@ def test_nodes_that_are_unknown_twice_or_not_here_are_refused() -> None:
     assert not world.core.leads
 
 
-def test_there_is_nothing_to_force_while_a_quorum_leads_or_without_a_cluster() -> None:
+def test_force_is_refused_with_quorum_or_without_cluster() -> None:
     assert refused(formed("abc"), ForceQuorum((A,), True)).code == "quorum-present"
     empty = World("a")
     empty.begin()
@@ -65,7 +65,7 @@ def test_there_is_nothing_to_force_while_a_quorum_leads_or_without_a_cluster() -
     assert refused(empty, ForceQuorum((A,), True)).code == "no-cluster"
 
 
-def test_a_forced_node_runs_the_vms_of_the_others_after_all_promises_have_run_out() -> None:
+def test_forced_quorum_fails_over_vms_only_after_lease_grants_expire() -> None:
     world = alone(with_vm(formed("abc"), node="b"), "a")
     assert world.ask(ForceQuorum((A,), confirmed=True)) is None, "answered once it holds"
     forced = quorum(world)
@@ -96,7 +96,7 @@ def test_nothing_else_is_decided_before_the_forced_view_is_written() -> None:
     assert "view" in next(keys for keys in puts if keys)
 
 
-def test_the_votes_are_the_configured_ones_again_when_enough_nodes_are_back() -> None:
+def test_forced_quorum_ends_when_enough_nodes_return() -> None:
     world = alone(formed("abc"), "a")
     world.ask(ForceQuorum((A,), confirmed=True))
     world.after(TIMING.grant_expiry_s + 2)
@@ -112,7 +112,7 @@ def test_the_votes_are_the_configured_ones_again_when_enough_nodes_are_back() ->
     assert entries.forced_quorum_ended().id in world.events()
 
 
-def test_a_forced_cluster_keeps_its_votes_while_too_few_are_back() -> None:
+def test_forced_quorum_continues_while_too_few_nodes_have_returned() -> None:
     world = alone(formed("abcde"), "a")
     world.ask(ForceQuorum((A,), confirmed=True))
     world.after(TIMING.grant_expiry_s + 2)
@@ -124,7 +124,7 @@ def test_a_forced_cluster_keeps_its_votes_while_too_few_are_back() -> None:
     assert quorum(world)["forced"] is True
 
 
-def test_nodes_that_are_lost_for_good_are_evicted_and_the_rest_goes_on_by_itself() -> None:
+def test_evicting_lost_nodes_ends_forced_quorum() -> None:
     world = alone(formed("abc"), "a")
     world.ask(ForceQuorum((A,), confirmed=True))
     world.after(2 * TIMING.grant_expiry_s + 2)
@@ -146,7 +146,7 @@ def test_dynamic_votes_do_not_end_a_forced_quorum_before_enough_are_back() -> No
     assert quorum(world)["forced"] is True
 
 
-def test_another_leader_takes_a_forced_view_over_and_waits_as_long() -> None:
+def test_new_leader_waits_for_grant_expiry_before_committing_forced_view() -> None:
     world = alone(with_vm(formed("abc"), node="b"), "a")
     world.ask(ForceQuorum((A,), confirmed=True))
     second = another(world)
@@ -172,7 +172,7 @@ def test_the_witness_has_no_vote_while_a_quorum_is_forced() -> None:
     assert second.core.leads
 
 
-def test_a_weightless_node_can_be_forced() -> None:
+def test_quorum_can_be_forced_on_node_with_zero_weight() -> None:
     world = lab("abc")
     world.ask(SetWeight(A, 0))
     world.after(10)
@@ -184,7 +184,7 @@ def test_a_weightless_node_can_be_forced() -> None:
     assert second.row("view")["held"] is True
 
 
-def test_forcing_leads_above_every_term_and_view_that_was_told_of() -> None:
+def test_forced_quorum_exceeds_every_reported_term_and_view() -> None:
     """Also on a store that is older than what the node knows."""
     second = another(formed("abc"))
     second["a"].term, second["a"].highest_view = Term(40), ViewNumber(17)
@@ -197,10 +197,8 @@ def test_forcing_leads_above_every_term_and_view_that_was_told_of() -> None:
     assert second.row("view")["number"] == 18
 
 
-def test_votes_that_can_never_come_to_hold_are_forced_away() -> None:
-    """A node joins, and dies with another one before the votes that count it hold: those that are
-    left are enough by the old votes, and too few by the new ones.
-    """
+def test_force_replaces_pending_vote_change_that_cannot_commit() -> None:
+    """The survivors have a quorum under the old votes, but not under the pending ones."""
     world = formed("abc")
     world.after(20)
     world.add(NodeName("d")).acks = world["c"].acks = False
@@ -220,7 +218,7 @@ def test_votes_that_can_never_come_to_hold_are_forced_away() -> None:
     assert quorum(world)["votes"] == [["a", 1], ["b", 1]]
 
 
-def test_request_right_after_the_loss_waits_for_the_resignation_and_the_reconnect():
+def test_force_right_after_quorum_loss_waits_for_resignation_and_reconnect():
     world = formed("abc")
     world.die("b", "c")
     assert not world.core.snapshot().quorum["has_quorum"]

@@ -24,7 +24,7 @@ def configured(mode: QuorumMode, weights: tuple[int, ...]) -> VoteConfig:
 def by_the_fields_words(
     mode: QuorumMode, weights: tuple[int, ...], present: tuple[bool, ...], witness: bool
 ) -> bool:
-    """Slow and obvious: count every vote one by one, and look whether it is more than half."""
+    """Reference rule: count the votes one by one and require more than half."""
     there = missing = 0
     if mode is QuorumMode.DISK_ONLY:
         return witness and any(present)
@@ -49,7 +49,7 @@ def cases() -> Iterator[tuple[QuorumMode, tuple[int, ...]]]:
                 yield mode, weights
 
 
-def test_every_mode_agrees_with_the_fields_words_for_all_weights_and_all_who_are_there() -> None:
+def test_has_quorum_matches_reference_for_all_modes_weights_and_subsets() -> None:
     checked = 0
     for mode, weights in cases():
         config = configured(mode, weights)
@@ -65,7 +65,7 @@ def test_every_mode_agrees_with_the_fields_words_for_all_weights_and_all_who_are
 
 @pytest.mark.parametrize("mode", list(QuorumMode))
 def test_two_quorums_of_one_configuration_share_a_voter(mode: QuorumMode) -> None:
-    """The witness may be the one that they share: it is with one node at a time."""
+    """The shared voter may be the witness, which only one node holds at a time."""
     for size in range(1, 7):
         for weights in itertools.product((0, 1), repeat=size):
             config = configured(mode, weights)
@@ -95,7 +95,7 @@ def test_two_quorums_of_one_configuration_share_a_voter(mode: QuorumMode) -> Non
         (16, True, 17, 9, 8, 7),
     ],
 )
-def test_the_table_of_votes(
+def test_votes_needed_and_failure_tolerance_by_cluster_size(
     nodes: int, witness: bool, total: int, needed: int, with_it: int, without_it: int | None
 ) -> None:
     names = [NodeName(f"n{number}") for number in range(nodes)]
@@ -113,14 +113,14 @@ def test_the_table_of_votes(
         assert may_fail(False) == without_it
 
 
-def test_a_disk_alone_lets_all_nodes_but_one_fail_and_none_without_it() -> None:
+def test_disk_only_quorum_needs_the_disk_and_one_node() -> None:
     config = configured(QuorumMode.DISK_ONLY, (1, 1, 1))
 
     assert has_quorum(config, {NAMES[2]}, True)
     assert not has_quorum(config, set(NAMES[:3]), False)
 
 
-def test_uneven_votes_are_counted_and_strangers_are_not() -> None:
+def test_vote_count_uses_weights_and_ignores_unknown_nodes() -> None:
     config = VoteConfig(1, ((NAMES[0], 2), (NAMES[1], 1), (NAMES[2], 0)))
 
     assert count_votes(config, {NAMES[0], NAMES[2], NodeName("stranger")}) == 2
@@ -132,12 +132,12 @@ def test_a_witness_that_is_not_configured_has_no_vote() -> None:
     assert count_votes(even(2), {NAMES[0]}, True) == 1
 
 
-def test_nobody_has_quorum_without_votes() -> None:
+def test_configuration_without_votes_has_no_quorum() -> None:
     assert not has_quorum(VoteConfig(1, ()), set(NAMES))
     assert not has_quorum(VoteConfig(1, ()), set(NAMES), True)
 
 
-def test_quorum_since_is_when_the_least_recent_of_the_best_quorum_was_heard() -> None:
+def test_quorum_since_is_oldest_contact_in_most_recent_quorum() -> None:
     config = even(3)
     heard = {NAMES[0]: 5.0, NAMES[1]: 9.0, NAMES[2]: 1.0}
 
@@ -145,7 +145,7 @@ def test_quorum_since_is_when_the_least_recent_of_the_best_quorum_was_heard() ->
     assert quorum_since(config, {NAMES[0]: 5.0}) == float("-inf")
 
 
-def test_the_witness_is_heard_with_its_holder_and_once() -> None:
+def test_quorum_since_counts_witness_once_at_its_holders_time() -> None:
     config = configured(QuorumMode.NODE_AND_DISK, (1, 1))
     heard = {NAMES[0]: 5.0, NAMES[1]: 9.0}
 
@@ -159,7 +159,7 @@ def test_the_witness_is_heard_with_its_holder_and_once() -> None:
 
 
 @pytest.mark.parametrize("mode", list(QuorumMode))
-def test_quorum_since_agrees_with_the_obvious_way_for_every_order_of_five(mode: QuorumMode) -> None:
+def test_quorum_since_is_latest_time_with_quorum_for_every_order(mode: QuorumMode) -> None:
     config = configured(mode, (1, 1, 1, 1, 1))
     for times in itertools.permutations(range(5)):
         heard = dict(zip(NAMES[:5], map(float, times), strict=True))

@@ -1,4 +1,4 @@
-"""Votes that follow who is up: 2012, and 2012 R2, which keeps their sum odd."""
+"""Dynamic quorum in 2012, and in 2012 R2, which also keeps the vote total odd."""
 
 from dataclasses import replace
 
@@ -9,7 +9,7 @@ from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, lab, vote
 # ---- 2012
 
 
-def test_2012_counts_who_is_up_and_deals_no_node_out() -> None:
+def test_2012_removes_votes_of_dead_nodes_without_tie_breaker() -> None:
     world = lab("abcd", personality=Personality.V2012)
     world.die("d")
     world.after(25)
@@ -38,7 +38,7 @@ def test_votes_follow_the_survivors_down_to_the_last_node() -> None:
     assert [m["node"] for m in world.row("view")["members"]] == ["a"]
 
 
-def test_dynamic_votes_do_not_survive_a_majority_that_goes_at_once() -> None:
+def test_dynamic_quorum_is_lost_if_majority_fails_at_once() -> None:
     world = lab("abc", personality=Personality.R2012)
     world.die("b", "c")
     world.after(25)
@@ -63,7 +63,7 @@ def test_a_dynamic_witness_votes_only_beside_an_even_number_of_nodes() -> None:
     assert [m["node"] for m in world.row("view")["members"]] == ["a"]
 
 
-def test_who_goes_without_a_vote_can_be_named() -> None:
+def test_lower_quorum_priority_node_loses_its_vote_in_a_tie() -> None:
     world = lab("abc", personality=Personality.R2012)
     state = world.core._context.state
     assert state.cache.cluster is not None

@@ -108,7 +108,7 @@ def test_available_storage_goes_offline_as_a_whole_and_a_disk_can_then_be_remove
     assert (states(world, DISK), resource(world, "Cluster Disk 2")) == (["Online"], None)
 
 
-def test_an_unknown_resource_gets_the_nearest_name():
+def test_unknown_resource_error_suggests_nearest_name():
     world, _ = clustered()
 
     found = refusal(world, SwitchResource("Cluster Dsk 2", online=True))

@@ -68,7 +68,7 @@ def test_core_groups_leave_a_node_that_goes_out_of_service(request_):
     assert placement(world, CLUSTER, STORAGE) == ["Online@b", "Offline@b"]
 
 
-def test_a_plain_pause_moves_nothing_and_a_paused_node_takes_no_core_group():
+def test_pause_without_drain_keeps_core_group_and_refuses_moves_to_node():
     world = formed()
     accepted(world, PauseNode("a", False))
     accepted(world, PauseNode("b", False))
@@ -89,7 +89,7 @@ def test_moving_available_storage_brings_all_its_disks_to_one_node():
     assert [disk["owner"] for disk in world.core.snapshot().disks] == ["c", "c"]
 
 
-def test_the_name_depends_on_the_address():
+def test_cluster_name_depends_on_cluster_ip_address():
     world = formed()
 
     def states():

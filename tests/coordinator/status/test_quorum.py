@@ -20,7 +20,7 @@ DISK = Witness("w", WitnessKind.DISK, "/srv/w")
 def voting(
     names: str = "abcd", index: int = 2, mode: QuorumMode = QuorumMode.NODE_AND_DISK, **fields: Any
 ) -> tuple[Stage, VoteConfig]:
-    """A cluster in peace with a disk witness that nobody has looked at."""
+    """Return a healthy cluster with a disk witness on which no node has reported."""
     stage = Stage(names)
     votes = tuple((NodeName(name), 1) for name in names)
     config = replace(VoteConfig(index, votes, mode, DISK, witness_votes=1), **fields)
@@ -35,7 +35,7 @@ def finds(stage: Stage, node: str, state: WitnessState, index: int = 2) -> None:
     stage.agent(node).witness = WitnessStatus(index, state)
 
 
-def test_a_witness_that_a_heard_node_holds_is_counted_with_its_holder() -> None:
+def test_witness_held_by_connected_node_is_counted() -> None:
     stage, _ = voting()
     finds(stage, "a", WitnessState.OTHER)
     finds(stage, "b", WitnessState.HELD)
@@ -64,7 +64,7 @@ def test_a_witness_that_a_heard_node_holds_is_counted_with_its_holder() -> None:
         ([WitnessState.OTHER, WitnessState.FREE], "Other"),
     ],
 )
-def test_a_witness_that_nobody_heard_holds_is_not_counted(
+def test_witness_without_connected_holder_is_not_counted(
     found: list[WitnessState], shown: str
 ) -> None:
     stage, _ = voting()
@@ -77,7 +77,7 @@ def test_a_witness_that_nobody_heard_holds_is_not_counted(
     assert (data["witness"]["holder"], data["witness"]["counted"]) == (None, False)
 
 
-def test_a_holder_that_is_not_heard_does_not_count_nor_its_witness() -> None:
+def test_dead_holder_and_its_witness_are_not_counted() -> None:
     stage, _ = voting()
     finds(stage, "a", WitnessState.HELD)
     stage.die("a")
@@ -90,7 +90,7 @@ def test_a_holder_that_is_not_heard_does_not_count_nor_its_witness() -> None:
     assert "1 more vote from the nodes or the witness" in data["outlook"]
 
 
-def test_a_witness_taken_out_of_the_sum_counts_nothing_even_when_it_is_held() -> None:
+def test_held_witness_with_zero_votes_is_not_counted() -> None:
     stage, _ = voting(witness_votes=0)
     finds(stage, "a", WitnessState.HELD)
 
@@ -99,7 +99,7 @@ def test_a_witness_taken_out_of_the_sum_counts_nothing_even_when_it_is_held() ->
     assert (data["votes"], data["present"], data["witness"]["counted"]) == (4, 4, False)
 
 
-def test_a_forced_quorum_says_so() -> None:
+def test_status_shows_forced_quorum() -> None:
     stage, _ = voting(votes=((NodeName("a"), 1),), witness_votes=0, forced=True)
 
     data = quorum_data(stage.state, leads=True)
@@ -108,7 +108,7 @@ def test_a_forced_quorum_says_so() -> None:
     assert quorum_summary(data)["forced"] is True
 
 
-def test_a_change_that_does_not_hold_yet_is_pending_and_the_old_votes_are_shown() -> None:
+def test_uncommitted_vote_change_is_shown_as_pending_with_old_votes() -> None:
     stage = Stage("abc")
     row = stage.state.cache.view
     assert row is not None
@@ -130,7 +130,9 @@ def test_a_change_that_does_not_hold_yet_is_pending_and_the_old_votes_are_shown(
         ((0, 0, 0), 0, "The cluster survives as long as one node is left, but loses quorum"),
     ],
 )
-def test_the_outlook_is_a_sentence(votes: tuple[int, ...], spare: int, says: str) -> None:
+def test_failure_tolerance_message_matches_spare_votes(
+    votes: tuple[int, ...], spare: int, says: str
+) -> None:
     config = VoteConfig(1, tuple((NodeName(n), v) for n, v in zip("abc", votes, strict=True)))
 
     assert describe_tolerance(config, spare, witness_counts=False).startswith(says)

@@ -29,7 +29,7 @@ def test_unnamed_peer_is_named_by_its_addresses_and_has_one_row():
     ]
 
 
-def test_rows_end_with_an_empty_report_or_with_the_reporters_link():
+def test_rejections_are_cleared_by_empty_report_or_disconnect():
     world, peer = formed(), RejectedPeer("c", "10.9.9.9", REASON, 1)
 
     assert report(world, peer)[0]["peer"] == "c"

@@ -130,7 +130,7 @@ def test_a_quick_migration_needs_shared_storage():
     assert refusal(world, MoveGroup("sql01", "b", MoveType.QUICK)).code == "not-highly-available"
 
 
-def test_volume_state_tells_a_lost_path_from_redirection_on_request():
+def test_volume_state_distinguishes_lost_path_from_requested_redirection():
     world, san, disk = shared()
 
     def seen():

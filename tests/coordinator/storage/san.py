@@ -52,7 +52,7 @@ GIB = 1024**3
 
 @dataclass
 class Lun:
-    """One disk on the san, and who may write to it. `log` is what the checker reads."""
+    """One LUN of the SAN, with its content and registered keys."""
 
     id: DiskId
     size_bytes: int = GIB
@@ -66,7 +66,7 @@ class Lun:
 
 @dataclass
 class Use:
-    """What one life has of one disk."""
+    """One incarnation's registration, grant and ownership of one disk."""
 
     registered: bool = False
     generation: int = 1
@@ -79,7 +79,7 @@ class Use:
 
 @dataclass
 class San:
-    """All LUNs, what each life has of them, and which nodes have no path."""
+    """All LUNs, each incarnation's use of them, and the nodes without a path."""
 
     luns: dict[DiskId, Lun]
     uses: dict[tuple[Incarnation, DiskId], Use] = field(default_factory=dict)
@@ -116,7 +116,7 @@ class San:
         return registration_key(agent.known, agent.incarnation, generation)
 
     def may_write(self, agent: Scripted, disk: DiskId) -> bool:
-        """Its key stands at the target, and it was granted what it registered."""
+        """Return whether the agent's key is registered and its registration is granted."""
         use = self.use(agent, disk)
         return self.key(agent, disk) in self.luns[disk].keys and use.granted >= use.registrations
 
@@ -248,7 +248,7 @@ class San:
     # ---- what happens to them
 
     def gives_up(self, agent: Scripted, disk: DiskId) -> None:
-        """The owner has lost its path, and says that its last writes are not answered."""
+        """Make the owner lose its path and report an unclean release."""
         use = self.use(agent, disk)
         self.pathless.add((agent.name, disk))
         epoch, use.owns, use.mounted = use.owns or Epoch(0), None, False
@@ -265,7 +265,7 @@ class San:
 
 
 def with_san(world: World, count: int = 2, **fields: object) -> San:
-    """`count` LUNs that every agent of `world` sees, and knows what to do with."""
+    """Attach a SAN with `count` LUNs to every agent of `world`."""
     names = [DiskId(f"60{number:014d}") for number in range(1, count + 1)]
     san = San({name: Lun(name, **fields) for name in names})  # type: ignore[arg-type]
     for agent in world.agents.values():

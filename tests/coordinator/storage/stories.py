@@ -1,4 +1,4 @@
-"""A cluster with disks, and one with a volume: where the stories about storage begin."""
+"""Starting points for storage tests: a cluster with disks, and one with a shared volume."""
 
 import dataclasses
 

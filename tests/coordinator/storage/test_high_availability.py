@@ -1,4 +1,4 @@
-"""Where there are shared volumes, a VM that is not on shared storage belongs to its node alone."""
+"""In a cluster with shared volumes, a VM on local storage is pinned to its node."""
 
 import pytest
 
@@ -35,7 +35,7 @@ def with_local() -> tuple[World, San]:
         MigrateVm(SQL, None, "", Verify.OFF),
     ],
 )
-def test_to_move_it_is_refused_with_one_sentence(request_: Request) -> None:
+def test_moving_running_local_vm_is_refused(request_: Request) -> None:
     world, _ = with_local()
 
     refusal = world.ask(request_)
@@ -49,7 +49,7 @@ def test_to_move_it_is_refused_with_one_sentence(request_: Request) -> None:
     assert world.vm("sql01")["node"] == "a"
 
 
-def test_at_rest_it_is_not_moved_either() -> None:
+def test_moving_stopped_local_vm_is_refused() -> None:
     world, _ = with_local()
     world.ask(StopVm(SQL))
     world.after(3)
@@ -60,7 +60,7 @@ def test_at_rest_it_is_not_moved_either() -> None:
     assert refusal.code == "not-highly-available"
 
 
-def test_its_nodes_death_is_its_end_until_the_node_is_back() -> None:
+def test_local_vm_stays_down_until_its_node_returns() -> None:
     world, _ = with_local()
     world.die("a")
     world.after(2 * DETECTED_S)
@@ -80,7 +80,7 @@ def test_its_nodes_death_is_its_end_until_the_node_is_back() -> None:
     assert row["owner_incarnation"] == world["a"].incarnation
 
 
-def test_a_vm_on_the_volume_fails_over_beside_it() -> None:
+def test_vm_on_shared_volume_fails_over_while_local_vm_stays() -> None:
     world, _ = with_local()
     other = VmName("sql02")
     world.ask(CreateVm(other, on_volume(), A, True))
@@ -92,7 +92,7 @@ def test_a_vm_on_the_volume_fails_over_beside_it() -> None:
     assert world.row("vm/sql01")["owner"] == "a"
 
 
-def test_without_any_shared_volume_a_vm_fails_over_as_ever() -> None:
+def test_vm_fails_over_in_cluster_without_shared_volumes() -> None:
     world = with_vm(formed())
     world.die("a")
     world.after(2 * DETECTED_S)
@@ -101,7 +101,7 @@ def test_without_any_shared_volume_a_vm_fails_over_as_ever() -> None:
     assert (row["owner"] != "a", row["live"]) == (True, True)
 
 
-def test_a_drain_ends_although_it_stays() -> None:
+def test_drain_ends_and_logs_local_vm_that_stays() -> None:
     world, _ = with_local()
 
     world.ask(PauseNode(A, True))

@@ -150,7 +150,7 @@ def test_running_vm_whose_move_the_database_has_lost_keeps_running():
 @pytest.mark.parametrize(
     ("epoch", "used", "listed"), [(5, "Volume2", "Volume1"), (1, "Volume1", "Volume2")]
 )
-def test_of_two_copies_the_newer_is_used_and_the_other_is_listed(epoch, used, listed):
+def test_newer_of_two_copies_is_used_and_other_is_listed_as_detached(epoch, used, listed):
     cluster = Cluster()
     cluster.put(cluster.two, epoch)
 

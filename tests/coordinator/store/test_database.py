@@ -1,4 +1,4 @@
-"""Bytes from the disk witness are a database only if every row of them is understood."""
+"""The database copy on the disk witness is accepted only if every row is valid."""
 
 import copy
 import zlib
@@ -42,7 +42,7 @@ def remade(rows: Any, format_: int = database.FORMAT) -> bytes:
     return zlib.compress(msgpack.packb([format_, rows]))
 
 
-def test_what_was_packed_comes_back_row_for_row() -> None:
+def test_database_copy_round_trips() -> None:
     found = deserialize(CONTENT, Term(3), 9)
 
     assert export_rows(found.cache) == export_rows(BOOK)
@@ -79,12 +79,12 @@ def test_what_was_packed_comes_back_row_for_row() -> None:
         (spoiled("node/z", {**export_rows(BOOK)["node/a"], "name": "x" * 300_000}), "larger than"),
     ],
 )
-def test_anything_else_is_refused_with_a_reason(content: bytes, why: str) -> None:
+def test_invalid_database_copy_is_refused_with_reason(content: bytes, why: str) -> None:
     with pytest.raises(InvalidDatabase, match=why):
         deserialize(content, Term(3), 9)
 
 
-def test_a_small_content_that_grows_without_end_is_stopped() -> None:
+def test_decompression_bomb_is_refused() -> None:
     bomb = zlib.compress(b"\0" * (database.ROWS_BYTES_MAX + 1))
     assert len(bomb) < 64 * 1024
 
@@ -94,7 +94,7 @@ def test_a_small_content_that_grows_without_end_is_stopped() -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(at=st.integers(0, len(CONTENT) - 1), flip=st.integers(1, 255))
-def test_a_damaged_byte_never_gives_another_database(at: int, flip: int) -> None:
+def test_corrupted_byte_never_decodes_to_different_rows(at: int, flip: int) -> None:
     content = bytearray(CONTENT)
     content[at] ^= flip
     try:
@@ -104,7 +104,7 @@ def test_a_damaged_byte_never_gives_another_database(at: int, flip: int) -> None
     assert export_rows(found.cache) == export_rows(BOOK)
 
 
-def test_records_of_old_migrations_are_left_to_the_store(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_copy_omits_old_attempts_but_keeps_their_counter(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "CLOSED_MAX", 0)
     found = deserialize(DatabaseEncoder().encode(BOOK), Term(3), 9)
 
@@ -112,7 +112,7 @@ def test_records_of_old_migrations_are_left_to_the_store(monkeypatch: pytest.Mon
     assert found.cache.counter.attempts == 1, "its id is not given out again"
 
 
-def test_deleted_and_evicted_rows_are_part_of_it() -> None:
+def test_copy_reflects_deletions_and_evictions() -> None:
     world = full()
     world.ask(DeleteVm(VmName("gone")))
     world.after(5)

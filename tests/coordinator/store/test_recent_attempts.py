@@ -20,7 +20,7 @@ def aged(*oldest):
     return cache
 
 
-def test_old_closed_attempts_leave_with_their_revisions():
+def test_old_closed_attempts_are_evicted_with_their_revisions():
     cache = aged()
 
     assert list(cache.attempts) == list(range(51, NEWEST + 1))
@@ -29,7 +29,7 @@ def test_old_closed_attempts_leave_with_their_revisions():
     assert cache.attempts.latest("busy").id == NEWEST
 
 
-def test_unclosed_attempt_stays_and_is_still_there_when_it_closes():
+def test_old_unclosed_attempt_stays_cached_even_after_closing():
     cache = aged(unclosed(1, vm="slow"))
     assert list(cache.unclosed) == [1]
 

@@ -1,4 +1,4 @@
-"""One story again and again, and each time another answer of the store is lost."""
+"""One scenario is replayed, each time with a different store transaction failing."""
 
 from collections.abc import Callable
 
@@ -58,7 +58,7 @@ def spoiler(world: World, at: int, how: str) -> tuple[Spoiler, list[int]]:
 
 
 @pytest.mark.parametrize("how", ["applied", "lost", "conflict"])
-def test_the_story_ends_the_same_whichever_answer_of_the_store_is_lost(how: str) -> None:
+def test_final_state_is_same_whichever_transaction_is_lost_or_conflicts(how: str) -> None:
     expected = story(World())
     rows = without_stamps(expected)
     at = 0

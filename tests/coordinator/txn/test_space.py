@@ -1,4 +1,4 @@
-"""A full store or disk is named, requests do not hang, and the cluster continues afterwards."""
+"""A full store or disk is reported, requests do not hang, and the cluster recovers."""
 
 from coordinator.actions import TakeTerm
 from coordinator.core import CoordinatorCore

@@ -1,4 +1,4 @@
-"""What follows from the rows and the agents of one moment, and how rows become it."""
+"""The store cache, and the node states derived from rows and agent reports."""
 
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.rows import AttemptRow
@@ -10,7 +10,7 @@ from tests.coordinator.stage import SQL, A, B, C, Stage, life
 # ---- the book
 
 
-def test_the_book_holds_what_was_learned_last_and_its_revision() -> None:
+def test_cache_tracks_latest_row_and_revision() -> None:
     stage = Stage()
     cache = stage.state.cache
     row = stage.vm()
@@ -56,7 +56,7 @@ def test_every_row_that_a_plan_writes_is_read_again_by_the_next_leader() -> None
 # ---- nodes
 
 
-def test_a_node_is_up_while_its_life_is_in_the_held_view_and_anybody_hears_it() -> None:
+def test_node_is_up_while_in_committed_view_and_reachable_by_a_peer() -> None:
     stage = Stage()
     assert stage.state.node_state(A) is NodeState.UP
     stage.cut("a")
@@ -66,7 +66,7 @@ def test_a_node_is_up_while_its_life_is_in_the_held_view_and_anybody_hears_it() 
     assert stage.state.node_state(A) is NodeState.DOWN
 
 
-def test_a_node_is_joining_until_a_view_with_it_holds() -> None:
+def test_node_is_joining_until_its_view_is_committed() -> None:
     stage = Stage()
     held = stage.view("b", "c")
     stage.view("a", "b", "c", number=2, held=held)
@@ -83,7 +83,7 @@ def test_a_pause_shows_only_on_a_node_that_is_up() -> None:
     assert stage.state.node_state(A) is NodeState.DOWN
 
 
-def test_a_life_may_own_vms_in_the_held_view_and_only_if_it_stays() -> None:
+def test_incarnation_may_own_only_if_in_committed_and_pending_view() -> None:
     stage = Stage()
     assert stage.state.may_own(A, life("a"))
     assert not stage.state.may_own(A, life("a", 2))
@@ -96,7 +96,7 @@ def test_a_life_may_own_vms_in_the_held_view_and_only_if_it_stays() -> None:
     assert not CoreState(config(), 0.0).in_committed_view(A, life("a"))
 
 
-def test_a_node_is_silent_a_lease_after_it_was_heard_last_and_never_sooner_than_led() -> None:
+def test_node_is_silent_one_lease_after_last_contact_or_takeover() -> None:
     stage = Stage()
     state, agent = stage.state, stage.agent("b")
     agent.heard_at = state.now

@@ -47,7 +47,7 @@ class Pointless:
 
 @dataclass
 class Desk:
-    """A pen on a true store, of which each answer is asked for by hand."""
+    """A `TxnWriter` on a memory store; the test delivers each result explicitly."""
 
     store: MemoryStore = field(default_factory=MemoryStore)
     pen: TxnWriter = field(default_factory=TxnWriter)
@@ -72,7 +72,7 @@ class Desk:
         return self.pen.on_result(action.work, said, self.state)
 
 
-def test_one_transaction_at_a_time_and_the_rows_follow() -> None:
+def test_writer_runs_one_transaction_at_a_time_and_updates_cache() -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     desk.pen.put(Write("b"))
@@ -91,7 +91,7 @@ def test_one_transaction_at_a_time_and_the_rows_follow() -> None:
         assert desk.state.cache.revision(key) == desk.store.get(key).revision
 
 
-def test_an_urgent_plan_goes_first_and_a_waiting_one_is_not_taken_twice() -> None:
+def test_urgent_plan_goes_first_and_duplicates_are_coalesced() -> None:
     desk = Desk()
     for plan in (Write("a"), Write("b"), Write("b")):
         desk.pen.put(plan)
@@ -103,7 +103,7 @@ def test_an_urgent_plan_goes_first_and_a_waiting_one_is_not_taken_twice() -> Non
     assert plans == ["c", "a", "b"]
 
 
-def test_refusals_and_pointless_plans_are_told_and_the_next_is_begun() -> None:
+def test_declined_and_no_op_plans_are_dropped_and_next_one_starts() -> None:
     desk = Desk()
     for plan in (Refuse(), Pointless(), Write("a")):
         desk.pen.put(plan)
@@ -115,7 +115,7 @@ def test_refusals_and_pointless_plans_are_told_and_the_next_is_begun() -> None:
 
 
 @pytest.mark.parametrize("applied", [True, False])
-def test_an_indefinite_answer_is_met_by_the_identical_transaction(applied: bool) -> None:
+def test_indefinite_result_retries_identical_transaction(applied: bool) -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     first = desk.begin()
@@ -135,7 +135,7 @@ def test_an_indefinite_answer_is_met_by_the_identical_transaction(applied: bool)
     assert isinstance(desk.answer(desk.begin())[0], Committed)
 
 
-def test_repeats_slow_down_but_never_stop() -> None:
+def test_retries_back_off_up_to_one_second() -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     action, waits = desk.begin(), []
@@ -151,7 +151,7 @@ def test_repeats_slow_down_but_never_stop() -> None:
     assert desk.answer(action) != []
 
 
-def test_an_answer_to_a_repeated_question_counts_only_for_the_newest() -> None:
+def test_result_of_superseded_retry_is_ignored() -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     first = desk.begin()
@@ -162,7 +162,7 @@ def test_an_answer_to_a_repeated_question_counts_only_for_the_newest() -> None:
     assert len(desk.answer(second)) == 1
 
 
-def test_a_row_that_changed_underneath_is_learned_and_the_plan_is_made_again() -> None:
+def test_conflict_refreshes_cache_and_prepares_plan_again() -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     ((one),) = desk.answer(desk.begin())
@@ -177,7 +177,7 @@ def test_a_row_that_changed_underneath_is_learned_and_the_plan_is_made_again() -
     assert desk.state.cache.counter.events == 2
 
 
-def test_what_a_plan_relies_on_is_compared_too() -> None:
+def test_read_set_is_included_in_compares() -> None:
     desk = Desk()
     desk.pen.put(Write("a", relies=("view",)))
 
@@ -186,7 +186,7 @@ def test_what_a_plan_relies_on_is_compared_too() -> None:
     assert keys == ["view", "node/a", "counter"]
 
 
-def test_a_stale_term_ends_everything() -> None:
+def test_stale_term_reports_term_lost_and_writes_nothing() -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     action = desk.begin()
@@ -197,7 +197,7 @@ def test_a_stale_term_ends_everything() -> None:
     assert desk.answer(action, StaleTerm(2)) == []
 
 
-def test_clearing_says_which_plan_may_have_been_written() -> None:
+def test_clear_flags_in_flight_plan_as_possibly_written() -> None:
     desk = Desk()
     desk.pen.put(Write("a"))
     desk.pen.put(Write("b"))

@@ -1,4 +1,4 @@
-"""Nodes that measure what a validation asks, and share disks that obey reservations."""
+"""Scripted replies to validation orders, with disks that honour reservations."""
 
 from dataclasses import dataclass, field
 
@@ -60,7 +60,7 @@ class Disks:
 
 
 def measured(order: Measure, node: NodeName, disks: Disks) -> Measured:
-    """What a healthy node answers at once."""
+    """Return a healthy node's reply to `order`."""
     found: HostInventory | PeerProbeResults | DiskTestResults
     match order.task:
         case CollectInventory():

@@ -1,4 +1,4 @@
-"""Facts of nodes that are fit for a cluster; each test spoils one thing."""
+"""Validation facts of healthy nodes; each test changes one of them."""
 
 from dataclasses import replace
 from typing import Any
@@ -61,7 +61,7 @@ def node(number: int, count: int = 2) -> NodeFacts:
 
 
 def listing(one: NodeFacts, topic: Topic, *rows: tuple[str, ...]) -> None:
-    """This node lists something else."""
+    """Replace the node's inventory section for `topic`."""
     kept = tuple(each for each in one.inventory.listings if each.topic is not topic)
     one.inventory = replace(one.inventory, listings=(*kept, InventorySection(topic, rows)))
 
@@ -73,7 +73,7 @@ def disks(one: NodeFacts, *looks: DiskInventory) -> None:
 def obedient(
     nodes: list[NodeName], disks: tuple[DiskId, ...] = (ONE, TWO)
 ) -> list[OperationResult]:
-    """What comes of all rounds where every disk does as it ought to."""
+    """Return the results of all disk test rounds when every disk behaves correctly."""
     found: list[OperationResult] = []
     for now in rounds(nodes):
         told: dict[NodeName, tuple[DiskTestResult, ...]] = {}
@@ -99,5 +99,5 @@ def facts(count: int = 2) -> Facts:
 
 
 def found(name: str, known: Facts) -> Finding:
-    """What the test of that name has to say."""
+    """Evaluate the validation test called `name`."""
     return next(test for test in TESTS if test.name == name).evaluate(known)

@@ -1,4 +1,4 @@
-"""What a validation advises against: adapters that share what wants one of its own, encryption."""
+"""Validation warnings about shared network adapters and encrypted migration."""
 
 from dataclasses import replace
 
@@ -17,7 +17,7 @@ from tests.coordinator.validation.grounds import facts, found
 
 
 def stage_of(topology: Topology) -> Stage:
-    """Nodes with the networks and switches of that file."""
+    """Return a stage with the networks and switches of `topology`."""
     metrics, stage = topology.metrics(), Stage("ab")
     networks = tuple(
         Network(
@@ -36,7 +36,7 @@ def stage_of(topology: Topology) -> Stage:
     return stage
 
 
-def test_against_the_four_adapters_of_the_guide_nothing_is_said() -> None:
+def test_four_adapter_topology_has_no_warnings() -> None:
     topology = builtin("four-adapters")
 
     assert configuration_warnings(stage_of(topology).state) == ()
@@ -52,13 +52,13 @@ def test_against_the_four_adapters_of_the_guide_nothing_is_said() -> None:
         ("one-wire", "Live migration and Cluster Shared Volumes share network lan"),
     ],
 )
-def test_whoever_gives_one_adapter_two_tasks_is_told(name: str, says: str) -> None:
+def test_adapter_shared_by_two_roles_gives_warning(name: str, says: str) -> None:
     sentences = configuration_warnings(stage_of(builtin(name)).state)
 
     assert any(sentence.startswith(says) for sentence in sentences), sentences
 
 
-def test_encrypted_migrations_are_advised_against() -> None:
+def test_migration_encryption_gives_warning() -> None:
     stage = Stage()
     assert configuration_warnings(stage.state) == ()
 

@@ -1,4 +1,4 @@
-"""Every test of the catalogue: what spoils it, and the sentence that then says what is wrong."""
+"""Every validation test in the catalogue: the faults that it detects and its messages."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -31,7 +31,7 @@ Spoil = Callable[[Facts], None]
 
 
 def ways(known: Facts, place: int, network: str, **fields: object) -> None:
-    """The ways of one node to the others on a network are otherwise."""
+    """Change the probe results from one node to its peers on `network`."""
     one = known.nodes[place]
     one.paths = tuple(
         replace(way, **fields)  # type: ignore[arg-type]
@@ -52,7 +52,7 @@ def itself(known: Facts, **fields: object) -> None:
 def trial(
     known: Facts, part: Phase, deed: DiskTestOp, said: DiskTestOutcome, **fields: object
 ) -> None:
-    """Every such move on the first disk ends otherwise."""
+    """Change the outcome of every matching operation on the first disk."""
     known.disk_results = [
         replace(done, test_result=replace(done.test_result, outcome=said, **fields))  # type: ignore[arg-type]
         if (done.phase, done.operation.kind, done.test_result.disk) == (part, deed, ONE)
@@ -91,7 +91,7 @@ def other_data(known: Facts) -> None:
 
 
 def set_up(**fields: object) -> Spoil:
-    """The second node is another installation."""
+    """Return a fault that changes the second node's installation."""
     return lambda known: setattr(
         known.nodes[1],
         "installation",
@@ -300,7 +300,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
 
 
 @pytest.mark.parametrize(("name", "spoil", "verdict", "sentence"), SPOILED)
-def test_what_is_wrong_is_found_and_said(
+def test_each_fault_gives_expected_verdict_and_message(
     name: str, spoil: Spoil, verdict: Verdict, sentence: str
 ) -> None:
     known = facts()
@@ -314,7 +314,7 @@ def test_what_is_wrong_is_found_and_said(
 
 
 @pytest.mark.parametrize("test", TESTS, ids=lambda test: test.name)
-def test_nodes_that_are_fit_pass_every_test(test: object) -> None:
+def test_healthy_nodes_pass_every_test(test: object) -> None:
     assert found(test.name, facts(3)).verdict in (Verdict.SUCCESS, Verdict.NOT_APPLICABLE)  # type: ignore[attr-defined]
 
 
@@ -331,7 +331,7 @@ def test_hyper_v_server_and_server_core_may_be_mixed() -> None:
     )
 
 
-def test_every_test_that_judges_has_something_that_spoils_it() -> None:
+def test_every_applicable_node_validation_has_a_fault_case() -> None:
     judged = {test.name for test in TESTS if test.name.startswith("Validate")}
     about_clusters = {test.name for test in TESTS if test.category is Category.CLUSTER}
     never = {name for name in judged if found(name, facts()).verdict is Verdict.NOT_APPLICABLE}
@@ -339,7 +339,7 @@ def test_every_test_that_judges_has_something_that_spoils_it() -> None:
     assert judged - about_clusters - never == {name for name, *_ in SPOILED}
 
 
-def test_a_node_that_was_not_measured_fails_what_is_about_nodes() -> None:
+def test_unmeasured_node_fails_node_test() -> None:
     known = facts(3)
     known.nodes[2].error = "it did not respond in time."
 
@@ -359,7 +359,7 @@ def test_a_node_that_was_not_measured_fails_what_is_about_nodes() -> None:
         (sees(reason="No path."), "node2 reports: No path."),
     ],
 )
-def test_a_disk_that_may_be_in_use_is_skipped_with_a_word(spoil: Spoil, why: str) -> None:
+def test_disk_that_may_be_in_use_is_skipped_with_reason(spoil: Spoil, why: str) -> None:
     known = facts()
     spoil(known)
 
@@ -369,7 +369,7 @@ def test_a_disk_that_may_be_in_use_is_skipped_with_a_word(spoil: Spoil, why: str
     assert any(f"Disk 6001 was skipped: {why}" in line.text for line in told.lines)
 
 
-def test_one_node_alone_is_not_tested_for_what_needs_two() -> None:
+def test_multi_node_tests_are_not_applicable_to_single_node() -> None:
     known = facts(1)
 
     for name in ("Validate Network Communication", "Validate Disk Failover"):
@@ -377,7 +377,7 @@ def test_one_node_alone_is_not_tested_for_what_needs_two() -> None:
     assert found("Validate SCSI-3 Persistent Reservation", known).verdict is Verdict.SUCCESS
 
 
-def test_without_a_san_storage_is_no_failure() -> None:
+def test_storage_tests_are_not_applicable_without_disks() -> None:
     known = facts()
     for one in known.nodes:
         disks(one)
@@ -389,7 +389,7 @@ def test_without_a_san_storage_is_no_failure() -> None:
     assert verdicts == {Verdict.NOT_APPLICABLE}
 
 
-def test_nodes_that_list_the_same_share_a_table() -> None:
+def test_nodes_with_identical_inventory_share_a_table() -> None:
     known = facts(3)
     listing(known.nodes[2], Topic.SOFTWARE, ("hvlab", "0.2.0"))
 
@@ -407,7 +407,7 @@ ODD: tuple[tuple[str, ...], ...] = (
 
 
 @pytest.mark.parametrize("topic", Topic)
-def test_whatever_a_node_lists_the_tests_come_to_their_end(topic: Topic) -> None:
+def test_malformed_inventory_rows_crash_no_test(topic: Topic) -> None:
     known = facts()
     listing(known.nodes[0], topic, *ODD)
 

@@ -1,4 +1,4 @@
-"""What is said of nodes that are a cluster already: its votes, its resources, its volumes."""
+"""Validation of an existing cluster: quorum, resources and volumes."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.coordinator.validation.grounds import facts, found
 
 
 def cluster(**fields: object) -> Facts:
-    """Of nodes that are a cluster already, with these votes."""
+    """Return the facts of an existing cluster with these quorum fields."""
     known = facts()
     votes = {"mode": "NodeMajority", "votes": 3, "forced": False, "witness": None, "outlook": ""}
     parts = [{"name": "Virtual Machine sql01", "type": "Virtual Machine", "state": "Online"}]
@@ -34,7 +34,7 @@ WITNESS = {"name": "Witness", "counted": True}
         ({"forced": True}, Verdict.FAILED, "without quorum"),
     ],
 )
-def test_the_quorum_is_judged_by_its_votes(
+def test_quorum_configuration_verdict_depends_on_votes(
     votes: dict[str, object], verdict: Verdict, sentence: str
 ) -> None:
     told = found("Validate Quorum Configuration", cluster(**votes))
@@ -55,7 +55,7 @@ def test_a_failed_resource_is_a_warning_with_its_reason() -> None:
     assert told.lines[0].text == "The resource Virtual Machine sql01 is Failed. It ended."
 
 
-def test_a_volume_that_is_not_as_it_should_be_is_told() -> None:
+def test_offline_volume_is_a_warning() -> None:
     known = cluster()
     assert known.cluster is not None
     row = {"name": "Volume1", "state": "offline", "reason": "Its owner cannot mount it."}

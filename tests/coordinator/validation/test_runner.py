@@ -1,4 +1,4 @@
-"""A validation through the one door: whom it asks, for whom it waits, and what it leaves."""
+"""Running a validation through the core: node selection, timeouts and stored results."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ from tests.coordinator.validation.answering import Disks, measured
 
 
 def measuring(world: World, silent: str = "", asked: type = CollectInventory) -> Disks:
-    """All nodes answer, but for those in `silent` when that is `asked`."""
+    """Make all nodes reply, except that those in `silent` ignore tasks of type `asked`."""
     disks = Disks()
 
     def answer(agent: Scripted, message: ToAgent) -> None:
@@ -32,7 +32,7 @@ def measuring(world: World, silent: str = "", asked: type = CollectInventory) ->
 
 
 def waiting(names: str = "abc") -> World:
-    """Nodes that no cluster has been formed of."""
+    """Return connected nodes that are not in a cluster."""
     world = World(names)
     world.all_hear_all()
     world.begin()
@@ -80,7 +80,7 @@ def test_cluster_tests_alone_are_refused_for_unclustered_nodes() -> None:
     assert (refusal.code, "need a cluster" in refusal.message) == ("no-tests", True)
 
 
-def test_a_member_brings_all_others_along() -> None:
+def test_validating_one_member_validates_all_members() -> None:
     world = formed()
     measuring(world)
 
@@ -91,7 +91,7 @@ def test_a_member_brings_all_others_along() -> None:
     assert 9003 in world.events()
 
 
-def test_a_node_that_is_gone_fails_the_validation_and_holds_nothing_up() -> None:
+def test_disconnected_node_fails_validation_without_delay() -> None:
     world = formed()
     measuring(world)
     world.disconnect("c")
@@ -104,7 +104,7 @@ def test_a_node_that_is_gone_fails_the_validation_and_holds_nothing_up() -> None
 
 
 @pytest.mark.parametrize("asked", [CollectInventory, RunDiskTests])
-def test_a_silent_node_is_waited_for_only_so_long(asked: type) -> None:
+def test_silent_node_times_out_and_fails_validation(asked: type) -> None:
     world = formed()
     disks = measuring(world, "b", asked)
 
@@ -116,7 +116,7 @@ def test_a_silent_node_is_waited_for_only_so_long(asked: type) -> None:
     assert not disks.holders
 
 
-def test_only_what_is_selected_is_measured_and_judged() -> None:
+def test_only_selected_tests_are_run() -> None:
     world = formed()
     measuring(world)
 
@@ -145,7 +145,7 @@ def test_an_inventory_asks_each_node_once() -> None:
         ({"include": ("Storage",), "ignore": ("storage",)}, "no-tests", "No tests are selected"),
     ],
 )
-def test_a_wrong_word_is_refused_before_anybody_is_asked(
+def test_invalid_node_or_test_selection_is_refused_before_measuring(
     fields: dict[str, Any], code: str, words: str
 ) -> None:
     world = formed()
@@ -158,7 +158,7 @@ def test_a_wrong_word_is_refused_before_anybody_is_asked(
     assert not world.sent(Measure)
 
 
-def test_a_second_one_waits_for_the_first() -> None:
+def test_second_validation_is_refused_while_one_is_running() -> None:
     world = formed()
     measuring(world, "b")
     validate(world)
@@ -169,7 +169,7 @@ def test_a_second_one_waits_for_the_first() -> None:
     assert refusal.message == "Validation 1 is running: wait for it to end, or cancel it."
 
 
-def test_a_cancelled_one_leaves_the_disks_and_says_what_did_not_run() -> None:
+def test_cancel_releases_disks_and_marks_remaining_tests_cancelled() -> None:
     world = formed()
     disks = measuring(world, "b", RunDiskTests)
     assert validate(world)["state"] == "Running"
@@ -184,14 +184,14 @@ def test_a_cancelled_one_leaves_the_disks_and_says_what_did_not_run() -> None:
     assert not disks.holders
 
 
-def test_one_that_does_not_run_cannot_be_cancelled() -> None:
+def test_cancelling_validation_that_is_not_running_is_refused() -> None:
     refusal = formed().ask(CancelValidation(7))
 
     assert isinstance(refusal, Declined)
     assert refusal.code == "not-running"
 
 
-def test_the_next_leader_says_that_nobody_goes_on_with_it() -> None:
+def test_leader_change_cancels_running_validation() -> None:
     world = formed()
     measuring(world, "b")
     validate(world)
@@ -208,7 +208,7 @@ def test_the_next_leader_says_that_nobody_goes_on_with_it() -> None:
     )
 
 
-def test_the_newest_are_kept() -> None:
+def test_only_newest_validations_are_retained() -> None:
     world = waiting("a")
     measuring(world)
 
@@ -219,7 +219,7 @@ def test_the_newest_are_kept() -> None:
     assert kept == list(range(3, RETAINED_VALIDATIONS + 3))
 
 
-def test_a_category_is_all_its_tests() -> None:
+def test_selection_defaults_to_all_tests_and_category_is_a_subset() -> None:
     every = frozenset(test.name for test in TESTS)
 
     assert select_tests((), ()) == every

@@ -1,4 +1,4 @@
-"""What operators ask of groups: settings, moves, failures on purpose."""
+"""Operator requests on groups: settings, moves and injected failures."""
 
 from typing import Any
 
@@ -50,7 +50,7 @@ def with_sql() -> Stage:
 
 
 @pytest.mark.parametrize("name", [n for n, kind in GROUP.items() if isinstance(kind, Number)])
-def test_every_number_of_a_group_is_held_to_its_range(name: str) -> None:
+def test_numeric_group_settings_are_range_checked(name: str) -> None:
     kind = GROUP[name]
     assert isinstance(kind, Number)
     stage = with_sql()
@@ -72,7 +72,7 @@ def test_every_number_of_a_group_is_held_to_its_range(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", [n for n, kind in RESOURCE.items() if isinstance(kind, Number)])
-def test_every_number_of_a_resource_is_held_to_its_range(name: str) -> None:
+def test_numeric_resource_settings_are_range_checked(name: str) -> None:
     kind = RESOURCE[name]
     assert isinstance(kind, Number)
     stage = with_sql()
@@ -116,14 +116,14 @@ def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:
         (Relocate(ASKER, VmName("sq01"), None), 404, "did you mean 'sql01'?"),
     ],
 )
-def test_a_slip_is_refused_with_what_would_be_right(plan: Any, status: int, words: str) -> None:
+def test_mistyped_name_or_value_is_refused_with_a_hint(plan: Any, status: int, words: str) -> None:
     refused = with_sql().declined(plan)
 
     assert refused.status == status
     assert words in refused.message
 
 
-def test_all_settings_are_taken_or_none_and_case_does_not_matter() -> None:
+def test_group_settings_are_atomic_and_case_insensitive() -> None:
     stage = with_sql()
     both = ConfigureGroup(ASKER, SQL, (("failoverperiod", 2), ("AutoFailbackType", 9)))
     assert stage.declined(both).status == 422
@@ -136,7 +136,7 @@ def test_all_settings_are_taken_or_none_and_case_does_not_matter() -> None:
     assert group.passed == (life("b"), life("a")), "they are here already: nothing moves for that"
 
 
-def test_the_two_resources_have_settings_of_their_own() -> None:
+def test_vm_and_configuration_resources_have_separate_settings() -> None:
     stage = with_sql()
     stage.write(set_resource("RestartAction", 0))
     stage.write(set_resource("restartaction", 1, CONFIGURATION.lower()))
@@ -146,7 +146,7 @@ def test_the_two_resources_have_settings_of_their_own() -> None:
     assert group.configuration.number("RestartAction") == 1
 
 
-def test_a_group_that_is_off_comes_back_by_a_start_and_not_by_a_setting() -> None:
+def test_setting_persistent_state_on_offline_group_is_refused() -> None:
     stage = Stage()
     stage.vm(on=False, live=False)
 
@@ -154,7 +154,7 @@ def test_a_group_that_is_off_comes_back_by_a_start_and_not_by_a_setting() -> Non
     stage.write(set_group("PersistentState", 0))
 
 
-def test_a_group_row_is_read_as_it_was_written() -> None:
+def test_group_row_round_trips() -> None:
     stage = with_sql()
     stage.write(set_group("AntiAffinityClassNames", ("dc", "web")))
     row = stage.state.cache.group(SQL)
@@ -175,7 +175,7 @@ def test_a_group_row_is_read_as_it_was_written() -> None:
         (NodeName("x"), "unknown-node"),
     ],
 )
-def test_a_group_is_not_moved_where_it_cannot_be(node: NodeName, code: str) -> None:
+def test_move_to_ineligible_node_is_refused(node: NodeName, code: str) -> None:
     stage = Stage("abcd")
     stage.vm()
     stage.vm(WEB, owner="b", memory_bytes=NODE_BYTES - MIB)
@@ -185,7 +185,7 @@ def test_a_group_is_not_moved_where_it_cannot_be(node: NodeName, code: str) -> N
     assert stage.declined(Relocate(ASKER, SQL, node)).code == code
 
 
-def test_a_group_in_an_attempt_or_going_offline_is_not_moved() -> None:
+def test_move_of_migrating_or_stopping_group_is_refused() -> None:
     stage = with_sql()
     stage.attempt()
     assert stage.declined(Relocate(ASKER, SQL, C)).code == "vm-busy"
@@ -195,7 +195,7 @@ def test_a_group_in_an_attempt_or_going_offline_is_not_moved() -> None:
     assert stopping.declined(Relocate(ASKER, SQL, C)).code == "vm-pending"
 
 
-def test_a_group_that_is_off_only_changes_hands() -> None:
+def test_moving_offline_group_only_changes_its_owner() -> None:
     stage = Stage()
     stage.vm(on=False, live=False)
     stage.write(Relocate(ASKER, SQL, C))
@@ -203,7 +203,7 @@ def test_a_group_that_is_off_only_changes_hands() -> None:
     assert (stage.row().owner, stage.row().epoch, stage.row().on) == (C, 1, False)
 
 
-def test_a_running_group_is_stopped_here_and_started_cold_there() -> None:
+def test_moving_running_group_stops_it_and_cold_starts_it_on_target() -> None:
     world = with_vm(formed())
 
     answer = world.ask(MoveGroup(SQL, C))
@@ -229,7 +229,7 @@ def test_a_group_that_moves_is_pending_until_its_node_has_stopped_it() -> None:
 # ---- failures on purpose
 
 
-def test_a_resource_that_is_made_to_fail_is_restarted_by_its_policy() -> None:
+def test_injected_resource_failure_restarts_then_fails_over() -> None:
     world = with_vm(formed())
 
     answer = world.ask(FailResource(CONFIGURATION))
@@ -256,7 +256,7 @@ def test_a_resource_with_restart_action_0_stays_failed() -> None:
     assert world.running() == {"a": [], "b": [], "c": []}
 
 
-def test_what_is_off_cannot_be_made_to_fail() -> None:
+def test_failure_injection_is_refused_for_vm_that_is_off() -> None:
     world = with_vm(formed())
     world.ask(StopVm(SQL))
     world.after(2)
@@ -266,7 +266,7 @@ def test_what_is_off_cannot_be_made_to_fail() -> None:
     assert refused.code == "vm-off"
 
 
-def test_settings_are_answered_with_all_of_them() -> None:
+def test_set_group_response_includes_all_settings() -> None:
     world = with_vm(formed())
 
     answer = world.ask(SetGroup(SQL, (("PreferredOwners", ["b"]),)))

@@ -31,7 +31,7 @@ def test_the_virtual_machine_depends_on_its_configuration() -> None:
     assert machine.depends_on == (configuration.name,)
 
 
-def test_a_group_follows_from_its_resources_for_every_pair_of_states() -> None:
+def test_group_state_for_every_pair_of_resource_states() -> None:
     for one, other in itertools.product(R, R):
         states = {one, other}
         if R.FAILED in states:
@@ -50,7 +50,7 @@ def test_a_group_follows_from_its_resources_for_every_pair_of_states() -> None:
     assert group_state([]) is G.OFFLINE
 
 
-def test_every_number_of_resources_makes_a_group_by_the_same_rule() -> None:
+def test_group_state_for_every_triple_of_resource_states() -> None:
     for states in itertools.product(R, repeat=3):
         failed, online = R.FAILED in states, states.count(R.ONLINE)
         unknown = not failed and R.UNKNOWN in states
@@ -63,7 +63,7 @@ def test_every_number_of_resources_makes_a_group_by_the_same_rule() -> None:
             assert (group_state(states) is G.ONLINE) is (online == 3)
 
 
-def test_what_others_need_comes_online_before_them_and_goes_offline_after() -> None:
+def test_online_order_puts_dependencies_first_and_rejects_cycles() -> None:
     assert online_order() == ["configuration", "machine"]
     disks = {**PROVIDERS, "configuration": ("disk",), "machine": ("configuration", "disk")}
     assert online_order({**disks, "disk": ()}) == ["disk", "configuration", "machine"]
@@ -75,7 +75,7 @@ def test_what_others_need_comes_online_before_them_and_goes_offline_after() -> N
         online_order({"a": ("b",), "b": ("a",), "c": ()})
 
 
-def test_what_is_shown_of_a_group_names_every_setting() -> None:
+def test_group_status_includes_every_setting() -> None:
     stage = Stage()
     row = stage.vm()
     group = group_data(stage.state, row)
@@ -97,7 +97,7 @@ def test_what_is_shown_of_a_group_names_every_setting() -> None:
     )
 
 
-def test_a_group_is_what_its_vm_is() -> None:
+def test_group_state_follows_vm_state() -> None:
     expected = {
         R.ONLINE: G.ONLINE,
         R.OFFLINE: G.OFFLINE,
@@ -128,7 +128,7 @@ def test_a_vm_that_is_being_stopped_is_pending_and_one_that_just_moved_is_online
     assert other.vm("sql01")["state"] == "OfflinePending"
 
 
-def test_a_vm_whose_node_cannot_be_asked_counts_as_online_until_it_is_moved() -> None:
+def test_vm_on_disconnected_node_is_still_shown_online() -> None:
     world = with_vm(formed())
     world.disconnect("a")
 

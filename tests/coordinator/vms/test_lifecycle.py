@@ -39,7 +39,7 @@ def test_a_new_vm_starts_under_epoch_1_on_the_node_with_the_fewest_groups() -> N
     assert {"view", "node/b", "vm/sql01"} <= Stage().compared(create(node="b"))
 
 
-def test_a_vm_that_is_not_started_belongs_to_nobodys_life() -> None:
+def test_vm_created_without_start_has_no_owner_incarnation() -> None:
     stage = Stage()
     stage.write(create(node="c", start=False))
 
@@ -64,7 +64,7 @@ def test_a_vm_that_is_not_started_belongs_to_nobodys_life() -> None:
         (create(node="c"), 409, "node-paused", "resume it"),
     ],
 )
-def test_a_vm_that_cannot_be_is_declined_and_leaves_the_book_as_it_was(
+def test_invalid_create_is_refused_and_leaves_cache_unchanged(
     plan: Create, status: int, code: str, words: str
 ) -> None:
     stage = Stage()
@@ -81,7 +81,7 @@ def test_a_vm_that_cannot_be_is_declined_and_leaves_the_book_as_it_was(
     assert stage.state.cache.nodes == before.nodes
 
 
-def test_without_room_anywhere_and_without_a_cluster_the_sentence_says_so() -> None:
+def test_create_without_memory_or_cluster_suggests_remedy() -> None:
     stage = Stage()
     for number, owner in enumerate("abc"):
         stage.vm(VmName(f"vm{number}"), owner=owner)
@@ -92,7 +92,7 @@ def test_without_room_anywhere_and_without_a_cluster_the_sentence_says_so() -> N
     assert "form one first" in stage.declined(create()).message
 
 
-def test_a_name_that_is_used_again_goes_on_above_the_epochs_that_nodes_have_seen() -> None:
+def test_recreated_vm_continues_from_epoch_of_deleted_namesake() -> None:
     stage = Stage()
     stage.vm(epoch=4, on=False, live=False)
     stage.write(Remove(ASKER, SQL))
@@ -143,7 +143,7 @@ def test_a_failed_vm_is_deleted_without_being_stopped_first() -> None:
 # ---- starting
 
 
-def test_a_vm_starts_where_it_was_and_elsewhere_if_it_cannot() -> None:
+def test_vm_starts_on_last_owner_or_elsewhere_if_owner_is_paused() -> None:
     stage = Stage()
     stage.vm(owner="b", on=False, live=False, epoch=2)
     stage.vm(WEB, owner="b")
@@ -156,7 +156,7 @@ def test_a_vm_starts_where_it_was_and_elsewhere_if_it_cannot() -> None:
     assert (stage.row().owner, stage.row().epoch) == (A, 4)
 
 
-def test_a_vm_that_has_room_nowhere_is_not_started() -> None:
+def test_start_is_refused_if_no_node_has_enough_memory() -> None:
     stage = Stage(memory_bytes=100 * MIB)
     stage.vm(on=False, live=False, memory_bytes=128 * MIB)
 
@@ -165,7 +165,7 @@ def test_a_vm_that_has_room_nowhere_is_not_started() -> None:
     assert stage.declined(TurnOn(ASKER, VmName("nope"))).status == 404
 
 
-def test_a_failed_vm_is_not_started_where_its_attempt_is_still_being_cleaned_up() -> None:
+def test_failed_vm_start_avoids_nodes_cleaning_up_its_migration() -> None:
     stage = Stage()
     stage.vm(live=False, failed="crash", epoch=2)
     stage.aborted()
@@ -175,7 +175,7 @@ def test_a_failed_vm_is_not_started_where_its_attempt_is_still_being_cleaned_up(
     assert (row.owner, row.failed) == (C, "")
 
 
-def test_a_vm_that_is_still_stopping_starts_anew_once_it_has_stopped() -> None:
+def test_start_of_stopping_vm_is_accepted_without_new_epoch() -> None:
     stage = Stage()
     stage.vm(on=False, epoch=2)
     stage.write(TurnOn(ASKER, SQL))
@@ -188,7 +188,7 @@ def test_a_vm_that_is_still_stopping_starts_anew_once_it_has_stopped() -> None:
 # ---- stopping
 
 
-def test_a_vm_that_is_stopped_stays_with_its_owner_until_that_one_has_stopped_it() -> None:
+def test_stopping_vm_stays_live_on_owner_until_stop_is_confirmed() -> None:
     stage = Stage()
     stage.vm()
     write_set = stage.write(TurnOff(ASKER, SQL))

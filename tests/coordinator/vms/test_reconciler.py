@@ -26,7 +26,7 @@ from tests.coordinator.stage import LAB, SQL, WEB, B, Stage, life
 
 
 class Tended:
-    """What tending makes of a stage: the plans it enters and the orders it gives."""
+    """Runs the VM reconciler on a stage and collects its plans and orders."""
 
     def __init__(self, stage: Stage | None = None) -> None:
         self.stage = stage or Stage()
@@ -62,7 +62,7 @@ def stop(epoch: int, node: str = "a", vm: VmName = SQL) -> StopVm:
 # ---- what rows want
 
 
-def test_a_vm_that_is_where_it_belongs_is_left_in_peace() -> None:
+def test_reconciler_does_nothing_for_vms_in_desired_state() -> None:
     tended = Tended()
     tended.stage.vm()
     tended.stage.vm(WEB, owner="b", on=False, live=False)
@@ -70,7 +70,7 @@ def test_a_vm_that_is_where_it_belongs_is_left_in_peace() -> None:
     assert tended.tended() == ([], [])
 
 
-def test_a_vm_that_is_wanted_and_nowhere_live_is_given_to_a_node_unless_it_failed() -> None:
+def test_vm_that_is_on_but_not_live_is_placed_unless_failed() -> None:
     tended = Tended()
     tended.stage.vm(live=False)
     tended.stage.vm(WEB, live=False, failed="crash")
@@ -78,7 +78,7 @@ def test_a_vm_that_is_wanted_and_nowhere_live_is_given_to_a_node_unless_it_faile
     assert tended.tended() == ([PlaceVm(SQL)], [])
 
 
-def test_a_vm_whose_owner_is_in_no_held_view_fails_over() -> None:
+def test_vm_fails_over_when_owner_is_not_in_committed_view() -> None:
     tended = Tended()
     tended.stage.vm()
     tended.stage.view("b", "c", number=2)
@@ -86,7 +86,7 @@ def test_a_vm_whose_owner_is_in_no_held_view_fails_over() -> None:
     assert tended.tended() == ([FailOver(SQL, life("a"))], [])
 
 
-def test_a_vm_that_its_owner_does_not_have_is_started_again_but_not_all_the_time() -> None:
+def test_start_of_vm_missing_on_owner_is_resent_after_retry_interval() -> None:
     tended = Tended()
     stage = tended.stage
     stage.vm()
@@ -99,7 +99,7 @@ def test_a_vm_that_its_owner_does_not_have_is_started_again_but_not_all_the_time
     assert tended.tended() == ([], [start(stage, 1)])
 
 
-def test_a_vm_under_a_new_epoch_is_started_at_once_though_another_was_just_asked_for() -> None:
+def test_start_at_new_epoch_bypasses_retry_interval() -> None:
     tended = Tended()
     stage = tended.stage
     stage.vm()
@@ -111,7 +111,7 @@ def test_a_vm_under_a_new_epoch_is_started_at_once_though_another_was_just_asked
     assert tended.tended() == ([], [start(stage, 2)])
 
 
-def test_a_vm_that_has_an_older_epoch_on_its_owner_is_started_under_the_rows() -> None:
+def test_vm_reported_at_stale_epoch_is_started_at_stored_epoch() -> None:
     tended = Tended()
     tended.stage.vm(epoch=5)
     tended.stage.report("a", epoch=4)
@@ -119,7 +119,7 @@ def test_a_vm_that_has_an_older_epoch_on_its_owner_is_started_under_the_rows() -
     assert tended.tended() == ([], [start(tended.stage, 5)])
 
 
-def test_a_vm_that_is_off_is_stopped_until_its_owner_has_stopped_it() -> None:
+def test_stop_is_resent_while_owner_is_connected_and_has_not_confirmed() -> None:
     tended = Tended()
     tended.stage.vm(on=False, epoch=3)
 
@@ -129,7 +129,7 @@ def test_a_vm_that_is_off_is_stopped_until_its_owner_has_stopped_it() -> None:
     assert tended.tended() == ([], []), "nobody can be told"
 
 
-def test_nothing_is_ordered_of_a_vm_that_an_attempt_decides_about() -> None:
+def test_reconciler_sends_no_orders_to_source_or_target_of_open_attempt() -> None:
     tended = Tended()
     tended.stage.vm()
     tended.stage.attempt()
@@ -140,7 +140,7 @@ def test_nothing_is_ordered_of_a_vm_that_an_attempt_decides_about() -> None:
     assert tended.reported("c", SQL, 1) == ([], [stop(1, "c")]), "c has no part in it"
 
 
-def test_after_an_attempt_its_owner_has_some_time_to_report_the_vm() -> None:
+def test_owner_gets_grace_period_to_report_vm_after_attempt() -> None:
     tended = Tended()
     tended.stage.vm(epoch=2)
     tended.stage.agent("a").vms.clear()
@@ -155,7 +155,7 @@ def test_after_an_attempt_its_owner_has_some_time_to_report_the_vm() -> None:
 # ---- what agents have
 
 
-def test_what_a_node_has_and_does_not_own_is_stopped_under_the_epoch_that_it_has() -> None:
+def test_vm_reported_by_non_owner_is_stopped_at_reported_epoch() -> None:
     tended = Tended()
     tended.stage.vm(epoch=3)
 
@@ -167,14 +167,14 @@ def test_what_a_node_has_and_does_not_own_is_stopped_under_the_epoch_that_it_has
     assert tended.reported("a", SQL, 1) == ([], [order]), "another life's"
 
 
-def test_what_a_node_has_of_a_vm_that_is_live_nowhere_is_stopped() -> None:
+def test_reported_vm_is_stopped_if_its_row_is_not_live() -> None:
     tended = Tended()
     tended.stage.vm(live=False, on=False, epoch=3)
 
     assert tended.reported("a", SQL, 3) == ([], [stop(3)])
 
 
-def test_an_epoch_above_the_rows_raises_the_row() -> None:
+def test_higher_reported_epoch_raises_stored_epoch() -> None:
     tended = Tended()
     tended.stage.vm(epoch=3)
 
@@ -182,7 +182,7 @@ def test_an_epoch_above_the_rows_raises_the_row() -> None:
     assert tended.reported("b", SQL, 6) == ([RaiseEpoch(SQL, Epoch(6))], [stop(6, "b")])
 
 
-def test_a_start_is_news_once_and_only_from_the_owner_under_its_epoch() -> None:
+def test_vm_started_counts_once_and_only_from_owner_at_current_epoch() -> None:
     tended = Tended()
     tended.stage.vm()
     agent = tended.stage.agent("a")
@@ -196,7 +196,7 @@ def test_a_start_is_news_once_and_only_from_the_owner_under_its_epoch() -> None:
     assert [said("b", 1), said("a", 2), said("a", 1), said("a", 1)] == [False, False, True, False]
 
 
-def test_a_stop_is_written_and_the_report_is_forgotten() -> None:
+def test_vm_stopped_is_recorded_and_clears_report_of_same_epoch() -> None:
     tended = Tended()
     tended.stage.vm()
     agent = tended.stage.agent("a")
@@ -271,9 +271,7 @@ def stage_of(row: str) -> Stage:
 
 @pytest.mark.parametrize("row", ROWS)
 @pytest.mark.parametrize("report", REPORTS)
-def test_whatever_the_row_says_and_the_node_reports_is_repaired_by_rule(
-    row: str, report: str
-) -> None:
+def test_reconciliation_for_every_combination_of_row_and_report(row: str, report: str) -> None:
     tended = Tended(stage_of(row))
     epoch = REPORTS[report]
     if epoch:
@@ -309,7 +307,7 @@ def test_whatever_the_row_says_and_the_node_reports_is_repaired_by_rule(
 # ---- health
 
 
-def test_a_guest_that_stands_still_is_made_to_fail_and_told_of_by_its_own_cause() -> None:
+def test_stalled_guest_is_failed_with_is_alive_as_reason() -> None:
     tended = Tended()
     stage = tended.stage
     row = stage.vm()
@@ -331,7 +329,7 @@ def test_a_guest_that_stands_still_is_made_to_fail_and_told_of_by_its_own_cause(
     assert "IsAlive" in plan.reason
 
 
-def test_a_stop_that_is_not_answered_is_repeated_and_told_of() -> None:
+def test_unanswered_stop_is_reported_as_deadlock_once() -> None:
     tended = Tended()
     tended.stage.vm(on=False)
     plans: list[Plan] = []
@@ -342,7 +340,7 @@ def test_a_stop_that_is_not_answered_is_repeated_and_told_of() -> None:
     assert plans == [Deadlocked(SQL, life("a"), 300.0)]
 
 
-def test_a_failed_group_is_tried_again_when_its_time_has_come() -> None:
+def test_failed_group_is_retried_at_its_retry_time() -> None:
     tended = Tended()
     tended.stage.vm(live=False, failed="crash")
     at = tended.stage.state.wall + 10.0
@@ -353,7 +351,7 @@ def test_a_failed_group_is_tried_again_when_its_time_has_come() -> None:
     assert tended.tended() == ([Retry(SQL)], [])
 
 
-def test_a_leader_that_begins_anew_judges_by_nothing_that_it_saw_before() -> None:
+def test_reconciler_reset_restarts_deadlock_timer() -> None:
     tended = Tended()
     tended.stage.vm(on=False)
     plans: list[Plan] = []

@@ -11,7 +11,7 @@ from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, C, Stage, ids_of
 # ---- an owner that has stopped it
 
 
-def test_a_stop_that_was_asked_for_takes_the_vm_offline() -> None:
+def test_requested_stop_takes_vm_offline() -> None:
     stage = Stage()
     stage.vm(on=False, epoch=3)
 
@@ -21,8 +21,8 @@ def test_a_stop_that_was_asked_for_takes_the_vm_offline() -> None:
 
 
 @pytest.mark.parametrize("reason", ["", "Epoch 2 of sql01 is over"])
-def test_a_stop_under_an_earlier_epoch_releases_nothing(reason: str) -> None:
-    """The second answer to a stop that was ordered twice, after the VM was started there anew."""
+def test_stop_report_with_stale_epoch_is_ignored(reason: str) -> None:
+    """Covers a late reply to a duplicate stop, after the VM restarted on that node."""
     stage = Stage()
     stage.vm(epoch=3)
 
@@ -30,7 +30,7 @@ def test_a_stop_under_an_earlier_epoch_releases_nothing(reason: str) -> None:
     assert stage.row().live
 
 
-def test_a_stop_by_another_life_than_the_owners_releases_nothing() -> None:
+def test_stop_report_from_other_incarnation_is_ignored() -> None:
     stage = Stage()
     stage.vm(epoch=3)
 
@@ -39,7 +39,7 @@ def test_a_stop_by_another_life_than_the_owners_releases_nothing() -> None:
     assert RecordStopped(VmName("nope"), life("a"), Epoch(3), "").prepare(stage.state) is None
 
 
-def test_a_vm_that_fails_in_mid_attempt_takes_the_attempt_with_it() -> None:
+def test_vm_failure_during_migration_aborts_the_attempt() -> None:
     stage = Stage()
     stage.vm()
     stage.attempt()
@@ -84,7 +84,7 @@ def test_a_failing_vm_is_restarted_in_place_then_fails_over_and_at_last_stays_fa
     assert PlaceVm(SQL).prepare(stage.state) is None
 
 
-def test_after_its_period_a_failure_is_forgotten() -> None:
+def test_restart_count_resets_after_restart_period() -> None:
     stage = Stage()
     stage.vm()
 
@@ -94,7 +94,7 @@ def test_after_its_period_a_failure_is_forgotten() -> None:
     assert stage.row().owner == A
 
 
-def test_what_fails_goes_down_the_list_of_nodes_from_where_it_is_and_not_to_its_top() -> None:
+def test_failover_continues_down_node_list_from_current_owner() -> None:
     stage = Stage("abcd")
     configured(stage, (("PreferredOwners", ("c", "a")),), (("RestartThreshold", 0),))
     stage.vm(owner="a")
@@ -107,7 +107,7 @@ def test_what_fails_goes_down_the_list_of_nodes_from_where_it_is_and_not_to_its_
 
 
 @pytest.mark.parametrize(("action", "after"), [(0, [1069, 1254]), (1, [1069, 1200])])
-def test_the_restart_action_says_what_may_be_done(action: int, after: list[int]) -> None:
+def test_restart_action_limits_restart_failover_and_retry(action: int, after: list[int]) -> None:
     stage = Stage()
     configured(stage, machine=(("RestartAction", action),))
     stage.vm()
@@ -119,7 +119,7 @@ def test_the_restart_action_says_what_may_be_done(action: int, after: list[int])
     assert retry_at == (None if action == 0 else stage.state.wall + 3600)
 
 
-def test_with_no_other_node_to_go_to_it_stays_failed_and_is_tried_again_in_an_hour() -> None:
+def test_vm_without_failover_target_stays_failed_and_retries_after_an_hour() -> None:
     stage = Stage("ab")
     stage.node("b", paused=True)
     stage.vm()
@@ -157,7 +157,7 @@ def test_a_vm_without_room_elsewhere_does_not_fail_over() -> None:
     assert crash(stage) == [1069, 1254]
 
 
-def test_the_configuration_has_a_policy_of_its_own() -> None:
+def test_configuration_resource_has_its_own_restart_count() -> None:
     stage = Stage()
     stage.vm()
     stage.write(RecordStopped(SQL, life("a"), Epoch(1), "test", CONFIGURATION))
@@ -166,7 +166,7 @@ def test_the_configuration_has_a_policy_of_its_own() -> None:
     assert (group.configuration.restarts, group.machine.restarts) == (1, 0)
 
 
-def test_a_group_that_moves_starts_where_it_was_to_go() -> None:
+def test_moved_group_starts_on_its_target_after_stopping() -> None:
     stage = Stage()
     stage.vm()
     stage.put(group_key(SQL), replace(GroupRow(SQL), move_to=C).data())
@@ -178,7 +178,7 @@ def test_a_group_that_moves_starts_where_it_was_to_go() -> None:
     assert stage.state.cache.group(SQL).move_to is None
 
 
-def test_a_stop_that_is_never_answered_is_told_once_and_frees_nothing() -> None:
+def test_unanswered_stop_is_logged_once_and_keeps_vm_live() -> None:
     stage = Stage()
     stage.vm(on=False)
     stuck = Deadlocked(SQL, life("a"), 300.0)

@@ -20,7 +20,7 @@ from tests.coordinator.stage import NODE_BYTES, Stage
         ),
     ],
 )
-def test_memory_that_no_vm_can_have_is_refused(size: int, words: tuple[str, ...]) -> None:
+def test_invalid_memory_size_is_refused(size: int, words: tuple[str, ...]) -> None:
     refusal = vm_checks.check_spec(Stage().state, spec(size))
 
     assert refusal is not None
@@ -45,7 +45,7 @@ def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
         assert vm_checks.check_spec(state, spec(size)) is None
 
 
-def test_names_are_short_and_plain() -> None:
+def test_vm_name_length_and_characters_are_validated() -> None:
     for name in ("sql01", "SQL-01_a.b", "x" * 64, "a b", "ü"):
         assert vm_checks.check_vm_name(VmName(name)) is None
     for name in ("", "a/b", "x" * 65, "a ", "sql01\n", "a\tb"):
@@ -54,7 +54,7 @@ def test_names_are_short_and_plain() -> None:
         assert "letters, digits" in refusal.message
 
 
-def test_a_guest_that_keeps_its_work_on_a_disk_needs_one() -> None:
+def test_ledger_workload_without_disk_is_refused() -> None:
     refusal = vm_checks.check_spec(
         Stage().state, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
     )

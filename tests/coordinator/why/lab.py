@@ -1,4 +1,4 @@
-"""A simulated lab that is asked why."""
+"""A simulated lab for tests of the `why` explanations."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -19,7 +19,7 @@ Record = dict[str, Any]
 
 
 class AskedLab:
-    """Three nodes and a guest on node1 that writes `writes` pages a second, over 40 on the wire."""
+    """Three nodes; a guest on node1 dirties `writes` pages/s and the link carries 40."""
 
     def __init__(self, writes: int = 5, pages: int = 16, **made_of: Any) -> None:
         self.cluster = SimCluster(3, SimConfig(timing=Timing(1.0, 3), **made_of))
@@ -56,7 +56,7 @@ class AskedLab:
         return [from_status.event(row) for row in self.cluster.store.range("event/")]
 
     def why(self, attempt: int, **changed: Any) -> dict[str, Answer]:
-        """The answers, by what they are about; `changed` fields of the record are as told."""
+        """Return the answers by topic, with `changed` overriding fields of the record."""
         records = self.records
         record = {**next(one for one in records if one["attempt"] == attempt), **changed}
         since, until = record["asked_at"] - record["queued_s"], record["ended_at"] or float("inf")

@@ -1,4 +1,4 @@
-"""Stories of migrations: what happened in a simulated lab, and the cause that must come first."""
+"""Explanations of simulated migrations, and the cause that each must rank first."""
 
 import re
 from collections.abc import Callable
@@ -20,7 +20,7 @@ def first(answers: dict[str, Answer], about: str) -> str:
 
 
 def evidence(answers: dict[str, Answer], about: str) -> str:
-    """Of the first cause, with the ids of events."""
+    """Return the first cause's evidence as text, with event ids."""
     said = answers[about].causes[0].evidence
     return " ".join(f"{one.text} ({one.event})" for one in said)
 
@@ -56,7 +56,7 @@ def target_killed() -> AskedLab:
 
 
 def connection_broken() -> AskedLab:
-    """Once the pages have been on their way for a while, and it does not come back soon."""
+    """Reset the migration stream in mid-transfer and cut the link for four seconds."""
     lab = AskedLab(pages=64)
     lab.migrate()
     lab.run(0.5)
@@ -71,7 +71,7 @@ def connection_broken() -> AskedLab:
 
 
 def coordinator_killed() -> AskedLab:
-    """At S11, when the guest stands still and waits for the decision."""
+    """Kill the coordinator at the commit step (S11), while the guest is paused."""
     lab = AskedLab()
 
     def reached(step: Step, _: Any) -> None:
@@ -113,7 +113,7 @@ STORIES: list[tuple[Callable[[], AskedLab], int, str, str, str]] = [
     STORIES,
     ids=lambda one: getattr(one, "__name__", None),
 )
-def test_the_cause_that_matters_most_comes_first(
+def test_largest_cause_is_ranked_first(
     story: Callable[[], AskedLab], attempt: int, about: str, code: str, shown: str
 ) -> None:
     answers = story().why(attempt)
@@ -126,7 +126,7 @@ def test_the_cause_that_matters_most_comes_first(
     assert explained_s == pytest.approx(answers["total"].seconds, rel=0.02)
 
 
-def test_a_refusal_is_told_with_its_numbers_and_no_time() -> None:
+def test_refused_migration_is_explained_by_outcome_only() -> None:
     lab = AskedLab()
     lab.migrate(to=ONE)
     lab.run(1.0)
@@ -142,12 +142,12 @@ def told(rate_mb_per_s: float, basis: str) -> dict[str, Any]:
 
 
 def large(lab: AskedLab, **changed: Any) -> list[dict[str, Any]]:
-    """The rounds of its first attempt with a hundred times the bytes, so that they tell a speed."""
+    """Return the first attempt's rounds with 100 times the bytes, to give a throughput."""
     rounds = lab.records[0]["rounds"]
     return [{**one, "wire_bytes": 100 * one["wire_bytes"], **changed} for one in rounds]
 
 
-def test_a_wire_slower_than_it_was_before_is_a_cause_of_its_own() -> None:
+def test_throughput_below_history_is_a_separate_cause() -> None:
     """At 32.8 MB/s the rounds would have taken half of their time."""
     lab = busy_guest()
     before = told(32.768, "the last 2 migrations between node1 and node2")
@@ -170,7 +170,7 @@ def test_a_wire_slower_than_it_was_before_is_a_cause_of_its_own() -> None:
         "no migration whose speed would tell: 100 MB/s to 8 GB/s are assumed",
     ],
 )
-def test_a_speed_that_was_only_assumed_explains_nothing(basis: str) -> None:
+def test_assumed_throughput_is_not_used_as_baseline(basis: str) -> None:
     lab = busy_guest()
     guessed = told(1000, basis)
 
@@ -181,7 +181,9 @@ def test_a_speed_that_was_only_assumed_explains_nothing(basis: str) -> None:
     ("policy", "cpu_s", "code"),
     [("clark:share=0.5", 0.0, "policy"), ("2008r2", 0.0, "wire"), ("2008r2", 1.6, "processors")],
 )
-def test_what_held_a_slow_migration_up_is_named(policy: str, cpu_s: float, code: str) -> None:
+def test_slow_migration_is_attributed_to_policy_network_or_cpu(
+    policy: str, cpu_s: float, code: str
+) -> None:
     lab = busy_guest()
 
     answers = lab.why(
@@ -191,7 +193,7 @@ def test_what_held_a_slow_migration_up_is_named(policy: str, cpu_s: float, code:
     assert first(answers, "total") == code
 
 
-def test_another_migration_over_the_same_wire_is_evidence() -> None:
+def test_concurrent_migration_on_same_network_is_evidence() -> None:
     lab = busy_guest()
     record = {**lab.records[0], "rounds": large(lab)}
     other = {**record, "attempt": 2, "vm": "web01", "source": "node3"}
@@ -207,7 +209,7 @@ def test_another_migration_over_the_same_wire_is_evidence() -> None:
     ]
 
 
-def test_other_traffic_on_the_wire_is_evidence_where_the_kernel_counted_it() -> None:
+def test_other_traffic_in_nic_counters_is_evidence() -> None:
     lab = busy_guest()
     rounds = [{**one, "nic_bytes": one["wire_bytes"] * 100 // 69} for one in large(lab)]
 
@@ -220,7 +222,7 @@ def test_other_traffic_on_the_wire_is_evidence_where_the_kernel_counted_it() -> 
     assert "network lan" not in str(slow["total"].unrecorded)
 
 
-def test_a_limit_that_held_it_down_is_named_beside_the_memory_that_had_to_travel() -> None:
+def test_rate_limit_is_named_in_first_cause() -> None:
     lab = calm_guest()
     travel = {**lab.records[0]["travel"], "rate_bytes_per_s": 170_000}
 
@@ -230,7 +232,7 @@ def test_a_limit_that_held_it_down_is_named_beside_the_memory_that_had_to_travel
     assert answers["total"].unrecorded == ()
 
 
-def test_who_wanted_it_is_said_where_no_operator_did() -> None:
+def test_explanation_names_drain_as_trigger() -> None:
     lab = AskedLab()
     lab.cluster.submit(PauseNode(ONE, drain=True))
     lab.run(10.0)
@@ -240,5 +242,5 @@ def test_who_wanted_it_is_said_where_no_operator_did() -> None:
     assert said.endswith("has completed; node node1 is being drained.")
 
 
-def test_a_blackout_that_is_known_in_part_is_not_explained() -> None:
+def test_incomplete_blackout_is_not_explained() -> None:
     assert explain_blackout({"blackout": {"resume": 0.004}, "blackout_s": None}, ()) is None

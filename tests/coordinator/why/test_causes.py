@@ -8,9 +8,7 @@ TIMES = st.floats(0, 1e4)
 
 
 @given(TIMES, st.lists(TIMES))
-def test_shares_add_up_to_the_whole_time_and_the_weightiest_comes_first(
-    whole_s: float, parts: list[float]
-) -> None:
+def test_cause_shares_sum_to_one_in_descending_order(whole_s: float, parts: list[float]) -> None:
     causes = [Cause(str(number), "", seconds) for number, seconds in enumerate(parts)]
 
     answer = rank_causes("total", "", whole_s, causes)
@@ -22,7 +20,7 @@ def test_shares_add_up_to_the_whole_time_and_the_weightiest_comes_first(
     assert explained_s >= whole_s - MIN_CAUSE_S
 
 
-def test_what_no_cause_explains_is_said_to_be_unrecorded() -> None:
+def test_unexplained_time_is_reported_as_unrecorded() -> None:
     answer = rank_causes("total", "", 10.0, [Cause("known", "", 4.0), Cause("nothing", "", 0.0)])
 
     assert [(one.code, one.share) for one in answer.causes] == [("unrecorded", 0.6), ("known", 0.4)]

@@ -1,4 +1,4 @@
-"""Stories of VMs: where one is, why it does not run, and why it did not for a while."""
+"""Explanations of a VM's placement, current state and past downtime."""
 
 from collections.abc import Callable
 
@@ -45,7 +45,7 @@ def off_for_a_while() -> AskedLab:
 
 
 def without_room() -> AskedLab:
-    """No other node has the memory, until its own is back."""
+    """Kill the VM's node while all others are paused, and restart it later."""
     lab = AskedLab(pages=2500)
     for node in list(lab.cluster.machines)[1:]:
         lab.cluster.submit(PauseNode(node, drain=False))
@@ -84,7 +84,7 @@ def drained() -> AskedLab:
         (drained, "migrated", ""),
     ],
 )
-def test_why_it_is_there_and_why_it_did_not_run(
+def test_placement_and_downtime_causes_match_scenario(
     story: Callable[[], AskedLab], place: str, downtime: str
 ) -> None:
     answers = story().why_vm()
@@ -111,7 +111,7 @@ def test_a_downtime_begins_when_the_node_was_last_heard() -> None:
     assert silent.seconds == pytest.approx((removed.at or 0.0) - (heard.at or 0.0), abs=0.1)
 
 
-def test_when_nobody_saw_the_node_go_that_is_said() -> None:
+def test_unobserved_node_failure_notes_that_outage_may_be_longer() -> None:
     seen, unseen = lost_with_its_node().why_vm(), lost_with_node_and_coordinator().why_vm()
 
     assert "the outage may have been longer" in str(unseen["downtime"].unrecorded)
@@ -126,7 +126,7 @@ def test_a_vm_whose_node_is_silent_waits_for_the_end_of_its_lease() -> None:
     assert lab.why_vm()["state"].causes[0].code == "silent"
 
 
-def test_one_that_has_no_place_says_what_it_waits_for_and_since_when() -> None:
+def test_unplaced_vm_explains_reason_and_downtime() -> None:
     lab = AskedLab()
     for node in list(lab.cluster.machines)[1:]:
         lab.cluster.submit(PauseNode(node, drain=False))
@@ -141,7 +141,7 @@ def test_one_that_has_no_place_says_what_it_waits_for_and_since_when() -> None:
     assert answers["downtime"].causes[0].code == "no-place"
 
 
-def test_one_that_is_off_is_meant_to_be() -> None:
+def test_stopped_vm_is_explained_as_off() -> None:
     lab = AskedLab()
     lab.cluster.submit(StopVm(SQL))
     lab.run(5.0)

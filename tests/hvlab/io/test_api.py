@@ -7,7 +7,7 @@ from hvlab.io.api import Api
 from tests.cli.fake_api import FakeApi, error, serving
 
 
-async def test_a_change_whose_answer_is_lost_is_not_asked_again_and_may_have_been_done() -> None:
+async def test_write_with_a_lost_response_is_inconclusive_and_not_retried() -> None:
     with serving(FakeApi()) as fake:
         fake.say("POST /vms", (0, None))
 
@@ -18,14 +18,14 @@ async def test_a_change_whose_answer_is_lost_is_not_asked_again_and_may_have_bee
         assert fake.bodies("POST /vms") == [{"name": "sql01"}]
 
 
-async def test_a_question_whose_answer_is_lost_is_asked_again() -> None:
+async def test_read_with_a_lost_response_is_retried() -> None:
     with serving(FakeApi()) as fake:
         fake.say("GET /vms", (0, None), (200, []))
 
         assert await Api([fake.url]).get("/vms", node=None) == []
 
 
-async def test_another_coordinator_is_asked_where_one_only_follows_or_is_gone() -> None:
+async def test_client_skips_followers_and_unreachable_coordinators() -> None:
     with serving(FakeApi()) as gone:
         pass
     with serving(FakeApi()) as follower, serving(FakeApi()) as leader:
@@ -37,7 +37,7 @@ async def test_another_coordinator_is_asked_where_one_only_follows_or_is_gone() 
         assert made == {"name": "sql01"}
 
 
-async def test_a_refusal_has_its_sentence_and_its_code() -> None:
+async def test_refusal_has_message_and_code() -> None:
     with serving(FakeApi()) as fake:
         fake.say("POST /vms", (409, error("no-volume", "No volume has room.")))
 
@@ -48,7 +48,7 @@ async def test_a_refusal_has_its_sentence_and_its_code() -> None:
         assert refusal.value.code == "no-volume"
 
 
-async def test_where_nobody_listens_nothing_was_done() -> None:
+async def test_connection_refused_is_a_definite_failure() -> None:
     with serving(FakeApi()) as fake:
         pass
 

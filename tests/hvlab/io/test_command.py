@@ -1,4 +1,4 @@
-"""Tests of hvlab/io/command.py with programs that answer as `hvlab batch` does, or do not."""
+"""hvlab/io/command.py against stand-ins that follow or break the `hvlab batch` protocol."""
 
 import json
 import sys
@@ -13,7 +13,7 @@ from hvlab.io.command import Command
 
 @contextmanager
 def batch(answers: str) -> Iterator[Command]:
-    """A command whose program does this with `line` and `n`, for each line it is told."""
+    """Return a command whose program runs this code per input line, with `line` and `n`."""
     script = f"import os, sys\nfor n, line in enumerate(sys.stdin):\n    {answers}"
     command = Command([sys.executable, "-I", "-S", "-u", "-c", script])
     try:
@@ -26,12 +26,12 @@ def printing(*lines: str) -> str:
     return f"print({chr(10).join(lines)!r})"
 
 
-def test_words_arrive_as_they_were_said() -> None:
+def test_arguments_are_shell_quoted() -> None:
     with batch("""print('{"exit": 0, "answer": "%s"}' % line.strip())""") as command:
         assert command.ask("up", "my lab.yaml") == "up 'my lab.yaml'"
 
 
-def test_an_answer_is_found_behind_warnings() -> None:
+def test_reply_is_found_after_warning_lines() -> None:
     with batch(printing("DeprecationWarning: old", "7", '{"exit": 0, "answer": []}')) as command:
         assert command.ask("events") == []
 
@@ -40,7 +40,7 @@ def test_an_answer_is_found_behind_warnings() -> None:
     ("code", "kind", "definite"),
     [(1, Refused, True), (2, Refused, True), (3, Unreachable, True), (4, Inconclusive, False)],
 )
-def test_the_exit_code_says_whether_it_may_have_happened(
+def test_exit_code_determines_whether_the_error_is_definite(
     code: int, kind: type[LabError], definite: bool
 ) -> None:
     said = {"exit": code, "answer": {"error": {"code": "so", "message": "It is so."}}}
@@ -68,7 +68,7 @@ DYING = """if n: os._exit(print('Error: so') or 1)
     print('{"exit": 0, "answer": %d}' % os.getpid())"""
 
 
-def test_a_program_that_dies_is_told_by_its_last_line_and_another_takes_its_place() -> None:
+def test_crashed_program_is_reported_with_its_last_line_and_restarted() -> None:
     with batch(DYING) as command:
         first = command.ask("status")
 

@@ -1,4 +1,4 @@
-"""What drawing leaves open, opened before any test is looked at."""
+"""Open matplotlib's fonts before any test is checked for leaks."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from lab.report import plots
 
 @pytest.fixture(scope="session")
 def _fonts() -> None:
-    """matplotlib keeps its fonts open once it has drawn a word, which is no leak of a test."""
+    """matplotlib keeps fonts open after drawing text; that is not a test's leak."""
     rows = [{"seconds": 10.0**at, "dirty_pages_at_end": 10**at} for at in range(3)]
     line = plots.Line("λ", {"rounds": rows, "predicted": None})
     plots.dirty_curve([line])

@@ -55,14 +55,14 @@ def compared() -> ComparisonResult:
     return ComparisonResult(BY_NAME["rounds"], 1 << 28, found, [3e9], ["There is no QEMU here."])
 
 
-def test_a_case_is_told_beside_the_first_of_the_same_round() -> None:
+def test_case_is_shown_relative_to_the_first_case_of_the_same_round() -> None:
     rows = comparison_table(compared()).rows
 
     assert rows[0][:3] == ["2008 R2: ten rounds", "1.00 (1.00 to 1.00)", "2.00 (1.00 to 3.00)"]
     assert rows[1][1] == "1.00 (0.67 to 2.00)"
 
 
-def test_what_cannot_be_had_says_why_in_a_sentence() -> None:
+def test_unavailable_case_shows_its_reason() -> None:
     assert comparison_table(compared()).rows[2] == [
         "downtime 100 ms",
         "not available: There is no migration policy <of> that name.",
@@ -82,7 +82,7 @@ def test_data_has_every_run() -> None:
     }
 
 
-def test_a_report_is_one_file_that_reads_nothing_from_elsewhere() -> None:
+def test_report_is_a_self_contained_html_file() -> None:
     section = comparison_section(compared())
 
     text = render_page("hvlab & bench", MACHINE, "hvlab bench rounds", [section])
@@ -95,7 +95,7 @@ def test_a_report_is_one_file_that_reads_nothing_from_elsewhere() -> None:
         assert xml.fromstring(drawn).tag.endswith("svg")
 
 
-def test_a_report_of_forecasts_has_every_picture_that_explains_a_migration() -> None:
+def test_forecast_report_has_all_plots_with_one_legend_entry_per_case() -> None:
     found = [CaseResult(case, [a_run(1.0), a_run(2.0)]) for case in FORECASTS.cases]
 
     section = comparison_section(ComparisonResult(FORECASTS, 1 << 28, found))
@@ -114,7 +114,7 @@ def test_a_report_of_forecasts_has_every_picture_that_explains_a_migration() -> 
             assert picture.count(legend) == 1, "one colour, and one word for it"
 
 
-def test_a_verdict_stands_out() -> None:
+def test_verdict_cells_get_a_css_class() -> None:
     rows = [("blackout", "held"), ("gap", "missed by 3 ms")]
     section = Section("goals", "", [Table("", ["what", "verdict"], rows)])
 
@@ -124,7 +124,7 @@ def test_a_verdict_stands_out() -> None:
     assert '<td class="missed">missed by 3 ms</td>' in text
 
 
-def test_text_in_any_field_of_a_page_stays_text():
+def test_markup_is_escaped_in_every_page_field():
     def page_with(text):
         table = Table("", [text] * 3, [[text, f"held {text}", text], [text, text]], text)
         section = Section(text, text, [table], [("<svg></svg>", text)], [text])
@@ -136,7 +136,7 @@ def test_text_in_any_field_of_a_page_stays_text():
     assert marked_up.count(MARKUP) == plain.count("harmless") == 18
 
 
-def test_case_name_in_a_plot_stays_text():
+def test_markup_in_case_name_is_escaped_in_plots():
     case = replace(BY_NAME["rounds"].cases[0], name=MARKUP)
     section = comparison_section(
         ComparisonResult(BY_NAME["rounds"], 1 << 28, [CaseResult(case, [a_run(1.0)])])

@@ -6,17 +6,17 @@ from lab.bench.runner import parse_memory
 
 
 @pytest.mark.parametrize(("text", "size"), [("1GiB", 1 << 30), ("512MiB", 1 << 29)])
-def test_sizes_are_read_as_people_write_them(text: str, size: int) -> None:
+def test_memory_sizes_are_parsed_with_units(text: str, size: int) -> None:
     assert parse_memory(text) == size
 
 
 @pytest.mark.parametrize("text", ["", "1GB", "-1MiB", "0MiB", "4KiB", "lots"])
-def test_a_size_that_makes_no_sense_is_refused(text: str) -> None:
+def test_invalid_memory_size_is_rejected(text: str) -> None:
     with pytest.raises(typer.BadParameter):
         parse_memory(text)
 
 
-def test_what_was_measured_is_told_with_its_spread() -> None:
+def test_json_data_has_median_min_and_max() -> None:
     moves = [
         MigrationSample(ratio, 2e9, 1e9, 0.003, {"pause": 0.001}, 1.0) for ratio in (0.8, 1.2, 1.0)
     ]

@@ -1,4 +1,4 @@
-"""Tests of `hvlab batch` that need no lab; tests/live/test_public_face.py starts some by it."""
+"""`hvlab batch` without a lab; tests/live/test_public_face.py uses it to start labs."""
 
 import json
 import subprocess
@@ -19,7 +19,7 @@ topology list
 
 
 @pytest.mark.slow
-def test_each_line_is_answered_by_one_until_one_cannot_be_read(tmp_path: Path) -> None:
+def test_batch_prints_one_result_per_line_and_stops_at_a_parse_error(tmp_path: Path) -> None:
     run = subprocess.run(
         [sys.executable, "-m", "lab", "batch", "--json"],
         cwd=ROOT,

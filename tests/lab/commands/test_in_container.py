@@ -1,4 +1,4 @@
-"""Commands that need the engine, typed in a container of the compose lab."""
+"""Commands that need the Docker engine, run inside a container of the Compose lab."""
 
 import io
 import json

@@ -41,7 +41,7 @@ def test_the_exit_code_is_the_verdict(
     assert json.loads(told.output)["verdict"] == verdict
 
 
-def test_what_is_broken_is_told_with_the_lines_that_contradict_each_other(tmp_path: Path) -> None:
+def test_violation_is_shown_with_the_conflicting_lines(tmp_path: Path) -> None:
     told = called("check", written(tmp_path, TWICE))
 
     assert "vm1 runs on node1 at epoch 1 and on node2 at epoch 2 at once" in told.output
@@ -49,14 +49,14 @@ def test_what_is_broken_is_told_with_the_lines_that_contradict_each_other(tmp_pa
     assert told.output.endswith("Violated: I1, I17.\n")
 
 
-def test_a_file_that_is_no_record_is_refused_in_words(tmp_path: Path) -> None:
+def test_invalid_or_missing_record_file_gives_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "notes").write_text("Nothing to see.\n")
 
     assert "line 1 is not valid JSON" in str(called("check", str(tmp_path / "notes")).exception)
     assert "No such file" in str(called("check", str(tmp_path / "lost")).exception)
 
 
-def test_a_recorded_story_is_judged_and_never_overwritten(tmp_path: Path) -> None:
+def test_play_writes_a_checkable_record_and_never_overwrites_one(tmp_path: Path) -> None:
     (tmp_path / "script").write_text(
         "# The guests of a node that dies start elsewhere.\n0 vm sql01 on node1\n20 kill node1\n"
         "80 revive node1\n"
@@ -83,7 +83,7 @@ def test_a_recorded_story_is_judged_and_never_overwritten(tmp_path: Path) -> Non
         ("play", "mine", "--fabric", "loopback", "--record", "run.jsonl"),
     ],
 )
-def test_only_one_simulated_life_fits_a_record(words: tuple[str, ...]) -> None:
+def test_record_option_requires_a_single_simulated_run(words: tuple[str, ...]) -> None:
     told = called(*words)
 
     assert told.exit_code != 0

@@ -24,7 +24,7 @@ def write(folder: Path, text: str) -> Path:
     return file
 
 
-def test_a_promise_comes_with_the_verdict(tmp_path: Path) -> None:
+def test_json_result_has_the_scenario_description_and_verdict(tmp_path: Path) -> None:
     write(tmp_path, SCRIPT)
 
     code, out, _ = play(tmp_path, "--json")
@@ -45,7 +45,7 @@ def test_a_promise_comes_with_the_verdict(tmp_path: Path) -> None:
         ("6 kill node1\n6 kill node2", EXIT_FAILED, "fail"),
     ],
 )
-def test_the_exit_code_is_that_of_the_worst(
+def test_exit_code_reflects_the_worst_verdict(
     more: str, code: int, verdict: str, tmp_path: Path
 ) -> None:
     good, other = tmp_path / "good", write(tmp_path, SCRIPT + more)
@@ -69,7 +69,7 @@ def test_the_exit_code_is_that_of_the_worst(
         ("5 kill node1\nwhen event 1135 kill node2", 2, "write it after a colon"),
     ],
 )
-def test_what_is_off_is_refused_with_its_file_and_line_before_anything_starts(
+def test_invalid_script_is_rejected_with_file_and_line_before_any_run(
     text: str, line: int, said: str, tmp_path: Path
 ) -> None:
     good, wrong = tmp_path / "good", write(tmp_path, text)
@@ -89,7 +89,7 @@ def test_what_is_off_is_refused_with_its_file_and_line_before_anything_starts(
         ("0 vm a on node1\n5 look\nwhen event 1201: look", 2, "write the lines in the order"),
     ],
 )
-def test_what_no_real_lab_can_do_is_refused_with_file_and_line(
+def test_simulation_only_script_is_rejected_on_live_lab_with_file_and_line(
     text: str, line: int, said: str, tmp_path: Path
 ) -> None:
     wrong = write(tmp_path, text)
@@ -102,7 +102,7 @@ def test_what_no_real_lab_can_do_is_refused_with_file_and_line(
     assert said in str(why)
 
 
-def test_a_fabric_that_is_none_is_refused(tmp_path: Path) -> None:
+def test_unknown_fabric_is_rejected(tmp_path: Path) -> None:
     _, _, why = play(write(tmp_path, SCRIPT), "--fabric", "carrier-pigeon")
 
     assert "unknown fabric 'carrier-pigeon'" in str(why)

@@ -1,6 +1,4 @@
-"""How soon a command begins: most are over in less time than the models of topologies take, or the
-commands that were not called.
-"""
+"""CLI startup time: topology models and unused commands are slow to import, so load lazily."""
 
 import subprocess
 import sys
@@ -24,7 +22,7 @@ def commands(app: typer.Typer) -> set[str]:
 
 
 @pytest.mark.live
-def test_a_command_loads_nothing_that_it_does_not_need() -> None:
+def test_cli_startup_does_not_import_slow_modules() -> None:
     told = subprocess.run(
         [sys.executable, "-c", SAYS_WHAT_IS_LOADED], capture_output=True, text=True, check=True
     )
@@ -32,7 +30,7 @@ def test_a_command_loads_nothing_that_it_does_not_need() -> None:
     assert not SLOW & {*told.stdout.split()}
 
 
-def test_every_command_is_found_by_its_word() -> None:
+def test_every_command_is_loaded_by_its_name() -> None:
     words = {word for family in COMMAND_MODULES.values() for word in family}
 
     assert commands(program()) == words
@@ -41,5 +39,5 @@ def test_every_command_is_found_by_its_word() -> None:
 
 
 @pytest.mark.parametrize("word", ["", "--help", "statsu"])
-def test_who_says_no_command_sees_them_all(word: str) -> None:
+def test_all_commands_are_loaded_if_no_known_command_is_given(word: str) -> None:
     assert commands(build(word, COMMAND_MODULES)) == commands(program())

@@ -7,7 +7,7 @@ from lab.commands.program import program
 from lab.topology.topology import builtin_names, parse_topology
 
 
-def test_all_topologies_that_come_with_hvlab_are_listed_with_what_they_are_for() -> None:
+def test_topology_list_shows_all_builtins_with_descriptions() -> None:
     shown = CliRunner().invoke(program(), ["topology", "list"])
     assert shown.exit_code == 0
     for name in builtin_names():
@@ -19,7 +19,7 @@ def test_all_topologies_that_come_with_hvlab_are_listed_with_what_they_are_for()
     assert all(row["about"].endswith(".") for row in rows)
 
 
-def test_the_processors_are_listed_and_so_they_are_in_the_document() -> None:
+def test_processor_list_matches_the_docs() -> None:
     rows = json.loads(CliRunner().invoke(program(), ["topology", "processors", "--json"]).output)
     shown = CliRunner().invoke(program(), ["topology", "processors"]).output.splitlines()
     document = (Path(__file__).parents[3] / "docs/reference/topology.md").read_text()
@@ -31,7 +31,7 @@ def test_the_processors_are_listed_and_so_they_are_in_the_document() -> None:
         assert f"| {maker} | {names} |" in document
 
 
-def test_a_topology_that_is_shown_can_be_read_again() -> None:
+def test_topology_show_output_can_be_parsed() -> None:
     shown = CliRunner().invoke(program(), ["topology", "show", "one-wire"])
     assert parse_topology(shown.output).networks["lan"].classes["heartbeat"].priority == 7
 

@@ -48,7 +48,7 @@ def completions(text):
         ("hvlab status --nonsense=", []),
     ],
 )
-def test_word_at_the_cursor(text, expected):
+def test_completes_the_word_at_the_cursor(text, expected):
     assert [*completions(text).values] == expected
 
 
@@ -76,7 +76,7 @@ def test_names_are_looked_up_in_the_lab_that_the_line_selects():
         (Shell.FISH, "hvlab a", "a $b:'\tabout"),
     ],
 )
-def test_names_stay_text(shell, typed, expected):
+def test_completed_names_are_escaped_for_the_shell(shell, typed, expected):
     found = Completions({"a $b:'": "about", "a\nb": ""})
 
     assert [*reply(shell, split(typed), found)] == [expected]

@@ -19,7 +19,7 @@ def node(number, state="Up"):
 HEALTHY = Observed([node(1), node(2)], NETWORKS)
 
 
-async def test_a_fault_is_a_command_to_type_and_nothing_is_run():
+async def test_docker_faults_are_offered_as_commands_and_never_executed():
     backend = DockerFaults("lab")
     kill, _, isolate = backend.offered(Target(TargetKind.NODE, "node2"), HEALTHY)
     (paths,) = backend.offered(Target(TargetKind.DISK_PATH, "node2"), HEALTHY)
@@ -33,7 +33,7 @@ async def test_a_fault_is_a_command_to_type_and_nothing_is_run():
         await backend.inject(kill)
 
 
-async def test_a_lost_node_is_listed_with_the_addresses_that_it_had():
+async def test_down_node_is_listed_with_undo_commands_for_its_addresses():
     backend = DockerFaults("lab")
     assert await backend.active(HEALTHY) == []
 

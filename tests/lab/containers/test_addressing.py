@@ -7,7 +7,7 @@ from lab.errors import LabError
 from lab.topology.topology import builtin, parse_topology
 
 
-def test_the_way_to_the_api_is_apart_from_every_network_of_the_topology() -> None:
+def test_operator_subnet_does_not_overlap_topology_subnets() -> None:
     usual = operators_subnet([IPv4Network("10.0.1.0/24")])
 
     other = operators_subnet([usual, IPv4Network("10.0.1.0/24")])
@@ -15,7 +15,7 @@ def test_the_way_to_the_api_is_apart_from_every_network_of_the_topology() -> Non
     assert not other.overlaps(usual)
 
 
-def test_docker_takes_the_last_address_that_nobody_has() -> None:
+def test_docker_gateway_is_the_last_free_address() -> None:
     given = parse_topology(
         "name: small\n"
         "networks: {lan: {subnet: 10.0.1.0/29}}\n"
@@ -28,7 +28,7 @@ def test_docker_takes_the_last_address_that_nobody_has() -> None:
         gateway(full, "lan")
 
 
-def test_networks_and_sites_whose_delays_are_left_out_are_named() -> None:
+def test_networks_and_sites_with_unsupported_delay_or_loss_are_listed() -> None:
     assert unsupported_links(builtin("one-wire")) == ()
     assert unsupported_links(builtin("stretched")) == ("east", "west")
     slow = (

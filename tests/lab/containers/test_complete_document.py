@@ -56,7 +56,7 @@ def test_every_subnet_has_a_variable_that_replaces_all_of_its_addresses():
     assert not re.findall(r"\b10\.\d+\.\d+\.\d+", str(interpolated(SHIPPED, **moved)))
 
 
-def test_similar_and_large_subnets_and_capitals():
+def test_prefix_override_handles_similar_subnets_large_subnets_and_capitals():
     topology = parse_topology("""
         name: Lab
         networks:

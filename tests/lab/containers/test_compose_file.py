@@ -31,7 +31,7 @@ nodes: {one: , two: {networks: [lan]}}
 
 
 @pytest.mark.parametrize("name", SHIPPED)
-def test_a_shipped_compose_file_is_what_its_topology_comes_to(name: str) -> None:
+def test_shipped_compose_files_match_their_topologies(name: str) -> None:
     source, file = f"compose/{name}", f"compose/{name.replace('topology', 'compose')}"
 
     made = compose_text(load_topology(ROOT / source), source, build_context="..")
@@ -41,7 +41,7 @@ def test_a_shipped_compose_file_is_what_its_topology_comes_to(name: str) -> None
 
 
 @pytest.mark.parametrize("name", builtin_names())
-def test_every_topology_that_comes_with_hvlab_becomes_a_compose_file(name: str) -> None:
+def test_every_builtin_topology_converts_to_a_compose_file(name: str) -> None:
     topology = builtin(name)
 
     made = document(topology)
@@ -59,7 +59,7 @@ def test_every_topology_that_comes_with_hvlab_becomes_a_compose_file(name: str) 
     assert len({*given, *bridges}) == len(given) + len(bridges)
 
 
-def test_only_the_coordinator_has_a_way_outside_and_only_on_this_machine() -> None:
+def test_only_the_coordinator_publishes_a_port_and_only_on_loopback() -> None:
     made = document(parse_topology(SMALL))
 
     outside = {name for name, network in made["networks"].items() if not network.get("internal")}
@@ -69,7 +69,7 @@ def test_only_the_coordinator_has_a_way_outside_and_only_on_this_machine() -> No
     assert not any("ports" in one for name, one in made["services"].items() if name not in reached)
 
 
-def test_several_coordinators_share_an_etcd_that_nobody_else_reaches() -> None:
+def test_coordinators_share_an_etcd_on_a_private_network() -> None:
     made = document(parse_topology(f"{SMALL}store: etcd\ncoordinators: 2\n"))
     services = made["services"]
 
@@ -87,7 +87,7 @@ def test_several_coordinators_share_an_etcd_that_nobody_else_reaches() -> None:
     assert len(set(given)) == len(given)
 
 
-def test_a_lab_that_is_played_with_has_all_its_state_in_one_folder_of_this_machine() -> None:
+def test_scenario_lab_keeps_all_state_in_one_host_folder() -> None:
     folder = Path("/home/me/$labs/play")
     made = document_at(parse_topology(f"{SMALL}store: etcd\n"), folder, "7:8")
     programs = {name: one for name, one in made["services"].items() if one["image"] == IMAGE}
@@ -107,7 +107,7 @@ def test_a_lab_that_is_played_with_has_all_its_state_in_one_folder_of_this_machi
     assert not any("ports" in one for one in made["services"].values())
 
 
-def test_a_node_that_is_played_with_has_the_clock_that_its_lab_keeps_for_it() -> None:
+def test_scenario_lab_passes_the_clock_file_to_nodes_with_drift() -> None:
     topology = parse_topology(SMALL.replace("one: ,", "one: {clock: 0.99},"))
     made = document_at(topology, Path("/labs/play"), "7:8")["services"]
 
@@ -115,7 +115,7 @@ def test_a_node_that_is_played_with_has_the_clock_that_its_lab_keeps_for_it() ->
     assert "--clock" not in made["two"]["command"]
 
 
-def test_only_a_lab_that_is_played_with_gives_vms_adapters_of_their_own() -> None:
+def test_only_scenario_labs_grant_sys_admin_for_vm_adapters() -> None:
     topology = parse_topology(SMALL.replace("one: ,", "one: {switches: [external]},"))
     played = document_at(topology, Path("/labs/play"), "0:0")["services"]
 
@@ -133,7 +133,7 @@ def test_a_node_is_only_on_its_own_networks() -> None:
     assert "wan=" not in " ".join(made["two"]["command"])
 
 
-def test_only_who_has_a_wire_with_a_rate_may_touch_interfaces() -> None:
+def test_only_nodes_with_rate_limits_get_network_capabilities() -> None:
     slow = SMALL.replace("one: ", "one: {networks: {lan: , wan: {rate: 100Mbit/s}}}")
     made = document(parse_topology(slow))["services"]
 
@@ -143,7 +143,7 @@ def test_only_who_has_a_wire_with_a_rate_may_touch_interfaces() -> None:
     assert parse_shape(wire) == ("10.0.2.1", shape(12_500_000, {}, 1500, DEFAULT_PORTS))
 
 
-def test_a_container_reads_the_classes_of_its_wire_as_the_topology_has_them() -> None:
+def test_shaping_args_carry_the_topologys_traffic_classes() -> None:
     topology = builtin("one-wire")
     (word,) = shaping_args(topology, "node2", "lan", "10.0.1.2")
 
@@ -152,7 +152,7 @@ def test_a_container_reads_the_classes_of_its_wire_as_the_topology_has_them() ->
     assert parse_shape(word) == ("10.0.1.2", shape(lan.rate, lan.classes, 1500, DEFAULT_PORTS))
 
 
-def test_a_witness_that_is_a_folder_is_there_before_the_nodes_that_share_it() -> None:
+def test_witness_folder_is_created_before_the_nodes_start() -> None:
     made = document(parse_topology(f"{SMALL}quorum: {{witness: {{share: quorum1}}}}\n"))["services"]
 
     assert made["witness"]["entrypoint"][-1] == "/var/lib/hvlab/witness/quorum1"
@@ -167,19 +167,19 @@ def test_a_witness_that_is_a_folder_is_there_before_the_nodes_that_share_it() ->
         ("san: {luns: [{name: a, size: 1GiB}], chap: {name: me, secret: 123456789012}}", "chap"),
     ],
 )
-def test_what_containers_cannot_be_is_refused_in_a_sentence(more: str, why: str) -> None:
+def test_topology_unsupported_in_containers_is_rejected(more: str, why: str) -> None:
     with pytest.raises(LabError, match=why):
         document(parse_topology(f"{SMALL}{more}\n"))
 
 
-def test_the_san_gives_the_ids_that_forming_expects() -> None:
+def test_each_lun_has_a_distinct_id() -> None:
     ids = lun_ids(load_topology(ROOT / "compose/topology.yaml"))
 
     assert ids.keys() == {"data1", "data2", "quorum1"}
     assert len(set(ids.values())) == 3
 
 
-def test_the_command_prints_yaml_and_says_what_it_leaves_out(tmp_path: Path) -> None:
+def test_compose_command_prints_yaml_and_warns_of_unsupported_settings(tmp_path: Path) -> None:
     file = tmp_path / "small.yaml"
     file.write_text(SMALL)
 

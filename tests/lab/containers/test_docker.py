@@ -8,7 +8,7 @@ def names(*profiles: str) -> list[str]:
     return [path.relative_to(FOLDER).as_posix() for path in profile_files(profiles)]
 
 
-def test_profiles_are_another_lab_or_stand_beside_one() -> None:
+def test_profiles_replace_or_extend_the_base_compose_file() -> None:
     assert names() == ["compose.yaml"]
     assert names("monitoring") == ["compose.yaml", "compose.monitoring.yaml"]
     assert names("monitoring", "etcd") == ["compose.etcd.yaml", "compose.monitoring.yaml"]
@@ -18,6 +18,6 @@ def test_profiles_are_another_lab_or_stand_beside_one() -> None:
     ("profiles", "why"),
     [(["podman"], "one of 16-nodes, etcd, monitoring"), (["etcd", "16-nodes"], "choose one")],
 )
-def test_what_is_no_profile_or_no_single_lab_is_refused(profiles: list[str], why: str) -> None:
+def test_unknown_or_conflicting_profiles_are_rejected(profiles: list[str], why: str) -> None:
     with pytest.raises(LabError, match=why):
         names(*profiles)

@@ -12,7 +12,7 @@ REQUIREMENTS = {
 }
 
 
-def test_the_image_gets_what_its_programs_need_and_nothing_else() -> None:
+def test_image_gets_only_the_required_transitive_dependencies() -> None:
     assert resolve_dependencies(["AioHTTP>=3.14", "numpy>=2.4"], REQUIREMENTS.get) == [
         "aiohttp",
         "attrs",

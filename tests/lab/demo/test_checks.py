@@ -1,4 +1,4 @@
-"""The demonstration's checks: each of them turns on what it is there to notice."""
+"""Each check of the demo detects the failure that it is meant to detect."""
 
 import io
 from collections.abc import Sequence
@@ -61,13 +61,13 @@ def moved() -> list[Row]:
     return [vm(10, node="node1", epoch=1), vm(20), vm(30)]
 
 
-def test_a_created_vm_is_online_and_works() -> None:
+def test_created_check_requires_an_online_vm_that_makes_progress() -> None:
     assert checks.check_created(vm(1), vm(2)).ok
     assert checks.check_created(vm(2), vm(2)).ok is False
     assert checks.check_created(vm(1, state="OnlinePending"), vm(2)).ok is False
 
 
-def test_a_migration_that_did_all_it_should_passes() -> None:
+def test_migration_check_passes_for_a_correct_migration() -> None:
     check = checks.check_migrated(record(), moved(), [])
 
     assert check.ok
@@ -90,7 +90,7 @@ def test_a_migration_that_did_all_it_should_passes() -> None:
         ({}, [vm(10, epoch=1), vm(20), vm(20)], [], "did not resume"),
     ],
 )
-def test_a_migration_that_missed_something_fails(
+def test_migration_check_fails_for_each_unmet_condition(
     changed: Row, vms: Sequence[Row], events: Sequence[Row], says: str
 ) -> None:
     check = checks.check_migrated(record(**changed), vms, events)
@@ -99,7 +99,7 @@ def test_a_migration_that_missed_something_fails(
     assert says in check.message
 
 
-def test_the_start_of_another_vm_is_no_trouble() -> None:
+def test_migration_check_ignores_the_start_of_another_vm() -> None:
     assert checks.check_migrated(record(), moved(), [coming_online("web01")]).ok
 
 
@@ -107,7 +107,7 @@ def other(**fields: Any) -> Row:
     return record(vm="app01", source="node3", target="node4", **fields)
 
 
-def test_two_at_once_must_have_overlapped_on_disjoint_pairs() -> None:
+def test_concurrency_check_requires_overlap_on_disjoint_node_pairs() -> None:
     assert checks.check_concurrent([record(), other(asked_at=100.9, ended_at=102.0)]).ok
     assert checks.check_concurrent([record(), other(asked_at=101.1, ended_at=102.0)]).ok is None
     assert checks.check_concurrent([record(), other(outcome="failed")]).ok is False
@@ -119,7 +119,7 @@ def refusal(**fields: Any) -> Row:
     return {**answer, "record": record(outcome="refused"), **fields}
 
 
-def test_a_refusal_names_the_busy_node_leaves_a_record_and_touches_nothing() -> None:
+def test_refusal_check_requires_busy_node_record_and_unchanged_vm() -> None:
     before = vm(1)
 
     assert checks.check_refused(refusal(), "web01", before, vm(5)).ok
@@ -133,7 +133,7 @@ def samples(*pairs: tuple[float, int]) -> list[Sample]:
     return [Sample(at, steps) for at, steps in pairs]
 
 
-def test_the_longest_stall_is_measured_between_two_moves() -> None:
+def test_longest_stall_is_the_longest_time_without_guest_progress() -> None:
     assert checks.longest_stall_s([]) == 0.0
     assert checks.longest_stall_s(samples((0, 1), (1, 2), (2, 2), (3, 2), (4, 3), (5, 4))) == 3.0
     assert checks.longest_stall_s(samples((0, 1), (1, 2), (6, 2))) == 5.0
@@ -144,7 +144,7 @@ ABORTED: Row = {"outcome": "failed", "reason": "node2 was lost", "blackout": {},
 STAYED = vm(9, node="node1")
 
 
-def test_a_guest_whose_target_was_killed_runs_on() -> None:
+def test_target_kill_check_passes_if_the_guest_keeps_running() -> None:
     check = checks.check_target_killed(record(**ABORTED), "S5", GROWING, STAYED, [])
 
     assert check.ok
@@ -152,11 +152,11 @@ def test_a_guest_whose_target_was_killed_runs_on() -> None:
 
 
 @pytest.mark.parametrize("step", ["", "S4", "S11"])
-def test_a_target_that_was_not_killed_in_mid_copy_proves_nothing(step: str) -> None:
+def test_target_kill_outside_the_memory_copy_is_inconclusive(step: str) -> None:
     assert checks.check_target_killed(record(**ABORTED), step, GROWING, STAYED, []).ok is None
 
 
-def test_a_migration_that_was_over_before_the_kill_proves_nothing() -> None:
+def test_target_kill_after_the_migration_ended_is_inconclusive() -> None:
     assert checks.check_target_killed(record(), "S6", GROWING, STAYED, []).ok is None
 
 
@@ -172,7 +172,7 @@ def test_a_migration_that_was_over_before_the_kill_proves_nothing() -> None:
         ({}, samples((0.0, 1), (1.0, 5), (9.0, 6)), STAYED, []),
     ],
 )
-def test_a_guest_that_suffered_from_its_target_fails(
+def test_target_kill_check_fails_if_the_guest_was_affected(
     changed: Row, seen: list[Sample], now: Row, events: list[Row]
 ) -> None:
     failed = record(**{**ABORTED, **changed})
@@ -214,20 +214,20 @@ def test_the_vms_of_a_killed_node_are_started_once_elsewhere() -> None:
         ({"bystander": [vm(2), vm(2)]}, "made no progress"),
     ],
 )
-def test_a_failover_that_missed_something_fails(changed: Row, says: str) -> None:
+def test_failover_check_fails_for_each_unmet_condition(changed: Row, says: str) -> None:
     check = failover(**changed)
 
     assert check.ok is False
     assert says in check.message
 
 
-def test_a_node_is_back_when_it_is_up_and_quorum_was_kept() -> None:
+def test_rejoin_check_requires_node_up_and_quorum_kept() -> None:
     assert checks.check_rejoined({"name": "node2", "state": "Up"}, True).ok
     assert checks.check_rejoined({"name": "node2", "state": "Joining"}, True).ok is False
     assert checks.check_rejoined({"name": "node2", "state": "Up"}, False).ok is False
 
 
-def test_the_end_leaves_neither_processes_nor_files() -> None:
+def test_shutdown_check_requires_no_leftover_processes_or_files() -> None:
     assert checks.check_shut_down([], False).ok
     assert checks.check_shut_down([17], False).message == "still running: pid 17"
     assert checks.check_shut_down([], True).ok is False
@@ -248,13 +248,13 @@ def results(*verdicts: bool | None) -> list[Result]:
         ((), 1, EXIT_FAILED),
     ],
 )
-def test_the_exit_code_is_0_only_if_every_step_was_shown(
+def test_exit_code_is_0_only_if_every_step_passed(
     verdicts: tuple[bool | None, ...], wanted: int, code: int
 ) -> None:
     assert exit_code(results(*verdicts), wanted) == code
 
 
-def test_the_data_has_every_step_with_verdict_and_facts() -> None:
+def test_json_has_every_step_with_verdict_and_facts() -> None:
     data = to_json("demo-1", results(True, None), EXIT_INCONCLUSIVE, 3.0)
 
     assert (data["lab"], data["ok"], data["seconds"]) == ("demo-1", False, 3.0)
@@ -267,7 +267,7 @@ def test_the_data_has_every_step_with_verdict_and_facts() -> None:
     }
 
 
-def test_the_report_says_all_to_a_person_and_nothing_to_a_script() -> None:
+def test_report_prints_steps_unless_silent() -> None:
     said = []
     for silent in (False, True):
         out = io.StringIO()
@@ -286,5 +286,5 @@ def test_the_report_says_all_to_a_person_and_nothing_to_a_script() -> None:
     assert said[1] == ""
 
 
-def test_every_step_of_the_demonstration_has_a_name_of_its_own() -> None:
+def test_demo_step_names_are_unique() -> None:
     assert len({name for name, _, _ in STEPS}) == len(STEPS)

@@ -1,4 +1,4 @@
-"""Clocks of nodes: who has one of its own, and what leases allow for then."""
+"""Per-node clocks, and the drift that leases tolerate."""
 
 from pathlib import Path
 
@@ -22,7 +22,7 @@ def topology(node: str) -> Topology:
 
 
 def record(folder: Path) -> LabRecord:
-    """A lab whose only node has ended long ago."""
+    """Return the record of a lab whose only node has exited."""
     node = NodeRecord(name="node1", pid=2**22 + 1, start_time=0, addresses={}, argv=(), ready={})
     return LabRecord(
         name="lab",
@@ -35,30 +35,30 @@ def record(folder: Path) -> LabRecord:
     )
 
 
-def test_leases_allow_for_clocks_that_a_topology_lets_run_apart() -> None:
+def test_clock_rate_in_topology_sets_the_lease_drift_allowance() -> None:
     assert topology("{clock: 0.99}").clocks.drift_rate == CLOCK_DRIFT
     assert topology("{}").clocks.drift_rate == Timing().drift_rate
 
 
 @pytest.mark.parametrize("rate", ["1.02", "0.5", "fast", "true"])
-def test_a_clock_that_is_further_off_is_a_mistake_in_the_topology(rate: str) -> None:
+def test_topology_rejects_clock_rate_out_of_range(rate: str) -> None:
     with pytest.raises(TopologyError, match=r"0\.99 to 1\.01"):
         topology(f"{{clock: {rate}}}")
 
 
-def test_only_a_clock_of_ones_own_can_be_turned(tmp_path: Path) -> None:
+def test_set_rate_fails_for_a_node_on_the_host_clock(tmp_path: Path) -> None:
     with pytest.raises(LabError, match="host's clock"):
         set_rate(record(tmp_path), "node1", 1.01)
 
 
-def test_nobody_turns_a_clock_further_than_leases_bear(tmp_path: Path) -> None:
+def test_set_rate_rejects_rate_beyond_the_lease_drift_allowance(tmp_path: Path) -> None:
     create_clock(tmp_path, "node1", 1.0)
 
     with pytest.raises(LabError, match=r"0\.99 to 1\.01"):
         set_rate(record(tmp_path), "node1", 1.1)
 
 
-def test_a_clock_that_nobody_looks_at_proves_nothing(tmp_path: Path) -> None:
+def test_set_rate_on_a_stopped_node_is_inconclusive(tmp_path: Path) -> None:
     path = create_clock(tmp_path, "node1", 1.0)
 
     assert path == clock_path(tmp_path, "node1")

@@ -1,4 +1,4 @@
-"""With which words a lab's programs are started, and what is asked when its cluster forms."""
+"""Command lines of a lab's programs, and the request that forms its cluster."""
 
 import json
 from pathlib import Path
@@ -29,7 +29,7 @@ def options(argv: tuple[str, ...], name: str) -> list[str]:
     return [argv[at + 1] for at, word in enumerate(argv) if word == name]
 
 
-def test_agents_ask_all_coordinators_of_a_network_before_the_next_network(tmp_path: Path) -> None:
+def test_agent_coordinator_addresses_are_ordered_by_network(tmp_path: Path) -> None:
     topology = parse_topology(LAB)
     layout = lay_out(topology, 42, Ports())
     control = [
@@ -47,7 +47,7 @@ def test_agents_ask_all_coordinators_of_a_network_before_the_next_network(tmp_pa
     assert options(lan, "--coordinator") == ["127.42.1.250:3343", "127.42.1.249:3343"]
 
 
-def test_coordinators_of_one_etcd_have_names_and_know_the_folders_of_nodes(tmp_path: Path) -> None:
+def test_coordinator_argv_has_leader_name_etcd_urls_and_node_folders(tmp_path: Path) -> None:
     topology = parse_topology(LAB)
     urls = ("http://127.42.0.1:1", "http://127.42.0.1:2")
     argv = Programs().coordinator_argv(topology, "c2", tmp_path / "c2", ("a:1",), "a:2", urls)
@@ -60,7 +60,7 @@ def test_coordinators_of_one_etcd_have_names_and_know_the_folders_of_nodes(tmp_p
     ]
 
 
-def test_the_cluster_forms_with_the_witness_and_rules_of_the_file(tmp_path: Path) -> None:
+def test_cluster_request_has_the_topologys_witness_and_personality(tmp_path: Path) -> None:
     asked = cluster_request(parse_topology(LAB), tmp_path)
 
     assert asked["witness"] == {
@@ -96,7 +96,7 @@ san:
 """
 
 
-def test_the_san_has_a_portal_on_each_of_its_networks_and_agents_are_told_those_they_can_reach(
+def test_san_has_a_portal_per_network_and_agents_get_the_reachable_ones(
     tmp_path: Path,
 ) -> None:
     topology = parse_topology(WITH_SAN)
@@ -135,7 +135,7 @@ def test_the_san_has_a_portal_on_each_of_its_networks_and_agents_are_told_those_
     assert options(both, "--initiator") != options(one, "--initiator")
 
 
-def test_a_san_that_listens_elsewhere_than_it_was_told_is_no_start() -> None:
+def test_san_start_fails_if_it_listens_on_unexpected_portals() -> None:
     with pytest.raises(StartFailed, match=r"listens on .*, not on"):
         san_launching.check_portals({"portals": ["127.0.0.1:3260"]}, ["127.42.2.240:0"])
     with pytest.raises(StartFailed, match="lacks 'portals'"):

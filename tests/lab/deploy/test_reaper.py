@@ -11,7 +11,7 @@ TOPOLOGY = parse_topology("name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nno
 
 
 @pytest.mark.live
-async def test_of_a_start_that_was_killed_between_networks_and_programs_nothing_is_left(
+async def test_reaper_cleans_up_a_lab_killed_after_address_allocation(
     tmp_path: Path,
 ) -> None:
     home = Home(tmp_path / "home")

@@ -108,7 +108,7 @@ def test_a_refused_init_writes_nothing(tmp_path, topology, options, code, named)
     assert not (tmp_path / "my site").exists()
 
 
-def test_the_folder_of_something_else_is_left_alone(tmp_path):
+def test_init_does_not_modify_a_foreign_folder(tmp_path):
     init(tmp_path, *ETCD)
     before = contents(tmp_path)
 
@@ -122,7 +122,7 @@ def test_the_folder_of_something_else_is_left_alone(tmp_path):
     ("content", "named"),
     [(None, "cannot read"), ("[", "damaged"), ("[]", "damaged"), ({"version": 2}, "version 2")],
 )
-def test_an_unusable_manifest_is_named(tmp_path, content, named):
+def test_start_reports_an_invalid_manifest(tmp_path, content, named):
     if content is not None:
         text = content if isinstance(content, str) else json.dumps(content)
         (tmp_path / "host.json").write_text(text)

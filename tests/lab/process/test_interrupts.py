@@ -9,7 +9,7 @@ import pytest
 from lab.process.interrupts import interrupt_on_termination, shielding_children, uninterrupted
 
 
-def test_the_last_who_clears_away_lets_ctrl_c_through_again() -> None:
+def test_sigint_is_restored_when_the_last_uninterrupted_block_exits() -> None:
     first, second = contextlib.ExitStack(), contextlib.ExitStack()
     first.enter_context(uninterrupted())
     second.enter_context(uninterrupted())
@@ -22,7 +22,7 @@ def test_the_last_who_clears_away_lets_ctrl_c_through_again() -> None:
         signal.raise_signal(signal.SIGINT)
 
 
-def test_whoever_ends_a_program_twice_at_once_lets_it_clear_away_all_the_same() -> None:
+def test_second_sigterm_does_not_interrupt_cleanup() -> None:
     with interrupt_on_termination():
         with pytest.raises(KeyboardInterrupt):
             signal.raise_signal(signal.SIGTERM)

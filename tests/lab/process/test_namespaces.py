@@ -7,12 +7,12 @@ NOBODY = "Name:\tx\nCapEff:\t0000000000000000\n"
 ONLY_NETWORKS = "Name:\tx\nCapEff:\t0000000000001000\n"
 
 
-def test_a_missing_right_is_called_by_its_name() -> None:
+def test_missing_capabilities_are_listed_by_name() -> None:
     assert missing_from_status(ROOT) == []
     assert missing_from_status(NOBODY) == ["CAP_NET_ADMIN", "CAP_SYS_ADMIN"]
     assert missing_from_status(ONLY_NETWORKS) == ["CAP_SYS_ADMIN"]
 
 
-def test_what_goes_wrong_apart_goes_wrong_here() -> None:
+def test_run_in_thread_propagates_exceptions() -> None:
     with pytest.raises(ZeroDivisionError):
         run_in_thread(lambda: 1 // 0)

@@ -58,7 +58,7 @@ def test_a_signal_never_reaches_a_later_process_of_the_same_pid() -> None:
 
 
 @pytest.mark.live
-def test_a_dead_process_and_a_pid_that_nobody_has_are_gone() -> None:
+def test_zombie_and_reaped_processes_are_not_running() -> None:
     pid = os.fork()
     if pid == 0:
         os._exit(0)
@@ -74,7 +74,7 @@ def test_a_dead_process_and_a_pid_that_nobody_has_are_gone() -> None:
 
 
 @pytest.mark.live
-def test_nobody_is_the_family_of_a_process_whose_pid_is_somebody_elses_now() -> None:
+def test_process_with_a_reused_pid_has_no_descendants() -> None:
     before = {process.pid for process in descendants(me())}
     pid = os.fork()
     if pid == 0:
@@ -87,13 +87,13 @@ def test_nobody_is_the_family_of_a_process_whose_pid_is_somebody_elses_now() -> 
         os.waitpid(pid, 0)
 
 
-def test_the_machine_says_its_boot_and_its_memory() -> None:
+def test_boot_id_and_machine_memory_are_readable() -> None:
     assert boot_id() == boot_id() != ""
     assert machine_memory_bytes() > 2**20
 
 
 @pytest.mark.live
-def test_every_new_process_is_told_by_a_new_pid() -> None:
+def test_newest_pid_changes_when_a_process_starts() -> None:
     before = newest_pid()
     subprocess.run(["true"], check=True)
 

@@ -44,7 +44,7 @@ def test_hosts_may_be_lists_or_text_and_survive_a_dump():
         ("runs: [e3]", "runs: [e3], adresses: []", "did you mean 'addresses'"),
     ],
 )
-def test_a_mistake_is_named(old, new, named):
+def test_invalid_hosts_section_error_names_the_problem(old, new, named):
     with pytest.raises(TopologyError) as error:
         parse_topology(TEXT.replace(old, new))
 

@@ -1,4 +1,4 @@
-"""Nodes that a topology sets up otherwise than usual, and what follows for its lab."""
+"""Nodes with non-default installation settings in a topology."""
 
 import sys
 
@@ -23,7 +23,7 @@ AGENT = ("agent", "--node", "a", "--state-dir", "a", "--network", "lan=127.0.0.1
 AGENT += ("--coordinator", "127.0.0.1:1", "--memory-bytes", "4096")
 
 
-def test_nodes_are_set_up_as_the_file_says_and_the_others_are_ready() -> None:
+def test_installation_follows_the_topology_and_defaults_otherwise() -> None:
     nodes = parse_topology(LAB).nodes
 
     assert nodes["node1"].installation == Installation(
@@ -38,7 +38,7 @@ def test_the_cluster_is_formed_of_nodes_that_have_the_feature() -> None:
     assert parse_topology(LAB).members == ("node1", "node4")
 
 
-def test_bare_nodes_are_of_no_cluster_and_run_no_vms() -> None:
+def test_bare_nodes_have_no_cluster_and_no_vms() -> None:
     bare = builtin("demo").with_bare_nodes()
 
     assert (bare.members, dict(bare.vms)) == ((), {})
@@ -54,7 +54,7 @@ def test_bare_nodes_are_of_no_cluster_and_run_no_vms() -> None:
         Installation(managed_by=()),
     ],
 )
-def test_an_agent_is_told_how_it_is_set_up(
+def test_installation_round_trips_through_agent_options(
     installation: Installation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys, "argv", [*AGENT, *agent_options(installation)])
@@ -78,14 +78,14 @@ def test_an_agent_is_told_how_it_is_set_up(
         ),
     ],
 )
-def test_what_cannot_be_is_refused(old: str, new: str, says: str) -> None:
+def test_invalid_installation_is_rejected(old: str, new: str, says: str) -> None:
     with pytest.raises(TopologyError) as refused:
         parse_topology(LAB.replace(old, new, 1))
 
     assert says in str(refused.value)
 
 
-def test_vms_want_a_node_that_a_cluster_can_have() -> None:
+def test_vms_require_a_node_with_failover_clustering() -> None:
     text = "name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nvms: {v: {memory: 1MiB}}\n"
 
     with pytest.raises(TopologyError, match="no cluster to run the VMs"):

@@ -37,7 +37,7 @@ def test_paths_are_relative_to_the_file_and_survive_a_dump(tmp_path):
         ("guest: linux, disk: 1000", "multiple of"),
     ],
 )
-def test_key_that_cannot_work_is_named(keys, named):
+def test_invalid_linux_vm_key_is_named_in_the_error(keys, named):
     with pytest.raises(TopologyError, match=named):
         parse_topology(f"{LAB}vms: {{web01: {{memory: 256MiB, {keys}}}}}")
 

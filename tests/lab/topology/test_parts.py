@@ -1,4 +1,4 @@
-"""Votes, properties and coordinators of a topology: what is read, and what is refused."""
+"""Parsing and validation of a topology's quorum, properties and coordinators."""
 
 import json
 
@@ -20,7 +20,7 @@ def with_lines(lines: str) -> Topology:
     return parse_topology(f"{SMALL}{lines}\n", "small.yaml")
 
 
-def test_everything_that_decides_is_read_and_written_again() -> None:
+def test_quorum_properties_and_coordinators_round_trip() -> None:
     topology = with_lines(
         "quorum: {mode: NodeAndFileShareMajority, witness: {share: quorum1}}\n"
         "personality: 2012r2\n"
@@ -39,14 +39,14 @@ def test_everything_that_decides_is_read_and_written_again() -> None:
 
 
 @pytest.mark.parametrize("word", ["2012", "'2012'"])
-def test_2012_is_a_word_of_its_own_with_or_without_quotes(word: str) -> None:
+def test_personality_2012_is_a_string_with_or_without_quotes(word: str) -> None:
     topology = with_lines(f"personality: {word}\nproperties: {{MigrationsPerNode: 4}}")
 
     assert topology.personality == "2012"
     assert parse_topology(dump_topology(topology)) == topology
 
 
-def test_a_number_of_coordinators_names_them() -> None:
+def test_coordinator_count_generates_names() -> None:
     assert list(with_lines("coordinators: 3\nstore: etcd").all_coordinators) == ["c1", "c2", "c3"]
     assert list(with_lines("").all_coordinators) == ["coordinator"]
 
@@ -93,7 +93,7 @@ def test_a_number_of_coordinators_names_them() -> None:
         ("coordinators: 1\ncoordinator: {networks: [lan]}", "mutually exclusive"),
     ],
 )
-def test_what_does_not_fit_is_refused_in_one_sentence(lines: str, says: str) -> None:
+def test_invalid_setting_is_rejected_with_a_one_line_error(lines: str, says: str) -> None:
     with pytest.raises(TopologyError) as refused:
         with_lines(lines)
     sentence = str(refused.value)
@@ -108,7 +108,7 @@ def test_every_coordinator_shares_a_cluster_network_with_every_node() -> None:
         parse_topology(f"{text}store: etcd\ncoordinators: {{c1: , c2: {{networks: [wan]}}}}\n")
 
 
-def test_the_schema_knows_the_new_keys() -> None:
+def test_schema_has_quorum_property_and_coordinator_keys() -> None:
     schema = topology_schema()
     assert {"quorum", "properties", "personality", "store", "coordinators"} <= set(
         schema["properties"]

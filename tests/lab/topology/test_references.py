@@ -1,4 +1,4 @@
-"""Names in a topology keep their case and compare without it."""
+"""Names in a topology are case-preserving and case-insensitive."""
 
 import pytest
 
@@ -34,6 +34,6 @@ def test_references_take_the_spelling_of_the_definition():
         ('"a\\nb"', "invalid name"),
     ],
 )
-def test_a_second_spelling_or_a_control_character_is_refused(name, problem):
+def test_name_differing_only_in_case_or_with_control_character_is_rejected(name, problem):
     with pytest.raises(TopologyError, match=problem):
         parse_topology(f"{TEXT}  {name}: {{memory: 1MiB}}\n")

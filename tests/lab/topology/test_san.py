@@ -19,7 +19,7 @@ san:
 """
 
 
-def test_a_san_is_read_with_its_luns_and_written_back_as_it_was() -> None:
+def test_san_section_round_trips_and_hides_its_secret_in_repr() -> None:
     topology = parse_topology(WITH_SAN)
 
     assert topology.san is not None
@@ -32,7 +32,7 @@ def test_a_san_is_read_with_its_luns_and_written_back_as_it_was() -> None:
     assert "a-long-enough-secret" not in repr(topology)
 
 
-def test_without_a_word_the_san_is_on_the_networks_that_the_cluster_does_not_use() -> None:
+def test_san_defaults_to_the_networks_the_cluster_does_not_use() -> None:
     text = WITH_SAN.replace("  networks: [storage]\n", "")
 
     assert parse_topology(text).networks_of_san == ("storage",)
@@ -58,7 +58,7 @@ def test_without_a_word_the_san_is_on_the_networks_that_the_cluster_does_not_use
         ("chap: {name: hvlab, ", "chap: {", 11, "missing key 'name' in san.chap"),
     ],
 )
-def test_a_bad_san_is_refused_with_its_line_and_what_would_be_right(
+def test_invalid_san_is_rejected_with_line_and_hint(
     old: str, new: str, line: int, says: str
 ) -> None:
     assert old in WITH_SAN

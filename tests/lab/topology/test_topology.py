@@ -42,7 +42,7 @@ nodes:
 """
 
 
-def test_a_whole_topology_is_read_with_its_sizes_times_and_defaults() -> None:
+def test_full_topology_parses_with_units_and_defaults() -> None:
     topology = parse_topology(WHOLE)
 
     assert topology.clocks == Timing(delay_s=0.25, threshold=3)
@@ -54,7 +54,7 @@ def test_a_whole_topology_is_read_with_its_sizes_times_and_defaults() -> None:
     assert topology.vms["sql01"].parsed_workload == Workload("hotspot", 50_000_000, 64 * 2**20)
 
 
-def test_roles_and_metrics_that_are_left_out_follow_the_gateway() -> None:
+def test_default_roles_and_metrics_depend_on_the_gateway() -> None:
     topology = parse_topology(WHOLE)
 
     assert topology.metrics() == {"management": 10000, "migration": 500, "csv": 1000}
@@ -62,7 +62,7 @@ def test_roles_and_metrics_that_are_left_out_follow_the_gateway() -> None:
     assert builtin("demo").role("management") == "ClusterAndClient"
 
 
-def test_a_topology_does_not_change_once_it_is_read() -> None:
+def test_topology_is_immutable() -> None:
     topology = parse_topology(SMALL)
     with pytest.raises(ValidationError):
         topology.name = "other"
@@ -139,7 +139,7 @@ def test_a_topology_does_not_change_once_it_is_read() -> None:
         ("  node1: {memory: 1GiB}\n", "  {}\n", 4, "there are 0 nodes: a lab needs 1 to 64"),
     ],
 )
-def test_a_bad_topology_is_refused_with_its_line_and_what_would_be_right(
+def test_invalid_topology_is_rejected_with_line_and_hint(
     old: str, new: str, line: int, says: str
 ) -> None:
     assert old in SMALL
@@ -167,7 +167,7 @@ def test_a_bad_topology_is_refused_with_its_line_and_what_would_be_right(
         ("{memory: 1GiB, fill: pi}", "should be 'random', 'files', 'text' or 'zero'"),
     ],
 )
-def test_a_vm_that_cannot_be_is_refused_at_its_line(vm: str, says: str) -> None:
+def test_invalid_vm_is_rejected_with_its_line(vm: str, says: str) -> None:
     with pytest.raises(TopologyError) as refused:
         parse_topology(f"{SMALL}vms:\n  sql01: {vm}\n", "small.yaml")
 
@@ -183,7 +183,7 @@ def test_vms_that_one_node_cannot_hold_together_are_refused() -> None:
         parse_topology(SMALL + vms)
 
 
-def test_aliases_that_unfold_without_end_are_refused_at_once() -> None:
+def test_yaml_alias_bomb_is_rejected() -> None:
     bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n"
     for level in range(1, 12):
         bomb += f"a{level}: &a{level} [{', '.join([f'*a{level - 1}'] * 10)}]\n"
@@ -192,7 +192,7 @@ def test_aliases_that_unfold_without_end_are_refused_at_once() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "just words", "- a\n- b\n", "---\na: 1\n---\nb: 2\n", "\0"])
-def test_what_is_no_mapping_is_refused_in_one_sentence(text: str) -> None:
+def test_non_mapping_document_is_rejected_with_a_one_line_error(text: str) -> None:
     with pytest.raises(TopologyError, match=r"^topology, line \d+: [^\n]+$"):
         parse_topology(text)
 
@@ -202,7 +202,7 @@ def test_of_several_mistakes_the_first_in_the_file_is_named() -> None:
         parse_topology(SMALL.replace("/24}", "/24, gatway: yes}").replace("1GiB", "0"))
 
 
-def test_the_builtin_topologies_are_whole() -> None:
+def test_builtin_topologies_have_the_expected_names_and_nodes() -> None:
     assert builtin_names() == (
         *("demo", "four-adapters", "four-nodes", "linux", "one-wire", "san-four-nodes"),
         *("san-two-nodes", "sixteen-nodes", "stretched", "two-nodes", "two-nodes-witness"),
@@ -233,7 +233,7 @@ def test_a_topology_is_found_by_file_or_by_builtin_name(tmp_path: Path) -> None:
         find_topology("dmeo")
 
 
-def test_policies_of_ones_own_are_found_beside_the_topology(tmp_path: Path) -> None:
+def test_policy_files_are_resolved_relative_to_the_topology(tmp_path: Path) -> None:
     (tmp_path / "mine.py").write_text("")
     path = tmp_path / "mine.yaml"
     path.write_text(f"{SMALL}\npolicies: [mine.py]\n")
@@ -252,7 +252,7 @@ def test_a_file_that_is_not_text_is_refused(tmp_path: Path) -> None:
         load_topology(path)
 
 
-def test_a_lab_can_be_called_otherwise_but_not_anyhow() -> None:
+def test_with_name_accepts_valid_and_rejects_invalid_names() -> None:
     assert builtin("demo").with_name("demo-2").name == "demo-2"
     with pytest.raises(TopologyError, match="invalid name"):
         builtin("demo").with_name("../demo")

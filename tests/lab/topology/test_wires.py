@@ -30,7 +30,7 @@ def with_lan(words: str) -> Topology:
     return parse_topology(LAB.replace(LAN, f"lan: {{subnet: 10.0.1.0/24, {words}}}"), "small.yaml")
 
 
-def test_a_nic_says_what_is_particular_about_it_and_its_network_the_rest() -> None:
+def test_nic_settings_override_network_defaults() -> None:
     topology = with_lan("rate: 1Gbit/s, delay: 500us, jitter: 0.1ms, loss: 1%, mtu: 9000")
 
     plain = Nic.model_construct(rate=125_000_000, delay=0.0005, jitter=0.0001, loss=0.01, mtu=9000)
@@ -41,7 +41,7 @@ def test_a_nic_says_what_is_particular_about_it_and_its_network_the_rest() -> No
     assert topology.networks_of("node1") == ("lan", "storage")
 
 
-def test_addresses_that_the_file_leaves_out_are_the_next_that_are_free() -> None:
+def test_omitted_addresses_get_the_next_free_ones() -> None:
     given = addresses(parse_topology(LAB.replace("1.77", "1.2")), "lan")
 
     assert {host: str(address) for host, address in given.items()} == {
@@ -63,15 +63,13 @@ def test_addresses_that_the_file_leaves_out_are_the_next_that_are_free() -> None
         ("20kB/s", 20_000),
     ],
 )
-def test_rates_are_read_in_bits_and_bytes_and_survive_being_written(
-    rate: str, bytes_per_s: int
-) -> None:
+def test_rates_parse_in_bits_and_bytes_and_round_trip(rate: str, bytes_per_s: int) -> None:
     topology = with_lan(f"rate: {rate}")
     assert topology.networks["lan"].rate == bytes_per_s
     assert parse_topology(dump_topology(topology)) == topology
 
 
-def test_every_word_survives_being_written_and_read() -> None:
+def test_all_link_settings_round_trip() -> None:
     topology = with_lan(
         "rate: 1Gbit/s, delay: 1ms, jitter: 300us, loss: 0.3%, mtu: 1400, duplex: half, "
         "classes: {heartbeat: {priority: 7, minimum: 1Mbit/s}, migration: {maximum: 800Mbit/s}}"
@@ -137,9 +135,7 @@ def test_every_word_survives_being_written_and_read() -> None:
         ),
     ],
 )
-def test_a_wire_that_cannot_be_is_refused_with_its_line_and_what_would_be_right(
-    words: str, says: str
-) -> None:
+def test_invalid_link_settings_are_rejected_with_line_and_hint(words: str, says: str) -> None:
     with pytest.raises(TopologyError) as refused:
         with_lan(words)
 
@@ -175,7 +171,7 @@ def test_a_wire_that_cannot_be_is_refused_with_its_line_and_what_would_be_right(
         ("[external]", "[external, external]", 6, "lists switch 'external' twice"),
     ],
 )
-def test_parts_that_do_not_fit_are_refused_at_their_line(
+def test_inconsistent_settings_are_rejected_with_their_line(
     old: str, new: str, line: int, says: str
 ) -> None:
     assert old in LAB

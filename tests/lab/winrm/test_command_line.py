@@ -72,7 +72,7 @@ def test_other_commands_of_the_node(line, planned):
     ("line", "named"),
     [("ipconfig /all", "'ipconfig'"), ("/bin/ls", "'/bin/ls'"), ("hostname && exit 1", "'&&'")],
 )
-def test_what_needs_windows_fails_and_is_named(line, named):
+def test_windows_only_command_fails_with_its_name(line, named):
     planned = plan(line)
 
     assert (planned.exit_code, planned.stdout) == (1, "")
@@ -87,7 +87,7 @@ def test_operators_are_text_when_the_client_skips_cmd():
     assert plan("powershell -c a|b", use_cmd=False) == RunPowerShell((*TEXT, "-c", "a|b"))
 
 
-def test_client_cannot_replace_what_protects_the_machine():
+def test_client_cannot_override_protected_environment_variables():
     node = {"PATH": "/node", "DOTNET_STARTUP_HOOKS": "hook", "HVLAB_NODE": "node1", "TEMP": "t"}
     client = {"Path": "/sbin", "dotnet_startup_hooks": "", "HVLAB_NODE": "", "temp": "u", "A": "1"}
 

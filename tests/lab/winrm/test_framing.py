@@ -24,7 +24,7 @@ def message(kind):
 @pytest.mark.parametrize(
     "packet", [Packet("Data", COMMAND_ID, b"\xff\x00<"), Packet("DataAck", POOL)], ids=str
 )
-def test_packet_is_found_after_what_a_script_wrote(packet):
+def test_packet_is_found_after_script_output(packet):
     assert psrp.parse_packet(packet.encode()) == packet
     assert psrp.parse_packet(b"no newline" + packet.encode()) == packet
     assert psrp.parse_packet(b"<Data>written by a script</Data>\n") is None

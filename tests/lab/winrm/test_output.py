@@ -48,7 +48,7 @@ def test_psrp_fragments_are_not_split():
     assert output.take(2000) == Batch((("stdout", b"b" * 3000),), 0)
 
 
-def test_text_in_a_fault_stays_text():
+def test_markup_in_a_fault_is_escaped():
     body = responses.fault(WsmanFault(FaultKind.NOT_FOUND, "</f:Message>&\x1b"), "node1")
 
     root = fromstring(responses.envelope(responses.FAULT_ACTION, COMMAND_ID, "<x>", body))

@@ -36,7 +36,7 @@ def test_every_shell_has_a_bounded_idle_timeout(asked, granted_s):
     assert request.idle_timeout_s == granted_s
 
 
-def test_ids_have_no_case():
+def test_ids_are_case_insensitive():
     body = (
         f'<rsp:Send><rsp:Stream CommandId="{COMMAND_ID.lower()}" End="True">aG\nk=</rsp:Stream>'
         "</rsp:Send>"
@@ -93,7 +93,7 @@ def test_malformed_message_is_refused(data, named):
     ],
     ids=["action", "resource", "configuration"],
 )
-def test_what_is_not_offered_is_named(data, kind, named):
+def test_unsupported_request_is_named_in_the_fault(data, kind, named):
     with pytest.raises(WsmanFault, match=named) as raised:
         parse(data)
 

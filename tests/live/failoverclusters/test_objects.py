@@ -105,7 +105,7 @@ def test_type_and_default_columns(ps, command, type_name, columns):
         ("(Get-ClusterOwnerNode -ResourceType 'virtual machine').OwnerNodes", ["node1", "node2"]),
     ],
 )
-def test_selection(ps, pipeline, names):
+def test_pipeline_selects_the_expected_objects(ps, pipeline, names):
     assert ps(f"{pipeline} | % Name") == names
 
 
@@ -135,7 +135,7 @@ def test_selection(ps, pipeline, names):
         r"($r | Get-ClusterResourceDependency -Guid).DependencyExpression -match '^\[[\w-]{36}]$'",
     ],
 )
-def test_condition_holds(ps, condition):
+def test_object_expression_is_true(ps, condition):
     setup = f"$g = Get-ClusterGroup sql01; $n = Get-ClusterNode node1; $r = {SQL}"
     assert ps.one(f"{setup}; {condition}") is True
 
@@ -269,7 +269,7 @@ def test_migration_networks_are_set_by_id_or_name(ps):
         (f"{SQL} | Set-ClusterParameter CheckHeartbeat 0", "CheckHeartbeat"),
     ],
 )
-def test_what_is_not_modelled_warns_by_name(ps, script, named):
+def test_unmodelled_feature_warns_by_name(ps, script, named):
     result = ps.run(script)
 
     assert result.errors == []
@@ -345,7 +345,7 @@ def test_unknown_name_does_not_stop_the_others(ps):
         "[",
     ],
 )
-def test_name_stays_data(ps, name):
+def test_special_characters_in_a_name_are_not_interpreted(ps, name):
     result = ps.run(f"Stop-ClusterGroup '{name}'; (Get-ClusterGroup sql01).State")
 
     assert result.output == ["Online"]

@@ -126,7 +126,7 @@ def test_role_is_removed_and_added_while_the_vm_runs(ps):
     assert any("named web01" in warning for warning in result.warnings)
 
 
-def test_life_of_a_disk(ps):
+def test_disk_lifecycle_from_add_to_remove(ps):
     output = ps(r"""
         $disk = Get-ClusterAvailableDisk | Add-ClusterDisk
         $disk.OwnerGroup.Name; $disk.State

@@ -106,7 +106,7 @@ def test_a_replay_is_refused_after_the_sender_restarts():
     assert deliver(restarted, b, recorded) == []
 
 
-def test_replaying_the_first_contact_makes_the_sender_repeat_nothing():
+def test_replayed_first_datagram_causes_no_redelivery():
     a, b = End(A), End(B)
     recorded = a.seal(b"first")
     assert deliver(a, b, recorded) == [b"first"]
@@ -147,7 +147,7 @@ def test_every_altered_byte_is_detected_and_changes_nothing():
     assert b.open(sealed) == b"message"
 
 
-def test_the_problem_tells_a_wrong_secret_from_a_missing_one():
+def test_rejection_distinguishes_wrong_secret_from_missing_secret():
     b = End(B)
 
     assert problem_of(b, End(A, OTHER_SECRET).seal(b"x")) is Problem.WRONG_SECRET

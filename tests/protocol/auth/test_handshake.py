@@ -48,7 +48,7 @@ def test_frames_pass_in_both_directions_however_they_are_sliced():
         assert got == [Echo(0), Echo(1), Echo(2)]
 
 
-def test_another_secret_or_service_is_refused_before_the_acceptor_answers():
+def test_wrong_secret_or_service_is_rejected_before_challenge():
     assert problem_of(acceptor, initiator(ClusterSecret("b" * 32)).hello) is Problem.WRONG_SECRET
     assert problem_of(acceptor, initiator(service=Service.VOLUME).hello) is Problem.WRONG_SECRET
     assert problem_of(acceptor, Echo(1)) is Problem.PEER_LACKS_SECRET
@@ -70,7 +70,7 @@ def test_a_replayed_or_reflected_proof_is_refused():
     "fault", ["replayed", "skipped", "reflected", "other connection", "altered", "other payload"]
 )
 @pytest.mark.parametrize("size", [4, GMAC_BYTES_MIN])
-def test_a_frame_out_of_place_is_refused(fault, size):
+def test_replayed_reordered_or_altered_frame_is_refused(fault, size):
     client, server = sessions()
     payload = b"data".ljust(size)
     server.verify(client.seal(FRAME, [payload[:2], memoryview(payload)[2:]]), [bytearray(payload)])

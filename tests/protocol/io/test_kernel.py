@@ -1,4 +1,4 @@
-"""A handle of a process tells when it ends, and reaches nobody after that."""
+"""A pidfd becomes readable when its process exits, and cannot signal it once it is reaped."""
 
 import os
 import select
@@ -10,7 +10,7 @@ import pytest
 from protocol.io.kernel import pidfd_open, pidfd_send_signal
 
 
-def test_a_handle_reaches_its_process_while_there_is_one() -> None:
+def test_pidfd_signals_live_process_and_fails_after_exit() -> None:
     process = subprocess.Popen(["sleep", "60"])
     handle = pidfd_open(process.pid)
     try:

@@ -1,4 +1,4 @@
-"""A link carries messages both ways, pushes back, and knows one word for a broken network."""
+"""A link is bidirectional, applies backpressure and raises PeerUnreachable when it breaks."""
 
 import asyncio
 import contextlib
@@ -70,7 +70,7 @@ async def test_what_was_sent_before_close_arrives() -> None:
         assert await got.get() is None
 
 
-async def test_a_link_leaves_from_the_address_it_is_told() -> None:
+async def test_link_binds_to_given_local_address() -> None:
     seen: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
 
     async def look(link: Link) -> None:
@@ -101,7 +101,7 @@ async def test_a_peer_that_closes_ends_the_iteration() -> None:
         assert [message async for message in link] == [ping(1)]
 
 
-async def test_a_reset_is_unreachable_for_both_directions() -> None:
+async def test_send_after_connection_reset_raises_peer_unreachable() -> None:
     async def reset(link: Link) -> None:
         link._writer.transport.abort()
 
@@ -135,7 +135,7 @@ async def test_a_peer_that_does_not_read_makes_the_sender_wait_and_then_fail() -
             await link.send(ping(1))
 
 
-async def test_a_talkative_peer_leaves_turns_to_other_tasks() -> None:
+async def test_continuous_sending_yields_to_other_tasks() -> None:
     turns = 0
 
     async def count() -> None:
@@ -153,7 +153,7 @@ async def test_a_talkative_peer_leaves_turns_to_other_tasks() -> None:
 
 
 async def raw_client(server: LinkServer, data: bytes) -> bytes:
-    """Say `data` to a server that expects messages, and what it answers until it hangs up."""
+    """Send raw `data` to the server and return its reply until it closes."""
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(data)
     writer.write_eof()
@@ -204,7 +204,7 @@ async def test_a_stream_that_ends_within_a_frame_is_unreachable() -> None:
             await link.receive()
 
 
-async def test_nobody_listening_is_unreachable() -> None:
+async def test_refused_connection_raises_peer_unreachable() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
 
@@ -229,7 +229,7 @@ async def test_a_host_that_does_not_answer_is_unreachable_within_the_timeout() -
 
 
 @pytest.mark.parametrize("host", ["", "0.0.0.0", "::", "0", "::ffff:0.0.0.0"])
-async def test_no_server_listens_on_every_address(host: str) -> None:
+async def test_wildcard_listen_address_is_refused(host: str) -> None:
     with pytest.raises(Refused, match="wildcard address"):
         await serve_links(host, 0, echo)
 
@@ -242,14 +242,14 @@ async def test_an_impossible_port_is_refused(port: int) -> None:
         await open_link("127.0.0.1", port)
 
 
-async def test_a_port_in_use_is_refused_by_name() -> None:
+async def test_port_in_use_error_names_the_port() -> None:
     async with await serve_links("127.0.0.1", 0, echo) as server:
         with pytest.raises(Refused, match=f"port {server.port}: "):
             await serve_links("127.0.0.1", server.port, echo)
 
 
 @pytest.mark.parametrize("host", ["no.such.name.invalid", "x" * 300])
-async def test_a_name_that_is_no_host_ends_in_a_sentence(host: str) -> None:
+async def test_unresolvable_host_raises_typed_error(host: str) -> None:
     with pytest.raises(Refused):
         await serve_links(host, 0, echo)
     with pytest.raises(PeerUnreachable):
@@ -265,7 +265,7 @@ async def test_closing_a_server_ends_its_links() -> None:
     assert len(asyncio.all_tasks()) == before
 
 
-async def test_one_link_too_many_is_closed_unheard() -> None:
+async def test_connection_beyond_limit_is_closed() -> None:
     async with (
         await serve_links("127.0.0.1", 0, echo, links_max=1) as server,
         await open_link("127.0.0.1", server.port) as first,
@@ -277,7 +277,7 @@ async def test_one_link_too_many_is_closed_unheard() -> None:
                 await second.receive()
 
 
-async def test_a_silent_peer_is_noticed_by_the_kernel() -> None:
+async def test_both_ends_set_tcp_keepalive_and_user_timeout() -> None:
     options = [
         (socket.SOL_SOCKET, socket.SO_KEEPALIVE),
         (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT),
@@ -298,8 +298,8 @@ async def test_a_silent_peer_is_noticed_by_the_kernel() -> None:
 
 
 @pytest.mark.parametrize("turns", range(6))
-async def test_a_peer_that_resets_at_once_is_unreachable_and_no_surprise(turns: int) -> None:
-    """At whichever moment between its connection and its first word."""
+async def test_immediate_reset_raises_peer_unreachable(turns: int) -> None:
+    """The reset may come at any point between the connect and the first message."""
     loop, listener = asyncio.get_running_loop(), socket.create_server(("127.0.0.1", 0))
 
     def reset(peer: socket.socket, left: int) -> None:

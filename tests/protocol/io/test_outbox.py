@@ -1,4 +1,4 @@
-"""What is said over a link goes at once where nothing waits, and never out of order."""
+"""An outbox sends immediately when its queue is empty, and always in order."""
 
 import asyncio
 import contextlib
@@ -21,7 +21,7 @@ def ping(seq: int, padding: int = 0) -> Ping:
 
 @contextlib.asynccontextmanager
 async def sending(got: "asyncio.Queue[Message]") -> AsyncIterator[tuple[Link, Outbox[Ping]]]:
-    """A link whose other end collects what comes, and an outbox of it that is sent."""
+    """Yield a link and its outbox; the peer puts what it receives into `got`."""
 
     async def collect(link: Link) -> None:
         async for message in link:
@@ -34,7 +34,7 @@ async def sending(got: "asyncio.Queue[Message]") -> AsyncIterator[tuple[Link, Ou
         yield link, Outbox(link)
 
 
-async def test_a_word_goes_without_anybody_who_sends_what_waits() -> None:
+async def test_message_is_sent_immediately_without_sender_task() -> None:
     got: asyncio.Queue[Message] = asyncio.Queue()
     async with sending(got) as (_, outbox):
         outbox.put(ping(1))
@@ -43,7 +43,7 @@ async def test_a_word_goes_without_anybody_who_sends_what_waits() -> None:
         assert len(outbox) == 0
 
 
-async def test_what_comes_behind_words_that_wait_waits_too() -> None:
+async def test_message_queues_behind_pending_ones_in_order() -> None:
     got: asyncio.Queue[Message] = asyncio.Queue()
     async with sending(got) as (_, outbox):
         many: list[Ping] = []
@@ -60,7 +60,7 @@ async def test_what_comes_behind_words_that_wait_waits_too() -> None:
             assert [await got.get() for _ in range(len(many) + 1)] == [*many, ping(0xFFFF)]
 
 
-async def test_what_no_frame_can_hold_is_told_by_who_sends() -> None:
+async def test_unencodable_message_raises_in_sender_task() -> None:
     async with sending(asyncio.Queue()) as (_, outbox):
         outbox.put(ping(1, 5000))
 
@@ -68,7 +68,7 @@ async def test_what_no_frame_can_hold_is_told_by_who_sends() -> None:
             await asyncio.wait_for(outbox.run(), PATIENCE_S)
 
 
-async def test_a_link_that_has_ended_is_told_by_who_sends() -> None:
+async def test_closed_link_raises_in_sender_task() -> None:
     async with sending(asyncio.Queue()) as (link, outbox):
         await link.close()
         outbox.put(ping(1))

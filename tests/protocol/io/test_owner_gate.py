@@ -1,4 +1,4 @@
-"""Who passes the gate in front of a listener."""
+"""The owner gate admits only the listener's owner, root and trusted addresses."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""Coming first on the processors, and never for long."""
+"""Real-time priority boost of the event loop and work threads, with a time limit."""
 
 import asyncio
 import os
@@ -39,7 +39,7 @@ def precedence() -> int:
 
 @pytest.fixture
 async def thread() -> AsyncIterator[WorkThread]:
-    """One that is there already."""
+    """Yield a work thread that has already started."""
     made = WorkThread("test")
     await made.run(precedence)
     yield made
@@ -53,7 +53,7 @@ async def haste() -> AsyncIterator[ProcessBoost]:
     made.set_active(False)
 
 
-async def test_the_loop_and_its_threads_come_first_while_a_guest_waits_and_no_longer(
+async def test_boost_raises_loop_and_threads_only_while_active(
     thread: WorkThread, haste: ProcessBoost
 ) -> None:
     for _ in range(2):
@@ -64,7 +64,7 @@ async def test_the_loop_and_its_threads_come_first_while_a_guest_waits_and_no_lo
         assert precedence() == await thread.run(precedence) == USUAL
 
 
-async def test_it_ends_by_itself_also_under_busy_threads_and_does_not_begin_again(
+async def test_boost_expires_despite_busy_thread_and_does_not_restart(
     thread: WorkThread,
 ) -> None:
     def work_while_in_haste() -> None:
@@ -82,7 +82,7 @@ async def test_it_ends_by_itself_also_under_busy_threads_and_does_not_begin_agai
         haste.set_active(False)
 
 
-async def test_what_is_started_in_haste_has_none_of_it(haste: ProcessBoost) -> None:
+async def test_thread_started_during_boost_has_normal_priority(haste: ProcessBoost) -> None:
     haste.set_active(True)
     thread = WorkThread("late")
 
@@ -90,7 +90,7 @@ async def test_what_is_started_in_haste_has_none_of_it(haste: ProcessBoost) -> N
     await thread.close()
 
 
-async def test_a_policy_that_somebody_has_chosen_stays(thread: WorkThread) -> None:
+async def test_boost_leaves_custom_scheduling_policy_unchanged(thread: WorkThread) -> None:
     def chosen() -> tuple[bool, int]:
         os.sched_setscheduler(THIS_THREAD, os.SCHED_BATCH, os.sched_param(0))
         is_hasty = boost(THIS_THREAD, BoostPriority.WORKER)
@@ -100,7 +100,7 @@ async def test_a_policy_that_somebody_has_chosen_stays(thread: WorkThread) -> No
     assert await thread.run(chosen) == (False, os.SCHED_BATCH)
 
 
-def test_who_is_not_allowed_to_goes_on_as_usual() -> None:
+def test_boost_without_privilege_does_nothing() -> None:
     done = subprocess.run([sys.executable, "-c", UNPRIVILEGED], capture_output=True, text=True)
 
     assert (done.stdout, done.stderr) == ("False 0\n", "")

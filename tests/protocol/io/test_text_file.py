@@ -26,7 +26,7 @@ def test_file_without_a_size_is_cut_off_at_the_limit():
 
 
 @pytest.mark.parametrize("content", [b"ab\x81", TEXT.encode("utf-32"), bytes(64)])
-def test_other_content_is_refused(tmp_path, content):
+def test_undecodable_content_is_refused(tmp_path, content):
     (tmp_path / "file").write_bytes(content)
     with pytest.raises(OSError, match="save it as UTF-8"):
         read_text_file(tmp_path / "file", 1024)

@@ -1,4 +1,4 @@
-"""A thread that does one loop's work, in its order."""
+"""A worker thread that runs an event loop's jobs in order."""
 
 import asyncio
 import gc
@@ -19,7 +19,7 @@ async def thread() -> AsyncIterator[WorkThread]:
     await made.close()
 
 
-async def test_work_is_done_in_its_order_and_what_it_raises_goes_to_who_asked(
+async def test_jobs_run_in_order_and_exceptions_reach_the_caller(
     thread: WorkThread,
 ) -> None:
     done: list[int] = []
@@ -31,7 +31,7 @@ async def test_work_is_done_in_its_order_and_what_it_raises_goes_to_who_asked(
         await failing
 
 
-async def test_the_loop_goes_on_while_the_thread_is_busy_and_the_work_is_done_later(
+async def test_run_eagerly_does_not_block_loop_while_thread_is_busy(
     thread: WorkThread,
 ) -> None:
     free = threading.Event()
@@ -43,7 +43,7 @@ async def test_the_loop_goes_on_while_the_thread_is_busy_and_the_work_is_done_la
     assert (await first, await second) == (True, 32)
 
 
-async def test_what_is_cancelled_before_its_turn_is_not_done(thread: WorkThread) -> None:
+async def test_job_cancelled_before_start_does_not_run(thread: WorkThread) -> None:
     free, touched = threading.Event(), threading.Event()
     thread.run(free.wait)
     thread.run(touched.set).cancel()
@@ -54,7 +54,7 @@ async def test_what_is_cancelled_before_its_turn_is_not_done(thread: WorkThread)
     assert not touched.is_set()
 
 
-async def test_its_end_waits_for_work_that_nobody_else_waits_for(thread: WorkThread) -> None:
+async def test_close_waits_for_running_job_that_was_cancelled(thread: WorkThread) -> None:
     begun, free, over = threading.Event(), threading.Event(), threading.Event()
 
     def work() -> None:
@@ -71,7 +71,7 @@ async def test_its_end_waits_for_work_that_nobody_else_waits_for(thread: WorkThr
     assert over.is_set()
 
 
-async def test_once_it_has_ended_there_is_no_thread(thread: WorkThread) -> None:
+async def test_close_ends_the_thread(thread: WorkThread) -> None:
     real = await thread.run(threading.current_thread)
 
     await thread.close()
@@ -81,7 +81,7 @@ async def test_once_it_has_ended_there_is_no_thread(thread: WorkThread) -> None:
 
 
 @pytest.mark.parametrize("fails", [False, True])
-async def test_it_keeps_nothing_of_work_that_is_over(thread: WorkThread, fails: bool) -> None:
+async def test_thread_keeps_no_reference_to_finished_job(thread: WorkThread, fails: bool) -> None:
     """A VM's memory stays mapped for as long as anything refers to it."""
 
     def work(memory: set[int]) -> None:

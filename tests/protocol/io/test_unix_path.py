@@ -1,4 +1,4 @@
-"""Sockets of labs whose folders lie deep."""
+"""Unix sockets whose path exceeds the length limit of a socket address."""
 
 import socket
 from pathlib import Path
@@ -8,7 +8,7 @@ import pytest
 from protocol.io.unix_path import short_path
 
 
-def test_a_socket_is_reached_where_its_path_is_longer_than_an_address(tmp_path: Path) -> None:
+def test_short_path_binds_and_connects_beyond_address_length_limit(tmp_path: Path) -> None:
     folder = tmp_path / ("deep" * 40)
     folder.mkdir()
     path = folder / "admin.sock"

@@ -1,4 +1,4 @@
-"""CHAP: who knows the secret is let in, and nobody else."""
+"""CHAP authenticates only an initiator that knows the secret."""
 
 import pytest
 
@@ -17,12 +17,12 @@ ME = Credentials("node1", b"correct horse battery")
 CHALLENGE = Challenge(7, bytes(range(16)))
 
 
-def test_the_sum_is_that_of_the_standard() -> None:
+def test_response_matches_rfc_1994_digest() -> None:
     # MD5 over identifier, secret and challenge (RFC 1994), by another program.
     assert compute_response(Challenge(0, b"c"), b"s").hex() == "112bfbfaae11984500cb965b070e1693"
 
 
-def test_who_knows_the_secret_is_believed() -> None:
+def test_correct_proof_is_accepted() -> None:
     proof = dict(prove(read_challenge(dict(CHALLENGE.pairs())), ME))
 
     check(CHALLENGE, ME, proof)
@@ -42,7 +42,7 @@ def test_who_knows_the_secret_is_believed() -> None:
         {"CHAP_N": "node1", "CHAP_R": "0bnot base64"},
     ],
 )
-def test_nobody_else_is(proof: dict[str, str]) -> None:
+def test_wrong_or_malformed_proof_is_refused(proof: dict[str, str]) -> None:
     with pytest.raises(BadChap):
         check(CHALLENGE, ME, proof)
 
@@ -63,5 +63,5 @@ def test_binary_may_be_hexadecimal_or_base64() -> None:
     assert read_binary("K", "0bq80=", 16) == b"\xab\xcd"
 
 
-def test_a_secret_is_in_no_text() -> None:
+def test_repr_hides_the_secret() -> None:
     assert "horse" not in repr(ME)

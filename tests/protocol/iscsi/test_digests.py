@@ -1,4 +1,4 @@
-"""CRC32C as RFC 7143 prints it."""
+"""CRC32C against the test vectors of RFC 7143."""
 
 import pytest
 
@@ -14,7 +14,7 @@ from protocol.iscsi.digests import compute_digest, digest_matches
         (bytes(range(31, -1, -1)), "5cdb3f11"),
     ],
 )
-def test_the_examples_of_the_standard(data: bytes, digest: str) -> None:
+def test_crc32c_matches_rfc_test_vectors(data: bytes, digest: str) -> None:
     assert compute_digest(data).hex() == digest
     assert compute_digest(data[:5], data[5:]).hex() == digest
     assert digest_matches(bytes.fromhex(digest), [data])

@@ -18,7 +18,7 @@ from protocol.scsi.capacity import LUN_MAX
         "naa.52004567BA64678D",
     ],
 )
-def test_names_of_the_standard_are_names(name: str) -> None:
+def test_valid_names_are_accepted_and_lowercased(name: str) -> None:
     assert normalize_name(name) == name.lower()
 
 
@@ -34,13 +34,13 @@ def test_names_of_the_standard_are_names(name: str) -> None:
         "iqn.2001-04.com.example:" + "x" * 223,
     ],
 )
-def test_others_are_none(name: str) -> None:
+def test_invalid_names_are_refused(name: str) -> None:
     with pytest.raises(BadName):
         normalize_name(name)
 
 
 @given(st.integers(0, LUN_MAX))
-def test_a_lun_comes_back_from_its_header(lun: int) -> None:
+def test_lun_round_trips_through_header_field(lun: int) -> None:
     assert lun_number(lun_field(lun)) == lun
 
 

@@ -1,4 +1,4 @@
-"""Both ends of a negotiation come to the same, whatever they wish."""
+"""Both ends of an iSCSI negotiation agree, whatever their preferences."""
 
 import pytest
 from hypothesis import given
@@ -51,7 +51,7 @@ def test_both_ends_agree(one: Preferences, other: Preferences) -> None:
     assert here.immediate_data == (one.immediate_data and other.immediate_data)
 
 
-def test_what_nobody_speaks_of_has_the_defaults_of_the_standard() -> None:
+def test_unnegotiated_keys_have_standard_defaults() -> None:
     assert Negotiation(Preferences()).agreed == SessionParameters(
         receive_bytes_max=Preferences().receive_bytes_max
     )

@@ -1,4 +1,4 @@
-"""Whatever the cuts, the PDUs are the same; whatever the bytes, the end is typed and bounded."""
+"""The PDU parser is independent of chunking, and rejects bad input with typed errors."""
 
 from collections.abc import Sequence
 
@@ -26,7 +26,7 @@ CUTS = st.lists(st.integers(0, 10_000), max_size=30)
 
 
 @given(st.lists(PDUS, max_size=8), CUTS, st.booleans(), st.booleans())
-def test_any_cuts_give_the_whole(
+def test_pdus_are_parsed_under_any_chunking(
     pdus: list[Pdu], cuts: list[int], header_digest: bool, data_digest: bool
 ) -> None:
     raw = b"".join(b"".join(frame(pdu, header_digest, data_digest)) for pdu in pdus)
@@ -40,7 +40,7 @@ def test_any_cuts_give_the_whole(
 
 
 @given(st.binary(max_size=600), CUTS)
-def test_any_bytes_in_any_cuts_end_alike(raw: bytes, cuts: list[int]) -> None:
+def test_arbitrary_bytes_give_same_result_under_any_chunking(raw: bytes, cuts: list[int]) -> None:
     results: list[object] = []
     for way in (cuts, []):
         parser = PduParser(256)
@@ -54,7 +54,7 @@ def test_any_bytes_in_any_cuts_end_alike(raw: bytes, cuts: list[int]) -> None:
 
 
 @pytest.mark.parametrize("size", [1, 4095, WINDOW_BYTES, 3 * WINDOW_BYTES + 5])
-def test_data_land_where_they_belong_and_are_not_copied_out(size: int) -> None:
+def test_data_segment_is_placed_in_task_buffer_without_copy(size: int) -> None:
     content = bytes(range(251)) * (size // 251 + 1)
     content = content[:size]
     task = bytearray(size + 10)
@@ -76,7 +76,7 @@ def test_data_land_where_they_belong_and_are_not_copied_out(size: int) -> None:
     assert data.obj is task
 
 
-def test_the_bulk_is_read_straight_into_its_place() -> None:
+def test_receive_buffer_is_task_buffer_during_data_segment() -> None:
     task = bytearray(1 << 20)
     parser = PduParser(1 << 20, lambda header, length: memoryview(task)[:length])
     head = frame(DataOut(0, 1, 2, 3, 0, 0, True, bytes(1 << 20)))[0]
@@ -85,7 +85,7 @@ def test_the_bulk_is_read_straight_into_its_place() -> None:
     assert parser.get_buffer().obj is task
 
 
-def test_more_than_was_declared_is_refused_before_it_comes() -> None:
+def test_oversized_pdu_is_refused_from_its_header() -> None:
     parser = PduParser(8192)
     header = frame(DataOut(0, 1, 2, 3, 0, 0, True, bytes(8193)))[0]
 
@@ -93,7 +93,7 @@ def test_more_than_was_declared_is_refused_before_it_comes() -> None:
         parser.feed(header)
 
 
-def test_who_speaks_something_else_is_refused_although_a_header_might_go_on() -> None:
+def test_http_request_is_refused_as_oversized_pdu() -> None:
     with pytest.raises(PduTooBig):
         PduParser().feed(b"GET / HTTP/1.1\r\nHost: a-name-that-is-long-enough\r\n\r\n")
 
@@ -111,7 +111,7 @@ def test_a_changed_bit_is_found_by_the_digest(at: int, has_header: bool) -> None
     assert (caught.value.header is not None) == has_header
 
 
-def test_digests_count_from_the_pdu_after_the_one_that_agreed_on_them() -> None:
+def test_digests_enabled_mid_stream_apply_from_next_pdu() -> None:
     first, second = NopOut(1, 2, 3, 4), NopOut(5, 6, 7, 8, data=b"abcd")
     raw = b"".join([*frame(first), *frame(second, True, True)])
     parser = PduParser()

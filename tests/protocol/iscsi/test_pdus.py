@@ -1,4 +1,4 @@
-"""PDUs to bytes and back, and headers as the standard prints them."""
+"""PDU encoding and decoding, and the header layouts of the standard."""
 
 import pytest
 from hypothesis import given
@@ -16,7 +16,7 @@ def whole(pdu: Pdu) -> bytes:
 
 
 @given(PDUS)
-def test_every_pdu_comes_back_as_it_was(pdu: Pdu) -> None:
+def test_every_pdu_round_trips(pdu: Pdu) -> None:
     raw = whole(pdu)
     extra = raw[4] * 4
     size = int.from_bytes(raw[5:8], "big")
@@ -36,7 +36,7 @@ def test_any_bytes_are_a_pdu_or_a_typed_error(header: bytes, ahs: bytes, data: b
     assert len(found.header()) == 48
 
 
-def test_a_read_looks_as_the_standard_says() -> None:
+def test_read_command_has_standard_layout() -> None:
     cdb = bytes([0x28, 0, 0, 0, 0, 9, 0, 0, 8, 0]) + bytes(6)
     command = ScsiCommand(1 << 48, 0x10, 4096, 7, 3, cdb, read=True)
 
@@ -48,7 +48,7 @@ def test_a_read_looks_as_the_standard_says() -> None:
     )
 
 
-def test_a_status_travels_with_the_last_data() -> None:
+def test_final_data_in_carries_status() -> None:
     raw = whole(DataIn(5, 2, 8192, 9, 40, True, 11, 0, -512, data=b"abcd"))
 
     assert raw[:4] == bytes([0x25, 0x83, 0, 0])
@@ -57,7 +57,7 @@ def test_a_status_travels_with_the_last_data() -> None:
     assert raw[44:48] == (512).to_bytes(4, "big")
 
 
-def test_an_opcode_that_nobody_knows_can_be_given_back() -> None:
+def test_unknown_opcode_preserves_its_header() -> None:
     header = bytes([0x10, 0x80]) + bytes(14) + b"\0\0\0\7" + bytes(28)
 
     found = decode(header)

@@ -1,4 +1,4 @@
-"""Numbers that go round."""
+"""32-bit serial number arithmetic with wraparound."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from protocol.iscsi.serial import after, distance, is_within
 TOP = 0xFFFF_FFFF
 
 
-def test_numbers_go_round() -> None:
+def test_serial_numbers_wrap_around() -> None:
     assert after(TOP) == 0
     assert distance(TOP, 1) == 2
     assert distance(1, TOP) == -2
@@ -17,7 +17,7 @@ def test_numbers_go_round() -> None:
     ("number", "first", "last", "inside"),
     [(5, 5, 5, True), (6, 5, 5, False), (4, 5, 5, False), (0, TOP, 3, True), (5, 6, 5, False)],
 )
-def test_a_window_may_go_round_and_may_be_empty(
+def test_window_may_wrap_around_or_be_empty(
     number: int, first: int, last: int, inside: bool
 ) -> None:
     assert is_within(number, first, last) == inside

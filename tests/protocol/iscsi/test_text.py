@@ -1,4 +1,4 @@
-"""Text of logins: what is read, and what is refused."""
+"""Parsing and validation of iSCSI login text."""
 
 import pytest
 from hypothesis import given
@@ -15,7 +15,7 @@ from protocol.iscsi.text import (
 )
 
 
-def test_pairs_come_back_in_their_order() -> None:
+def test_pairs_round_trip_in_order() -> None:
     pairs = [("TargetName", "iqn.2001-04.x:y"), ("TargetAddress", "[::1]:3260,1"), ("A", "")]
 
     assert read_text(write_text(pairs)) == pairs
@@ -49,7 +49,7 @@ def test_bad_text_is_refused(data: bytes) -> None:
         read_text(data)
 
 
-def test_a_key_twice_is_refused_where_it_may_come_once() -> None:
+def test_duplicate_key_is_refused() -> None:
     with pytest.raises(BadText, match="twice"):
         unique_pairs([("A", "1"), ("A", "1")])
 
@@ -64,14 +64,14 @@ def test_numbers_may_be_hexadecimal() -> None:
     assert read_number("Key", "0x10", 0, 100) == 16
 
 
-def test_a_text_in_parts_is_one_text() -> None:
+def test_continued_text_is_reassembled() -> None:
     collector = TextCollector()
 
     assert collector.add(b"Ke", more=True) is None
     assert collector.add(b"y=1\0", more=False) == [("Key", "1")]
 
 
-def test_a_text_that_never_ends_is_refused() -> None:
+def test_endless_continuation_is_refused() -> None:
     collector = TextCollector()
     with pytest.raises(BadText, match="parts"):
         for _ in range(20):

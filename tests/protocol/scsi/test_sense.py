@@ -23,13 +23,13 @@ SENSES = st.builds(
 
 
 @given(SENSES)
-def test_sense_survives_either_format(told: Sense) -> None:
+def test_sense_round_trips_in_both_formats(told: Sense) -> None:
     assert read_sense(fixed(told)) == told
     assert read_sense(descriptor(told)) == told
 
 
 @given(st.integers(0, 0xFFFF), st.booleans())
-def test_the_field_at_fault_survives_either_format(field: int, in_cdb: bool) -> None:
+def test_field_pointer_round_trips_in_both_formats(field: int, in_cdb: bool) -> None:
     told = Sense(SenseKey.ILLEGAL_REQUEST, 0x24, 0, field=field, in_cdb=in_cdb)
 
     assert read_sense(fixed(told)) == told
@@ -42,13 +42,13 @@ def test_any_bytes_are_sense_or_a_bad_response(data: bytes) -> None:
         assert isinstance(read_sense(data), Sense)
 
 
-def test_the_fixed_format_is_that_of_the_standard() -> None:
+def test_fixed_format_has_standard_layout() -> None:
     data = fixed(sense.REGISTRATIONS_PREEMPTED)
 
     assert data.hex() == "70000600000000" + "0a" + "00000000" + "2a05" + "00000000"
 
 
-def test_a_block_beyond_32_bits_is_told_in_descriptors_only() -> None:
+def test_lba_beyond_32_bits_appears_only_in_descriptor_format() -> None:
     told = sense.UNREADABLE.at(1 << 40)
 
     assert read_sense(descriptor(told)).information == 1 << 40

@@ -1,4 +1,4 @@
-"""A san as a process, for tests that speak to it as others do."""
+"""Runs the SAN as a process, for tests that use its external interfaces."""
 
 import asyncio
 import contextlib
@@ -33,7 +33,7 @@ class Serving:
 
 @contextlib.asynccontextmanager
 async def serving(state: Path, *more: str, size: str = "64MiB") -> AsyncIterator[Serving]:
-    """On a free port, ended with the context."""
+    """Run a SAN on a free port for the duration of the context."""
     words = ("--state-dir", str(state), "--portal", "127.0.0.1:0", "--lun", f"data={size}")
     process = await asyncio.create_subprocess_exec(
         sys.executable,
@@ -56,7 +56,7 @@ async def serving(state: Path, *more: str, size: str = "64MiB") -> AsyncIterator
 
 
 async def told(*words: str, patience_s: float = 60.0) -> tuple[int, str]:
-    """How a tool ended, and what it said."""
+    """Run a program and return its exit code and output."""
     process = await asyncio.create_subprocess_exec(
         *words, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )

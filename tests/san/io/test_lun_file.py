@@ -1,4 +1,4 @@
-"""A unit's file: blocks and the record, and what a broken disk or a removed file look like."""
+"""A LUN's backing file: block I/O, the reservation record, and disk or file failures."""
 
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -45,7 +45,7 @@ def test_what_is_written_in_pieces_is_read(path: Path) -> None:
         assert read(file, 2, 3) == bytes(512) + b"a" * 300 + b"b" * 212 + b"c" * 512
 
 
-def test_where_python_has_no_flags_for_writes_the_file_is_flushed(
+def test_fua_write_uses_fdatasync_without_rwf_flags(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     flushed = list[int]()
@@ -77,7 +77,7 @@ def test_many_threads_write_side_by_side(path: Path) -> None:
         assert read(file, 0, 500) == b"".join(bytes([n % 251]) * 512 for n in range(500))
 
 
-def test_blocks_given_back_read_as_zeros_and_take_no_space(path: Path) -> None:
+def test_punched_blocks_read_as_zeros_and_file_size_is_unchanged(path: Path) -> None:
     with LunFile.open(path) as file:
         file.write(0, [b"x" * MIB], fua=True)
         file.punch(0, 2048)
@@ -107,7 +107,7 @@ def test_odd_sizes_are_refused(tmp_path: Path, size: int) -> None:
         LunFile.open(odd)
 
 
-def test_a_removed_file_takes_no_flush_and_no_fua_write(path: Path) -> None:
+def test_flush_and_fua_write_fail_after_file_is_removed(path: Path) -> None:
     with LunFile.open(path) as file:
         path.unlink()
 
@@ -117,7 +117,7 @@ def test_a_removed_file_takes_no_flush_and_no_fua_write(path: Path) -> None:
             assert failed.value.failure is Failure.GONE
 
 
-def test_a_replaced_or_cut_file_is_gone(path: Path) -> None:
+def test_replaced_or_truncated_file_is_detected(path: Path) -> None:
     with LunFile.open(path) as file:
         os.truncate(path, 512)
         with pytest.raises(MediumFailed, match="was truncated"):
@@ -128,8 +128,8 @@ def test_a_replaced_or_cut_file_is_gone(path: Path) -> None:
             file.check_present()
 
 
-def test_a_full_disk_is_told_as_full() -> None:
-    """The kernel's own full device stands for a full disk."""
+def test_write_to_full_disk_fails_with_full() -> None:
+    """/dev/full stands in for a full disk."""
     file = LunFile(Path("/dev/full"), os.open("/dev/full", os.O_RDWR), 512)
 
     with file, pytest.raises(MediumFailed) as failed:

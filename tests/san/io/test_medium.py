@@ -1,4 +1,4 @@
-"""Deeds done to a real file, with every write on record before it counts."""
+"""Medium operations on a real file; every write is recorded in the write log."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -38,7 +38,7 @@ def medium(tmp_path: Path) -> Iterator[Medium]:
     evidence.close()
 
 
-def test_writes_fills_and_holes_are_done_and_on_record(medium: Medium, tmp_path: Path) -> None:
+def test_write_fill_and_unmap_are_executed_and_logged(medium: Medium, tmp_path: Path) -> None:
     medium.execute(WriteMedium(1, 1, [ONES], True, 7), A)
     medium.execute(FillMedium(2, 5000, ONES, 7), A)
     medium.execute(UnmapMedium(((3, 2), (9, 1)), 7), A)
@@ -61,7 +61,7 @@ def test_writes_fills_and_holes_are_done_and_on_record(medium: Medium, tmp_path:
     ]
 
 
-def test_a_comparison_names_the_first_other_block(medium: Medium) -> None:
+def test_compare_reports_first_mismatching_block(medium: Medium) -> None:
     medium.execute(FillMedium(0, 10, ONES, 0), A)
 
     medium.execute(CompareMedium(0, 10, [ONES]), A)
@@ -72,7 +72,7 @@ def test_a_comparison_names_the_first_other_block(medium: Medium) -> None:
     assert (failed.value.failure, failed.value.block) == (Failure.DIFFERENT, 10)
 
 
-def test_registrations_are_saved_and_on_record(medium: Medium, tmp_path: Path) -> None:
+def test_registrations_are_saved_and_logged_once(medium: Medium, tmp_path: Path) -> None:
     record = ReservationRecord(1, True, ((A, 7),), A, ReservationKind.WRITE_REGISTRANTS)
 
     for _ in range(2):
@@ -84,7 +84,7 @@ def test_registrations_are_saved_and_on_record(medium: Medium, tmp_path: Path) -
     assert seen.keys == ((A.transport_id, 7),)
 
 
-def test_a_write_that_cannot_be_put_on_record_is_not_done(medium: Medium) -> None:
+def test_write_fails_if_it_cannot_be_logged(medium: Medium) -> None:
     assert medium.evidence is not None
     medium.evidence.close()
 
@@ -103,7 +103,7 @@ def test_a_removed_file_is_found_by_the_next_flush(medium: Medium) -> None:
     assert failed.value.failure is Failure.GONE
 
 
-def test_tasks_are_no_business_of_the_medium(medium: Medium) -> None:
+def test_medium_rejects_abort_tasks_operation(medium: Medium) -> None:
     with pytest.raises(AssertionError):
         medium.execute(AbortTasks((A,)), A)
 

@@ -1,4 +1,4 @@
-"""The san as a process: its first words, its end, and how it refuses to start."""
+"""The SAN process: ready line, admin socket, shutdown and startup errors."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ async def asked(state: Path, *lines: object) -> list[dict[str, object]]:
     return answers
 
 
-async def test_it_says_where_it_listens_and_ends_in_order(tmp_path: Path) -> None:
+async def test_san_reports_target_and_luns_and_exits_cleanly(tmp_path: Path) -> None:
     async with serving(tmp_path, "--lun", "more:1MiB") as san:
         assert san.ready["target"] == TARGET
         assert san.ready["luns"] == {name: unit_id(TARGET, name) for name in ("data", "more")}
@@ -34,7 +34,7 @@ async def test_it_says_where_it_listens_and_ends_in_order(tmp_path: Path) -> Non
         assert await san.stop() == 0
 
 
-async def test_a_line_can_be_cut_and_healed(tmp_path: Path) -> None:
+async def test_admin_socket_cuts_and_heals_connections(tmp_path: Path) -> None:
     async with serving(tmp_path) as san:
         reader, writer = await asyncio.open_connection(*san.ready["portals"][0].rsplit(":", 1))
         while not (await asked(tmp_path, {"do": "show"}))[0]["connections"]:
@@ -80,7 +80,7 @@ PORTAL = ("--portal", "127.0.0.1:0")
         ((*PORTAL, "--lun", "a=1MiB", "--chap-file", "/nowhere"), "name and secret"),
     ],
 )
-async def test_a_bad_start_is_one_sentence(
+async def test_invalid_arguments_exit_with_error_message(
     tmp_path: Path, words: tuple[str, ...], says: str
 ) -> None:
     assert says in await refused(tmp_path, *words)
@@ -113,14 +113,16 @@ def chap_file(folder: Path, mode: int = 0o600, **words: str) -> Path:
         ),
     ],
 )
-def test_secrets_are_looked_at(tmp_path: Path, mode: int, words: dict[str, str], says: str) -> None:
+def test_insecure_or_incomplete_chap_file_is_refused(
+    tmp_path: Path, mode: int, words: dict[str, str], says: str
+) -> None:
     with pytest.raises(Refused, match=says):
         read_chap(chap_file(tmp_path, mode, **words))
 
 
 @pytest.mark.parametrize(("secret", "enters"), [("twelve_bytes", True), ("other__bytes", False)])
 @needs_program("iscsi-inq", "libiscsi-bin")
-async def test_an_initiator_that_is_not_ours_shows_its_secret(
+async def test_libiscsi_logs_in_only_with_correct_chap_secret(
     tmp_path: Path, secret: str, enters: bool
 ) -> None:
     path = chap_file(tmp_path, name="node1", secret="twelve_bytes")

@@ -1,4 +1,4 @@
-"""The target over real connections: what survives its death, and what damage costs."""
+"""The target over real connections: durability across a kill, and corrupted input."""
 
 from pathlib import Path
 
@@ -63,7 +63,7 @@ async def test_large_reads_and_writes_go_with_digests(tmp_path: Path) -> None:
         node.writer.close()
 
 
-async def test_a_damaged_header_costs_its_connection_only(tmp_path: Path) -> None:
+async def test_corrupted_header_closes_only_its_connection(tmp_path: Path) -> None:
     async with serving(tmp_path) as san:
         good = await logged_in(san, OTHER)
         node = await logged_in(san, NODE, digests=True)
@@ -81,7 +81,9 @@ async def test_a_damaged_header_costs_its_connection_only(tmp_path: Path) -> Non
 @pytest.mark.parametrize(
     "raw", [b"GET / HTTP/1.1\r\nHost: x\r\n\r\n" * 4, b"\xff" * 4096, bytes(96)]
 )
-async def test_what_is_no_iscsi_is_not_listened_to(tmp_path: Path, raw: bytes) -> None:
+async def test_non_iscsi_traffic_closes_connection_and_target_keeps_serving(
+    tmp_path: Path, raw: bytes
+) -> None:
     async with serving(tmp_path) as san:
         stranger = await connected(san)
         stranger.writer.write(raw)

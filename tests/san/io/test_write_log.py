@@ -29,7 +29,7 @@ def lbas(folder: Path) -> list[int]:
     return [seen.lba for seen in read_write_log(folder) if isinstance(seen, WriteEntry)]
 
 
-def test_a_write_is_told_with_all_that_a_checker_needs(tmp_path: Path) -> None:
+def test_write_unmap_and_key_entries_round_trip(tmp_path: Path) -> None:
     evidence = WriteLog(tmp_path)
     wrote(evidence, 5)
     evidence.log_write(WRITER, 0, 1, 9, 100, (), Kind.UNMAP)
@@ -46,7 +46,7 @@ def test_a_write_is_told_with_all_that_a_checker_needs(tmp_path: Path) -> None:
     assert write.at_ns <= unmap.at_ns <= keys.at_ns
 
 
-def test_a_file_that_is_full_is_followed_by_another(tmp_path: Path) -> None:
+def test_log_rotates_at_size_limit(tmp_path: Path) -> None:
     evidence = WriteLog(tmp_path, rotate_bytes=300)
     for lba in range(20):
         wrote(evidence, lba)
@@ -56,7 +56,7 @@ def test_a_file_that_is_full_is_followed_by_another(tmp_path: Path) -> None:
     assert lbas(tmp_path) == list(range(20))
 
 
-def test_another_life_goes_on_in_a_file_of_its_own(tmp_path: Path) -> None:
+def test_reopened_log_keeps_earlier_entries(tmp_path: Path) -> None:
     for lba in (1, 2):
         evidence = WriteLog(tmp_path)
         wrote(evidence, lba)
@@ -65,7 +65,7 @@ def test_another_life_goes_on_in_a_file_of_its_own(tmp_path: Path) -> None:
     assert lbas(tmp_path) == [1, 2]
 
 
-def test_a_log_cut_at_any_byte_tells_all_whole_entries(tmp_path: Path) -> None:
+def test_log_truncated_at_any_byte_yields_complete_entries(tmp_path: Path) -> None:
     evidence = WriteLog(tmp_path)
     for lba in range(3):
         wrote(evidence, lba)
@@ -83,7 +83,7 @@ def test_a_log_cut_at_any_byte_tells_all_whole_entries(tmp_path: Path) -> None:
     assert [len(short) for short in seen] == sorted(len(short) for short in seen)
 
 
-def test_damage_before_the_end_is_no_torn_tail(tmp_path: Path) -> None:
+def test_corruption_before_tail_raises_bad_write_log(tmp_path: Path) -> None:
     evidence = WriteLog(tmp_path)
     for lba in range(3):
         wrote(evidence, lba)

@@ -1,4 +1,4 @@
-"""Watching a real guest's writes, with the tracker that migrations use."""
+"""Sampling a real guest's writes with the dirty tracker that migrations use."""
 
 import asyncio
 from pathlib import Path
@@ -53,7 +53,7 @@ def at(windows: tuple[Window, ...], seconds: float) -> Window:
     return min(windows, key=lambda window: abs(window.seconds - seconds))
 
 
-async def test_a_guest_is_seen_to_write_what_it_writes(tmp_path: Path) -> None:
+async def test_sampled_working_set_matches_workload(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, _):
         await with_guest(one, WRITER)
 
@@ -69,7 +69,7 @@ async def test_a_guest_is_seen_to_write_what_it_writes(tmp_path: Path) -> None:
         assert 0 <= told.cost_s < 1
 
 
-async def test_a_guest_that_is_idle_writes_nothing(tmp_path: Path) -> None:
+async def test_idle_guest_has_no_dirty_pages(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, _):
         await with_guest(one, spec_of(1 << 20, Workload("idle"), Fill.ZERO))
 
@@ -80,7 +80,7 @@ async def test_a_guest_that_is_idle_writes_nothing(tmp_path: Path) -> None:
         assert all(forecast.rounds.likely <= 2 for forecast in told.forecasts)
 
 
-async def test_pages_that_are_text_shrink_and_random_ones_do_not(tmp_path: Path) -> None:
+async def test_sampled_file_pages_compress_and_random_pages_do_not(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, other):
         packs = MigrationOptions(compress=Compress.ZSTD)
         await with_guest(one, spec_of(4 << 20, Workload("idle"), Fill.RANDOM))
@@ -93,8 +93,8 @@ async def test_pages_that_are_text_shrink_and_random_ones_do_not(tmp_path: Path)
         assert text.packed_share < 0.7
 
 
-async def test_a_migration_ends_the_watch_and_has_the_tracker_to_itself(tmp_path: Path) -> None:
-    """Pages that a watch found would be missing in the migration."""
+async def test_migration_stops_sampling_and_partial_result_is_reported(tmp_path: Path) -> None:
+    """Dirty bits consumed by the sampler would be lost to the migration."""
     async with machines(tmp_path) as (one, other):
         await with_guest(one, WRITER)
         other.target.reserve(reserve_order(WRITER))
@@ -112,7 +112,7 @@ async def test_a_migration_ends_the_watch_and_has_the_tracker_to_itself(tmp_path
         assert not one.vms[VM].samplers
 
 
-async def test_a_vm_that_goes_ends_its_watch(tmp_path: Path) -> None:
+async def test_destroying_vm_stops_sampling(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, _):
         await with_guest(one, WRITER)
         Sampler(one.vms, one.feed, one.spawn).sample(order(longest_s=20.0))
@@ -123,7 +123,7 @@ async def test_a_vm_that_goes_ends_its_watch(tmp_path: Path) -> None:
             assert (await one.heard(QueryAnswered)).answer.reason
 
 
-async def test_what_is_not_there_is_not_watched(tmp_path: Path) -> None:
+async def test_sampling_missing_vm_reports_reason(tmp_path: Path) -> None:
     async with machines(tmp_path) as (one, _):
         told = await sampled(one, order(vm=VmName("ghost")))
 

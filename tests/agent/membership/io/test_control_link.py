@@ -38,7 +38,7 @@ HELLO = Hello(
 
 
 class Coordinator:
-    """Accepts links and lets the test talk on the newest."""
+    """A fake coordinator that accepts links and hands them to the test."""
 
     def __init__(self) -> None:
         self.links: asyncio.Queue[Link] = asyncio.Queue()
@@ -83,7 +83,7 @@ async def said(link: Link) -> Message:
     return await asyncio.wait_for(link.receive(), PATIENCE_S)
 
 
-async def test_it_connects_from_its_own_address_and_carries_both_ways() -> None:
+async def test_link_binds_own_address_and_carries_messages_both_ways() -> None:
     async with both() as (agent, coordinator):
         link = await coordinator.link()
         assert await agent.next() == LinkUp()
@@ -95,7 +95,7 @@ async def test_it_connects_from_its_own_address_and_carries_both_ways() -> None:
         assert await agent.next() == MessageReceived(ping)
 
 
-async def test_a_link_that_ends_is_told_and_made_again() -> None:
+async def test_closed_link_is_reported_and_reconnected() -> None:
     async with both() as (agent, coordinator):
         first = await coordinator.link()
         assert await agent.next() == LinkUp()
@@ -107,13 +107,13 @@ async def test_a_link_that_ends_is_told_and_made_again() -> None:
         assert await said(await coordinator.link()) == HELLO
 
 
-async def test_an_address_where_nobody_is_costs_no_more_than_a_try() -> None:
+async def test_unreachable_coordinator_address_is_skipped() -> None:
     async with both((HERE, "127.88.6.249", 9)) as (agent, coordinator):
         await coordinator.link()
         assert await agent.next() == LinkUp()
 
 
-async def test_words_that_no_coordinator_says_end_the_link() -> None:
+async def test_unexpected_message_type_closes_link() -> None:
     async with both() as (agent, coordinator):
         link = await coordinator.link()
         await agent.next()
@@ -132,7 +132,7 @@ async def test_words_that_no_coordinator_says_end_the_link() -> None:
         assert "Heartbeat" in down.reason
 
 
-async def test_hanging_up_ends_this_link_and_the_next_one_is_new() -> None:
+async def test_disconnect_closes_link_and_reconnects() -> None:
     async with both() as (agent, coordinator):
         await coordinator.link()
         await agent.next()
@@ -146,7 +146,7 @@ async def test_hanging_up_ends_this_link_and_the_next_one_is_new() -> None:
         assert await agent.next() == MessageReceived(HelloRejected("go"))
 
 
-async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
+async def test_send_queue_overflow_closes_link() -> None:
     async with both() as (agent, coordinator):
         await coordinator.link()
         await agent.next()
@@ -159,7 +159,7 @@ async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
         assert await agent.next() == LinkUp()
 
 
-async def test_what_is_told_without_a_link_is_lost() -> None:
+async def test_message_sent_without_link_is_dropped() -> None:
     async with both() as (agent, coordinator):
         agent.link.send(HELLO)
         agent.link.disconnect()
@@ -170,14 +170,14 @@ async def test_what_is_told_without_a_link_is_lost() -> None:
 
 
 class Turning(Coordinator):
-    """One that follows: it hears the agent out and sends it on."""
+    """A follower coordinator that rejects every Hello."""
 
     async def serve(self, link: Link) -> None:
         await link.receive()
         await link.send(HelloRejected("c2 leads."))
 
 
-async def test_a_coordinator_that_follows_is_left_for_the_next_at_once() -> None:
+async def test_rejection_by_follower_moves_on_to_next_coordinator() -> None:
     async with await serve_links("127.88.6.249", 0, Turning().serve) as follower:
         async with both((HERE, "127.88.6.249", follower.port)) as (agent, coordinator):
             assert await agent.next() == LinkUp()
@@ -190,7 +190,7 @@ async def test_a_coordinator_that_follows_is_left_for_the_next_at_once() -> None
 MEMBER = replace(HELLO, cluster=ClusterId("c"))
 
 
-async def test_a_leader_that_falls_silent_is_left_for_the_next() -> None:
+async def test_leader_idle_timeout_moves_on_to_next_coordinator() -> None:
     frozen = Coordinator()
     async with await serve_links("127.88.6.249", 0, frozen.serve) as server:
         async with both((HERE, "127.88.6.249", server.port)) as (agent, coordinator):
@@ -207,7 +207,7 @@ async def test_a_leader_that_falls_silent_is_left_for_the_next() -> None:
             await coordinator.link()
 
 
-async def test_a_node_of_no_cluster_waits_in_silence_for_as_long_as_it_takes() -> None:
+async def test_unclustered_node_has_no_welcome_timeout() -> None:
     silent = Coordinator()
     async with await serve_links("127.88.6.249", 0, silent.serve) as server:
         async with both((HERE, "127.88.6.249", server.port)) as (agent, coordinator):

@@ -24,7 +24,7 @@ def beat(seq: int) -> Heartbeat:
 
 
 class End:
-    """One node's heartbeats, and what it heard."""
+    """One node's heartbeat sockets and the messages they received."""
 
     def __init__(self, log: Path | None = None) -> None:
         self.heard: asyncio.Queue[tuple[NetworkName, HeartbeatMessage]] = asyncio.Queue()
@@ -59,7 +59,7 @@ async def test_a_heartbeat_is_heard_on_the_network_that_it_was_sent_on() -> None
             assert await there.next() == (network, beat(1))
 
 
-async def test_whatever_is_no_heartbeat_is_not_heard() -> None:
+async def test_malformed_datagrams_are_dropped() -> None:
     async with two_ends() as (here, there):
         garbage = (b"", b"\xc1", b"x" * 1400, b"\xdd\xff\xff\xff\xff", encode(beat(1))[:-1])
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as stranger:
@@ -70,7 +70,7 @@ async def test_whatever_is_no_heartbeat_is_not_heard() -> None:
         assert await there.next() == (LAN, beat(2))
 
 
-async def test_a_peer_that_is_not_there_costs_nothing() -> None:
+async def test_send_to_absent_peer_or_unknown_network_does_not_affect_later_sends() -> None:
     async with two_ends() as (here, there):
         for seq in range(3):
             here.beats.send(LAN, "127.88.2.9", 9, beat(seq))
@@ -91,7 +91,7 @@ async def test_a_peer_that_is_not_there_costs_nothing() -> None:
         assert await there.next() == (LAN, answer)
 
 
-async def test_a_port_in_use_is_refused_by_name() -> None:
+async def test_port_in_use_error_names_address_and_flag() -> None:
     async with two_ends() as (here, _):
         second = End()
         with pytest.raises(Refused, match=r"127\.88\.2\.1 UDP port .* --heartbeat-port"):

@@ -40,7 +40,7 @@ def memory() -> Iterator[VmMemory]:
 def tracked(
     request: pytest.FixtureRequest, memory: VmMemory
 ) -> Iterator[tuple[DirtyTracker, Write]]:
-    """A tracker, and how a guest writes that it tracks."""
+    """Yield a tracker and a function that writes pages so that it sees them."""
     if request.param == KERNEL:
         uffd = track_writes(memory.address, memory.memory_bytes)
         kernel = KernelTracker(os.getpid(), memory.address, PAGES)
@@ -62,7 +62,7 @@ def tracked(
     marked.close()
 
 
-def test_a_tracker_finds_what_a_comparison_with_a_copy_finds(
+def test_tracker_reports_exactly_the_modified_pages(
     memory: VmMemory, tracked: tuple[DirtyTracker, Write]
 ) -> None:
     tracker, write = tracked
@@ -81,7 +81,7 @@ def test_a_tracker_finds_what_a_comparison_with_a_copy_finds(
     check()
 
 
-def test_what_was_written_before_the_copy_began_is_forgotten(
+def test_begin_clears_earlier_dirty_pages(
     tracked: tuple[DirtyTracker, Write],
 ) -> None:
     tracker, write = tracked
@@ -90,7 +90,7 @@ def test_what_was_written_before_the_copy_began_is_forgotten(
     assert len(tracker.collect()) == 0
 
 
-def test_runs_hold_neighbours_together(tracked: tuple[DirtyTracker, Write]) -> None:
+def test_adjacent_dirty_pages_are_merged_into_runs(tracked: tuple[DirtyTracker, Write]) -> None:
     tracker, write = tracked
     tracker.begin()
     write([0, 1, 2, 7, 298, 299])
@@ -99,7 +99,7 @@ def test_runs_hold_neighbours_together(tracked: tuple[DirtyTracker, Write]) -> N
 
 
 @needs_kernel_tracking
-def test_more_runs_than_one_scan_holds_are_all_found() -> None:
+def test_runs_exceeding_one_scan_buffer_are_all_found() -> None:
     pages = 20_000
     memory = VmMemory.create("test", pages * PAGE_BYTES)
     uffd = track_writes(memory.address, memory.memory_bytes)
@@ -113,7 +113,7 @@ def test_more_runs_than_one_scan_holds_are_all_found() -> None:
 
 
 @needs_kernel_tracking
-def test_what_the_kernel_need_not_watch_for_a_while_is_found_all_the_same() -> None:
+def test_writes_to_unprotected_hot_regions_are_still_reported() -> None:
     pages = 3 * REGION_PAGES
     made = VmMemory.create("test", pages * PAGE_BYTES)
     made.populate()
@@ -145,7 +145,7 @@ def test_a_mapping_that_is_not_tracked_is_an_error_and_not_clean(memory: VmMemor
 
 
 class MarkedMeanwhile(np.ndarray[Any, np.dtype[np.uint8]]):
-    """Marks of a guest that writes page 5 right after the tracker took its copy of them."""
+    """A dirty map in which page 5 is marked right after the tracker copies it."""
 
     def astype(self, *arguments: Any, **options: Any) -> Any:
         copy = super().astype(*arguments, **options)
@@ -153,7 +153,7 @@ class MarkedMeanwhile(np.ndarray[Any, np.dtype[np.uint8]]):
         return copy
 
 
-def test_a_mark_set_during_a_look_is_found_by_the_next() -> None:
+def test_page_marked_during_scan_is_found_by_next_scan() -> None:
     marked = DirtyMap.create("test", 8)
     tracker = MapTracker(marked)
     plain = marked.marks
@@ -168,13 +168,13 @@ def test_a_mark_set_during_a_look_is_found_by_the_next() -> None:
     marked.close()
 
 
-def test_nobody_writes_an_idle_vm() -> None:
+def test_idle_tracker_reports_no_dirty_pages() -> None:
     tracker = IdleTracker()
     tracker.begin()
     assert len(tracker.collect()) == 0
 
 
-def test_the_tracker_is_chosen_by_trying_and_says_why() -> None:
+def test_choose_tracker_probes_kernel_and_falls_back_with_reason() -> None:
     assert choose_tracker("auto", lambda: None)[0] == KERNEL
     name, reason = choose_tracker("kernel", lambda: "Operation not permitted")
     assert name == MAP
@@ -185,7 +185,7 @@ def test_the_tracker_is_chosen_by_trying_and_says_why() -> None:
     )
 
 
-def test_this_kernel_is_told_about_in_a_sentence() -> None:
+def test_choose_tracker_on_this_host_returns_name_and_reason() -> None:
     name, reason = choose_tracker()
     assert name in (KERNEL, MAP)
     assert reason.endswith(".")

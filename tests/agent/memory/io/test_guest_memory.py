@@ -35,14 +35,14 @@ def memory() -> Iterator[VmMemory]:
         (1 << 50, NoMemory, "more memory than this machine has free"),
     ],
 )
-def test_a_size_that_no_vm_can_have_is_refused_with_what_would_be_right(
+def test_invalid_memory_size_is_refused_with_explanation(
     memory_bytes: int, error: type[Exception], sentence: str
 ) -> None:
     with pytest.raises(error, match=sentence):
         VmMemory.create("test", memory_bytes)
 
 
-def test_the_last_page_that_the_machine_has_free_can_be_had() -> None:
+def test_memory_size_may_equal_but_not_exceed_available_memory() -> None:
     check_memory_size(MEMORY_BYTES, available=MEMORY_BYTES)
     with pytest.raises(NoMemory):
         check_memory_size(MEMORY_BYTES, available=MEMORY_BYTES - 1)
@@ -58,7 +58,7 @@ def test_whoever_maps_the_descriptor_sees_the_same_pages(memory: VmMemory) -> No
     other.close()
 
 
-def test_populating_takes_all_pages_and_changes_none(memory: VmMemory) -> None:
+def test_populate_allocates_all_pages_and_preserves_content(memory: VmMemory) -> None:
     memory.array[7, 7] = 7
     heard: list[int] = []
     assert memory.populate(lambda done: not heard.append(done))  # type: ignore[func-returns-value]
@@ -69,7 +69,7 @@ def test_populating_takes_all_pages_and_changes_none(memory: VmMemory) -> None:
     assert not memory.populate(lambda _: False)
 
 
-def test_what_another_process_has_populated_is_mapped_here_before_anybody_uses_it(
+def test_map_populated_prefaults_all_pages_of_second_mapping(
     memory: VmMemory,
 ) -> None:
     memory.array[7, 7] = 7
@@ -86,7 +86,7 @@ def test_what_another_process_has_populated_is_mapped_here_before_anybody_uses_i
 
 
 def mapped(memory: VmMemory) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
-    """Which pages are in this process's page table: the highest bit of each entry tells."""
+    """Return which pages are present in this process's page table (pagemap bit 63)."""
     with Path("/proc/self/pagemap").open("rb", buffering=0) as table:
         table.seek(memory.address // PAGE_BYTES * 8)
         return np.frombuffer(table.read(memory.pages * 8), np.uint64) >> np.uint64(63) == 1
@@ -111,7 +111,7 @@ def test_the_digests_of_equal_memories_are_equal(memory: VmMemory) -> None:
 
 
 @pytest.mark.parametrize("sampled", [False, True])
-def test_a_digest_does_not_read_what_is_missing_and_knows_where_that_is(sampled: bool) -> None:
+def test_digest_skips_missing_pages_but_covers_their_positions(sampled: bool) -> None:
     memory = VmMemory.create("holes", MEMORY_BYTES)
     missing, there = np.ones(memory.pages, np.bool_), SAMPLE_EVERY_PAGES
     missing[there - 1 : there + 1] = False
@@ -126,7 +126,7 @@ def test_a_digest_does_not_read_what_is_missing_and_knows_where_that_is(sampled:
     memory.close()
 
 
-def test_closed_memory_is_given_back_even_while_somebody_has_a_view_of_it() -> None:
+def test_close_frees_memory_despite_open_views() -> None:
     memory = VmMemory.create("test", MEMORY_BYTES)
     memory.populate()
     kept, fd = memory.array, os.dup(memory.fd)
@@ -139,7 +139,7 @@ def test_closed_memory_is_given_back_even_while_somebody_has_a_view_of_it() -> N
     os.close(fd)
 
 
-def test_the_machine_says_how_much_memory_it_has() -> None:
+def test_available_bytes_reports_free_host_memory() -> None:
     assert available_bytes() > MEMORY_BYTES
 
 
@@ -157,7 +157,7 @@ def test_random_memory_has_no_zero_page_and_no_page_twice_and_follows_the_seed(
     assert not np.isin(memory.array, first).any()
 
 
-def test_memory_of_files_is_real_data_from_another_place_for_each_seed(memory: VmMemory) -> None:
+def test_files_fill_is_mostly_nonzero_and_differs_by_seed(memory: VmMemory) -> None:
     assert list(fill_memory(memory, Fill.FILES, seed=1))[-1] == MEMORY_BYTES
     first = memory.array.copy()
     assert first.any(axis=1).mean() > 0.9
@@ -174,7 +174,7 @@ def test_memory_of_text_has_no_machine_code(memory: VmMemory) -> None:
     assert content.count(b"def ") > 100
 
 
-def test_an_order_and_its_answer_reach_the_other_side_whole() -> None:
+def test_control_block_shares_command_and_reply_between_mappings() -> None:
     agent = ControlBlock.create("test")
     worker = ControlBlock(os.dup(agent.fd))
 
@@ -196,7 +196,7 @@ def test_an_order_and_its_answer_reach_the_other_side_whole() -> None:
     worker.close()
 
 
-def test_a_lease_begins_ended_and_its_watchers_cannot_change_it() -> None:
+def test_lease_page_starts_expired_and_readonly_mapping_rejects_writes() -> None:
     lease = LeasePage.create()
     watched = LeasePage.open_readonly(os.dup(lease.fd))
     assert watched.end_s == 0.0

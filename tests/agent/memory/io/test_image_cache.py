@@ -1,4 +1,4 @@
-"""A VM that comes back to a node that has kept its pages."""
+"""Migrating a VM back to a node that has cached its memory image."""
 
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -66,7 +66,7 @@ def memory_of(machine: Machine) -> VmMemory:
 
 
 async def comes_back(source: Machine, target: Machine, travel: MigrationOptions) -> RoundRecord:
-    """Round 0 of the way back."""
+    """Run round 0 of the return migration."""
     reserve = reserve_order(SPEC, BACK)
     connect = replace(connect_order(target, BACK), options=travel)
     if travel.encrypted:
@@ -85,7 +85,7 @@ async def comes_back(source: Machine, target: Machine, travel: MigrationOptions)
 @pytest.mark.parametrize("compress", [Compress.OFF, Compress.ZSTD])
 @pytest.mark.parametrize("streams", [1, 3])
 @pytest.mark.parametrize("checked", [True, False])
-async def test_only_pages_that_were_written_elsewhere_come_back(
+async def test_return_migration_sends_only_changed_pages(
     tmp_path: Path, compress: Compress, streams: int, checked: bool
 ) -> None:
     travel = MigrationOptions(streams, compress, kept=True, checked=checked)
@@ -97,33 +97,33 @@ async def test_only_pages_that_were_written_elsewhere_come_back(
         assert here.kept.kept_bytes == 0
 
 
-async def test_what_was_kept_is_told_encrypted_where_pages_are(tmp_path: Path) -> None:
+async def test_image_cache_works_with_encrypted_migration(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         record = await comes_back(there, here, MigrationOptions(2, kept=True, encrypted=True))
         assert record.kept_pages == PAGES - len(CHANGED)
 
 
-async def test_pages_that_became_zero_are_zero_on_the_kept_memory(tmp_path: Path) -> None:
+async def test_zeroed_pages_overwrite_cached_image(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         memory_of(there).array[CHANGED] = 0
         record = await comes_back(there, here, MigrationOptions(kept=True))
         assert record.zero_pages == len(CHANGED)
 
 
-async def test_a_source_that_does_not_ask_sends_everything(tmp_path: Path) -> None:
+async def test_all_pages_are_sent_when_cache_option_is_off(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, there):
         record = await comes_back(there, here, MigrationOptions())
         assert record.kept_pages == 0
 
 
-async def test_without_a_budget_nothing_is_kept_and_everything_travels(tmp_path: Path) -> None:
+async def test_all_pages_are_sent_when_cache_budget_is_zero(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 0) as (here, there):
         assert here.kept.kept_bytes == 0
         record = await comes_back(there, here, MigrationOptions(kept=True))
         assert record.kept_pages == 0
 
 
-async def test_a_vm_that_is_destroyed_for_good_leaves_nothing(tmp_path: Path) -> None:
+async def test_vm_destroyed_without_migrating_leaves_no_cached_image(tmp_path: Path) -> None:
     async with left_behind(tmp_path, 1 << 30) as (here, _):
         assert here.kept.kept_bytes == SPEC.memory_bytes
         await with_guest(here, SPEC)
@@ -132,7 +132,7 @@ async def test_a_vm_that_is_destroyed_for_good_leaves_nothing(tmp_path: Path) ->
         assert here.kept.kept_bytes == 0
 
 
-async def test_what_is_kept_stays_within_the_budget_and_gives_its_memory_back() -> None:
+async def test_cache_stays_within_budget_and_frees_evicted_images() -> None:
     images, size = ImageCache(3 * 64 * PAGE_BYTES, 1 << 40), 64 * PAGE_BYTES
     memories = [VmMemory.create(f"vm{number}", size) for number in range(10)]
     for number, memory in enumerate(memories):
@@ -148,8 +148,8 @@ async def test_what_is_kept_stays_within_the_budget_and_gives_its_memory_back() 
     memories[9].close()
 
 
-async def test_an_image_goes_when_vms_need_its_part_of_the_node(tmp_path: Path) -> None:
-    """The machine has memory enough; the node has not."""
+async def test_image_is_evicted_when_vms_need_node_memory(tmp_path: Path) -> None:
+    """The host has enough memory; the node's configured size is the limit."""
     size = SPEC.memory_bytes
     async with left_behind(tmp_path, 1 << 30, node_bytes=2 * size) as (here, _):
         assert kept_now(here) == [CachedImage(VM, size)]
@@ -161,7 +161,7 @@ async def test_an_image_goes_when_vms_need_its_part_of_the_node(tmp_path: Path) 
 
 
 def kept_now(machine: Machine) -> list[CachedImage]:
-    """By what the core was told last."""
+    """Return the cached images last reported to the core."""
     told = [event for event in machine.events if isinstance(event, ImageCacheChanged)]
     return list(told[-1].images)
 

@@ -16,13 +16,13 @@ huge_pages = pytest.mark.skipif(probe_huge_pages() is not None, reason=str(probe
 
 
 def mapped_whole_bytes(memory: VmMemory) -> int:
-    """How much of it this process has as huge pages, each by one entry."""
+    """Return the number of bytes that this process maps as huge pages (PMD entries)."""
     told = Path("/proc/self/smaps").read_text().partition(f"\n{memory.address:x}-")[2]
     return int(told.partition("ShmemPmdMapped:")[2].split()[0]) * 1024
 
 
 @huge_pages
-def test_populated_memory_is_huge_pages_but_for_its_end_and_holds_what_it_held() -> None:
+def test_populate_uses_huge_pages_except_for_tail_and_preserves_content() -> None:
     with closing(VmMemory.create("test", 2 * HUGE_BYTES + PAGE_BYTES)) as memory:
         memory.array[[7, 1024], 7] = 7
 
@@ -34,7 +34,7 @@ def test_populated_memory_is_huge_pages_but_for_its_end_and_holds_what_it_held()
 
 
 @needs_kernel_tracking
-def test_what_a_guest_writes_into_huge_pages_is_found_page_by_page() -> None:
+def test_writes_to_huge_pages_are_tracked_per_small_page() -> None:
     with closing(VmMemory.create("test", 3 * HUGE_BYTES)) as memory:
         memory.populate()
         guest = VmMemory(memory.fd, memory.memory_bytes)
@@ -60,6 +60,6 @@ def test_a_mapping_lasts_as_long_as_a_view_of_it() -> None:
     assert "memfd:lasting" not in Path("/proc/self/maps").read_text()
 
 
-def test_what_is_no_file_is_not_mapped() -> None:
+def test_mapping_invalid_descriptor_raises() -> None:
     with pytest.raises(OSError, match="Bad file descriptor"):
         map_file(-1, PAGE_BYTES, by_page=True)

@@ -33,7 +33,7 @@ def memory() -> Iterator[VmMemory]:
 
 @contextlib.contextmanager
 def held(memory: VmMemory, page: int) -> Iterator[None]:
-    """The kernel has a hold on this page, and so on its huge one: it lies unread in a pipe."""
+    """Pin this page, and so its huge page, by leaving it unread in a pipe."""
     out, into = os.pipe()
     try:
         os.splice(memory.fd, into, PAGE_BYTES, offset_src=page * PAGE_BYTES)
@@ -44,12 +44,12 @@ def held(memory: VmMemory, page: int) -> Iterator[None]:
 
 
 def holes(memory: VmMemory) -> list[int]:
-    """Its pages that are not there; they are not touched."""
+    """Return the pages that are holes, without touching them."""
     places = range(0, memory.memory_bytes, PAGE_BYTES)
     return [at // PAGE_BYTES for at in places if os.lseek(memory.fd, at, os.SEEK_HOLE) == at]
 
 
-def test_pages_go_out_of_huge_ones_and_their_neighbours_stay(memory: VmMemory) -> None:
+def test_punching_holes_in_huge_pages_preserves_neighbours(memory: VmMemory) -> None:
     out = [3, 4, 511, 512, memory.pages - 1]
 
     punch_holes(memory.fd, runs_from_numbers(np.array(out)))
@@ -58,7 +58,7 @@ def test_pages_go_out_of_huge_ones_and_their_neighbours_stay(memory: VmMemory) -
     assert (np.delete(memory.array, out, axis=0) == 7).all()
 
 
-def test_a_page_that_the_kernel_only_cleared_is_not_taken_for_missing(memory: VmMemory) -> None:
+def test_punching_pinned_huge_page_fails_instead_of_leaving_zeros(memory: VmMemory) -> None:
     out = runs_from_numbers(np.array([5]))
 
     with held(memory, 100), pytest.raises(OSError, match="cannot discard page 5"):
@@ -70,7 +70,7 @@ def test_a_page_that_the_kernel_only_cleared_is_not_taken_for_missing(memory: Vm
 
 
 def said_to(there: Machine, words: bytes) -> None:
-    """As its source would, which then waits until the target has hung up."""
+    """Send `words` as the source would, then wait for the target to disconnect."""
     with socket.create_connection((there.address, there.target.port), PATIENCE_S) as sock:
         sock.sendall(encode_frame(GREETING))
         sock.recv(1 << 16)
@@ -82,7 +82,7 @@ def said_to(there: Machine, words: bytes) -> None:
 
 
 @needs_kernel
-async def test_a_late_page_that_could_not_be_taken_out_goes_when_it_is_named_again(
+async def test_failed_discard_of_late_page_succeeds_when_resent(
     tmp_path: Path,
 ) -> None:
     late = wire.encode(A, wire.Kind.ABSENT, np.array([1500]))

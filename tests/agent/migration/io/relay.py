@@ -1,4 +1,4 @@
-"""A network of one wire in between: it passes bytes on until a test cuts it."""
+"""A TCP relay that forwards bytes until a test cuts its connections."""
 
 import asyncio
 import contextlib
@@ -37,7 +37,7 @@ class Relay:
         await self._server.wait_closed()
 
     def cut_after(self, more_bytes: int) -> None:
-        """Cut all wires once so many bytes more have come from the source."""
+        """Cut all connections after the source has sent `more_bytes` more."""
         self._cut_at_bytes = self.passed_bytes + more_bytes
 
     def cut(self) -> None:

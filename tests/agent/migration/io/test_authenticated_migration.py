@@ -52,7 +52,7 @@ async def test_an_encrypted_migration_with_several_streams_is_authenticated(tmp_
 
 
 @each_mismatch
-async def test_the_right_token_is_not_enough(
+async def test_cluster_secret_mismatch_is_rejected_despite_valid_token(
     tmp_path, client_secret, server_secret, client_logs, server_logs
 ):
     client, server = LoggingAuth("client", client_secret), LoggingAuth("server", server_secret)

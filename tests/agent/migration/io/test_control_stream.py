@@ -21,7 +21,7 @@ SAID = RoundEnded(A, 0, 5)
 async def talking(
     heard: list[Event],
 ) -> AsyncIterator[tuple[ControlStream, Link, "asyncio.Task[None]"]]:
-    """A talk, the link of its other end, and the task that it runs in."""
+    """Yield a control stream, the link at its other end, and its task."""
     with socket.create_server(("127.88.5.1", 0)) as server:
         here = socket.create_connection(server.getsockname())
         there, _ = server.accept()
@@ -52,7 +52,7 @@ async def test_messages_go_both_ways_in_order() -> None:
     assert heard[0] == PeerMessageReceived(A, SAID)
 
 
-async def test_the_last_words_are_said_before_it_hangs_up() -> None:
+async def test_queued_messages_are_flushed_before_close() -> None:
     heard: list[Event] = []
     async with talking(heard) as (talk, link, running):
         talk.send(Abandoned(A, "enough"))
@@ -62,7 +62,7 @@ async def test_the_last_words_are_said_before_it_hangs_up() -> None:
     assert heard == []
 
 
-async def test_a_peer_that_goes_is_reported_once() -> None:
+async def test_peer_disconnect_is_reported_once() -> None:
     heard: list[Event] = []
     async with talking(heard) as (_, link, running):
         await link.close()
@@ -70,7 +70,7 @@ async def test_a_peer_that_goes_is_reported_once() -> None:
     assert heard == [ConnectionBroken(A, "it closed the connection")]
 
 
-async def test_words_that_are_not_for_a_migration_end_it() -> None:
+async def test_non_migration_message_ends_stream() -> None:
     heard: list[Event] = []
     async with talking(heard) as (_, link, running):
         await link.send(Ping(ClusterId("c"), Term(1), 1))
@@ -78,7 +78,7 @@ async def test_words_that_are_not_for_a_migration_end_it() -> None:
     assert heard == [PeerLost(A, "it sent Ping, which is not a migration message")]
 
 
-async def test_a_peer_that_reads_nothing_cannot_keep_it_from_ending() -> None:
+async def test_close_completes_when_peer_does_not_read() -> None:
     heard: list[Event] = []
     async with talking(heard) as (talk, _, running):
         for _ in range(3000):

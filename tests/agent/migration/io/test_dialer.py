@@ -1,4 +1,4 @@
-"""Over which networks the streams of an attempt stand, with a target that only greets."""
+"""Which networks an attempt's streams use, against a target that only handshakes."""
 
 import asyncio
 import socket
@@ -23,7 +23,7 @@ THEIRS = dict(zip(NETWORKS, ("127.89.1.2", "127.89.2.2", "127.89.3.2"), strict=T
 
 @asynccontextmanager
 async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[int]:
-    """Greets on these networks, the same port on each, and turns all away on `refused`."""
+    """Accept handshakes on one port of each network; reject those on `refused`."""
     loop = asyncio.get_running_loop()
     port, listeners, jobs, heard = 0, [], [], []
     for name in networks:
@@ -61,7 +61,7 @@ def order_of(port: int, travel: MigrationOptions) -> Connect:
 
 
 def networks_of(streams: Streams) -> list[str]:
-    """Where each stream goes, the conversation first; they are closed afterwards."""
+    """Return each stream's network, control stream first, and close the sockets."""
     names = {address: name for name, address in THEIRS.items()}
     found = [str(names[sock.getpeername()[0]]) for sock in streams.socks]
     for sock in streams.socks:
@@ -77,7 +77,7 @@ async def test_streams_stay_on_the_first_network_unless_they_are_to_be_striped()
         assert networks_of(streams) == ["fast"] * 4
 
 
-async def test_striped_streams_are_dealt_out_in_the_order_of_preference() -> None:
+async def test_striped_streams_are_assigned_round_robin_in_preference_order() -> None:
     async with greeter(NETWORKS) as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=5, stripe=True)), OURS)
 
@@ -85,7 +85,7 @@ async def test_striped_streams_are_dealt_out_in_the_order_of_preference() -> Non
         assert networks_of(streams) == ["fast", "fast", "spare", "slow", "fast", "spare"]
 
 
-async def test_a_network_that_does_not_answer_is_left_out_with_a_reason() -> None:
+async def test_unreachable_network_is_skipped_with_reason() -> None:
     async with greeter(("fast", "slow")) as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=4, stripe=True)), OURS)
 
@@ -94,7 +94,7 @@ async def test_a_network_that_does_not_answer_is_left_out_with_a_reason() -> Non
         assert networks_of(streams) == ["fast", "fast", "fast", "slow", "slow"]
 
 
-async def test_a_network_that_turns_streams_away_carries_none() -> None:
+async def test_network_that_rejects_streams_is_skipped() -> None:
     async with greeter(NETWORKS, refused="slow") as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=3, stripe=True)), OURS)
 
@@ -102,7 +102,7 @@ async def test_a_network_that_turns_streams_away_carries_none() -> None:
         assert networks_of(streams) == ["fast", "fast", "spare", "fast"]
 
 
-async def test_the_next_network_carries_all_where_the_first_is_dead() -> None:
+async def test_remaining_networks_are_used_when_first_is_unreachable() -> None:
     async with greeter(("spare", "slow")) as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=2, stripe=True)), OURS)
 
@@ -111,7 +111,7 @@ async def test_the_next_network_carries_all_where_the_first_is_dead() -> None:
         assert networks_of(streams) == ["spare", "spare", "slow"]
 
 
-async def test_where_nobody_answers_every_network_is_named() -> None:
+async def test_connect_failure_names_every_network() -> None:
     async with greeter(("fast",), refused="fast") as port:
         with pytest.raises(PeerUnreachable) as error:
             await open_streams(order_of(port, MigrationOptions(streams=2, stripe=True)), OURS)

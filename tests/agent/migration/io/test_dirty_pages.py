@@ -1,4 +1,4 @@
-"""No page is lost, whatever is written while a pass reads, and whenever marks are taken away."""
+"""No page is lost under concurrent guest writes, in any dirty-bit clearing mode."""
 
 import os
 import queue
@@ -43,7 +43,7 @@ Write = Callable[[list[int]], None]
 
 @contextmanager
 def tracked(kind: str, memory: VmMemory) -> Iterator[tuple[DirtyTracker, Write]]:
-    """A tracker, and a guest's way to write that it notices."""
+    """Yield a tracker and a function that writes pages so that it sees them."""
     marked = DirtyMap.create("test", memory.pages)
 
     def write(pages: list[int]) -> None:
@@ -66,7 +66,7 @@ passes = st.lists(st.lists(some_pages, max_size=40), min_size=1, max_size=4)
 
 @trackers
 @markings
-def test_a_copy_is_whole_after_the_last_pass_wherever_the_guest_wrote(
+def test_copy_matches_memory_after_final_round_for_any_write_pattern(
     kind: str, marking: Marking
 ) -> None:
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
@@ -103,7 +103,7 @@ def copy_pass(
     write: Write,
     is_last: bool = False,
 ) -> None:
-    """A sender without a wire; the guest writes before and after each look of it."""
+    """Copy one round without a network; the guest writes around each batch filter call."""
     runs = dirty.begin(number, is_last=is_last)
     ready = dirty.batch_filter(is_last=is_last)
     shares = [batches(share, batch_pages) for share in stripes(runs, streams, 4)]
@@ -120,7 +120,7 @@ def copy_pass(
 
 
 @trackers
-def test_pages_that_are_written_again_are_left_and_sent_by_the_next_pass(kind: str) -> None:
+def test_peek_marking_defers_redirtied_pages_to_next_round(kind: str) -> None:
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
         memory.populate()
         with tracked(kind, memory) as (tracker, write):
@@ -136,7 +136,7 @@ def test_pages_that_are_written_again_are_left_and_sent_by_the_next_pass(kind: s
 
 
 @trackers
-def test_a_page_that_is_written_before_it_is_sent_is_sent_once_if_marks_go_at_sending(
+def test_sent_marking_does_not_resend_page_written_before_sending(
     kind: str,
 ) -> None:
     with closing(VmMemory.create("test", PAGES * PAGE_BYTES)) as memory:
@@ -222,7 +222,9 @@ def live(memory: VmMemory, marked: DirtyMap, told: int, says: int) -> None:
 @trackers
 @markings
 @pytest.mark.parametrize("streams", [1, 2])
-def test_a_guest_that_never_rests_arrives_whole(kind: str, marking: Marking, streams: int) -> None:
+def test_memory_of_continuously_writing_guest_arrives_intact(
+    kind: str, marking: Marking, streams: int
+) -> None:
     pages = 3000
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
     with (

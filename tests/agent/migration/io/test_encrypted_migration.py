@@ -1,4 +1,4 @@
-"""Migrations whose bytes nobody on the way can read, and strangers who would take part in them."""
+"""Encrypted migration: confidentiality on the wire and rejection of unauthorised peers."""
 
 import asyncio
 import socket
@@ -44,7 +44,7 @@ SMALL = spec_of(8 << 20, Workload("wave", 20_000_000))
 
 
 async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[bytes, bytes]:
-    """A page that nobody writes, and all that passed between two nodes while it moved."""
+    """Migrate a VM; return one unmodified page and all captured traffic."""
     async with machines(tmp_path) as (here, there):
         await with_guest(here, SMALL)
         async with Relay("127.88.11.3", (there.address, there.target.port)) as relay:
@@ -68,7 +68,7 @@ async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[b
 
 
 @pytest.mark.parametrize("streams", [1, 2])
-async def test_who_listens_on_the_way_finds_neither_pages_nor_the_token(
+async def test_encrypted_traffic_contains_neither_pages_nor_token(
     tmp_path: Path, streams: int
 ) -> None:
     page, heard = await heard_on_the_wire(tmp_path, MigrationOptions(streams, encrypted=True))
@@ -78,7 +78,7 @@ async def test_who_listens_on_the_way_finds_neither_pages_nor_the_token(
     assert TOKEN.encode() not in heard
 
 
-async def test_without_encryption_the_same_ears_find_both(tmp_path: Path) -> None:
+async def test_unencrypted_traffic_contains_pages_and_token(tmp_path: Path) -> None:
     page, heard = await heard_on_the_wire(tmp_path, MigrationOptions())
 
     assert page in heard
@@ -91,7 +91,7 @@ GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, ("zero-pa
 
 
 async def reserved(here: Machine, there: Machine) -> Connect:
-    """A target that waits for `here`, and what that is to do."""
+    """Reserve the target for `here` and return the source's connect order."""
     await with_guest(here, SMALL)
     reserve, connect = encrypted(reserve_order(SMALL), connect_order(there), here, there)
     there.target.reserve(reserve)
@@ -129,7 +129,7 @@ def answer_to(words: bytes, there: Machine) -> bytes:
         return said
 
 
-async def test_a_target_with_another_certificate_does_not_hear_the_token(tmp_path: Path) -> None:
+async def test_source_rejects_target_with_wrong_certificate(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         connect = await reserved(here, there)
         false = replace(connect, certificate=Credentials().certificate)
@@ -138,7 +138,7 @@ async def test_a_target_with_another_certificate_does_not_hear_the_token(tmp_pat
         await still_moves(here, there, connect)
 
 
-async def test_a_source_with_another_certificate_is_not_let_in(
+async def test_target_rejects_source_with_wrong_certificate(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -151,7 +151,7 @@ async def test_a_source_with_another_certificate_is_not_let_in(
         await still_moves(here, there, connect)
 
 
-async def test_a_source_in_the_clear_is_not_let_in_where_encryption_was_asked_for(
+async def test_plaintext_source_is_rejected_when_encryption_is_required(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -165,7 +165,7 @@ async def test_a_source_in_the_clear_is_not_let_in_where_encryption_was_asked_fo
         await still_moves(here, there, connect)
 
 
-async def test_an_encrypted_source_is_not_let_in_where_nobody_expects_one(
+async def test_encrypted_source_is_rejected_when_plaintext_is_expected(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -189,7 +189,9 @@ async def test_an_encrypted_source_is_not_let_in_where_nobody_expects_one(
     ],
     ids=["an end", "no hello", "too long", "an empty hello"],
 )
-async def test_garbage_in_a_handshake_harms_nobody(tmp_path: Path, words: bytes) -> None:
+async def test_malformed_tls_handshake_does_not_affect_migration(
+    tmp_path: Path, words: bytes
+) -> None:
     async with machines(tmp_path) as (here, there):
         connect = await reserved(here, there)
 
@@ -199,7 +201,7 @@ async def test_garbage_in_a_handshake_harms_nobody(tmp_path: Path, words: bytes)
         await still_moves(here, there, connect)
 
 
-async def test_a_node_without_a_certificate_says_what_to_do(tmp_path: Path) -> None:
+async def test_missing_certificate_error_suggests_installing_openssl(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         connect = await reserved(here, there)
 

@@ -24,7 +24,7 @@ def pair() -> Iterator[Pair]:
         yield here, there
 
 
-async def test_a_greeting_leaves_what_follows_it_in_the_socket(pair: Pair) -> None:
+async def test_handshake_does_not_consume_following_bytes(pair: Pair) -> None:
     here, there = pair
     await handshake.send_message(here, GREETED)
     here.send(b"pages")
@@ -33,7 +33,7 @@ async def test_a_greeting_leaves_what_follows_it_in_the_socket(pair: Pair) -> No
     assert there.recv(100) == b"pages"
 
 
-async def test_a_greeting_may_come_byte_by_byte(pair: Pair) -> None:
+async def test_handshake_accepts_bytewise_delivery(pair: Pair) -> None:
     here, there = pair
     hearing = asyncio.create_task(handshake.receive_expected(there, StreamAccepted))
     for number in encode_frame(GREETED):
@@ -54,7 +54,7 @@ async def test_a_greeting_may_come_byte_by_byte(pair: Pair) -> None:
         (encode_frame(Abandoned(AttemptId(1), "no")), BadFrame),
     ],
 )
-async def test_what_is_no_greeting_is_refused_before_it_is_read_on(
+async def test_invalid_handshake_frame_raises_protocol_error(
     pair: Pair, data: bytes, error: type[ProtocolError]
 ) -> None:
     here, there = pair
@@ -64,6 +64,6 @@ async def test_what_is_no_greeting_is_refused_before_it_is_read_on(
         await asyncio.wait_for(handshake.receive_expected(there, StreamAccepted), PATIENCE_S)
 
 
-def test_both_sides_may_do_only_what_both_can() -> None:
+def test_common_capabilities_are_the_intersection() -> None:
     assert handshake.common_capabilities(("later", "zero-pages")) == ("zero-pages",)
     assert handshake.common_capabilities(()) == ()

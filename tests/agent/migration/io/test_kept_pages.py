@@ -12,7 +12,7 @@ from protocol.errors import PeerUnreachable
 from tests.agent.migration.stream.contents import random_pages
 
 
-async def test_a_target_that_leaves_while_it_tells_ends_the_attempt_in_a_sentence() -> None:
+async def test_target_disconnect_during_hash_transfer_raises_peer_unreachable() -> None:
     here, there = socket.socketpair()
     with here, there:
         here.setblocking(False)
@@ -22,7 +22,7 @@ async def test_a_target_that_leaves_while_it_tells_ends_the_attempt_in_a_sentenc
             await kept_pages.receive_hashes(here, 64)
 
 
-async def test_a_table_is_read_to_the_byte() -> None:
+async def test_hash_table_read_does_not_consume_following_bytes() -> None:
     here, there = socket.socketpair()
     with here, there:
         here.setblocking(False)

@@ -10,7 +10,7 @@ from protocol.errors import Refused
 HERE, THERE = "127.88.9.1", "127.88.9.2"
 
 
-def test_a_port_of_the_kernels_choice_is_the_same_on_every_address() -> None:
+def test_ephemeral_port_is_the_same_on_every_address() -> None:
     socks = open_listeners([HERE, THERE], 0, 4)
 
     (port,) = {sock.getsockname()[1] for sock in socks}
@@ -21,7 +21,7 @@ def test_a_port_of_the_kernels_choice_is_the_same_on_every_address() -> None:
         sock.close()
 
 
-def test_a_port_that_is_taken_on_one_address_is_refused_and_given_back_on_the_others() -> None:
+def test_port_in_use_on_one_address_is_refused_and_released_on_others() -> None:
     with socket.create_server((THERE, 0)) as taken:
         port = taken.getsockname()[1]
 
@@ -31,10 +31,10 @@ def test_a_port_that_is_taken_on_one_address_is_refused_and_given_back_on_the_ot
         socket.create_server((HERE, port)).close()
 
 
-def test_a_choice_that_turns_out_to_be_taken_elsewhere_is_made_again(
+def test_ephemeral_port_in_use_on_second_address_is_retried(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The kernel chooses for the first address alone: here the second has that port, once."""
+    """The kernel picks the port for the first address only; here it collides once."""
     with socket.create_server((THERE, 0)) as taken:
         bound: list[tuple[str, int]] = []
         real = socket.socket.bind

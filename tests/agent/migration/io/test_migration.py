@@ -1,6 +1,4 @@
-"""Source and target wired back to back, with a guest that works: what arrives, and what is left
-when the connection is lost.
-"""
+"""Source and target with a running guest: transferred memory and connection loss."""
 
 import asyncio
 import os
@@ -68,7 +66,7 @@ async def rounds(here: Machine, there: Machine, count: int) -> None:
 
 
 async def switched(here: Machine, there: Machine, number: int) -> LastPagesSent:
-    """S8 and S9."""
+    """Pause the guest and send the last pages (steps S8 and S9)."""
     here.vms.set_holds(VM, E, Hold.ATTEMPT)
     await here.heard(GuestPaused)
     here.source.send_last_pages(SendLastPages(A, number, Verify.FULL))
@@ -129,7 +127,7 @@ async def test_memory_arrives_byte_identical_under_a_guest_that_writes_50_mb_a_s
         assert check_wave(pages(there)) is None
 
 
-async def test_both_ends_hear_each_other_on_the_conversation(tmp_path: Path) -> None:
+async def test_control_stream_carries_messages_both_ways(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         await connected(here, there)
@@ -143,7 +141,7 @@ async def test_both_ends_hear_each_other_on_the_conversation(tmp_path: Path) -> 
 
 @pytest.mark.parametrize("rounds_before", [0, 1, 3])
 @pytest.mark.parametrize("lost", ["source", "target"])
-async def test_a_peer_that_is_lost_is_reported_once_and_the_guest_works_on(
+async def test_peer_loss_is_reported_and_guest_keeps_running(
     tmp_path: Path, rounds_before: int, lost: str
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -163,7 +161,9 @@ async def test_a_peer_that_is_lost_is_reported_once_and_the_guest_works_on(
         assert there.vms.get(VM) is None
 
 
-async def test_a_target_that_leaves_in_the_middle_of_a_round_ends_it(tmp_path: Path) -> None:
+async def test_target_disconnect_mid_round_ends_round_and_guest_keeps_running(
+    tmp_path: Path,
+) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here, spec_of(256 << 20, Workload("wave", 80_000_000)))
         await connected(here, there, here.vms[VM].spec)
@@ -180,7 +180,7 @@ async def test_a_target_that_leaves_in_the_middle_of_a_round_ends_it(tmp_path: P
         assert check_wave(pages(here)) is None
 
 
-async def test_a_guest_that_dies_in_the_middle_of_a_round_costs_the_attempt_and_no_more(
+async def test_worker_death_mid_round_fails_only_the_attempt(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -200,7 +200,7 @@ async def test_a_guest_that_dies_in_the_middle_of_a_round_costs_the_attempt_and_
         assert lost.startswith(("dirty page tracking failed", "the VM no longer exists"))
 
 
-async def test_nobody_there_is_a_lost_peer_that_names_every_network(tmp_path: Path) -> None:
+async def test_connect_failure_is_reported_as_peer_lost_with_network_name(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         order = connect_order(there)
@@ -243,7 +243,9 @@ STRANGERS = {
 
 
 @pytest.mark.parametrize("words", STRANGERS.values(), ids=STRANGERS)
-async def test_a_stranger_at_the_port_disturbs_no_migration(tmp_path: Path, words: bytes) -> None:
+async def test_invalid_connection_to_migration_port_does_not_disturb_migration(
+    tmp_path: Path, words: bytes
+) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here, spec_of(8 << 20, Workload("wave", 80_000_000)))
         await connected(here, there, here.vms[VM].spec)
@@ -260,7 +262,7 @@ async def test_a_stranger_at_the_port_disturbs_no_migration(tmp_path: Path, word
         assert not any(isinstance(event, PeerLost) for event in (*here.events, *there.events))
 
 
-async def test_a_source_that_lost_its_way_may_come_again_on_another(tmp_path: Path) -> None:
+async def test_source_can_connect_after_abandoning_partial_handshake(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         there.target.reserve(reserve_order())
@@ -316,7 +318,7 @@ def decoded(said: bytes) -> object:
 # ---- what cannot be done on the target
 
 
-async def test_a_target_without_room_says_so_and_keeps_nothing(tmp_path: Path) -> None:
+async def test_reserve_without_enough_memory_fails_and_leaves_no_state(tmp_path: Path) -> None:
     async with machines(tmp_path) as (_, there):
         there.target.reserve(reserve_order(spec_of(1 << 50, Workload("idle"))))
 
@@ -327,7 +329,7 @@ async def test_a_target_without_room_says_so_and_keeps_nothing(tmp_path: Path) -
         assert not there.target.has(A)
 
 
-async def test_a_reservation_that_is_not_wanted_any_more_is_given_back(tmp_path: Path) -> None:
+async def test_cancelled_reservation_is_released(tmp_path: Path) -> None:
     async with machines(tmp_path) as (_, there):
         there.target.reserve(reserve_order(spec_of(1 << 30, Workload("wave"))))
         await asyncio.sleep(0)
@@ -338,7 +340,7 @@ async def test_a_reservation_that_is_not_wanted_any_more_is_given_back(tmp_path:
         assert not any(isinstance(event, ReserveDone) for event in there.events)
 
 
-async def test_a_configuration_is_there_before_any_page_and_goes_with_a_worker_that_dies(
+async def test_vm_config_is_written_at_reserve_and_removed_when_worker_dies(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -370,7 +372,7 @@ async def test_storage_that_cannot_be_opened_is_reported_with_its_reason(tmp_pat
         await works(here)
 
 
-async def test_a_target_whose_worker_has_died_does_not_say_that_it_is_ready(tmp_path: Path) -> None:
+async def test_target_with_dead_worker_does_not_report_storage_ready(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         await connected(here, there)

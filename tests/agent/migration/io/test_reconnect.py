@@ -1,6 +1,4 @@
-"""A connection that is cut in the middle of a round, between a real source and a real target: what
-travels again, and what arrives.
-"""
+"""A connection cut mid-round between a real source and target: what is resent and arrives."""
 
 import asyncio
 import contextlib
@@ -69,7 +67,7 @@ in two before it where the guest wrote.
 
 
 class Patient(Machine):
-    """A machine that keeps its place as the core would, until it is told otherwise."""
+    """A target that awaits a reconnect, as the core would, while `is_patient` is set."""
 
     is_patient = True
 
@@ -86,7 +84,7 @@ class Lab:
     relay: Relay
 
     def order(self, travel: MigrationOptions, *networks: NetworkName) -> Connect:
-        """To the target, on the first network by way of the relay."""
+        """Build the connect order; the first network goes through the relay."""
         order = connect_order(self.there)
         addresses = ((LAN, self.relay.address), (SAN, "127.88.2.2"))
         endpoint = replace(order.target.endpoint, addresses=addresses)
@@ -112,7 +110,7 @@ class Lab:
         return record
 
     async def broken(self, number: int, after_bytes: int) -> None:
-        """The round is cut on its way."""
+        """Send a round and cut its connection after `after_bytes`."""
         self.relay.cut_after(after_bytes)
         self.here.source.send_round(SendRound(A, number))
         await self.here.heard(ConnectionBroken)
@@ -167,7 +165,7 @@ TRAVELS = {
 
 @pytest.mark.parametrize("networks", [(LAN,), (LAN, SAN)], ids=["one network", "two networks"])
 @pytest.mark.parametrize("travel", TRAVELS.values(), ids=TRAVELS)
-async def test_a_round_that_is_cut_goes_on_from_what_has_arrived(
+async def test_interrupted_round_resumes_from_received_pages(
     lab: Lab, travel: MigrationOptions, networks: tuple[NetworkName, ...]
 ) -> None:
     await lab.connected(travel, *networks)
@@ -186,7 +184,7 @@ async def test_a_round_that_is_cut_goes_on_from_what_has_arrived(
     await lab.switched(2)
 
 
-async def test_a_round_may_be_cut_again_and_again(lab: Lab) -> None:
+async def test_round_survives_repeated_interruptions(lab: Lab) -> None:
     await lab.connected(PLAIN)
 
     for megabytes in (20, 8, 8):
@@ -198,7 +196,7 @@ async def test_a_round_may_be_cut_again_and_again(lab: Lab) -> None:
     await lab.switched(1)
 
 
-async def test_a_round_that_had_landed_when_its_word_was_lost_is_not_sent_again(lab: Lab) -> None:
+async def test_completed_round_is_not_resent_after_reconnect(lab: Lab) -> None:
     await lab.connected(PLAIN)
     whole = await lab.sent(0)
 
@@ -211,7 +209,7 @@ async def test_a_round_that_had_landed_when_its_word_was_lost_is_not_sent_again(
     await lab.switched(1)
 
 
-async def test_a_connection_that_breaks_between_two_rounds_costs_no_page(lab: Lab) -> None:
+async def test_connection_break_between_rounds_loses_no_page(lab: Lab) -> None:
     await lab.connected(PLAIN)
     await lab.sent(0)
 
@@ -223,7 +221,7 @@ async def test_a_connection_that_breaks_between_two_rounds_costs_no_page(lab: La
     await lab.switched(2)
 
 
-async def test_a_network_that_is_down_for_a_while_is_tried_until_it_is_back(lab: Lab) -> None:
+async def test_reconnect_is_retried_until_network_is_back(lab: Lab) -> None:
     await lab.connected(PLAIN)
     await lab.broken(0, 20 * MIB)
 
@@ -240,7 +238,7 @@ async def test_a_network_that_is_down_for_a_while_is_tried_until_it_is_back(lab:
     await lab.switched(1)
 
 
-async def test_a_target_that_has_given_up_is_not_asked_for_long(lab: Lab) -> None:
+async def test_reconnect_to_target_that_closed_attempt_reports_peer_lost(lab: Lab) -> None:
     await lab.connected(PLAIN)
     lab.there.is_patient = False
     await lab.broken(0, 20 * MIB)
@@ -254,7 +252,7 @@ async def test_a_target_that_has_given_up_is_not_asked_for_long(lab: Lab) -> Non
     assert lab.there.vms.get(VM) is None
 
 
-async def test_closing_while_it_connects_again_leaves_nothing_open(lab: Lab) -> None:
+async def test_closing_while_reconnecting_leaves_nothing_open(lab: Lab) -> None:
     await lab.connected(PLAIN)
     await lab.broken(0, 20 * MIB)
     lab.relay.is_down = True
@@ -298,7 +296,7 @@ def _answer(there: Machine, words: StreamHello) -> object:
     ],
     ids=["token", "life", "the same turn"],
 )
-async def test_a_stranger_does_not_take_the_place_of_a_source(
+async def test_invalid_hello_does_not_displace_connected_source(
     lab: Lab, words: StreamHello, why: str
 ) -> None:
     await lab.connected(PLAIN)
@@ -320,7 +318,7 @@ async def test_a_stranger_does_not_take_the_place_of_a_source(
     ],
     ids=["an old turn", "another round", "another number of streams"],
 )
-async def test_what_would_go_on_elsewhere_is_refused_and_costs_the_attempt_nothing(
+async def test_reconnect_with_wrong_generation_round_or_stream_count_is_refused(
     lab: Lab, words: StreamHello, why: str
 ) -> None:
     await lab.connected(PLAIN)
@@ -335,8 +333,8 @@ async def test_what_would_go_on_elsewhere_is_refused_and_costs_the_attempt_nothi
     assert why in said.reason
 
 
-async def test_the_newest_turn_takes_the_place_of_one_that_still_stands(lab: Lab) -> None:
-    """The target has not noticed that anything broke: the source alone has left."""
+async def test_newer_connection_generation_replaces_live_one(lab: Lab) -> None:
+    """Only the source considers the connection broken; the target has not noticed."""
     await lab.connected(PLAIN, LAN, SAN)
     await lab.sent(0)
     receivers = list(lab.there.target._attempts[A].current.receivers.values())

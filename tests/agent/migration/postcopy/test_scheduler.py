@@ -1,4 +1,4 @@
-"""Every missing page once, what is waited for first, compared with the obvious way."""
+"""Post-copy page scheduler: each missing page is sent once, faulted pages first."""
 
 import numpy as np
 import pytest
@@ -27,7 +27,7 @@ def tell(order: PageScheduler, missing: set[int]) -> None:
 
 
 @given(st.sets(st.integers(0, VM_PAGES - 1)), st.lists(st.integers(0, VM_PAGES - 1)))
-def test_each_missing_page_is_sent_once_and_a_page_that_is_waited_for_at_once(
+def test_each_missing_page_is_sent_once_and_faulted_pages_first(
     missing: set[int], wanted: list[int]
 ) -> None:
     order, sent = order_of(missing), []
@@ -45,14 +45,14 @@ def test_each_missing_page_is_sent_once_and_a_page_that_is_waited_for_at_once(
     assert len(order.take()) == 0
 
 
-def test_the_pages_behind_the_one_that_was_waited_for_follow_it() -> None:
+def test_background_push_continues_after_faulted_page() -> None:
     order = order_of({1, 2, 50, 51, 52, 90})
     order.add_faults([50])
 
     assert [order.take().tolist() for _ in range(4)] == [[50], [51, 52, 90], [1, 2], []]
 
 
-def test_nothing_travels_before_the_whole_map_was_told() -> None:
+def test_no_page_is_scheduled_before_bitmap_is_complete() -> None:
     order = PageScheduler(VM_PAGES, 3)
     order.add_bitmap(0, b"\xff", is_last=False)
     order.add_faults([1])
@@ -61,7 +61,7 @@ def test_nothing_travels_before_the_whole_map_was_told() -> None:
     assert not order.has_faults
 
 
-def test_another_connection_begins_with_what_is_lacking_then() -> None:
+def test_reset_reschedules_from_new_bitmap() -> None:
     order = order_of({1, 2, 3, 4})
     order.take()
     order.reset()
@@ -71,6 +71,6 @@ def test_another_connection_begins_with_what_is_lacking_then() -> None:
     assert order.take().tolist() + order.take().tolist() == [4, 2]
 
 
-def test_a_page_that_is_none_of_the_vms_is_refused() -> None:
+def test_fault_outside_vm_is_refused() -> None:
     with pytest.raises(BadBatch, match="outside the VM's 200 pages"):
         order_of({1}).add_faults([VM_PAGES])

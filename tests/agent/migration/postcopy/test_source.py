@@ -92,7 +92,7 @@ TARGET_GONE: list[tuple[State, object]] = [
 ]
 
 
-def test_a_post_copy_that_meets_no_trouble() -> None:
+def test_successful_postcopy_from_first_round_to_done() -> None:
     first = Copying(replace(TRIP, rounds=()), acked=True)
     state, actions = step(first, RoundSent(A, MUCH), AFTER_ONE, here(), 1.0)
     assert isinstance(state, PreparingPostcopy)
@@ -130,7 +130,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert state.ended.verified is None
 
 
-def test_of_a_guest_that_had_written_nothing_no_more_is_named() -> None:
+def test_second_bitmap_is_skipped_when_first_is_empty() -> None:
     taken = PeerMessageReceived(A, DiscardReply(A, 0))
 
     _, actions = step(PreparingPostcopy(LEAVING, 1.0), taken, AFTER_ONE, here(), 1.0)
@@ -138,7 +138,7 @@ def test_of_a_guest_that_had_written_nothing_no_more_is_named() -> None:
     assert actions == (SendToPeer(A, OpenStorage(A, ORDER.epoch)),)
 
 
-def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands() -> None:
+def test_shared_storage_is_opened_on_target_only_after_pause() -> None:
     shared = replace(here(), has_files=True)
     state, actions = step(
         NAMED_AGAIN, PeerMessageReceived(A, DiscardReply(A, 2)), AFTER_ONE, shared, 1.0
@@ -157,7 +157,7 @@ def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands
     assert isinstance(actions[0].message, CommitRequest)  # type: ignore[union-attr]
 
 
-def test_as_many_late_pages_travel_as_take_a_millisecond() -> None:
+def test_late_page_limit_is_one_millisecond_of_throughput() -> None:
     fast = replace(MUCH, pages=600_000, seconds=1.0)
 
     assert build_late_pages_action(replace(LEAVING, rounds=(fast, fast)), ORDER) == SendLatePages(
@@ -171,7 +171,7 @@ def test_as_many_late_pages_travel_as_take_a_millisecond() -> None:
     )
 
 
-def test_without_a_coordinator_the_guest_is_not_paused_and_no_further_round_is_sent() -> None:
+def test_pause_waits_for_leader_without_extra_round() -> None:
     state: State = PreparingPostcopy(LEAVING, 1.0, opening=True)
     alone, opened = here(linked=False), replace(LEAVING, storage_opened=True)
     state, actions = step(state, PeerMessageReceived(A, StorageOpened(A)), AFTER_ONE, alone, 1.5)
@@ -185,7 +185,7 @@ def test_without_a_coordinator_the_guest_is_not_paused_and_no_further_round_is_s
 
 
 @pytest.mark.parametrize("linked", [True, False])
-def test_pages_travel_before_the_switch_where_the_target_cannot_do_without_them(
+def test_source_falls_back_to_precopy_when_target_cannot_do_postcopy(
     linked: bool,
 ) -> None:
     trip = replace(TRIP, post_copy=True, stop_reason="1 round is over.")
@@ -203,8 +203,8 @@ def test_pages_travel_before_the_switch_where_the_target_cannot_do_without_them(
     assert isinstance(actions[0], SendLastPages)
 
 
-def test_nothing_that_can_happen_makes_a_source_run_or_hold_its_guest_again() -> None:
-    """After the commit it never orders a hold, and leaves only for what ends the VM here."""
+def test_source_never_resumes_or_pauses_guest_after_commit() -> None:
+    """After the commit the source sets no holds and can only clean up."""
     seen: set[type[object]] = set()
     todo: list[State] = [state for state in STATES if isinstance(state, ServingPages)]
     assert todo
@@ -224,14 +224,14 @@ def test_nothing_that_can_happen_makes_a_source_run_or_hold_its_guest_again() ->
 
 
 @pytest.mark.parametrize(("state", "event"), TARGET_GONE)
-def test_a_target_that_will_not_ask_again_is_not_waited_for(state: State, event: object) -> None:
+def test_serving_ends_when_target_is_permanently_gone(state: State, event: object) -> None:
     after, actions = step(state, event, ORDER, here(), 2.0)  # type: ignore[arg-type]
 
     assert after == CleaningUp(ENDED_WELL)
     assert actions == (CloseAttempt(A), DestroyVm(VM, moved=True))
 
 
-def test_a_target_that_cannot_be_reached_is_waited_for_longer_than_it_waits_itself() -> None:
+def test_source_reconnect_deadline_exceeds_target_grace_period() -> None:
     limits = Limits(pull_grace_s=30.0)
     state, actions = step(SERVING, PostcopyDisconnected(A, "it broke."), ORDER, here(), 7.0)
     assert actions == ()
@@ -243,14 +243,14 @@ def test_a_target_that_cannot_be_reached_is_waited_for_longer_than_it_waits_itse
     assert deadline_s(state, limits) == float("inf")
 
 
-def test_a_target_that_left_the_view_is_served_as_long_as_it_asks() -> None:
+def test_target_removed_from_view_is_still_served() -> None:
     state, actions = step(SERVING, PeerLeft("node b was removed"), ORDER, here(), 2.0)
 
     assert isinstance(state, ServingPages)
     assert actions == ()
 
 
-def test_a_target_that_had_all_before_the_commit_was_heard_here_is_not_served_again() -> None:
+def test_serving_is_skipped_if_all_pages_were_served_before_commit() -> None:
     state, _ = step(AwaitingDecision(PULLED), PostcopyServed(A, MUCH), ORDER, here(), 2.0)
     assert isinstance(state, AwaitingDecision)
 
@@ -261,7 +261,7 @@ def test_a_target_that_had_all_before_the_commit_was_heard_here_is_not_served_ag
 
 
 def digest_told() -> State:
-    """A post-copy that is verified, until it waits for the digest of the target."""
+    """Run a verified post-copy until it waits for the target's digest."""
     taken = PeerMessageReceived(A, DiscardReply(A, 2))
     state, actions = step(NAMED_AGAIN, taken, ORDER, here(), 1.0)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),), "S10 waits for the proof"
@@ -272,7 +272,7 @@ def digest_told() -> State:
     return state
 
 
-def test_it_is_verified_once_the_digests_were_alike_and_the_rest_has_come() -> None:
+def test_verified_is_set_after_digests_match_and_all_pages_are_served() -> None:
     state, _ = step(
         digest_told(), PeerMessageReceived(A, StateReceived(A, b"d", 0.25)), ORDER, here(), 1.5
     )
@@ -288,7 +288,7 @@ def test_it_is_verified_once_the_digests_were_alike_and_the_rest_has_come() -> N
     assert after.ended.verified is True
 
 
-def test_a_target_whose_pages_differ_does_not_get_the_guest() -> None:
+def test_digest_mismatch_aborts_and_resumes_guest_on_source() -> None:
     other, held = PeerMessageReceived(A, StateReceived(A, b"x", 0.25)), here(holds=Hold.ATTEMPT)
 
     state, actions = step(digest_told(), other, ORDER, held, 1.5)
@@ -298,11 +298,11 @@ def test_a_target_whose_pages_differ_does_not_get_the_guest() -> None:
     assert SetHolds(VM, ORDER.epoch, Hold.NONE) in actions
 
 
-def test_a_lost_conversation_does_not_end_the_service() -> None:
+def test_control_stream_loss_does_not_end_serving() -> None:
     assert step(SERVING, PeerLost(A, "reset"), ORDER, here(), 2.0) == (SERVING, ())
 
 
-def test_pages_that_are_lost_here_end_the_service_and_say_so() -> None:
+def test_vm_loss_ends_serving_and_reports_ended() -> None:
     state, actions = step(SERVING, VmLost("its worker ended"), ORDER, here(), 2.0)
 
     assert isinstance(state, Done)
@@ -310,7 +310,7 @@ def test_pages_that_are_lost_here_end_the_service_and_say_so() -> None:
     assert [type(message) for message in told] == [Ended]
 
 
-def test_every_action_of_a_serving_source_is_one_that_the_edge_carries_out() -> None:
+def test_serving_source_emits_only_known_action_types() -> None:
     known = set(get_args(Action))
     for state, event in TARGET_GONE:
         _, actions = step(state, event, ORDER, here(), 2.0)  # type: ignore[arg-type]

@@ -53,7 +53,7 @@ BROKEN = replace(PULLING, fetch=FetchProgress(7, broken_s=1.0))
 LEFT = replace(PULLING, fetch=FetchProgress(60, has_left=True))
 
 
-def test_a_post_copy_that_meets_no_trouble() -> None:
+def test_successful_postcopy_from_discard_to_done() -> None:
     state, actions = step(
         Receiving(0), PeerMessageReceived(A, MissingPages(A, 8, b"\x0f")), ORDER, here(), 1.0
     )
@@ -84,7 +84,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
     assert [part.name for part in state.ended.parts] == ["resume"]
 
 
-def test_more_pages_may_be_named_as_missing() -> None:
+def test_second_discard_bitmap_is_accepted() -> None:
     state, actions = step(Received(NAMED), PeerMessageReceived(A, MORE), ORDER, here(), 1.0)
     assert actions == (DiscardPages(A, 16, b"\x01"),)
     state, actions = step(state, PeerMessageReceived(A, DiscardRequest(A)), ORDER, here(), 1.0)
@@ -98,14 +98,14 @@ def test_more_pages_may_be_named_as_missing() -> None:
 @pytest.mark.parametrize(
     "state", [Received(), Received(Missing(63, has_late=True)), OpeningDisks(NAMED)]
 )
-def test_no_page_is_taken_out_once_the_memory_is_settled(state: State) -> None:
+def test_discard_bitmap_after_missing_set_is_final_aborts_attempt(state: State) -> None:
     after, actions = step(state, PeerMessageReceived(A, MORE), ORDER, here(), 1.0)
 
     assert isinstance(after, AbortedLocally)
     assert not any(isinstance(action, DiscardPages) for action in actions)
 
 
-def test_a_guest_does_not_go_on_before_it_is_known_which_of_its_pages_are_old() -> None:
+def test_guest_resumes_only_after_late_pages_arrive() -> None:
     held = here(holds=Hold.ATTEMPT)
     state, actions = step(Prepared(missing=NAMED), COMMITTED, ORDER, held, 1.0)
     assert actions == (FetchPages(A),)
@@ -124,14 +124,14 @@ def test_a_guest_does_not_go_on_before_it_is_known_which_of_its_pages_are_old() 
 
 
 @pytest.mark.parametrize("place", [Received, OpeningDisks])
-def test_what_is_late_may_come_before_the_disks_are_open(place: type[State]) -> None:
+def test_late_pages_may_arrive_before_disks_are_open(place: type[State]) -> None:
     state, actions = step(place(NAMED), LatePagesArrived(A, 63), ORDER, here(), 1.0)  # type: ignore[call-arg]
 
     assert (state, actions) == (place(Missing(63, has_late=True)), ())  # type: ignore[call-arg]
 
 
 @pytest.mark.parametrize("is_late_first", [True, False])
-def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) -> None:
+def test_digest_waits_for_late_pages_and_device_state(is_late_first: bool) -> None:
     late, device = LatePagesArrived(A, 63), PeerMessageReceived(A, DEVICE)
     first, second = (late, device) if is_late_first else (device, late)
 
@@ -145,14 +145,14 @@ def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) 
     assert state == Received(Missing(63, has_late=True))
 
 
-def test_a_place_whose_pages_could_not_be_taken_out_is_given_back_before_the_pause() -> None:
+def test_discard_failure_aborts_attempt_and_destroys_vm() -> None:
     state, actions = step(Receiving(0), PagesDiscarded(A, 0, "no memory."), ORDER, here(), 1.0)
 
     assert isinstance(state, AbortedLocally)
     assert DestroyVm(VM) in actions
 
 
-def test_a_place_whose_kernel_cannot_do_without_pages_says_so_and_gets_them_all_first() -> None:
+def test_missing_kernel_support_is_reported_and_precopy_continues() -> None:
     cannot = PagesDiscarded(A, 0, "its kernel cannot.", is_intact=True)
 
     state, actions = step(Receiving(0), cannot, ORDER, here(), 1.0)
@@ -162,11 +162,11 @@ def test_a_place_whose_kernel_cannot_do_without_pages_says_so_and_gets_them_all_
 
 
 @pytest.mark.parametrize("state", [Prepared(), Received(), PULLING])
-def test_a_count_that_nobody_waits_for_changes_nothing(state: State) -> None:
+def test_unexpected_pages_discarded_event_is_ignored(state: State) -> None:
     assert step(state, PagesDiscarded(A, 4), ORDER, here(), 1.0) == (state, ())
 
 
-def test_pages_that_all_came_before_the_first_step_need_no_more_waiting() -> None:
+def test_attempt_ends_at_resume_if_all_pages_already_arrived() -> None:
     state: State = Resuming(CAME, Epoch(5), 1.0, FetchProgress(60))
     state, actions = step(state, PostcopyDone(A), ORDER, here(), 1.5)
     assert actions == ()
@@ -177,7 +177,7 @@ def test_pages_that_all_came_before_the_first_step_need_no_more_waiting() -> Non
     assert [type(action) for action in actions] == [Announce, CloseAttempt, SendToCoordinator]
 
 
-def test_a_source_that_cannot_be_reached_has_its_time_from_the_first_break_on() -> None:
+def test_reconnect_grace_period_runs_from_first_disconnect() -> None:
     limits = Limits(pull_grace_s=30.0)
     state, actions = step(
         PULLING, PostcopyDisconnected(A, "it broke.", left_pages=7), ORDER, here(), 3.0
@@ -202,9 +202,7 @@ def test_a_source_that_cannot_be_reached_has_its_time_from_the_first_break_on() 
         (Resuming(CAME, Epoch(5), 1.0, FetchProgress(7, broken_s=1.0)), DeadlinePassed()),
     ],
 )
-def test_a_lost_source_costs_the_vm_and_it_is_said_how_much_was_missing(
-    state: State, event: object
-) -> None:
+def test_source_loss_loses_vm_and_reports_missing_page_count(state: State, event: object) -> None:
     after, actions = step(state, event, ORDER, here(), 40.0)  # type: ignore[arg-type]
 
     assert isinstance(after, Done)
@@ -218,7 +216,7 @@ def test_a_lost_source_costs_the_vm_and_it_is_said_how_much_was_missing(
     assert isinstance(told.message, Ended)
 
 
-def test_a_source_that_left_the_view_may_go_on_serving() -> None:
+def test_fetching_continues_when_source_leaves_view() -> None:
     state, actions = step(PULLING, PeerLeft("node a was removed."), ORDER, here(), 2.0)
 
     assert isinstance(state, FetchingPages)
@@ -227,7 +225,7 @@ def test_a_source_that_left_the_view_may_go_on_serving() -> None:
     assert isinstance(state, Done)
 
 
-def test_a_lost_conversation_does_not_end_the_pull() -> None:
+def test_control_stream_loss_does_not_end_fetching() -> None:
     assert step(PULLING, PeerLost(A, "reset"), ORDER, here(), 2.0) == (PULLING, ())
 
 

@@ -51,7 +51,7 @@ def content_of(numbers: list[int]) -> wire.Content:
     st.sets(st.integers(0, PAGES - 1), min_size=1, max_size=PAGES_MAX),
     st.sampled_from([kind for kind in Kind if kind is not Kind.LATE_ENDED]),
 )
-def test_a_batch_comes_back_as_it_was_sent(pages: set[int], kind: Kind) -> None:
+def test_batch_round_trips(pages: set[int], kind: Kind) -> None:
     numbers = sorted(pages)
     payload = content_of(numbers)[: len(numbers) if kind in PAYLOAD_KINDS else 0]
     head = encode(A, kind, np.array(numbers), payload)
@@ -65,7 +65,7 @@ def test_a_batch_comes_back_as_it_was_sent(pages: set[int], kind: Kind) -> None:
     assert header.checksum == batch_checksum(named, payload)
 
 
-def test_the_end_of_what_is_late_names_no_page() -> None:
+def test_late_ended_batch_has_no_pages() -> None:
     ended = encode(A, Kind.LATE_ENDED, NO_PAGES)
 
     header = decode_header(ended)
@@ -75,7 +75,7 @@ def test_the_end_of_what_is_late_names_no_page() -> None:
 
 @settings(max_examples=300, deadline=None)
 @given(st.binary(min_size=HEADER_BYTES, max_size=HEADER_BYTES), st.data())
-def test_hostile_bytes_are_refused_or_stay_within_the_vm(noise: bytes, data: st.DataObject) -> None:
+def test_malformed_batch_is_refused_or_stays_within_vm(noise: bytes, data: st.DataObject) -> None:
     good = encode(A, Kind.PAGES, np.array([1, 2, 999]), content_of([1, 2, 999]))
     at = data.draw(st.integers(0, HEADER_BYTES - 1))
     for header in (noise, good[:at] + noise[:1] + good[at + 1 : HEADER_BYTES]):
@@ -92,7 +92,7 @@ def test_hostile_bytes_are_refused_or_stay_within_the_vm(noise: bytes, data: st.
 
 
 @pytest.mark.parametrize("numbers", [[5, 5], [6, 5], [0, PAGES]])
-def test_pages_that_do_not_ascend_or_are_not_the_vms_are_refused(numbers: list[int]) -> None:
+def test_unsorted_or_out_of_range_page_numbers_are_refused(numbers: list[int]) -> None:
     head = encode(A, Kind.PAGES, np.array(numbers), content_of(numbers))
 
     with pytest.raises(BadBatch):
@@ -101,7 +101,7 @@ def test_pages_that_do_not_ascend_or_are_not_the_vms_are_refused(numbers: list[i
 
 @settings(max_examples=100, deadline=None)
 @given(st.integers(1, 100), st.data())
-def test_a_map_travels_whole_in_however_many_parts(pages: int, data: st.DataObject) -> None:
+def test_bitmap_round_trips_through_parts_idempotently(pages: int, data: st.DataObject) -> None:
     named = np.array(data.draw(st.lists(st.booleans(), min_size=pages, max_size=pages)))
     got = np.zeros(pages, np.bool_)
 
@@ -115,7 +115,7 @@ def test_a_map_travels_whole_in_however_many_parts(pages: int, data: st.DataObje
     assert [part.is_last for part in parts] == [False] * (len(parts) - 1) + [True]
 
 
-def test_a_large_map_is_cut_and_parts_without_a_page_are_left_out(
+def test_large_bitmap_is_split_and_empty_parts_are_omitted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(wire, "PART_BYTES", 4)
@@ -125,7 +125,7 @@ def test_a_large_map_is_cut_and_parts_without_a_page_are_left_out(
     assert [(first, len(bits)) for first, bits in split_bitmap(named)] == [(8, 2), (184, 1)]
 
 
-def test_a_part_of_a_map_fits_into_a_field_of_a_message() -> None:
+def test_bitmap_parts_of_8_gib_vm_fit_message_size_limits() -> None:
     missing = np.ones(8 << 18, np.bool_)  # of 8 GiB
 
     parts: list[Message] = [*discard_messages(A, missing), *request_messages(A, missing)]
@@ -133,14 +133,14 @@ def test_a_part_of_a_map_fits_into_a_field_of_a_message() -> None:
         assert decode(encode_frame(part)[LENGTH.size :]) == part
 
 
-def test_only_pages_of_the_vm_can_be_asked_for() -> None:
+def test_out_of_range_page_request_is_refused() -> None:
     assert check_page_numbers((0, 9), 10) == [0, 9]
     for pages in ((10,), (-1,)):
         with pytest.raises(BadBatch):
             check_page_numbers(pages, 10)
 
 
-def test_what_a_worker_looks_at_before_its_guest_runs_is_never_missing() -> None:
+def test_essential_pages_are_never_discarded() -> None:
     unsent = runs_from_numbers(np.array([0, 1, 30]))
 
     assert wire.pages_to_discard(unsent, SPEC).numbers().tolist() == [1, 30]
@@ -148,7 +148,7 @@ def test_what_a_worker_looks_at_before_its_guest_runs_is_never_missing() -> None
 
 
 @given(pages_of(), pages_of(), st.booleans())
-def test_each_page_that_is_dirty_travels_or_is_missing_and_none_is_both(
+def test_each_dirty_page_is_either_sent_or_discarded(
     early: set[int], late: set[int], has_disk: bool
 ) -> None:
     spec = replace(SPEC, workload=Workload("ledger" if has_disk else "wave"))
@@ -162,7 +162,7 @@ def test_each_page_that_is_dirty_travels_or_is_missing_and_none_is_both(
     assert sets[1] | sets[2] <= early | late
 
 
-def test_pages_between_two_that_are_missing_are_missing_too_if_they_are_few() -> None:
+def test_small_gaps_between_discarded_pages_are_discarded_too() -> None:
     near, far = 5 + wire.GAP_PAGES + 1, 5 + wire.GAP_PAGES + 2
 
     assert wire.pages_to_discard(runs_from_numbers(np.array([5, near])), SPEC).pages == near - 5 + 1
@@ -170,7 +170,7 @@ def test_pages_between_two_that_are_missing_are_missing_too_if_they_are_few() ->
 
 
 @pytest.mark.parametrize(("most_pages", "travel"), [(1, [0]), (2, [0, 40, 41])])
-def test_what_is_late_travels_unless_it_is_too_much(most_pages: int, travel: list[int]) -> None:
+def test_late_pages_are_sent_unless_they_exceed_limit(most_pages: int, travel: list[int]) -> None:
     unsent, named = runs_of({0, 10, 40, 41}), runs_of({10})
 
     late = wire.split_late_pages(unsent, named, SPEC, most_pages)

@@ -1,4 +1,4 @@
-"""Pages to pack: the kinds that a guest's memory is made of."""
+"""Sample page contents for compression tests: zero, random, text and half random."""
 
 import random
 
@@ -25,7 +25,7 @@ def random_pages(pages: int, seed: int = 1) -> Content:
 
 
 def text_pages(pages: int, seed: int = 1) -> Content:
-    """Sentences without sense, and about as small when packed as those with it."""
+    """Pseudo-text that compresses about as well as real text."""
     words = random.Random(seed).choices(_VOCABULARY, k=pages * PAGE_BYTES // 5)
     text = " ".join(words).encode()
     return np.frombuffer(text[: pages * PAGE_BYTES], np.uint64).reshape(pages, WORDS).copy()

@@ -1,4 +1,4 @@
-"""The choice how much to pack, on wires and processors that are only arithmetic."""
+"""Adaptive choice of the compression level, on modelled links and CPUs."""
 
 import itertools
 import random
@@ -22,7 +22,7 @@ Speeds = dict[int, tuple[float, float]]
 
 @dataclass
 class Machine:
-    """A wire behind a buffer, and a processor that packs each level at a speed of its own."""
+    """Models a buffered link and a CPU with a compression speed for each level."""
 
     wire_bytes_per_s: float
     speeds: Speeds
@@ -59,7 +59,7 @@ class Machine:
 
 @dataclass
 class Story:
-    """What was chosen for each batch, and when it had left."""
+    """The level chosen for each batch and the time at which it was sent."""
 
     levels: list[int | None] = field(default_factory=list)
     ends: list[float] = field(default_factory=list)
@@ -115,7 +115,7 @@ WIRES = [2e6, 12e6, 50e6, 118e6, 300e6, 600e6, 1.2e9, 2.5e9]
 @pytest.mark.parametrize("wire", WIRES)
 @pytest.mark.parametrize("content", [TEXT, RANDOM, HALF, SLOW_AND_LITTLE])
 class TestOnManyWires:
-    def test_it_is_soon_nearly_as_good_as_the_best_fixed_choice(
+    def test_throughput_converges_near_best_fixed_level(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
         batches, settled = 300, 60
@@ -128,7 +128,7 @@ class TestOnManyWires:
         )
         assert story.bytes_per_s(settled, batches) >= 0.86 * best
 
-    def test_it_is_never_slower_than_not_packing_at_all(
+    def test_adaptive_is_no_slower_than_uncompressed_apart_from_probes(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
         story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
@@ -137,14 +137,14 @@ class TestOnManyWires:
         tries_s = 0.01 + 0.02 * plain.ends[-1]
         assert story.ends[-1] <= plain.ends[-1] + tries_s
 
-    def test_it_changes_its_mind_only_a_few_times(
+    def test_level_changes_at_most_16_times(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
         story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
         assert sum(a != b for a, b in itertools.pairwise(story.levels)) <= 16
 
 
-def test_text_on_a_gigabit_is_packed_within_its_first_twenty_batches() -> None:
+def test_text_on_gigabit_link_is_compressed_within_20_batches() -> None:
     story = run(Machine(118e6, TEXT), AdaptiveCompression(), 100)
     assert story.levels[20] is not None
     plain = fixed(Machine(118e6, TEXT), None, 100)
@@ -152,7 +152,7 @@ def test_text_on_a_gigabit_is_packed_within_its_first_twenty_batches() -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_processor_with_hiccups_is_used_all_the_same(seed: int) -> None:
+def test_compression_stays_effective_under_cpu_jitter(seed: int) -> None:
     machine = Machine(118e6, TEXT, hiccups=random.Random(seed))
     story = run(machine, AdaptiveCompression(118e6), 400)
     calm = fixed(Machine(118e6, TEXT, hiccups=random.Random(seed)), LZ4, 400)
@@ -161,26 +161,26 @@ def test_a_processor_with_hiccups_is_used_all_the_same(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_processor_that_has_no_time_is_not_waited_for(seed: int) -> None:
+def test_overloaded_cpu_is_at_most_6_percent_slower_than_uncompressed(seed: int) -> None:
     busy = (2.0, 2.0, 3.0, 5.0, 20.0)
     machine = Machine(118e6, TEXT, hiccups=random.Random(seed), delays=busy)
     story = run(machine, AdaptiveCompression(118e6), 1000)
     assert story.ends[-1] <= 1.06 * fixed(Machine(118e6, TEXT), None, 1000).ends[-1]
 
 
-def test_random_pages_on_a_gigabit_are_not_packed_and_lose_no_three_percent() -> None:
+def test_random_pages_stay_uncompressed_with_under_3_percent_overhead() -> None:
     story = run(Machine(118e6, RANDOM), AdaptiveCompression(), 200)
     assert set(story.levels) == {None}
     assert story.ends[-1] <= 1.03 * fixed(Machine(118e6, RANDOM), None, 200).ends[-1]
 
 
-def test_a_known_rate_is_believed_where_a_buffer_looks_faster() -> None:
+def test_configured_rate_overrides_throughput_inflated_by_buffering() -> None:
     machine = Machine(12e6, TEXT, buffer_bytes=64 * MIB)
     story = run(machine, AdaptiveCompression(rate_bytes_per_s=12e6), 20)
     assert story.levels[8] is not None
 
 
-def test_a_short_round_is_none_to_learn_in() -> None:
+def test_later_rounds_do_not_probe_in_first_8_batches() -> None:
     compression = AdaptiveCompression()
     compression.begin(0)
     assert compression.level_to_probe() is not None
@@ -192,7 +192,7 @@ def test_a_short_round_is_none_to_learn_in() -> None:
     assert tried == [False] * 8 + [True] * 4
 
 
-def test_a_wire_that_becomes_fast_is_noticed() -> None:
+def test_compression_is_disabled_when_link_becomes_fast() -> None:
     machine, compression = Machine(118e6, TEXT), AdaptiveCompression()
     run(machine, compression, 100)
     assert compression.level is not None
@@ -201,7 +201,7 @@ def test_a_wire_that_becomes_fast_is_noticed() -> None:
     assert story.levels[-1] is None
 
 
-def test_a_wire_that_becomes_slow_is_noticed() -> None:
+def test_compression_is_enabled_when_link_becomes_slow() -> None:
     machine, compression = Machine(2.5e9, TEXT), AdaptiveCompression()
     run(machine, compression, 200)
     assert compression.level is None
@@ -210,7 +210,7 @@ def test_a_wire_that_becomes_slow_is_noticed() -> None:
     assert compression.level is not None
 
 
-def test_pages_that_become_random_are_soon_sent_as_they_are() -> None:
+def test_compression_is_disabled_when_pages_become_random() -> None:
     machine, compression = Machine(118e6, dict(TEXT)), AdaptiveCompression()
     run(machine, compression, 60)
     machine.speeds = RANDOM

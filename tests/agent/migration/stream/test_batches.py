@@ -1,4 +1,4 @@
-"""Headers of batches: what was meant arrives, and what was not meant is refused by name."""
+"""Batch headers: valid ones round-trip, invalid ones are refused with a specific error."""
 
 import struct
 
@@ -41,7 +41,7 @@ def decoded(data: bytes, vm_pages: int = VM_PAGES) -> tuple[Header, Runs]:
     st.integers(0, 2**32 - 1),
     st.integers(1, 2**64 - 1),
 )
-def test_a_batch_survives_the_wire(
+def test_batch_header_and_runs_round_trip(
     pages: set[int], kind: Kind, attempt: int, round_no: int, checksum: int
 ) -> None:
     sent = runs_from_map(np.array([page in pages for page in range(VM_PAGES)], dtype=np.bool_))
@@ -59,7 +59,7 @@ def test_a_batch_survives_the_wire(
 
 
 @given(st.sets(st.integers(0, 7)))
-def test_an_answer_names_the_pieces_that_did_not_match(doubted: set[int]) -> None:
+def test_reply_lists_pieces_with_checksum_mismatch(doubted: set[int]) -> None:
     pages = 8 * batches.PIECE_PAGES
     data = batches.encode_reply(doubted)
 
@@ -70,7 +70,7 @@ def test_an_answer_names_the_pieces_that_did_not_match(doubted: set[int]) -> Non
             batches.decode_reply(data, pages - batches.PIECE_PAGES)
 
 
-def test_what_the_guest_wrote_is_left_and_its_neighbours_come_again() -> None:
+def test_resend_covers_mismatched_piece_except_redirtied_pages() -> None:
     again = batches.pages_to_resend(runs((4, 8)), runs((0, 5), (9, 1)))
 
     assert again.numbers().tolist() == [5, 6, 7, 8, 10, 11]
@@ -133,7 +133,7 @@ def test_a_header_that_breaks_a_bound_is_refused_before_its_body_is_read(
         (runs((VM_PAGES, 1)), Kind.KEPT, "the VM has 64"),
     ],
 )
-def test_runs_that_do_not_fit_the_vm_are_refused(bad: Runs, kind: Kind, sentence: str) -> None:
+def test_invalid_runs_are_refused(bad: Runs, kind: Kind, sentence: str) -> None:
     payload_bytes = PAGE_BYTES if kind is Kind.PAGES else 0
     header = Header(kind, ATTEMPT, 0, len(bad), payload_bytes)
     data = bad.starts.astype("<u4").tobytes() + bad.counts.astype("<u4").tobytes()
@@ -150,21 +150,21 @@ def test_no_batch_makes_the_receiver_clear_more_than_16_mib() -> None:
 
 
 @pytest.mark.parametrize("kind", sorted(batches.ENCODED_KINDS))
-def test_no_batch_makes_the_receiver_decode_more_than_fits_its_buffer(kind: Kind) -> None:
+def test_encoded_batch_larger_than_staging_buffer_is_refused(kind: Kind) -> None:
     header = Header(kind, ATTEMPT, 0, 1, PAYLOADS.get(kind, 0), 1)
 
     with pytest.raises(BadBatch, match="257 pages"):
         decode_runs(header, struct.pack("<II", 0, batches.STAGED_PAGES_MAX + 1), vm_pages=2**20)
 
 
-def test_what_is_packed_is_never_longer_than_its_pages() -> None:
+def test_compressed_payload_larger_than_raw_pages_is_refused() -> None:
     header = Header(Kind.ZSTD, ATTEMPT, 0, 1, 2 * PAGE_BYTES + 1, 1)
 
     with pytest.raises(BadBatch, match="exceeds the raw size of 2 pages"):
         decode_runs(header, struct.pack("<II", 3, 2), VM_PAGES)
 
 
-def test_a_checksum_is_never_the_number_that_says_there_is_none() -> None:
+def test_page_checksum_is_nonzero_and_depends_on_content() -> None:
     content = np.arange(512, dtype=np.uint64).reshape(1, 512)
 
     assert batches.page_checksum(content) == batches.page_checksum(content.reshape(-1)) > 0
@@ -195,7 +195,7 @@ def test_a_header_with_any_body_is_refused_or_names_only_pages_of_the_vm(
     assert 0 <= header.payload_bytes <= got.pages * PAGE_BYTES
 
 
-def test_checksums_behind_pages_survive_the_wire_one_for_each_piece() -> None:
+def test_checksum_trailer_round_trips_with_one_checksum_per_piece() -> None:
     for pages in (1, batches.PIECE_PAGES, batches.PIECE_PAGES + 1, batches.PAGES_MAX):
         sums = [2**64 - 1 - at for at in range(-(-pages // batches.PIECE_PAGES))]
 

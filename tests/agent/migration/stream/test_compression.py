@@ -1,4 +1,4 @@
-"""Pages as a zstd frame or a block of lz4, from friends and from enemies."""
+"""zstd and lz4 compression of pages, with valid and malformed input."""
 
 import contextlib
 import tracemalloc
@@ -28,45 +28,45 @@ def pack(content: Content, level: int = 1) -> bytes:
 
 
 @pytest.mark.parametrize("level", [1, 3, 19])
-def test_what_was_packed_comes_back(level: int) -> None:
+def test_zstd_round_trips_text_pages(level: int) -> None:
     content = text_pages(16)
     out = Decompressor().decompress(memoryview(pack(content, level)), len(content))
     assert np.array_equal(out, content)
 
 
 @given(st.integers(1, 8), st.integers(0, 2**32))
-def test_pages_with_some_text_in_them_come_back(pages: int, seed: int) -> None:
+def test_zstd_round_trips_half_random_pages(pages: int, seed: int) -> None:
     content = half_random(pages, seed)
     out = Decompressor().decompress(memoryview(pack(content)), len(content))
     assert np.array_equal(out, content)
 
 
 @pytest.mark.parametrize("level", [LZ4, 1])
-def test_random_pages_are_better_sent_as_they_are(level: int) -> None:
+def test_incompressible_pages_are_left_uncompressed(level: int) -> None:
     assert Compressor().compress(random_pages(64), level) is None
 
 
 @given(st.integers(1, 8), st.integers(0, 2**32))
-def test_a_block_comes_back(pages: int, seed: int) -> None:
+def test_lz4_round_trips(pages: int, seed: int) -> None:
     content = half_random(pages, seed)
     out = decompress_lz4(memoryview(pack(content, LZ4)), len(content))
     assert np.array_equal(out, content)
 
 
 @pytest.mark.parametrize("pages", [15, 17])
-def test_a_block_of_other_pages_than_announced_is_refused(pages: int) -> None:
+def test_lz4_block_with_wrong_page_count_is_refused(pages: int) -> None:
     with pytest.raises(BadBatch):
         decompress_lz4(memoryview(pack(text_pages(16), LZ4)), pages)
 
 
 @given(st.binary(min_size=1, max_size=200))
-def test_a_block_from_an_enemy_is_refused_or_fills_the_pages(payload: bytes) -> None:
-    """It says nothing of its length, so no more is ever allocated than the pages take."""
+def test_arbitrary_lz4_block_is_refused_or_fills_exactly_one_page(payload: bytes) -> None:
+    """An lz4 block has no length field, so allocation is bounded by the page count."""
     with contextlib.suppress(BadBatch):
         assert decompress_lz4(memoryview(payload), 1).nbytes == PAGE_BYTES
 
 
-def test_one_packer_serves_many_batches_and_levels() -> None:
+def test_compressor_is_reusable_across_batches_and_levels() -> None:
     packer, unpacker = Compressor(), Decompressor()
     for number in range(6):
         content = half_random(4, number)
@@ -77,22 +77,22 @@ def test_one_packer_serves_many_batches_and_levels() -> None:
 
 
 @pytest.mark.parametrize("pages", [15, 17])
-def test_a_frame_of_other_pages_than_announced_is_refused(pages: int) -> None:
+def test_zstd_frame_with_wrong_page_count_is_refused(pages: int) -> None:
     with pytest.raises(BadBatch, match=f"does not match {pages} pages"):
         Decompressor().decompress(memoryview(pack(text_pages(16))), pages)
 
 
-def test_bytes_behind_the_frame_are_refused() -> None:
+def test_trailing_bytes_after_zstd_frame_are_refused() -> None:
     with pytest.raises(BadBatch):
         Decompressor().decompress(memoryview(pack(text_pages(4)) + b"x"), 4)
 
 
-def test_a_second_frame_behind_the_first_is_refused() -> None:
+def test_concatenated_zstd_frames_are_refused() -> None:
     with pytest.raises(BadBatch):
         Decompressor().decompress(memoryview(pack(text_pages(4)) * 2), 4)
 
 
-def test_a_frame_that_does_not_say_its_size_is_refused() -> None:
+def test_zstd_frame_without_content_size_is_refused() -> None:
     content = text_pages(4)
     silent = zstandard.ZstdCompressor(write_content_size=False).compress(content.tobytes())
     with pytest.raises(BadBatch):
@@ -108,7 +108,7 @@ def test_a_frame_that_wants_a_dictionary_is_refused() -> None:
         Decompressor().decompress(memoryview(packed), 8)
 
 
-def test_a_bomb_is_refused_before_anything_is_allocated_for_it() -> None:
+def test_decompression_bomb_is_refused_before_allocation() -> None:
     bomb = zstandard.ZstdCompressor(level=19).compress(bytes(64 * 1024 * 1024))
     assert len(bomb) < 4 * PAGE_BYTES
     tracemalloc.start()
@@ -120,8 +120,8 @@ def test_a_bomb_is_refused_before_anything_is_allocated_for_it() -> None:
         tracemalloc.stop()
 
 
-def test_a_frame_that_lies_about_its_size_gives_no_page_too_many() -> None:
-    """The size in the frame is what fits, and its blocks give more."""
+def test_zstd_frame_with_understated_size_is_refused() -> None:
+    """The declared size fits, but the blocks decompress to more."""
     bomb = bytearray(zstandard.ZstdCompressor(level=1).compress(bytes(64 * 1024 * 1024)))
     told = zstandard.get_frame_parameters(bomb)
     assert told.content_size == 64 * 1024 * 1024
@@ -132,7 +132,7 @@ def test_a_frame_that_lies_about_its_size_gives_no_page_too_many() -> None:
 
 
 def unpacked(payload: bytes | bytearray, pages: int) -> Content | None:
-    """What came of it; None if it was refused. Nothing else may happen."""
+    """Return the decompressed pages, or None if the payload is refused."""
     try:
         out = Decompressor().decompress(memoryview(payload), pages)
     except BadBatch:
@@ -150,7 +150,7 @@ def test_any_bytes_are_refused_or_fill_the_pages(data: bytes) -> None:
 
 @settings(max_examples=300)
 @given(st.data())
-def test_a_damaged_frame_ends_in_a_refusal_or_in_pages(data: st.DataObject) -> None:
+def test_corrupted_zstd_frame_is_refused_or_has_declared_size(data: st.DataObject) -> None:
     payload = bytearray(pack(half_random(3, 1)))
     for _ in range(data.draw(st.integers(1, 4))):
         payload[data.draw(st.integers(0, len(payload) - 1))] = data.draw(st.integers(0, 255))

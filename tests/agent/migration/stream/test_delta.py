@@ -1,4 +1,4 @@
-"""What changed in pages, held against a plain loop, and against enemies."""
+"""Delta encoding of pages, against a reference implementation and malformed input."""
 
 import struct
 
@@ -15,7 +15,7 @@ from tests.agent.migration.stream.contents import empty, random_pages
 
 
 def slow_payload(old: Content, new: Content) -> bytes:
-    """The format, page by page and byte by byte."""
+    """Reference encoder that works byte by byte."""
     counts, places, masks, content = b"", b"", b"", b""
     for before, after in zip(old, new, strict=True):
         changed = [place for place in range(PAGE_WORDS) if before[place] != after[place]]
@@ -44,7 +44,7 @@ def changed(old: Content, some: list[Change]) -> Content:
 
 
 @given(changes)
-def test_it_says_what_a_plain_loop_says(some: list[Change]) -> None:
+def test_encoding_matches_reference_implementation(some: list[Change]) -> None:
     old = random_pages(5)
     new = changed(old, some)
     delta = encode_delta(old, new)
@@ -53,7 +53,7 @@ def test_it_says_what_a_plain_loop_says(some: list[Change]) -> None:
 
 
 @given(changes)
-def test_the_target_gets_what_the_source_has(some: list[Change]) -> None:
+def test_applying_delta_reproduces_new_pages(some: list[Change]) -> None:
     old = random_pages(5)
     new = changed(old, some)
     there = old.copy()
@@ -61,7 +61,7 @@ def test_the_target_gets_what_the_source_has(some: list[Change]) -> None:
     assert np.array_equal(there, new)
 
 
-def test_pages_that_changed_too_much_are_left_to_others() -> None:
+def test_heavily_changed_pages_are_excluded_from_delta() -> None:
     old = random_pages(6)
     new = old.copy()
     new[1] += np.uint64(1)
@@ -74,7 +74,7 @@ def test_pages_that_changed_too_much_are_left_to_others() -> None:
     assert np.array_equal(some, new[delta.indexes])
 
 
-def test_only_what_fits_into_the_most_bytes_of_a_page_is_a_delta() -> None:
+def test_per_page_delta_size_limit_is_exact() -> None:
     old = empty(2)
     new = old.copy()
     new[0, :20] = 2**64 - 1  # 2 bytes for the count, 11 for each word
@@ -82,7 +82,7 @@ def test_only_what_fits_into_the_most_bytes_of_a_page_is_a_delta() -> None:
     assert encode_delta(old, new, 2 + 20 * 11).indexes.tolist() == [0]
 
 
-def test_64_bytes_wherever_they_lie_take_less_than_fifteen_percent() -> None:
+def test_delta_of_64_scattered_bytes_is_at_most_7_percent_of_page() -> None:
     generator = np.random.default_rng(1)
     old = random_pages(32)
     new = old.copy()
@@ -94,7 +94,7 @@ def test_64_bytes_wherever_they_lie_take_less_than_fifteen_percent() -> None:
     assert len(delta.payload) <= 0.07 * old.nbytes
 
 
-def test_all_words_new_are_no_delta_and_no_trouble() -> None:
+def test_fully_changed_pages_yield_empty_delta() -> None:
     delta = encode_delta(random_pages(3, 1), random_pages(3, 2))
     assert len(delta.indexes) == 0
     assert delta.payload == b""
@@ -121,7 +121,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_a_wrong_list_of_changes_is_refused_and_changes_nothing(name: str) -> None:
+def test_malformed_delta_is_refused_and_changes_nothing(name: str) -> None:
     data, why = BAD[name]
     pages = random_pages(2)
     before = pages.copy()
@@ -132,7 +132,7 @@ def test_a_wrong_list_of_changes_is_refused_and_changes_nothing(name: str) -> No
 
 @settings(max_examples=300)
 @given(st.binary(max_size=200), st.integers(1, 4))
-def test_any_bytes_are_refused_or_change_these_pages_only(data: bytes, count: int) -> None:
+def test_arbitrary_delta_is_refused_or_writes_only_its_pages(data: bytes, count: int) -> None:
     around = random_pages(count + 2)
     before = around.copy()
     try:

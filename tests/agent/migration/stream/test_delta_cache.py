@@ -1,4 +1,4 @@
-"""What was sent, remembered within a budget and never wrongly."""
+"""The delta cache stays within its budget and never returns stale content."""
 
 import numpy as np
 from hypothesis import settings
@@ -19,7 +19,7 @@ def pages(*numbers: int) -> Pages:
 
 
 def holding(count: int) -> DeltaCache:
-    """Room for exactly so many pages."""
+    """Return a cache with capacity for exactly `count` pages."""
     sent = DeltaCache(VM_PAGES, VM_PAGES * 4 + count * (PAGE_BYTES + 12))
     assert sent.capacity == count
     return sent
@@ -31,7 +31,7 @@ def known(sent: DeltaCache) -> list[int]:
 
 
 class Against(RuleBasedStateMachine):
-    """A dictionary of all that was ever sent is the obvious way to remember it."""
+    """Checks the cache against a dict of everything that was sent."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -71,7 +71,7 @@ Against.TestCase.settings = settings(max_examples=60, stateful_step_count=40, de
 TestAgainstADictionary = Against.TestCase
 
 
-def test_with_room_for_all_pages_none_is_forgotten() -> None:
+def test_large_enough_cache_keeps_all_pages() -> None:
     sent = DeltaCache(VM_PAGES, ENOUGH)
     content = random_pages(VM_PAGES)
     sent.put(np.arange(VM_PAGES), content, 0)
@@ -79,7 +79,7 @@ def test_with_room_for_all_pages_none_is_forgotten() -> None:
     assert np.array_equal(sent.get(np.arange(VM_PAGES)), content)
 
 
-def test_pages_of_round_0_make_room_for_those_that_are_written() -> None:
+def test_redirtied_pages_evict_pages_of_round_0() -> None:
     sent = holding(8)
     sent.put(np.arange(VM_PAGES), random_pages(VM_PAGES), 0)
     assert known(sent) == [0, 1, 2, 3, 4, 5, 6, 7]
@@ -88,7 +88,7 @@ def test_pages_of_round_0_make_room_for_those_that_are_written() -> None:
     assert known(sent) == [3, 4, 5, 6, 7, 30, 31, 32]
 
 
-def test_more_hot_pages_than_places_do_not_throw_each_other_out() -> None:
+def test_cache_does_not_thrash_when_hot_set_exceeds_capacity() -> None:
     sent = holding(8)
     hot = np.arange(10, 30)
     hits = []
@@ -98,7 +98,7 @@ def test_more_hot_pages_than_places_do_not_throw_each_other_out() -> None:
     assert hits == [0, 8, 8, 8, 8, 8, 8]
 
 
-def test_pages_that_cooled_down_make_room() -> None:
+def test_pages_not_sent_for_two_rounds_are_evicted() -> None:
     sent = holding(4)
     sent.put(pages(1, 2, 3, 4), random_pages(4), 1)
     sent.put(pages(11, 12), random_pages(2), 2)
@@ -107,14 +107,14 @@ def test_pages_that_cooled_down_make_room() -> None:
     assert known(sent) == [3, 4, 11, 12]
 
 
-def test_it_never_takes_more_than_its_budget() -> None:
+def test_cache_memory_stays_within_budget() -> None:
     for budget in (0, 1, VM_PAGES * 4, 10_000, 50_000, ENOUGH, 1 << 40):
         sent = DeltaCache(VM_PAGES, budget)
         assert sent.memory_bytes <= budget
         assert sent.capacity <= VM_PAGES
 
 
-def test_a_budget_too_small_for_a_page_remembers_nothing() -> None:
+def test_budget_too_small_for_one_page_caches_nothing() -> None:
     sent = DeltaCache(1 << 20, 1 << 20)
     sent.put(pages(1), random_pages(1), 0)
     sent.invalidate(pages(1))

@@ -1,4 +1,4 @@
-"""A VM's adapter between two hosts of a real wire, with clients on a third."""
+"""Moving a VM's network adapter between two hosts on a real network, with clients on a third."""
 
 import contextlib
 import os
@@ -39,7 +39,7 @@ nodes: {{n1: , n2: , clients: }}
 
 
 class Host:
-    """Where the VM can be: a process that has its memory, and an adapter that is not plugged in."""
+    """A process that maps the VM's memory and has an initially disconnected adapter."""
 
     def __init__(self, namespace: str, memory: VmMemory) -> None:
         argv = [
@@ -64,7 +64,7 @@ class Host:
         self.hear("made")
 
     def order(self, word: str) -> None:
-        """`in`: the guest runs here. `out`: it stands still, and its pages have all."""
+        """`in` runs the guest here; `out` pauses it and saves connections to its memory."""
         assert self.process.stdin is not None
         self.process.stdin.write(f"{word}\n")
         self.process.stdin.flush()
@@ -128,7 +128,7 @@ def host(layout: Layout, node: str, memory: VmMemory) -> Iterator[Host]:
 
 
 def client(layout: Layout) -> Talk:
-    """Wires that were just made pass nothing at first."""
+    """Connect a client, retrying because new links drop traffic at first."""
     until_s = time.monotonic() + PATIENCE_S
     while True:
         sock = run_in_namespace(layout.namespaces["clients"], socket.socket)
@@ -143,7 +143,7 @@ def client(layout: Layout) -> Talk:
             return Talk(sock)
 
 
-def test_connections_go_on_at_another_host_with_every_byte_once(
+def test_tcp_connections_survive_host_change_without_loss_or_duplication(
     wire: Layout, memory: VmMemory
 ) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
@@ -169,7 +169,7 @@ def test_connections_go_on_at_another_host_with_every_byte_once(
             talk.sock.close()
 
 
-def test_what_the_guest_has_not_heard_yet_goes_along(wire: Layout, memory: VmMemory) -> None:
+def test_unread_tcp_data_moves_with_guest(wire: Layout, memory: VmMemory) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
         talk = client(wire)
@@ -188,9 +188,7 @@ def test_what_the_guest_has_not_heard_yet_goes_along(wire: Layout, memory: VmMem
         talk.sock.close()
 
 
-def test_a_guest_that_stays_after_all_goes_on_with_its_connections(
-    wire: Layout, memory: VmMemory
-) -> None:
+def test_connections_survive_pause_and_resume_on_same_host(wire: Layout, memory: VmMemory) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory):
         first.order("in")
         talk = client(wire)
@@ -202,7 +200,7 @@ def test_a_guest_that_stays_after_all_goes_on_with_its_connections(
         talk.sock.close()
 
 
-def test_who_had_a_connection_with_a_guest_that_is_lost_is_told_by_the_next(
+def test_old_connection_fails_after_guest_restarts_on_other_host(
     wire: Layout, memory: VmMemory
 ) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
@@ -222,7 +220,7 @@ def test_who_had_a_connection_with_a_guest_that_is_lost_is_told_by_the_next(
         newcomer.sock.close()
 
 
-def test_who_left_while_the_vm_was_on_its_way_leaves_nothing_to_who_comes_next(
+def test_slot_of_connection_lost_in_migration_is_reset_for_next_client(
     wire: Layout, memory: VmMemory
 ) -> None:
     memory.array[1, :3] = 5
@@ -235,7 +233,7 @@ def test_who_left_while_the_vm_was_on_its_way_leaves_nothing_to_who_comes_next(
         newcomer.sock.close()
 
 
-def test_a_host_that_is_frozen_ceases_to_answer_by_itself(wire: Layout, memory: VmMemory) -> None:
+def test_frozen_host_stops_accepting_connections(wire: Layout, memory: VmMemory) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
         talk = client(wire)
@@ -252,7 +250,7 @@ def test_a_host_that_is_frozen_ceases_to_answer_by_itself(wire: Layout, memory: 
 
 
 def answers(layout: Layout) -> bool:
-    """Whether any kernel lets a client in."""
+    """Return whether any host accepts a connection."""
     with run_in_namespace(layout.namespaces["clients"], socket.socket) as sock:
         sock.settimeout(0.5)
         try:

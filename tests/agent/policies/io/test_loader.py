@@ -43,7 +43,7 @@ def written(folder: Path, text: str, name: str = "mine.py") -> Path:
     return path
 
 
-def test_a_file_brings_policies_that_can_be_asked_for_by_name(tmp_path: Path) -> None:
+def test_policies_from_file_are_found_by_name(tmp_path: Path) -> None:
     shelf = load_policies([written(tmp_path, GOOD)])
 
     assert shelf.find("lab.two-rounds:rounds=5").__dict__ == {"rounds": 5}
@@ -51,7 +51,9 @@ def test_a_file_brings_policies_that_can_be_asked_for_by_name(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(("text", "sentence"), BAD.items(), ids=lambda words: words[:40])
-def test_a_bad_file_is_refused_in_one_sentence(tmp_path: Path, text: str, sentence: str) -> None:
+def test_invalid_policy_file_is_refused_with_one_line_error(
+    tmp_path: Path, text: str, sentence: str
+) -> None:
     with pytest.raises(Refused) as refused:
         load_policies([written(tmp_path, text)])
 
@@ -61,7 +63,7 @@ def test_a_bad_file_is_refused_in_one_sentence(tmp_path: Path, text: str, senten
     assert "\n" not in said
 
 
-def test_a_file_that_is_not_there_and_a_name_that_is_taken_are_refused(tmp_path: Path) -> None:
+def test_missing_file_and_duplicate_policy_name_are_refused(tmp_path: Path) -> None:
     twice = [written(tmp_path, GOOD, "one.py"), written(tmp_path, GOOD, "two.py")]
 
     with pytest.raises(Refused, match=r"named 'lab\.two-rounds' already exists"):
@@ -70,7 +72,7 @@ def test_a_file_that_is_not_there_and_a_name_that_is_taken_are_refused(tmp_path:
         load_policy_file(tmp_path / "none.py")
 
 
-def test_a_package_that_cannot_be_used_costs_no_more_than_its_own_policy(
+def test_broken_entry_point_disables_only_its_own_policy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, GOOD, "package_of_policies.py")
@@ -96,7 +98,7 @@ def test_a_package_that_cannot_be_used_costs_no_more_than_its_own_policy(
     assert "is not a subclass of" in str(shelf.why_not("lab.none"))
 
 
-def test_a_node_that_is_told_of_a_bad_file_says_so_and_shows_no_traceback(tmp_path: Path) -> None:
+def test_agent_exits_without_traceback_on_invalid_policy_file(tmp_path: Path) -> None:
     path = written(tmp_path, "def decide(:")
     words = [
         *("--node", "node1", "--state-dir", str(tmp_path / "state")),

@@ -1,4 +1,4 @@
-"""One node's client of a volume, its disk, the owners, and whoever may hurt them."""
+"""Randomised model of a volume client with its disk, owners and injected faults."""
 
 import random
 from dataclasses import dataclass, field
@@ -41,7 +41,7 @@ MOVES = [
 
 @dataclass(slots=True)
 class Flight:
-    """A write on its way; a zombie was told to have failed, and may land all the same."""
+    """An in-flight write; a zombie was reported as failed but may still land."""
 
     block: int
     value: int
@@ -55,7 +55,7 @@ class Flight:
 
 @dataclass(slots=True)
 class Story:
-    """The machine, a disk, the owners, and whoever may hurt them."""
+    """Drives the client state machine against a model disk, owners and faults."""
 
     random: random.Random
     made: VolumeClient = field(default_factory=lambda: VolumeClient(ME))
@@ -90,7 +90,7 @@ class Story:
                     self.asked.append(action)
 
     def lose_link(self) -> None:
-        """Questions of this connection have no answer; requests may still be carried out."""
+        """Drop the connection: replies are lost, but requests may still take effect."""
         self.is_linked = False
         self.asked = [ask for ask in self.asked if isinstance(ask, client_events.Drain)]
         for flight in self.flights:
@@ -121,7 +121,7 @@ class Story:
                     self.flights.append(Flight(block, value, turn, epoch=self.epoch))
 
     def lands(self, flight: Flight) -> bool:
-        """What the disk accepts: from a registered nexus, or through an owner not yet fenced."""
+        """The disk accepts writes from a registered nexus or via an unfenced owner."""
         if flight.generation:
             return flight.generation == self.registered
         return flight.epoch == self.epoch
@@ -188,7 +188,7 @@ class Story:
         self.feed(client_events.DiskAccessChanged(self.generation, is_usable=False, reason="cut"))
 
     def heal(self) -> None:
-        """What was given up is registered anew, under the next key and over fresh sessions."""
+        """Restore the path; an abandoned key is replaced by the next, on new sessions."""
         self.is_cut = False
         if self.gave_up == self.generation:
             self.generation += 1
@@ -210,7 +210,7 @@ class Story:
             self.feed(client_events.OwnerLost(Epoch(self.epoch), "cut off"))
 
     def relink(self) -> None:
-        """The owner lets a node in again only when what came from it before has ended."""
+        """Reconnect; the owner first finishes the node's earlier requests."""
         if self.is_linked:
             return
         for flight in [f for f in self.flights if f.epoch == self.epoch]:
@@ -221,7 +221,7 @@ class Story:
         self.feed(client_events.OwnerConnected(Epoch(self.epoch)))
 
     def owner(self) -> None:
-        """The old one was fenced, or let its requests end, before there is another."""
+        """Change the owner; the old one was fenced or has drained its requests."""
         self.epoch += 1
         self.flights = [f for f in self.flights if f.generation]
         self.feed(

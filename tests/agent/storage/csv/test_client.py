@@ -1,4 +1,4 @@
-"""How a node uses a volume: every state with every event."""
+"""The volume client state machine: direct, redirected and queued I/O."""
 
 import dataclasses
 import random
@@ -58,7 +58,7 @@ def redirected() -> VolumeClient:
     return made
 
 
-def test_it_is_direct_once_the_owner_agreed() -> None:
+def test_client_enters_direct_io_after_drain_and_owner_agreement() -> None:
     made, actions = client(*OPEN)
     assert isinstance(made.route(1, 0, 512, writes=True), client_events.Wait)
 
@@ -73,7 +73,7 @@ def test_it_is_direct_once_the_owner_agreed() -> None:
     assert way.runs[0].disk_offset == 100 * BLOCK_BYTES
 
 
-def test_a_lost_path_gives_the_key_up_before_the_owner_is_asked() -> None:
+def test_path_loss_gives_up_key_before_requesting_redirect() -> None:
     made = direct()
 
     actions = made.handle(CUT)
@@ -87,7 +87,7 @@ def test_a_lost_path_gives_the_key_up_before_the_owner_is_asked() -> None:
     assert made.route(1, 0, 512, writes=True) == client_events.RedirectedIo(made.mode_seq, 7)
 
 
-def test_the_key_that_was_given_up_never_makes_it_direct_again() -> None:
+def test_direct_io_resumes_only_with_new_key_generation() -> None:
     made = redirected()
 
     assert made.handle(usable(1)) == []
@@ -98,7 +98,7 @@ def test_the_key_that_was_given_up_never_makes_it_direct_again() -> None:
     assert made.phase is Phase.DIRECT
 
 
-def test_a_failure_of_an_older_turn_changes_nothing() -> None:
+def test_io_failure_from_older_mode_is_ignored() -> None:
     made = direct()
     old = made.mode_seq
     made.handle(CUT)
@@ -111,8 +111,8 @@ def test_a_failure_of_an_older_turn_changes_nothing() -> None:
     assert made.phase is Phase.DIRECT
 
 
-def test_a_failure_that_comes_after_the_owner_was_lost_still_costs_the_key() -> None:
-    """The write may be on its way yet: it must be aborted before it is done again."""
+def test_io_failure_after_owner_loss_gives_up_key() -> None:
+    """The write may still be in flight, so it must be aborted before it is retried."""
     made = direct()
     old = made.mode_seq
     made.handle(client_events.OwnerLost(Epoch(1), "gone"))
@@ -127,7 +127,7 @@ def test_a_failure_that_comes_after_the_owner_was_lost_still_costs_the_key() -> 
     ]
 
 
-def test_a_failure_while_it_drains_costs_the_key_too() -> None:
+def test_io_failure_while_draining_gives_up_key() -> None:
     made = direct()
     old = made.mode_seq
     made.handle(client_events.OwnerLost(Epoch(1), "gone"))
@@ -144,8 +144,8 @@ def test_a_failure_while_it_drains_costs_the_key_too() -> None:
     ]
 
 
-def test_an_owner_whose_write_got_no_answer_gives_its_key_up() -> None:
-    """Its disk may look well: still nobody knows what became of the write."""
+def test_owner_gives_up_key_after_unanswered_write() -> None:
+    """The disk may look healthy, but the outcome of the write is unknown."""
     made, _ = client(
         client_events.PlacementChanged(place(1, ME)),
         FILE,
@@ -162,8 +162,8 @@ def test_an_owner_whose_write_got_no_answer_gives_its_key_up() -> None:
     assert made.access is VolumeAccess.QUEUED
 
 
-def test_after_redirection_the_owner_is_asked_where_the_file_lies_by_now() -> None:
-    """It was written through the owner; the extents known here say that it never was."""
+def test_extents_are_refreshed_after_redirected_io() -> None:
+    """Writes through the owner leave the cached extents marked as unwritten."""
     unwritten = Extent(100, 4)
     made = redirected()
     made.handle(found(1, (unwritten,)))
@@ -180,7 +180,7 @@ def test_after_redirection_the_owner_is_asked_where_the_file_lies_by_now() -> No
     assert way.runs[0].written
 
 
-def test_the_question_where_a_file_lies_is_asked_again_over_the_next_connection() -> None:
+def test_extent_refresh_is_retried_after_reconnect() -> None:
     made = redirected()
     made.handle(usable(2))
     made.handle(client_events.Drained(made.mode_seq))
@@ -194,7 +194,7 @@ def test_the_question_where_a_file_lies_is_asked_again_over_the_next_connection(
     )
 
 
-def test_a_lost_owner_queues_until_a_higher_epoch() -> None:
+def test_io_is_queued_after_owner_loss_until_new_owner_connects() -> None:
     made = direct()
     actions = made.handle(client_events.OwnerLost(Epoch(1), "it is gone"))
     assert client_events.ReportAccess(VolumeAccess.QUEUED, "it is gone") in actions
@@ -215,7 +215,7 @@ def test_a_lost_owner_queues_until_a_higher_epoch() -> None:
     assert isinstance(made.route(1, 0, 512, writes=False), client_events.DirectIo)
 
 
-def test_what_was_never_written_is_converted_before_a_write() -> None:
+def test_unwritten_extents_are_converted_before_write() -> None:
     made = direct()
     extents = (Extent(100, 2, written=True), Extent(300, 2))
     made.handle(client_events.FileResolved(1, Epoch(1), 8, 4 * BLOCK_BYTES, extents))
@@ -227,7 +227,7 @@ def test_what_was_never_written_is_converted_before_a_write() -> None:
     assert isinstance(made.route(1, 0, 3 * BLOCK_BYTES, writes=False), client_events.DirectIo)
 
 
-def test_an_answer_that_was_overtaken_does_not_turn_written_blocks_into_zeros() -> None:
+def test_reordered_extent_reply_does_not_mark_written_blocks_unwritten() -> None:
     made = direct()
     before = made.route(1, 0, BLOCK_BYTES, writes=False)
 
@@ -250,7 +250,7 @@ def test_a_disk_that_is_lost_stays_lost() -> None:
     assert way.cause is client_events.FailureCause.DISK_LOST
 
 
-def test_an_owner_without_a_path_waits_to_be_relieved() -> None:
+def test_owner_without_disk_path_queues_io_instead_of_redirecting() -> None:
     made, _ = client(
         client_events.PlacementChanged(place(1, ME)),
         FILE,
@@ -267,7 +267,7 @@ def test_an_owner_without_a_path_waits_to_be_relieved() -> None:
     assert made.access is VolumeAccess.QUEUED
 
 
-def test_the_owner_itself_is_not_redirected_by_an_operator() -> None:
+def test_owner_keeps_direct_io_in_redirected_mode() -> None:
     made, _ = client(
         client_events.PlacementChanged(place(1, ME, VolumeMode.REDIRECTED)),
         FILE,
@@ -332,7 +332,7 @@ EVENTS: list[ClientEvent] = [
 
 @pytest.mark.parametrize("state", states())
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
-def test_every_state_takes_every_event(state: str, event: ClientEvent) -> None:
+def test_routing_matches_phase_after_any_event_in_any_state(state: str, event: ClientEvent) -> None:
     made = states()[state]
 
     made.handle(event)

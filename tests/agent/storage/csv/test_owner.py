@@ -1,4 +1,4 @@
-"""Owning a disk: what is asked of the disk in which order, and whom the owner serves."""
+"""The volume owner state machine: order of disk operations and admission of clients."""
 
 import pytest
 
@@ -62,15 +62,13 @@ def denied(owner: VolumeOwner, life: Incarnation, request: VolumeRequest) -> str
     ],
     ids=["nobody", "itself", "a member", "who was fenced"],
 )
-def test_the_reservation_is_taken_only_from_who_is_no_member(
-    holder: object, then: OwnerAction
-) -> None:
+def test_reservation_is_preempted_only_from_non_members(holder: object, then: OwnerAction) -> None:
     owner = fresh()
 
     assert owner.handle(owner_events.ReservationRead(holder, (KEY, KEY_B, KEY_C))) == [then]  # type: ignore[arg-type]
 
 
-def test_who_is_not_registered_owns_nothing() -> None:
+def test_unregistered_node_cannot_acquire_disk() -> None:
     owner = fresh()
 
     (word,) = owner.handle(owner_events.ReservationRead(None, (KEY_B,)))
@@ -80,7 +78,7 @@ def test_who_is_not_registered_owns_nothing() -> None:
     assert owner.phase is OwnerPhase.OVER
 
 
-def test_grants_of_who_has_no_key_are_forgotten_at_the_mount() -> None:
+def test_mount_revokes_grants_of_unregistered_nodes() -> None:
     owner = fresh()
     owner.handle(owner_events.ReservationRead(KEY, (KEY, KEY_B)))
 
@@ -110,7 +108,7 @@ def test_a_volume_that_is_removed_is_unmounted_and_its_disk_stays() -> None:
     assert not owner.is_mounted
 
 
-def test_a_release_lets_requests_end_before_it_is_told() -> None:
+def test_release_is_reported_after_quiesce_and_unmount() -> None:
     owner = with_client()
 
     actions = owner.handle(owner_events.ReleaseOrdered(clear=True))
@@ -121,7 +119,7 @@ def test_a_release_lets_requests_end_before_it_is_told() -> None:
     assert owner.handle(owner_events.Unmounted()) == [owner_events.ReportReleased(is_clean=True)]
 
 
-def test_a_fault_ends_it_uncleanly_and_once() -> None:
+def test_fault_reports_unclean_release_once() -> None:
     owner = with_client()
 
     actions = owner.handle(owner_events.Faulted("the path was cut"))
@@ -131,7 +129,7 @@ def test_a_fault_ends_it_uncleanly_and_once() -> None:
     assert denied(owner, B, OPEN) == NOT_OWNER
 
 
-def test_redirected_data_is_served_only_after_the_keys_are_gone() -> None:
+def test_redirected_writes_are_served_only_after_client_keys_are_removed() -> None:
     owner = with_client()
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
 
@@ -146,7 +144,7 @@ def test_redirected_data_is_served_only_after_the_keys_are_gone() -> None:
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
 
 
-def test_keys_that_stay_leave_the_client_without_redirection() -> None:
+def test_failed_key_removal_denies_redirection() -> None:
     owner = with_client()
     owner.handle(owner_events.RedirectRequested(B, 1, 5))
 
@@ -156,7 +154,7 @@ def test_keys_that_stay_leave_the_client_without_redirection() -> None:
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
 
 
-def test_a_generation_that_is_gone_is_not_removed_again() -> None:
+def test_removed_key_generation_is_not_removed_again() -> None:
     owner = with_client()
     owner.handle(owner_events.RedirectRequested(B, 1, 5))
     owner.handle(owner_events.KeysRemoved(B, 1, 5))
@@ -168,7 +166,7 @@ def test_a_generation_that_is_gone_is_not_removed_again() -> None:
     ]
 
 
-def test_a_whole_life_that_is_fenced_is_served_no_more_and_some_generations_are() -> None:
+def test_client_is_dropped_by_full_fence_but_not_by_generation_fence() -> None:
     owner = with_client()
     assert owner.handle(owner_events.FenceOrdered((FenceTarget(B, 1),))) == []
     assert denied(owner, B, OPEN) == ""
@@ -185,8 +183,8 @@ def test_a_whole_life_that_is_fenced_is_served_no_more_and_some_generations_are(
     assert denied(owner, B, WRITE) == FENCED
 
 
-def test_grants_stand_until_the_keys_of_who_has_them_are_gone() -> None:
-    """What they cover would be given to another file while that node can still write there."""
+def test_grants_are_revoked_only_after_fence_completes() -> None:
+    """Otherwise the blocks could be reallocated while that node can still write them."""
     owner = with_client()
     whole = (FenceTarget(B, GENERATION_LAST), FenceTarget(C, 3))
     assert owner_events.RevokeGrants(B) not in owner.handle(owner_events.FenceOrdered(whole))
@@ -194,8 +192,8 @@ def test_grants_stand_until_the_keys_of_who_has_them_are_gone() -> None:
     assert owner.handle(owner_events.FenceCompleted(whole)) == [owner_events.RevokeGrants(B)]
 
 
-def test_a_mount_that_was_cut_short_is_an_unclean_end_and_a_refused_one_is_none() -> None:
-    """Its writes could still come when the next owner has begun."""
+def test_interrupted_mount_is_unclean_release_but_refused_mount_is_not() -> None:
+    """An interrupted mount's writes could land after the next owner has started."""
     for is_refusal in (False, True):
         owner = fresh()
         owner.handle(owner_events.ReservationRead(KEY, (KEY,)))
@@ -211,7 +209,7 @@ def test_a_mount_that_was_cut_short_is_an_unclean_end_and_a_refused_one_is_none(
         assert word == expected
 
 
-def test_who_is_not_in_the_view_is_dropped_and_not_let_in() -> None:
+def test_node_outside_view_is_dropped_and_cannot_attach() -> None:
     owner = with_client()
 
     actions = owner.handle(owner_events.MembersChanged(frozenset({ME})))
@@ -220,7 +218,7 @@ def test_who_is_not_in_the_view_is_dropped_and_not_let_in() -> None:
     assert owner.check_attach(B) is not None
 
 
-def test_without_a_lease_nobody_is_served() -> None:
+def test_requests_are_refused_without_lease() -> None:
     owner = with_client()
 
     refusal = owner.check_request(B, OPEN, has_lease=False)
@@ -259,7 +257,9 @@ PATHS[OwnerPhase.OVER] = [owner_events.Faulted("broken")]
 
 @pytest.mark.parametrize("phase", OwnerPhase, ids=lambda phase: phase.name)
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
-def test_every_phase_takes_every_event(phase: OwnerPhase, event: OwnerEvent) -> None:
+def test_owner_invariants_hold_after_any_event_in_any_phase(
+    phase: OwnerPhase, event: OwnerEvent
+) -> None:
     owner = fresh()
     for earlier in PATHS[phase]:
         owner.handle(earlier)
@@ -276,7 +276,7 @@ def test_every_phase_takes_every_event(phase: OwnerPhase, event: OwnerEvent) -> 
         assert denied(owner, B, OPEN) == NOT_OWNER
 
 
-def test_only_keys_of_the_fenced_lives_go_each_up_to_its_generation() -> None:
+def test_keys_to_fence_selects_target_keys_up_to_their_generation() -> None:
     older, newer = registration_key(CLUSTER, C, 1), registration_key(CLUSTER, C, 2)
     stranger = RegistrationKey(b"backup0\x00")
     lives = (FenceTarget(B, GENERATION_LAST), FenceTarget(C, 1))

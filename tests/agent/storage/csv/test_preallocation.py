@@ -1,4 +1,4 @@
-"""How far ahead of a writer its blocks are prepared."""
+"""How far ahead of a writer blocks are preallocated."""
 
 from agent.storage.csv.preallocation import AHEAD_BYTES_MAX, CONVERT_UNIT_BYTES, Preallocator
 
@@ -6,14 +6,14 @@ MIB = CONVERT_UNIT_BYTES
 SIZE = 1024 * MIB
 
 
-def test_a_single_write_has_the_pieces_around_it_prepared() -> None:
+def test_single_write_preallocates_enclosing_units() -> None:
     preparing = Preallocator()
 
     assert preparing.start(5 * MIB + 4096, 8192, SIZE) == (5 * MIB, 6 * MIB)
     assert preparing.start(9 * MIB - 512, 1024, SIZE) == (8 * MIB, 10 * MIB)
 
 
-def test_who_writes_one_piece_behind_the_other_has_ever_more_prepared_up_to_a_limit() -> None:
+def test_sequential_writes_grow_preallocation_up_to_limit() -> None:
     preparing, at, lengths = Preallocator(), 0, []
     for _ in range(8):
         low, high = preparing.start(at, 65536, SIZE)
@@ -26,7 +26,7 @@ def test_who_writes_one_piece_behind_the_other_has_ever_more_prepared_up_to_a_li
     assert lengths[-1] * MIB == MIB + AHEAD_BYTES_MAX
 
 
-def test_a_jump_ends_it() -> None:
+def test_non_sequential_write_resets_preallocation() -> None:
     preparing = Preallocator()
     for offset in (0, MIB, 3 * MIB):
         preparing.start(offset, MIB, SIZE)
@@ -34,14 +34,14 @@ def test_a_jump_ends_it() -> None:
     assert preparing.start(100 * MIB, 4096, SIZE) == (100 * MIB, 101 * MIB)
 
 
-def test_nothing_past_the_end_of_the_file_is_asked_for() -> None:
+def test_preallocation_stops_at_end_of_file() -> None:
     preparing = Preallocator()
     preparing.start(0, MIB, 2 * MIB + 512)
 
     assert preparing.start(MIB, MIB, 2 * MIB + 512) == (MIB, 2 * MIB + 512)
 
 
-def test_what_is_asked_for_already_is_waited_for() -> None:
+def test_range_is_covered_only_while_preallocation_is_pending() -> None:
     preparing = Preallocator()
     asked = preparing.start(0, 4096, SIZE)
 

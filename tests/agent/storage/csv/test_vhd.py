@@ -6,7 +6,7 @@ from agent.storage.errors import BadRange, Damaged
 UUID = b"0123456789abcdef"
 
 
-def test_what_was_built_is_read_again() -> None:
+def test_footer_round_trips() -> None:
     content = build_footer(10 << 30, UUID, 1_700_000_000.9)
 
     assert len(content) == 512
@@ -17,7 +17,7 @@ def test_what_was_built_is_read_again() -> None:
 
 
 @pytest.mark.parametrize("size_mib", [1, 3, 40, 127, 504, 1024, 8192, 65536, 2040 * 1024])
-def test_no_geometry_is_larger_than_its_disk_or_than_its_fields(size_mib: int) -> None:
+def test_geometry_fits_disk_size_and_field_limits(size_mib: int) -> None:
     cylinders, heads, sectors = geometry(size_mib << 20)
 
     assert 0 < cylinders <= 65535
@@ -25,7 +25,7 @@ def test_no_geometry_is_larger_than_its_disk_or_than_its_fields(size_mib: int) -
     assert cylinders * heads * sectors <= (size_mib << 20) // 512
 
 
-def test_any_broken_byte_is_found_or_says_nothing() -> None:
+def test_any_corrupted_footer_byte_is_detected() -> None:
     content = build_footer(1 << 20, UUID, 0)
     for place in range(512):
         broken = bytearray(content)
@@ -34,7 +34,7 @@ def test_any_broken_byte_is_found_or_says_nothing() -> None:
             parse_footer(bytes(broken))
 
 
-def test_other_kinds_and_other_files_are_refused() -> None:
+def test_zeroed_or_truncated_footer_is_refused() -> None:
     with pytest.raises(Damaged, match="does not end with"):
         parse_footer(bytes(512))
     with pytest.raises(Damaged, match="does not end with"):
@@ -42,6 +42,6 @@ def test_other_kinds_and_other_files_are_refused() -> None:
 
 
 @pytest.mark.parametrize("size", [0, -512, 511, SIZE_BYTES_MAX + 512])
-def test_sizes_that_no_virtual_disk_has_are_refused(size: int) -> None:
+def test_invalid_disk_size_is_refused(size: int) -> None:
     with pytest.raises(BadRange, match="multiple of 512"):
         build_footer(size, UUID, 0)

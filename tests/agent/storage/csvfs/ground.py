@@ -1,4 +1,4 @@
-"""A disk in memory with a small volume on it, and what may become of it in a crash."""
+"""A small volume on an in-memory disk, and the states that a crash can leave it in."""
 
 import itertools
 import random
@@ -43,7 +43,7 @@ def formatted(superblock: Superblock = SMALL) -> Image:
 
 
 def parts(image: Image) -> tuple[bytes, bytes, int]:
-    """Head, metadata and size, as a mount and a check want them."""
+    """Return head, metadata and block count, as mount and fsck take them."""
     blocks = len(image) // BLOCK_BYTES
     head = bytes(image[: HEAD_BLOCKS * BLOCK_BYTES])
     area = read_superblock(head, blocks).metadata
@@ -51,7 +51,7 @@ def parts(image: Image) -> tuple[bytes, bytes, int]:
 
 
 def mounted(image: Image, epoch: int) -> MountResult:
-    """Only looks: the transaction of the mount is not carried out."""
+    """Mount without applying the mount's transaction."""
     head, area, blocks = parts(image)
     return mount(head, area, epoch, blocks)
 
@@ -73,7 +73,7 @@ def content(image: Image, filesystem: Filesystem, file: int) -> bytes:
 
 
 def shown(image: Image, filesystem: Filesystem) -> dict[str, Any]:
-    """All that users of the volume can tell apart."""
+    """Return all user-visible state of the volume."""
     out: dict[str, Any] = {}
     folders = ["/"]
     for folder in folders:
@@ -102,7 +102,7 @@ def put_part(image: Image, step: Write, length: int) -> None:
 
 
 def meaningful(step: Write) -> int:
-    """Bytes up to the padding, which says nothing wherever it is cut."""
+    """Return the length without zero padding, where a torn write makes no difference."""
     return len(step.content.rstrip(b"\0"))
 
 
@@ -140,7 +140,7 @@ def _cut(image: Image, cut: Write | Zero, every: int) -> Iterator[Image]:
 
 
 def sectors_lost(before: Image, transaction: Transaction, seed: int) -> Image:
-    """A crash in a random stage: of its writes any sectors are there, and any are not."""
+    """Crash in a random stage, keeping a random subset of its sectors."""
     chance = random.Random(seed)
     image, last = bytearray(before), chance.randrange(len(transaction.stages))
     for number, stage in enumerate(transaction.stages):

@@ -13,7 +13,7 @@ def blocks(extents: tuple[Extent, ...]) -> set[int]:
     return {block for extent in extents for block in range(extent.start, extent.end)}
 
 
-def test_any_taking_and_giving_agrees_with_a_set_of_blocks() -> None:
+def test_random_allocate_and_release_match_set_model() -> None:
     chance = random.Random(7)
     free, obvious = FreeSpace(WHOLE), set(range(10, 110))
     held: list[tuple[Extent, ...]] = []
@@ -47,7 +47,7 @@ def test_a_file_grows_in_place_if_the_blocks_behind_it_are_free() -> None:
     assert free.choose(50, after=15) == (Extent(35, 50),)
 
 
-def test_what_is_not_free_cannot_be_taken() -> None:
+def test_allocating_non_free_blocks_raises_damaged() -> None:
     free = FreeSpace(WHOLE, [Extent(20, 5)])
 
     for wrong in (Extent(20, 1), Extent(18, 4), Extent(5, 6), Extent(109, 2)):
@@ -55,7 +55,7 @@ def test_what_is_not_free_cannot_be_taken() -> None:
             free.allocate([wrong])
 
 
-def test_blocks_given_back_twice_are_our_bug() -> None:
+def test_double_free_raises_assertion_error() -> None:
     with pytest.raises(AssertionError, match="double free"):
         FreeSpace(WHOLE).release([Extent(20, 1)])
 

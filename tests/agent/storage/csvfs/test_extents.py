@@ -20,7 +20,7 @@ def flags(extents: tuple[Extent, ...]) -> list[tuple[int, bool]]:
     ]
 
 
-def test_every_part_and_every_first_write_agree_with_lists_of_blocks() -> None:
+def test_slice_and_with_written_match_block_list_model() -> None:
     obvious = flags(FILE)
     for first in range(10):
         for count in range(11):
@@ -32,13 +32,13 @@ def test_every_part_and_every_first_write_agree_with_lists_of_blocks() -> None:
             assert flags(with_written(FILE, first, count)) == after
 
 
-def test_neighbours_of_one_kind_become_one() -> None:
+def test_adjacent_extents_with_same_written_flag_are_merged() -> None:
     split = (Extent(1, 2), Extent(3, 1), Extent(4, 1, True), Extent(9, 0))
 
     assert merge_extents(split) == (Extent(1, 3), Extent(4, 1, True))
 
 
-def test_a_request_is_cut_where_the_disk_or_the_writing_changes() -> None:
+def test_range_is_split_at_extent_boundaries() -> None:
     found = map_range(FILE, 2 * BLOCK_BYTES + 100, 2 * BLOCK_BYTES)
 
     assert found == (
@@ -48,7 +48,7 @@ def test_a_request_is_cut_where_the_disk_or_the_writing_changes() -> None:
     assert map_range(FILE, 0, 0) == ()
 
 
-def test_past_the_last_block_there_is_nothing() -> None:
+def test_range_outside_file_is_refused() -> None:
     with pytest.raises(BadRange, match="the file's blocks end"):
         map_range(FILE, 8 * BLOCK_BYTES, BLOCK_BYTES + 1)
     with pytest.raises(BadRange, match="invalid range"):

@@ -34,7 +34,7 @@ def filesystem(image: Image) -> Filesystem:
     return filesystem
 
 
-def test_names_keep_their_case_and_are_found_in_any(filesystem: Filesystem) -> None:
+def test_names_are_case_preserving_and_case_insensitive(filesystem: Filesystem) -> None:
     assert filesystem.stat("/vm1/DISK.VHD").name == "Disk.vhd"
     assert filesystem.exists("/vm1")
     assert not filesystem.exists("/note/below")
@@ -93,7 +93,7 @@ REFUSALS = [
 
 
 @pytest.mark.parametrize(("asked", "kind"), REFUSALS)
-def test_what_is_refused_changes_nothing(
+def test_refused_operation_changes_nothing(
     asked: object, kind: type[VolumeError], filesystem: Filesystem, image: Image
 ) -> None:
     before = shown(image, filesystem)
@@ -106,7 +106,7 @@ def test_what_is_refused_changes_nothing(
     assert not filesystem.commit()
 
 
-def test_an_open_file_is_deleted_only_if_asked_twice(filesystem: Filesystem) -> None:
+def test_deleting_open_file_requires_allow_open(filesystem: Filesystem) -> None:
     filesystem.open("/note", "n1")
 
     with pytest.raises(FileInUse, match="open on n1"):
@@ -132,7 +132,7 @@ def test_growing_continues_where_the_file_ends_if_that_is_free(filesystem: Files
     assert extent.blocks == 5
 
 
-def test_blocks_freed_are_given_to_nobody_before_the_journal_says_so(
+def test_freed_blocks_become_available_only_after_commit(
     filesystem: Filesystem, image: Image
 ) -> None:
     free = filesystem.free_bytes
@@ -144,7 +144,7 @@ def test_blocks_freed_are_given_to_nobody_before_the_journal_says_so(
     assert filesystem.free_bytes == free + 4 * BLOCK_BYTES
 
 
-def test_many_operations_are_one_record(filesystem: Filesystem) -> None:
+def test_batched_operations_commit_as_one_journal_record(filesystem: Filesystem) -> None:
     for number in range(20):
         filesystem.open("/note", f"n{number}")
 
@@ -169,12 +169,12 @@ def test_a_full_batch_asks_for_a_commit_and_loses_nothing(
     assert owned(image, 2).metadata.next_grant == before > 20
 
 
-def test_an_epoch_is_in_both_superblocks_one_behind_the_other(filesystem: Filesystem) -> None:
+def test_epoch_is_written_to_both_superblocks_in_separate_stages(filesystem: Filesystem) -> None:
     transaction = filesystem.committer.set_epoch(5)
 
     assert [len(stage) for stage in transaction.stages] == [1, 1]
     assert filesystem.committer.superblock.epoch == 5
 
 
-def test_a_volume_tells_how_much_of_it_is_free(filesystem: Filesystem) -> None:
+def test_free_bytes_is_size_minus_allocated_blocks(filesystem: Filesystem) -> None:
     assert filesystem.size_bytes == filesystem.free_bytes + 5 * BLOCK_BYTES

@@ -36,7 +36,7 @@ def test_an_older_epoch_of_a_vm_cannot_open_its_file_any_more(
             where.open("/disk", "n1", False, "vm1", 4)
 
 
-def test_the_epoch_is_remembered_after_other_vms_and_closings(
+def test_vm_epoch_persists_after_close_and_open_by_other_vm(
     filesystem: Filesystem, image: Image
 ) -> None:
     filesystem.close(filesystem.open("/disk", "n2", True, "vm1", 5).grant)
@@ -92,7 +92,7 @@ def test_deleted_blocks_stay_in_quarantine_until_every_holder_returned_or_was_fe
     assert filesystem.holders() == {}
 
 
-def test_cut_blocks_are_in_quarantine_too(filesystem: Filesystem, image: Image) -> None:
+def test_truncated_blocks_are_quarantined_until_close(filesystem: Filesystem, image: Image) -> None:
     grant = filesystem.open("/disk", "n1", True).grant
     free = filesystem.free_bytes
     filesystem.truncate("/disk", BLOCK_BYTES)
@@ -105,7 +105,7 @@ def test_cut_blocks_are_in_quarantine_too(filesystem: Filesystem, image: Image) 
     assert filesystem.free_bytes == free + SIZE - BLOCK_BYTES
 
 
-def test_preparing_zeroes_before_the_journal_calls_it_written(filesystem: Filesystem) -> None:
+def test_convert_zeroes_blocks_before_journaling_them_as_written(filesystem: Filesystem) -> None:
     opened = filesystem.open("/disk", "n1", True)
 
     (after,) = filesystem.convert(opened.grant, 5000, 10)
@@ -118,7 +118,7 @@ def test_preparing_zeroes_before_the_journal_calls_it_written(filesystem: Filesy
     assert not filesystem.commit()
 
 
-def test_what_a_holder_says_it_wrote_is_written_and_no_block_more(filesystem: Filesystem) -> None:
+def test_mark_written_covers_exactly_the_aligned_range(filesystem: Filesystem) -> None:
     opened = filesystem.open("/disk", "n1", True)
     start = opened.extents[0].start
 
@@ -141,12 +141,12 @@ def test_ranges_past_the_end_are_refused(filesystem: Filesystem) -> None:
             filesystem.convert(grant, offset, length)
 
 
-def test_a_reader_cannot_prepare_writes(filesystem: Filesystem) -> None:
+def test_read_only_grant_cannot_convert_extents(filesystem: Filesystem) -> None:
     with pytest.raises(FileInUse, match="read-only"):
         filesystem.convert(filesystem.open("/disk", "n1").grant, 0, 1)
 
 
-def test_a_grant_that_is_gone_says_open_again(filesystem: Filesystem) -> None:
+def test_revoked_grant_error_says_to_reopen(filesystem: Filesystem) -> None:
     grant = filesystem.open("/disk", "n1", True).grant
     filesystem.fence("n1")
 
@@ -163,7 +163,7 @@ def test_a_file_deleted_while_open_can_only_be_closed(filesystem: Filesystem) ->
     filesystem.close(grant)
 
 
-def test_an_epoch_never_falls_whatever_a_journal_says() -> None:
+def test_journal_record_with_lower_epoch_does_not_lower_vm_epoch() -> None:
     filesystem = owned(formatted(), 1)
     filesystem.create("/a", BLOCK_BYTES)
     opened = filesystem.open("/a", "n1", vm="vm1", epoch=5)

@@ -42,7 +42,7 @@ class Volume(RuleBasedStateMachine):
         carry_out(self.image, self.filesystem.commit())
 
     def path(self, folder: str, name: str) -> tuple[str, str]:
-        """As it is asked and as the dict has it."""
+        """Return the path as requested and its case-folded model key."""
         return f"{folder}/{name}", f"{folder}/{name}".upper()
 
     def is_open(self, key: str) -> bool:

@@ -34,13 +34,13 @@ def kinds(image: Image) -> set[str]:
 
 
 def kept(image: Image, filesystem: Filesystem) -> None:
-    """What was done to the metadata behind its back, as both checkpoints."""
+    """Write the directly modified metadata to both checkpoint slots."""
     for _ in SMALL.slots:
         write = filesystem.committer.checkpoint()
         put(image, write)
 
 
-def test_a_sound_volume_has_no_findings(image: Image) -> None:
+def test_consistent_volume_has_no_findings(image: Image) -> None:
     report = check(*parts(image))
 
     assert report.is_clean
@@ -86,7 +86,7 @@ def badly_named(filesystem: Filesystem) -> None:
         (badly_named, "bad-name"),
     ],
 )
-def test_what_contradicts_itself_is_found_and_mounted_read_only(
+def test_inconsistent_metadata_is_found_and_mounts_read_only(
     hurt: object, kind: str, image: Image
 ) -> None:
     filesystem = owned(image, 2)
@@ -115,7 +115,7 @@ def test_a_leak_is_found_and_mended_by_the_next_mount(image: Image) -> None:
     assert check_mounted(filesystem).is_clean
 
 
-def test_blocks_that_nobody_counts_are_found_while_mounted(image: Image) -> None:
+def test_leaked_blocks_are_found_while_mounted(image: Image) -> None:
     filesystem = owned(image, 2)
     filesystem.committer.free.allocate(filesystem.committer.free.choose(1))
 
@@ -132,7 +132,7 @@ def test_a_grant_to_a_folder_is_found(image: Image) -> None:
 
 
 @pytest.mark.parametrize("block", [0, 15, *SMALL.journals, *SMALL.slots])
-def test_every_broken_copy_is_a_finding_that_harms_nobody(block: int, image: Image) -> None:
+def test_one_corrupt_redundant_copy_is_a_harmless_finding(block: int, image: Image) -> None:
     image[block * BLOCK_BYTES + 50] ^= 1
 
     (finding,) = check(*parts(image)).findings
@@ -152,7 +152,7 @@ def test_a_disk_that_cannot_be_mounted_is_a_finding(image: Image) -> None:
 @pytest.mark.parametrize(
     "shape", [{"journal_blocks": 0}, {"slot_blocks": 0}, {"journal_blocks": 1 << 31}]
 )
-def test_a_superblock_that_divides_the_disk_as_nobody_does_is_not_believed(
+def test_superblock_with_invalid_layout_is_not_mountable(
     shape: dict[str, int], image: Image
 ) -> None:
     head, area, blocks = parts(image)

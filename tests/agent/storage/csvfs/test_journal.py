@@ -8,7 +8,7 @@ UUID = SMALL.uuid
 FRAME = Frame(5, 2, 77, 3, b"payload")
 
 
-def test_a_frame_is_read_as_it_was_written_and_any_broken_byte_is_found() -> None:
+def test_frame_round_trips_and_any_corrupted_byte_is_detected() -> None:
     content = encode_frame(RECORD, UUID, FRAME)
 
     found = decode_frame(RECORD, UUID, content, 0, wraps=True)
@@ -21,7 +21,7 @@ def test_a_frame_is_read_as_it_was_written_and_any_broken_byte_is_found() -> Non
         assert decode_frame(RECORD, UUID, bytes(broken), 0, wraps=True) is None
 
 
-def test_a_frame_of_another_volume_or_cut_short_is_none() -> None:
+def test_frame_of_other_volume_or_truncated_frame_is_rejected() -> None:
     content = encode_frame(RECORD, UUID, FRAME)
 
     assert decode_frame(RECORD, b"x" * 16, content, 0, wraps=True) is None
@@ -29,7 +29,7 @@ def test_a_frame_of_another_volume_or_cut_short_is_none() -> None:
     assert decode_frame(RECORD, UUID, content[:55], 0, wraps=False) is None
 
 
-def test_a_record_goes_round_the_end_of_the_ring() -> None:
+def test_record_wraps_around_end_of_ring() -> None:
     journal = Journal(SMALL, 0, 0, position=7)
 
     writes = journal.record(b"z" * 5000, 1)
@@ -43,7 +43,7 @@ def test_a_record_goes_round_the_end_of_the_ring() -> None:
     assert journal.position == 1
 
 
-def test_two_checkpoints_never_have_more_than_the_ring_behind_them() -> None:
+def test_records_since_older_checkpoint_always_fit_in_ring() -> None:
     journal, behind = Journal(SMALL, 0, 0, 0), 0
     for number in range(200):
         journal.record(b"x" * (number * 977 % journal.payload_bytes_max), 1)

@@ -25,7 +25,7 @@ LIFE = [
 REST = [journal_records.Fenced("n1"), journal_records.LeaksRepaired()]
 
 
-def test_every_kind_of_change_is_read_as_it_was_written() -> None:
+def test_every_change_type_round_trips() -> None:
     assert {type(change) for change in LIFE + REST} == set(KINDS)
 
     assert decode(b"".join(map(encode, LIFE + REST))) == LIFE + REST
@@ -35,12 +35,12 @@ def test_every_kind_of_change_is_read_as_it_was_written() -> None:
     "values",
     [[], [99], [0, 1], [0, -1, 1, "x"], [0, 1, 1, 7], [1, 1, 1, "x", 0, [1]], {}, ["x"], [8, True]],
 )
-def test_what_is_no_change_is_damage(values: object) -> None:
+def test_malformed_change_raises_damaged(values: object) -> None:
     with pytest.raises(Damaged):
         decode(msgpack.packb(values))
 
 
-def test_a_checkpoint_holds_everything_and_is_never_larger_than_was_counted() -> None:
+def test_checkpoint_round_trips_and_stays_within_estimated_size() -> None:
     metadata = Metadata()
     for change in LIFE:
         metadata.apply(change)
@@ -58,7 +58,7 @@ def test_a_checkpoint_holds_everything_and_is_never_larger_than_was_counted() ->
 
 
 @pytest.mark.parametrize("content", [b"", b"\xc1", msgpack.packb([1, 2, 3]), msgpack.packb(5)])
-def test_what_is_no_checkpoint_is_damage(content: bytes) -> None:
+def test_malformed_checkpoint_raises_damaged(content: bytes) -> None:
     with pytest.raises(Damaged):
         checkpoint.decode(content)
 
@@ -77,7 +77,7 @@ def test_what_is_no_checkpoint_is_damage(content: bytes) -> None:
         journal_records.Moved(3, 77, "x", 0),
     ],
 )
-def test_a_record_that_does_not_fit_what_is_there_is_damage(wrong: journal_records.Change) -> None:
+def test_record_inconsistent_with_metadata_raises_damaged(wrong: journal_records.Change) -> None:
     metadata = Metadata()
     for change in LIFE:
         metadata.apply(change)

@@ -25,7 +25,7 @@ def test_a_disk_that_is_too_small_is_refused_with_the_minimum() -> None:
         format_volume(EMPTY, DISK_BLOCKS_MIN - 1, UUID, "Volume1", 3)
 
 
-def test_foreign_content_is_never_overwritten_unasked() -> None:
+def test_format_overwrites_foreign_content_only_with_force() -> None:
     foreign = b"\0" * 5000 + b"x" + EMPTY[5001:]
 
     with pytest.raises(ForeignContent, match="with force"):
@@ -33,7 +33,7 @@ def test_foreign_content_is_never_overwritten_unasked() -> None:
     assert format_volume(foreign, DISK_BLOCKS_MIN, UUID, "Volume1", 3, force=True)
 
 
-def test_a_volume_is_never_formatted_unasked_and_never_taken_from_a_newer_owner() -> None:
+def test_reformat_needs_force_and_is_refused_at_stale_epoch() -> None:
     image = formatted()
     owned(image, 7)
     head, _, _ = parts(image)
@@ -44,7 +44,7 @@ def test_a_volume_is_never_formatted_unasked_and_never_taken_from_a_newer_owner(
         format_volume(head, DISK_BLOCKS_MIN, UUID, "Volume2", 6, force=True)
 
 
-def test_records_of_the_volume_before_are_not_taken_for_ours() -> None:
+def test_journal_records_of_previous_volume_are_ignored() -> None:
     image = bytearray(DISK_BLOCKS_MIN * BLOCK_BYTES)
     carry_out(image, format_volume(EMPTY, DISK_BLOCKS_MIN, UUID, "Old", 1))
     filesystem = owned(image, 1)

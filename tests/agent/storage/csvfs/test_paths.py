@@ -4,7 +4,7 @@ from agent.storage.csvfs.paths import DEPTH_MAX, fold_case, split_path
 from agent.storage.errors import BadName
 
 
-def test_a_path_is_its_names() -> None:
+def test_path_is_split_into_components() -> None:
     assert split_path("/") == ()
     assert split_path("/VM 1/dïsk.vhd") == ("VM 1", "dïsk.vhd")
     assert split_path("/" + "é" * 127) == ("é" * 127,)
@@ -28,11 +28,11 @@ def test_a_path_is_its_names() -> None:
         "/x" * (DEPTH_MAX + 1),
     ],
 )
-def test_what_is_no_path_on_a_volume_is_refused(path: str) -> None:
+def test_invalid_path_is_refused(path: str) -> None:
     with pytest.raises(BadName):
         split_path(path)
 
 
-def test_case_is_one_letter_for_one() -> None:
+def test_case_folding_maps_characters_one_to_one() -> None:
     assert fold_case("Ärger.VHD") == fold_case("äRGER.vhd")
     assert fold_case("ß") != fold_case("ss")

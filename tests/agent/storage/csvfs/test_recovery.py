@@ -1,4 +1,4 @@
-"""A broken byte costs nothing, two broken copies are said aloud, and no bytes crash a mount."""
+"""Mount recovery: one damaged copy is repaired, two are reported, and no damage crashes it."""
 
 import random
 
@@ -33,7 +33,7 @@ RECORD = b"HVJR"
 
 
 def lived_in() -> Image:
-    """A volume with a few checkpoints behind it and records since."""
+    """Return a volume with several checkpoints and later journal records."""
     image = formatted()
     filesystem = owned(image, 3)
     for number in range(9):
@@ -58,7 +58,7 @@ def used_bytes(image: Image) -> list[int]:
 
 
 @pytest.mark.slow
-def test_any_one_broken_byte_is_mended_from_the_other_copy() -> None:
+def test_any_single_corrupted_byte_is_recovered_from_other_copy() -> None:
     image = lived_in()
     expected = shown(image, mounted(image, 4).filesystem)
     chance = random.Random(1)
@@ -74,7 +74,7 @@ def test_any_one_broken_byte_is_mended_from_the_other_copy() -> None:
         image[place] = kept
 
 
-def test_what_was_mended_is_whole_again_after_the_mount() -> None:
+def test_mount_persists_its_repairs() -> None:
     image = lived_in()
     image[SMALL.slots[0] * BLOCK_BYTES + 60] ^= 1
     image[0] ^= 1
@@ -115,7 +115,7 @@ def test_a_record_with_one_broken_copy_has_two_again_after_the_mount() -> None:
     assert shown(image, mounted(image, 5).filesystem) == expected
 
 
-def test_a_record_lost_in_the_middle_makes_the_volume_read_only_with_a_sentence() -> None:
+def test_gap_in_journal_mounts_read_only_with_reason() -> None:
     image = formatted()
     filesystem = owned(image, 3)
     filesystem.create("/a")
@@ -211,7 +211,7 @@ def test_an_epoch_counts_as_soon_as_one_superblock_has_it() -> None:
         mounted(image, 6)
 
 
-def test_a_journal_of_a_newer_owner_is_refused_though_the_superblocks_are_old() -> None:
+def test_newer_epoch_in_journal_refuses_mount_despite_old_superblocks() -> None:
     image = lived_in()
     old = image[: HEAD_BLOCKS * BLOCK_BYTES]
     filesystem = owned(image, 8)
@@ -249,7 +249,7 @@ def test_metadata_that_was_read_short_is_refused() -> None:
 
 
 @pytest.mark.parametrize("block", [*SUPERBLOCK_LOCATIONS, *SMALL.slots])
-def test_a_crash_while_a_broken_copy_is_mended_leaves_the_other_one(block: int) -> None:
+def test_crash_during_repair_preserves_intact_copy(block: int) -> None:
     image = lived_in()
     expected = shown(image, mounted(image, 4).filesystem)
     image[block * BLOCK_BYTES + 50] ^= 1
@@ -260,8 +260,8 @@ def test_a_crash_while_a_broken_copy_is_mended_leaves_the_other_one(block: int) 
 
 
 @pytest.mark.parametrize("slot", [0, 1])
-def test_the_ring_reaches_back_far_enough_after_every_mount(slot: int) -> None:
-    """Each life ends before its checkpoint, and every mount must do without one slot."""
+def test_either_checkpoint_suffices_after_every_mount(slot: int) -> None:
+    """Each owner crashes before its checkpoint; each mount must survive losing a slot."""
     image = formatted()
     for epoch in range(1, 30):
         found = mounted(image, epoch)
@@ -279,10 +279,8 @@ def test_the_ring_reaches_back_far_enough_after_every_mount(slot: int) -> None:
 
 
 @pytest.mark.parametrize("slot", [0, 1])
-def test_the_same_checkpoint_may_break_in_every_life(slot: int) -> None:
-    """The one that is left grows no older than the ring, though the other is the newest each time
-    and breaks before it is its turn.
-    """
+def test_same_checkpoint_slot_may_be_corrupted_before_every_mount(slot: int) -> None:
+    """The journal must keep covering the intact slot although it is always the older."""
     image = formatted()
     expected = shown(image, mounted(image, 1).filesystem)
     a_quarter = SMALL.journal_blocks // 4

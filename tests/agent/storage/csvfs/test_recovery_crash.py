@@ -1,4 +1,4 @@
-"""The owner may die at every byte that it writes: what was answered is there, and nothing half."""
+"""Crash consistency at every written byte: transactions are durable and atomic."""
 
 from collections.abc import Callable, Iterator
 
@@ -24,7 +24,7 @@ Step = Callable[[Filesystem, Image], None]
 
 
 def write_direct(filesystem: Filesystem, image: Image, grant: int, letter: bytes) -> None:
-    """A client fills the first two blocks and says so afterwards."""
+    """Write the first two blocks directly, as a client would, then mark them written."""
     for extent in filesystem.file_info(grant).extents[:1]:
         start = extent.start * BLOCK_BYTES
         image[start : start + 2 * BLOCK_BYTES] = letter * (2 * BLOCK_BYTES)
@@ -82,7 +82,7 @@ def view(image: Image, epoch: int = 9) -> object:
 
 
 @pytest.mark.slow
-def test_a_crash_at_every_byte_leaves_the_state_before_or_after_and_nothing_half() -> None:
+def test_crash_at_any_byte_leaves_old_or_new_state() -> None:
     tried = 0
     for before, after, transaction in told():
         allowed = [view(before), view(after)]
@@ -102,7 +102,7 @@ def test_lost_sectors_in_any_mixture_leave_the_state_before_or_after() -> None:
 
 
 @pytest.mark.slow
-def test_a_crash_during_a_mount_loses_nothing_either() -> None:
+def test_crash_during_mount_loses_nothing() -> None:
     for before, after, transaction in list(told())[1::4]:
         for image in list(cuts(before, transaction, every=401)):
             expected = view(image)
@@ -113,7 +113,7 @@ def test_a_crash_during_a_mount_loses_nothing_either() -> None:
         assert view(before) == view(after)
 
 
-def test_a_volume_goes_on_after_a_crash_as_if_the_lost_record_had_never_been() -> None:
+def test_volume_is_writable_and_consistent_after_crash_recovery() -> None:
     for before, _, transaction in told():
         for image in list(cuts(before, transaction, every=311)):
             filesystem = owned(image, 5)
@@ -128,7 +128,7 @@ def test_a_volume_goes_on_after_a_crash_as_if_the_lost_record_had_never_been() -
             assert shown(image, again.filesystem) == shown(image, filesystem)
 
 
-def test_a_long_life_goes_round_the_ring_and_every_state_is_found_again() -> None:
+def test_state_is_recovered_after_journal_wraps_repeatedly() -> None:
     image = formatted()
     filesystem = owned(image, 1)
     for number in range(120):
@@ -166,7 +166,7 @@ def test_a_full_volume_refuses_and_changes_nothing() -> None:
     assert filesystem.free_bytes == filesystem.size_bytes
 
 
-def test_full_metadata_refuses_new_files_and_still_lets_old_ones_go() -> None:
+def test_full_metadata_area_refuses_create_but_allows_delete() -> None:
     image = formatted()
     filesystem = owned(image, 1)
     made = []
@@ -192,8 +192,8 @@ def broken(transaction: Transaction) -> Transaction:
     return Transaction((tuple(step for stage in transaction.stages for step in stage),))
 
 
-def test_a_missing_barrier_before_the_record_would_be_found() -> None:
-    """Zeros that a record speaks of and that a crash lost."""
+def test_crash_model_detects_missing_write_barrier() -> None:
+    """Without the barrier, a crash can keep the record but lose the zeroing."""
     image = formatted()
     filesystem = owned(image, 1)
     start = filesystem.create("/old", 3 * BLOCK_BYTES) and filesystem.open("/old", "n", True)
@@ -215,8 +215,8 @@ def test_a_missing_barrier_before_the_record_would_be_found() -> None:
     assert leaks(broken(transaction))
 
 
-def test_a_single_mirror_would_be_found() -> None:
-    """With one copy of each record, a broken byte takes an answered operation with it."""
+def test_record_is_lost_only_when_both_mirrors_are_corrupted() -> None:
+    """With a single copy, one corrupted byte would lose an acknowledged operation."""
     *_, (_, after, transaction) = told(STORY[:1])
     records = [
         step

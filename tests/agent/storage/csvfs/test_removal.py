@@ -11,7 +11,7 @@ from tests.agent.storage.csvfs.ground import Image, carry_out, formatted, owned
 VM = VmName("sql01")
 
 
-def test_a_folder_goes_with_all_that_is_in_it_and_nothing_beside_it() -> None:
+def test_remove_folder_is_recursive_and_leaves_siblings() -> None:
     filesystem = owned(formatted(), 1)
     for folder in ("/sql01", "/sql01/old", "/sql010"):
         filesystem.make_folder(folder)
@@ -24,7 +24,7 @@ def test_a_folder_goes_with_all_that_is_in_it_and_nothing_beside_it() -> None:
     assert filesystem.exists("/sql010/data.vhd")
 
 
-def test_what_is_open_goes_as_well_and_its_blocks_wait_for_the_grant() -> None:
+def test_open_file_is_removed_and_its_blocks_stay_quarantined() -> None:
     filesystem = owned(formatted(), 1)
     filesystem.make_folder("/sql01")
     filesystem.create("/sql01/data.vhd", 4096)
@@ -37,7 +37,7 @@ def test_what_is_open_goes_as_well_and_its_blocks_wait_for_the_grant() -> None:
     filesystem.close(grant)
 
 
-def test_what_a_newer_vm_of_the_name_has_opened_stays() -> None:
+def test_folder_opened_at_newer_epoch_is_kept() -> None:
     filesystem = owned(formatted(), 1)
     filesystem.make_folder("/sql01")
     filesystem.create("/sql01/data.vhd", 4096)
@@ -47,14 +47,14 @@ def test_what_a_newer_vm_of_the_name_has_opened_stays() -> None:
     assert filesystem.exists("/sql01/data.vhd")
 
 
-def test_a_file_of_the_name_is_no_folder_of_the_vm() -> None:
+def test_remove_folder_ignores_file_of_same_name() -> None:
     filesystem = owned(formatted(), 1)
     filesystem.create("/sql01", 4096)
     remove_folder(filesystem, "/sql01", VM, Epoch(1))
     assert filesystem.exists("/sql01")
 
 
-def test_what_one_record_has_no_room_for_goes_with_the_next() -> None:
+def test_removal_continues_after_full_batch_is_committed() -> None:
     image: Image = formatted()
     filesystem = owned(image, 1)
     filesystem.make_folder("/sql01")
@@ -75,7 +75,7 @@ def test_what_one_record_has_no_room_for_goes_with_the_next() -> None:
 
 
 def fill_the_record(filesystem: Filesystem, length: int) -> None:
-    """With names of this length, until nothing as long has room."""
+    """Rename a file to names of `length` characters until the batch is full."""
     (name,) = (entry.name for entry in filesystem.list("/") if not entry.is_folder)
     for letter in itertools.cycle("ab"):
         filesystem.rename(f"/{name}", f"/{letter * length}")

@@ -4,7 +4,7 @@ from agent.storage.csvfs.removal import remove_folder
 from tests.agent.storage.csvfs.test_removal import formatted, owned
 
 
-def test_a_folder_that_a_newer_namesake_has_opened_is_kept():
+def test_folder_opened_at_newer_epoch_under_other_case_is_kept():
     filesystem = owned(formatted(), 1)
     filesystem.make_folder("/SQL01")
     filesystem.create("/SQL01/data.vhd", 4096)

@@ -1,4 +1,4 @@
-"""Targets for the tests of disks, a way to them that can be cut, and how to ask a disk."""
+"""iSCSI targets for disk tests, a relay that can be cut, and read helpers."""
 
 import asyncio
 import json
@@ -28,7 +28,7 @@ PORTALS = 2
 
 @dataclass(slots=True)
 class Target:
-    """A running target, and how to hurt it."""
+    """The portal ports of a running target."""
 
     ports: tuple[int, ...]
 
@@ -68,7 +68,7 @@ def own(folder: Path, chap: bool, digests: bool) -> Iterator[Target]:
 
 
 class Relay:
-    """A way to a portal that can be cut and mended."""
+    """A TCP relay to a portal that can be cut and restored."""
 
     def __init__(self) -> None:
         self._writers: set[asyncio.StreamWriter] = set()

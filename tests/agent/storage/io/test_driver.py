@@ -1,4 +1,4 @@
-"""Nodes that share a volume, on one loop: direct, redirected, queued, and what is never lost."""
+"""Nodes sharing a volume on one event loop: direct, redirected and queued I/O."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -39,7 +39,7 @@ async def settled(node: Node, access: VolumeAccess) -> None:
     await node.until(lambda: node.access is access)
 
 
-async def test_what_one_node_writes_straight_another_reads_straight(ground: Ground) -> None:
+async def test_direct_write_on_one_node_is_read_directly_on_another(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     on_b = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -56,7 +56,7 @@ async def test_what_one_node_writes_straight_another_reads_straight(ground: Grou
     await on_a.close()
 
 
-async def test_a_vm_that_ran_elsewhere_under_a_newer_epoch_opens_nothing(ground: Ground) -> None:
+async def test_open_with_stale_vm_epoch_is_refused(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(3))
@@ -67,7 +67,7 @@ async def test_a_vm_that_ran_elsewhere_under_a_newer_epoch_opens_nothing(ground:
     await disk.close()
 
 
-async def test_a_node_that_loses_its_path_goes_on_through_the_owner_and_comes_back(
+async def test_path_loss_redirects_io_and_heal_restores_direct_io(
     ground: Ground,
 ) -> None:
     b = ground.nodes["b"]
@@ -94,7 +94,7 @@ async def test_a_node_that_loses_its_path_goes_on_through_the_owner_and_comes_ba
     await disk.close()
 
 
-async def test_the_owner_moves_and_writers_see_a_delay(ground: Ground) -> None:
+async def test_writes_survive_planned_owner_moves(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -114,7 +114,7 @@ async def test_the_owner_moves_and_writers_see_a_delay(ground: Ground) -> None:
     await disk.close()
 
 
-async def test_after_the_owners_death_writes_wait_for_the_next_one(ground: Ground) -> None:
+async def test_writes_are_queued_after_owner_death_until_takeover(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -136,7 +136,7 @@ async def test_after_the_owners_death_writes_wait_for_the_next_one(ground: Groun
     await disk.close()
 
 
-async def test_a_redirected_writer_outlives_its_owner(tmp_path: Path) -> None:
+async def test_redirected_io_survives_owner_failover(tmp_path: Path) -> None:
     async with Ground(tmp_path, "abc") as ground:
         a, b, c = (ground.nodes[name] for name in "abc")
         await ground.format(a)
@@ -157,7 +157,7 @@ async def test_a_redirected_writer_outlives_its_owner(tmp_path: Path) -> None:
         await disk.close()
 
 
-async def test_who_was_fenced_writes_nothing_more_and_says_that_the_disk_is_lost(
+async def test_fenced_node_cannot_write_and_reports_disk_lost(
     ground: Ground,
 ) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
@@ -188,7 +188,7 @@ async def ground_use_again(ground: Ground, node: Node) -> None:
     assert node.lun.registrations == before, "what was lost is never registered again"
 
 
-async def test_a_redirected_life_that_was_fenced_is_not_served_either(ground: Ground) -> None:
+async def test_fenced_node_cannot_write_through_redirection(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -209,7 +209,7 @@ async def test_a_redirected_life_that_was_fenced_is_not_served_either(ground: Gr
     await on_a.close()
 
 
-async def test_an_owner_without_a_lease_serves_nobody(ground: Ground) -> None:
+async def test_redirected_io_is_queued_while_owner_has_no_lease(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -267,7 +267,7 @@ async def test_an_owner_that_loses_its_path_gives_the_volume_up_at_once(ground: 
     await disk.close()
 
 
-async def test_another_network_carries_the_volume_when_one_fails(ground: Ground) -> None:
+async def test_redirected_io_fails_over_to_another_network(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -288,10 +288,10 @@ async def test_another_network_carries_the_volume_when_one_fails(ground: Ground)
     await disk.close()
 
 
-async def test_what_was_written_through_the_owner_is_read_straight_afterwards(
+async def test_redirected_write_is_visible_to_later_direct_read(
     ground: Ground,
 ) -> None:
-    """The owner turned what was never written into what was, and nobody has told the node so."""
+    """The owner converted unwritten extents without notifying the node."""
     b = ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -307,7 +307,7 @@ async def test_what_was_written_through_the_owner_is_read_straight_afterwards(
     await disk.close()
 
 
-async def test_who_opens_a_disk_anew_finds_no_redirected_write_of_the_former_epoch_behind_it(
+async def test_open_at_new_epoch_waits_for_redirected_writes_of_old_epoch(
     ground: Ground,
 ) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
@@ -347,10 +347,10 @@ def ground_service(node: Node) -> VolumeService:
     return ownership.service
 
 
-async def test_a_mount_that_is_cut_short_leaves_nothing_that_could_write_later(
+async def test_interrupted_mount_writes_nothing_after_path_returns(
     ground: Ground,
 ) -> None:
-    """Else it would go on under its old epoch when the path is back and another node owns."""
+    """Otherwise it would write at its old epoch after another node took ownership."""
     a, b = ground.nodes["a"], ground.nodes["b"]
     a.tell(messages.ReleaseDisk(CLUSTER, TERM, a.me, DISK, Epoch(1)))
     await a.heard(messages.DiskReleased, 1)
@@ -377,8 +377,8 @@ async def test_a_mount_that_is_cut_short_leaves_nothing_that_could_write_later(
     assert len(ground.there.accepted) == accepted
 
 
-async def test_an_owner_whose_key_was_taken_says_that_the_disk_is_lost(ground: Ground) -> None:
-    """Not only that it gave the volume up: its guests have to go on elsewhere."""
+async def test_preempted_owner_reports_disk_lost(ground: Ground) -> None:
+    """Releasing the volume is not enough: its guests must fail over."""
     a = ground.nodes["a"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -395,7 +395,7 @@ async def test_an_owner_whose_key_was_taken_says_that_the_disk_is_lost(ground: G
 # ---- Taking over a disk from another node
 
 
-async def test_who_takes_a_disk_tells_first_what_another_node_made_of_it(tmp_path: Path) -> None:
+async def test_new_owner_reports_current_disk_content_before_ownership(tmp_path: Path) -> None:
     async with Ground(tmp_path) as ground:
         a, b = ground.nodes["a"], ground.nodes["b"]
         await ground.format(a)

@@ -1,4 +1,4 @@
-"""A disk that is one VM's own, from node to node: what S10 does with it, and what an abort does."""
+"""A VM's private disk moving between nodes, at step S10 and after an abort."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -18,7 +18,7 @@ SIZE = 1024 * 1024
 
 
 class Private(Ground):
-    """Only the owner is told where the volume is served; the others that it is nowhere."""
+    """Only the owner learns the volume's location; the others are told it has no owner."""
 
     async def _own(self, owner: Node) -> None:
         owner.said = [said for said in owner.said if not isinstance(said, messages.DiskOwned)]
@@ -103,7 +103,7 @@ async def test_the_target_waits_for_the_disk_and_reads_what_the_source_wrote(
     assert a.access is VolumeAccess.QUEUED
 
 
-async def test_after_an_abort_the_source_goes_on_under_the_next_epoch_when_the_disk_is_back(
+async def test_source_reopens_at_next_epoch_when_disk_returns_after_abort(
     ground: Private,
 ) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
@@ -125,7 +125,7 @@ async def test_after_an_abort_the_source_goes_on_under_the_next_epoch_when_the_d
     assert await read(disk) == b"b" * 4096
 
 
-async def test_the_grants_of_who_had_it_before_are_worth_nothing(ground: Private) -> None:
+async def test_grants_of_previous_owners_are_revoked(ground: Private) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     for epoch in range(1, 6):
         node, other = (a, b) if epoch % 2 else (b, a)
@@ -138,5 +138,5 @@ async def test_the_grants_of_who_had_it_before_are_worth_nothing(ground: Private
     assert list(holders(last, ground)) == [last.me]
 
 
-async def test_no_folder_shows_it(ground: Private, tmp_path: Path) -> None:
+async def test_private_disk_has_no_cluster_storage_folder(ground: Private, tmp_path: Path) -> None:
     assert not labels_in(tmp_path)

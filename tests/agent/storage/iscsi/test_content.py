@@ -16,7 +16,7 @@ def volume() -> bytearray:
     return bytearray(formatted()[:HEAD_BYTES])
 
 
-def test_a_volume_of_ours_is_known_by_either_superblock() -> None:
+def test_volume_is_recognised_by_either_superblock() -> None:
     for place in SUPERBLOCK_LOCATIONS:
         head = volume()
         head[place * BLOCK_BYTES : (place + 1) * BLOCK_BYTES] = NO_TAIL
@@ -25,7 +25,7 @@ def test_a_volume_of_ours_is_known_by_either_superblock() -> None:
         assert found.label == "Volume1"
 
 
-def test_a_volume_without_a_whole_superblock_or_without_its_end_is_damaged() -> None:
+def test_volume_with_two_bad_superblocks_or_truncated_disk_is_damaged() -> None:
     head = volume()
     for place in SUPERBLOCK_LOCATIONS:
         head[place * BLOCK_BYTES + 100] ^= 1
@@ -43,7 +43,7 @@ def test_only_a_disk_that_is_empty_at_both_ends_is_blank() -> None:
     assert classify_content(NOTHING, backup, BLOCKS).kind is DiskContent.FOREIGN
 
 
-def test_a_witness_is_neither_blank_nor_a_strangers() -> None:
+def test_witness_disk_is_classified_as_witness() -> None:
     head = encode_slot(0, b"a record").ljust(HEAD_BYTES, b"\0")
     assert classify_content(head, NO_TAIL, BLOCKS).kind is DiskContent.WITNESS
 
@@ -58,7 +58,7 @@ def test_a_witness_is_neither_blank_nor_a_strangers() -> None:
         (512, HEAD_BLOCKS, "too small"),
     ],
 )
-def test_a_disk_that_can_carry_no_volume_is_told_why(
+def test_unsupported_geometry_is_reported_with_reason(
     block_bytes: int, blocks: int, why: str
 ) -> None:
     found = check_geometry(block_bytes, blocks)

@@ -1,4 +1,4 @@
-"""The session machine against a target that says what it likes, and one that keeps the rules."""
+"""The iSCSI initiator session against conforming and misbehaving targets."""
 
 from collections.abc import Callable
 
@@ -48,7 +48,7 @@ ANSWERS = [
 
 
 def answer(step: int, **more: object) -> LoginResponse:
-    """What a target says to the first and to the second request of a login."""
+    """Return the target's response to the first or second login request."""
     data = write_text([("TargetPortalGroupTag", "1")]) if step == 0 else write_text(ANSWERS)
     nsg = 1 if step == 0 else 3
     words: dict[str, object] = {"csg": step, "nsg": nsg, "transit": True, "data": data} | more
@@ -77,7 +77,7 @@ def writing(session: Session, data: bytes) -> Task:
     return task
 
 
-def test_a_login_ends_with_what_both_agreed() -> None:
+def test_login_applies_negotiated_parameters() -> None:
     session = logged_in()
 
     assert session.portal_group == 1
@@ -85,7 +85,7 @@ def test_a_login_ends_with_what_both_agreed() -> None:
     assert not session.outgoing
 
 
-def test_a_clear_no_is_told_apart_from_a_broken_session() -> None:
+def test_login_rejection_is_marked_as_refused() -> None:
     session = Session(IDENTITY, PATIENCE)
     session.start(0.0)
 
@@ -96,7 +96,7 @@ def test_a_clear_no_is_told_apart_from_a_broken_session() -> None:
     assert "no target has this name" in session.end_reason
 
 
-def test_a_login_that_is_not_answered_ends() -> None:
+def test_login_times_out_without_response() -> None:
     session = Session(IDENTITY, PATIENCE)
     session.start(0.0)
 
@@ -105,7 +105,7 @@ def test_a_login_that_is_not_answered_ends() -> None:
     assert "login" in session.end_reason
 
 
-def test_data_lie_in_the_readers_buffer_and_the_last_ends_the_command() -> None:
+def test_data_in_fills_read_buffer_and_final_pdu_completes_task() -> None:
     session = logged_in()
     task = reading(session)
     first = DataIn(task.tag, 0, 0, 2, 5, False, data=b"a" * 3072)
@@ -122,7 +122,7 @@ def test_data_lie_in_the_readers_buffer_and_the_last_ends_the_command() -> None:
     assert task.status == 0
 
 
-def test_a_write_goes_with_what_is_allowed_at_once_and_then_as_it_is_asked_for() -> None:
+def test_write_sends_immediate_then_unsolicited_then_solicited_data() -> None:
     session = logged_in()
     data = bytes(range(256)) * 160  # 40960 bytes: 8192 immediate, to 16384 unasked, the rest asked
     task = writing(session, data)
@@ -142,7 +142,7 @@ def test_a_write_goes_with_what_is_allowed_at_once_and_then_as_it_is_asked_for()
     assert session.finished == [task]
 
 
-def test_commands_wait_until_the_target_has_room() -> None:
+def test_commands_wait_for_command_window() -> None:
     session = logged_in()
 
     tasks = [reading(session) for _ in range(6)]  # the window is 1 to 4
@@ -154,7 +154,7 @@ def test_commands_wait_until_the_target_has_room() -> None:
     assert len(session.unanswered) == 5
 
 
-def test_a_silent_target_is_asked_and_then_taken_for_dead() -> None:
+def test_idle_target_is_pinged_and_session_ends_on_ping_timeout() -> None:
     session = logged_in()
 
     session.tick(2.5)
@@ -189,7 +189,7 @@ def test_a_ping_of_the_target_is_answered_with_its_data() -> None:
     assert (pong.transfer_tag, pong.task_tag, pong.data) == (77, NO_TAG, b"ping")
 
 
-def test_a_command_that_hangs_ends_the_session_however_lively_the_target_is() -> None:
+def test_command_timeout_ends_session_despite_other_traffic() -> None:
     session = logged_in()
     task = reading(session)
     session.on_pdu(NopIn(NO_TAG, NO_TAG, 2, 1, 4), 60.5)
@@ -211,7 +211,7 @@ def test_a_logout_that_is_answered_ends_the_session() -> None:
     assert session.end_reason == "logged out"
 
 
-def test_the_answer_to_task_management_finds_who_asked() -> None:
+def test_task_management_response_is_matched_to_waiter() -> None:
     session = logged_in()
     task = reading(session)
     session.outgoing.clear()
@@ -241,7 +241,7 @@ RULE_BREAKERS: dict[str, Callable[[int], Pdu]] = {
 
 
 @pytest.mark.parametrize("name", RULE_BREAKERS)
-def test_a_target_that_breaks_a_rule_loses_the_session_and_the_command_is_kept(name: str) -> None:
+def test_protocol_violation_ends_session_and_keeps_unanswered_task(name: str) -> None:
     session = logged_in()
     task = reading(session)
 
@@ -260,7 +260,7 @@ SMALL = st.integers(0, 6)
 
 @st.composite
 def pdus(draw: st.DrawFn) -> Pdu:
-    """Any PDU, with numbers that are often nearly right."""
+    """Draw any PDU, with sequence numbers that are often nearly valid."""
     header = bytearray(draw(HEADERS))
     header[0] = draw(OPCODES)
     for at in (16, 20, 24, 28, 32, 36, 40):
@@ -313,7 +313,7 @@ STATES = [new, half_way, logged_in, busy, leaving, over]
 
 @given(st.sampled_from(STATES), st.lists(pdus(), max_size=8))
 @settings(max_examples=150, deadline=None)
-def test_whatever_a_target_sends_the_machine_ends_or_goes_on(
+def test_arbitrary_pdus_never_lose_or_overrun_tasks(
     begin: Callable[[], Session], sent: list[Pdu]
 ) -> None:
     session = begin()
@@ -336,7 +336,7 @@ def test_whatever_a_target_sends_the_machine_ends_or_goes_on(
 
 @given(st.lists(st.binary(min_size=1, max_size=9000), min_size=1, max_size=6), st.data())
 @settings(max_examples=200, deadline=None)
-def test_a_cut_of_pieces_is_the_part_of_the_whole(pieces: list[bytes], data: st.DataObject) -> None:
+def test_segments_match_slice_of_joined_buffers(pieces: list[bytes], data: st.DataObject) -> None:
     whole = b"".join(pieces)
     offset = data.draw(st.integers(0, len(whole) - 1))
     length = data.draw(st.integers(1, len(whole) - offset))
@@ -349,7 +349,7 @@ def test_a_cut_of_pieces_is_the_part_of_the_whole(pieces: list[bytes], data: st.
     assert [at for at, _ in parts] == sorted(at for at, _ in parts)
 
 
-def test_wishes_can_insist_on_digests() -> None:
+def test_session_ends_if_target_declines_required_digests() -> None:
     identity = Identity(
         "iqn.2026-01.test:node",
         "iqn.2026-01.test:disks",

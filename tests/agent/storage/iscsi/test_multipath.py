@@ -1,4 +1,4 @@
-"""Which path is used, which is tried, and when an old session is surely dead."""
+"""Multipath: path selection, retry backoff, and settling the writes of a broken session."""
 
 from agent.storage.iscsi.multipath import BACKOFF_MAX_S, Connecting, Paths, Up
 
@@ -16,7 +16,7 @@ def fail(paths: Paths, path: int, now: float) -> None:
     paths.mark_down(path, "refused", now)
 
 
-def test_all_paths_are_due_at_the_start_and_none_while_it_is_tried() -> None:
+def test_all_paths_start_due_and_connecting_path_is_not_due() -> None:
     paths = Paths.create(2)
     assert paths.due(0.0) == [0, 1]
 
@@ -26,7 +26,7 @@ def test_all_paths_are_due_at_the_start_and_none_while_it_is_tried() -> None:
     assert paths.states[0] == Connecting(1)
 
 
-def test_tries_come_more_and_more_seldom_up_to_a_limit() -> None:
+def test_retry_backoff_grows_up_to_maximum() -> None:
     paths = Paths.create(1)
     now = 0.0
     waits = []
@@ -42,14 +42,14 @@ def test_tries_come_more_and_more_seldom_up_to_a_limit() -> None:
     assert abs(waits[-1] - BACKOFF_MAX_S) < 1e-9
 
 
-def test_reads_go_in_turns_and_writes_over_one_path() -> None:
+def test_reads_are_round_robin_and_writes_use_one_path() -> None:
     paths = up(3)
 
     assert {paths.for_read((0, 1, 2)) for _ in range(3)} == {0, 1, 2}
     assert {paths.for_write((1, 2)) for _ in range(3)} == {1}
 
 
-def test_what_is_down_or_does_not_fit_is_not_used() -> None:
+def test_down_or_ineligible_path_is_not_selected() -> None:
     paths = up(2)
     paths.mark_down(0, "cut", 1.0)
 

@@ -1,4 +1,4 @@
-"""What a node may conclude from the target's answers about its key."""
+"""Persistent reservation key registration, driven by the target's responses."""
 
 import pytest
 
@@ -9,7 +9,7 @@ KEY, NEXT = 0xAA01, 0xAA02
 
 
 class Disk:
-    """What a target knows, for the questions of an enrolment."""
+    """Models the target's registrations and answers a path's registration steps."""
 
     def __init__(self, fenced_at: Step | None = None) -> None:
         self.keys: dict[str, int] = {}
@@ -52,7 +52,7 @@ def test_each_path_is_registered_under_a_number_of_its_own() -> None:
     assert disk.keys == {"a": KEY, "b": KEY}
 
 
-def test_only_what_was_admitted_may_write() -> None:
+def test_only_admitted_paths_may_write() -> None:
     disk = Disk()
     registration = registered(disk)
     assert not registration.may_write(0)
@@ -64,7 +64,7 @@ def test_only_what_was_admitted_may_write() -> None:
     assert not registration.may_write(1)
 
 
-def test_a_rebuilt_session_that_the_target_knows_is_no_new_registration() -> None:
+def test_relogin_on_registered_nexus_is_not_a_new_registration() -> None:
     disk = Disk()
     registration = registered(disk)
 
@@ -73,7 +73,7 @@ def test_a_rebuilt_session_that_the_target_knows_is_no_new_registration() -> Non
     assert registration.count == 1
 
 
-def test_a_new_nexus_registers_anew_while_the_key_is_there() -> None:
+def test_new_nexus_registers_again_and_needs_new_admission() -> None:
     disk = Disk()
     registration = registered(disk)
     registration.admit(1)
@@ -84,7 +84,7 @@ def test_a_new_nexus_registers_anew_while_the_key_is_there() -> None:
     assert not registration.may_write(0)
 
 
-def test_a_key_that_is_gone_is_lost_for_good() -> None:
+def test_preempted_key_is_never_reused() -> None:
     disk = Disk()
     registration = registered(disk)
     registration.admit(1)
@@ -111,7 +111,7 @@ def test_a_registration_whose_answer_was_lost_is_found() -> None:
     assert registration.count == 1
 
 
-def test_a_key_that_was_let_go_is_replaced_and_never_used_again() -> None:
+def test_abandoned_key_is_replaced_and_never_reused() -> None:
     disk = Disk()
     registration = registered(disk)
 
@@ -125,7 +125,7 @@ def test_a_key_that_was_let_go_is_replaced_and_never_used_again() -> None:
 
 
 @pytest.mark.parametrize("when", [*Step][:5])
-def test_a_former_key_may_be_fenced_between_any_two_questions(when: Step) -> None:
+def test_registration_succeeds_if_old_key_is_fenced_at_any_step(when: Step) -> None:
     disk = Disk()
     registration = registered(disk)
     registration.give_up_key()
@@ -146,7 +146,7 @@ def test_a_nexus_under_a_foreign_key_is_left_alone() -> None:
     assert disk.keys == {"a": 0xBAD}
 
 
-def test_a_key_that_is_given_up_while_it_is_registered_counts_for_nothing() -> None:
+def test_key_given_up_during_registration_is_not_counted() -> None:
     registration = Registration()
     registration.use(KEY)
     enrolment = PathRegistration(registration, 0)

@@ -20,7 +20,7 @@ from protocol.scsi.status import Status
         (Status.RESERVATION_CONFLICT, None, Verdict.PREEMPTED, False),
     ],
 )
-def test_a_conflict_is_about_this_command_and_an_attention_about_what_was(
+def test_status_and_sense_map_to_verdict_and_unit_attention_flag(
     status: Status, sense: Sense | None, verdict: Verdict, is_attention: bool
 ) -> None:
     task = Task(0, b"", status=status, sense=fixed(sense) if sense else b"")

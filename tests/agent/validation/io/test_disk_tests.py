@@ -1,6 +1,4 @@
-"""What validation tries on disks, against a real target: the rounds of the coordinator, carried out
-by several nodes at once.
-"""
+"""Validation's disk tests, run by several nodes at once against a real target."""
 
 import asyncio
 from collections.abc import Iterator
@@ -27,7 +25,7 @@ NODES = tuple(map(NodeName, ("node1", "node2", "node3")))
 
 
 class Machines:
-    """Three nodes with a way to one disk, whose image is `image`."""
+    """Three nodes connected to one disk that is backed by `image`."""
 
     def __init__(self, port: int, image: Path) -> None:
         self.image = image
@@ -42,7 +40,7 @@ class Machines:
         }
 
     async def disk(self) -> DiskId:
-        """The only one, as a session of its own finds it."""
+        """Discover the only disk through a separate session."""
 
         async def found() -> list[str]:
             connection = await connect(
@@ -76,7 +74,7 @@ def target(tmp_path: Path) -> Iterator[tuple[int, Path]]:
         yield running.ports[0], image
 
 
-async def test_a_disk_that_obeys_passes_every_round_and_holds_what_it_held(
+async def test_conforming_disk_passes_every_round_and_keeps_its_content(
     target: tuple[int, Path],
 ) -> None:
     port, image = target
@@ -103,7 +101,7 @@ async def test_a_disk_that_obeys_passes_every_round_and_holds_what_it_held(
     assert image.read_bytes() == before
 
 
-async def test_what_a_lost_validation_leaves_is_removed_by_the_next(
+async def test_leftover_keys_of_aborted_validation_are_cleaned_by_next(
     target: tuple[int, Path],
 ) -> None:
     machines = Machines(*target)
@@ -119,7 +117,7 @@ async def test_what_a_lost_validation_leaves_is_removed_by_the_next(
     await machines.end()
 
 
-async def test_a_target_that_is_not_there_is_a_reason_and_no_error(tmp_path: Path) -> None:
+async def test_unreachable_target_is_reported_as_failed_test(tmp_path: Path) -> None:
     nowhere = Machines(1, tmp_path)
 
     (tried,) = await nowhere.ways[NODES[0]].run_tests(

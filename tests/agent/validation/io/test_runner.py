@@ -1,4 +1,4 @@
-"""What a node tells of itself and of the ways to others, on the sockets of this machine."""
+"""Host inventory and connectivity probes, on this machine's sockets."""
 
 import socket
 from dataclasses import replace
@@ -18,7 +18,7 @@ def way(ways: tuple[PathProbe, ...], here: str, there: str) -> PathProbe:
     return next(one for one in ways if (one.network, one.peer_network) == (here, there))
 
 
-async def test_every_pair_of_interfaces_is_tried_and_shut_doors_are_named() -> None:
+async def test_every_interface_pair_is_probed_and_closed_ports_are_reported() -> None:
     async with two_ends() as (here, there):
         with socket.socket() as door:
             door.bind((THERE[LAN], 0))
@@ -38,7 +38,7 @@ async def test_every_pair_of_interfaces_is_tried_and_shut_doors_are_named() -> N
         assert way(ways, LAN, CSV).received, "on loopback every address is reached"
 
 
-async def test_who_does_not_answer_is_not_heard() -> None:
+async def test_silent_peer_is_reported_with_no_replies() -> None:
     async with two_ends() as (here, there):
         silent = Endpoint(((LAN, "127.88.2.9"),), there.beats.port, there.beats.port)
 
@@ -51,7 +51,7 @@ async def test_who_does_not_answer_is_not_heard() -> None:
         )
 
 
-def test_a_machine_is_listed_without_its_secrets(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_inventory_omits_environment_variable_values(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(SECRET, "open sesame")
 
     listed = {one.topic: one.rows for one in inventory.collect_inventory({LAN: "127.88.2.1"})}

@@ -1,4 +1,4 @@
-"""Two machines that share a volume, for tests of guests with disks: steps of their lives."""
+"""Two machines that share a volume, and helpers for tests of guests with disks."""
 
 import asyncio
 import contextlib
@@ -99,7 +99,7 @@ async def until(happened: Callable[[], bool]) -> None:
 
 
 async def more(machine: Machine, count: int) -> None:
-    """The guest has done so much more."""
+    """Wait until the guest has run `count` more steps."""
     wanted = steps(machine) + count
     await until(lambda: steps(machine) >= wanted)
 
@@ -118,7 +118,7 @@ async def stood(machine: Machine, epoch: Epoch, holds: Hold = Hold.ATTEMPT) -> G
 
 
 async def stalled(machine: Machine, volume: ModelVolume) -> None:
-    """Nothing is answered from now on, and the guest waits for as much as it may ask."""
+    """Stall the volume and wait until the guest's request ring is full."""
     volume.flows.clear()
     worker = machine.vms[VM].worker
     assert worker is not None
@@ -172,7 +172,7 @@ def on_disk(volume: ModelVolume, path: str = DATA) -> dict[int, BlockHeader]:
 async def moved(
     here: Machine, there: Machine, spec: VmSpec, epoch: Epoch, attempt: AttemptId, rounds: int = 2
 ) -> None:
-    """S3 to S13 with a guest that works meanwhile. Both ends have the same pages at the switch."""
+    """Migrate a running guest (S3 to S13) and check that both memories match."""
     await connected(here, there, spec, attempt, epoch)
     for number in range(rounds):
         await more(here, 5)

@@ -1,4 +1,4 @@
-"""Real files out of a volume into a folder, and back into another volume."""
+"""Exporting a VM's files to a folder and importing them into another volume."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ SPEC = VmSpec(1 << 20, Workload("idle"), Fill.ZERO, 7, (DISK,), HOME, saved=Save
 
 
 class Node:
-    """The edge of one node, with a volume of its own."""
+    """One node's I/O layer with its own volume."""
 
     def __init__(self, state: Path) -> None:
         self.volume = ModelVolume()
@@ -43,7 +43,7 @@ class Node:
         self.jobs.append(asyncio.create_task(work))
 
     async def copied(self, folder: Path, *, inwards: bool, spec: VmSpec = SPEC) -> str:
-        """Why it failed; empty if all is there."""
+        """Run the copy and return the failure reason, empty on success."""
         self.copies.begin(CopyFiles(VM, 1, Epoch(3), spec, str(folder), inwards))
         async with asyncio.timeout(10):
             return (await self.ended.get()).reason
@@ -59,7 +59,7 @@ def with_vm(state: Path) -> Node:
     return node
 
 
-async def test_a_vm_that_leaves_comes_back_with_every_byte(tmp_path: Path) -> None:
+async def test_export_and_import_preserve_every_byte(tmp_path: Path) -> None:
     here, there = with_vm(tmp_path / "a"), Node(tmp_path / "b")
 
     assert await here.copied(tmp_path, inwards=False) == ""
@@ -77,7 +77,7 @@ async def test_a_vm_that_leaves_comes_back_with_every_byte(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("trouble", ["already exists", "broken", "cancelled"])
-async def test_an_export_that_fails_leaves_nothing_and_takes_nothing(
+async def test_failed_export_cleans_up_and_keeps_existing_folder(
     tmp_path: Path, trouble: str
 ) -> None:
     node = with_vm(tmp_path / "a")
@@ -99,7 +99,7 @@ async def test_an_export_that_fails_leaves_nothing_and_takes_nothing(
     assert node.volume.open_count == 0
 
 
-async def test_an_import_of_another_disk_is_refused(tmp_path: Path) -> None:
+async def test_import_with_disk_size_mismatch_is_refused(tmp_path: Path) -> None:
     here, there = with_vm(tmp_path / "a"), Node(tmp_path / "b")
     assert await here.copied(tmp_path, inwards=False) == ""
     smaller = replace(SPEC, disks=(replace(DISK, size_bytes=1 << 20),))

@@ -37,7 +37,7 @@ def test_a_vm_is_registered_under_its_epoch(tmp_path: Path) -> None:
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
 
 
-def test_what_is_unregistered_is_gone_and_may_be_so_again(tmp_path: Path) -> None:
+def test_unregister_removes_file_and_is_idempotent(tmp_path: Path) -> None:
     storage = VmStorage(tmp_path / "vms")
     storage.register(VM, Epoch(3), SPEC)
     storage.unregister(VM)
@@ -51,7 +51,7 @@ def test_a_folder_that_cannot_be_made_registers_nothing(tmp_path: Path) -> None:
         VmStorage(tmp_path / "vms").register(VM, Epoch(3), SPEC)
 
 
-def test_a_disk_that_is_full_leaves_the_old_registration(tmp_path: Path) -> None:
+def test_failed_write_keeps_old_registration(tmp_path: Path) -> None:
     storage = VmStorage(tmp_path)
     storage.register(VM, Epoch(3), SPEC)
     (tmp_path / "sql01.new").mkdir()
@@ -60,7 +60,7 @@ def test_a_disk_that_is_full_leaves_the_old_registration(tmp_path: Path) -> None
     assert json.loads((tmp_path / "sql01.json").read_text())["epoch"] == 3
 
 
-async def test_to_boot_makes_a_vms_files_once(tmp_path: Path) -> None:
+async def test_only_first_boot_creates_vm_files(tmp_path: Path) -> None:
     volume = ModelVolume()
     storage = VmStorage(tmp_path, volume, SameLoop())
     opened = await storage.open(VM, Epoch(1), ON_DISK, boot=True)
@@ -96,7 +96,7 @@ async def test_move_or_import_onto_an_existing_file_is_refused_and_writes_nothin
     assert (volume.disks, volume.texts) == before
 
 
-async def test_what_cannot_all_be_opened_is_all_closed(tmp_path: Path) -> None:
+async def test_partial_open_failure_closes_all_disks(tmp_path: Path) -> None:
     volume = ModelVolume()
     missing = VmDisk(V1, "/sql01/log.vhd", 1 << 20)
     storage = VmStorage(tmp_path, volume, SameLoop())
@@ -110,7 +110,7 @@ async def test_what_cannot_all_be_opened_is_all_closed(tmp_path: Path) -> None:
     assert volume.open_count == 0
 
 
-async def test_a_node_without_shared_storage_or_a_vm_without_a_disk_says_so(
+async def test_missing_shared_storage_or_required_disk_is_refused(
     tmp_path: Path,
 ) -> None:
     storage = VmStorage(tmp_path)

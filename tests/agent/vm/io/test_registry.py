@@ -83,7 +83,7 @@ async def test_a_vm_destroyed_while_it_is_filled_was_never_created(tmp_path: Pat
         assert not any(isinstance(event, VmCreated | VmFailed) for event in one.events)
 
 
-async def test_ending_all_while_vms_are_being_made_leaves_none(tmp_path: Path) -> None:
+async def test_destroy_all_during_creation_leaves_no_vm(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         for number in range(3):
             one.vms.create(VmName(f"vm{number}"), E, BUSY, Hold.NONE)
@@ -95,7 +95,7 @@ async def test_ending_all_while_vms_are_being_made_leaves_none(tmp_path: Path) -
         assert not any(isinstance(event, VmCreated) for event in one.events)
 
 
-async def test_a_look_at_a_vm_whose_memory_is_being_given_back_finds_nothing(
+async def test_observe_skips_vm_that_is_being_destroyed(
     tmp_path: Path,
 ) -> None:
     async with machine(tmp_path) as one:
@@ -109,7 +109,7 @@ async def test_a_look_at_a_vm_whose_memory_is_being_given_back_finds_nothing(
         assert seen == []
 
 
-async def test_a_vm_that_does_not_fit_fails_with_a_sentence(tmp_path: Path) -> None:
+async def test_vm_too_large_for_host_fails_with_reason(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         one.vms.create(VM, E, spec_of(1 << 50, Workload("idle")), Hold.NONE)
         assert "more memory than this machine has" in (await one.heard(VmFailed)).reason
@@ -132,7 +132,7 @@ async def test_a_worker_that_is_killed_fails_its_vm_alone(tmp_path: Path) -> Non
         assert [seen.vm for seen in one.vms.observe()] == [other]
 
 
-async def test_the_end_of_a_dead_vm_is_told_once_and_never_of_a_new_one_of_its_name(
+async def test_failure_of_old_instance_is_not_reported_for_new_vm_of_same_name(
     tmp_path: Path,
 ) -> None:
     async with machine(tmp_path) as one:
@@ -170,7 +170,7 @@ async def test_holds_pause_with_the_first_and_resume_with_the_last(
         assert not any(isinstance(event, GuestPaused) for event in one.events)
 
 
-async def test_a_guest_whose_lease_ended_goes_on_at_once_with_the_next(tmp_path: Path) -> None:
+async def test_guest_pauses_on_lease_expiry_and_resumes_on_renewal(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         await with_guest(one, BUSY)
         worker = one.vms[VM].worker
@@ -185,7 +185,7 @@ async def test_a_guest_whose_lease_ended_goes_on_at_once_with_the_next(tmp_path:
         assert worker.holds is Hold.NONE
 
 
-async def test_a_throttle_is_the_guests_own_and_ends_with_the_vm(tmp_path: Path) -> None:
+async def test_throttle_is_not_inherited_by_recreated_vm(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         await with_guest(one, BUSY)
         worker = one.vms[VM].worker

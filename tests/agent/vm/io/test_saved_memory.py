@@ -1,4 +1,4 @@
-"""Real pages into a file and back: the guest goes on where it stopped, or nothing is lost."""
+"""Saving real guest memory to a file and restoring it, including failures."""
 
 import asyncio
 import json
@@ -21,12 +21,12 @@ NEXT = Epoch(E + 1)
 
 
 def files(folder: Path) -> list[Path]:
-    """What is left of memory that was saved on the node."""
+    """Return the saved memory files under `folder`."""
     return [*folder.rglob("memory.vhd")]
 
 
 async def stood(one: Machine) -> tuple[int, bytes]:
-    """Its steps and its pages, once it has done something and stands."""
+    """Let the guest run, pause it, and return its step count and memory digest."""
     vm = one.vms[VM]
     assert vm.worker is not None
     assert vm.memory is not None
@@ -47,7 +47,7 @@ async def saved(one: Machine) -> tuple[int, bytes]:
     return was
 
 
-async def test_every_page_comes_back_and_the_guest_goes_on(tmp_path: Path) -> None:
+async def test_restore_reproduces_memory_and_guest_resumes(tmp_path: Path) -> None:
     one = Machine("127.88.7.1", tmp_path)
     try:
         await with_guest(one, WAVE)
@@ -70,7 +70,7 @@ async def test_every_page_comes_back_and_the_guest_goes_on(tmp_path: Path) -> No
 
 
 def spoil(folder: Path, what: str) -> None:
-    """Change one byte, or cut the file, or lose what says that it is whole."""
+    """Damage the saved memory or its metadata in the way that `what` names."""
     memory, told = (folder / "vms" / name(VM).lstrip("/") for name in (memory_path, metadata_path))
     match what:
         case "a page":
@@ -97,7 +97,7 @@ def spoil(folder: Path, what: str) -> None:
         ("its epoch", "not from the last save"),
     ],
 )
-async def test_a_damaged_file_is_said_to_be_and_starts_nothing(
+async def test_damaged_saved_state_fails_restore_and_is_kept(
     tmp_path: Path, what: str, why: str
 ) -> None:
     one = Machine("127.88.7.2", tmp_path)
@@ -117,7 +117,7 @@ async def test_a_damaged_file_is_said_to_be_and_starts_nothing(
         await one.close()
 
 
-async def test_the_file_is_on_the_volume_of_the_vm_and_a_full_one_costs_nothing(
+async def test_state_is_saved_on_home_volume_and_guest_survives_full_volume(
     tmp_path: Path,
 ) -> None:
     home = VolumeName("Volume1")

@@ -20,7 +20,7 @@ def test_panic_is_shown_without_its_stack_trace():
     assert tail.describe().endswith(": no disk | Kernel panic - not syncing: VFS")
 
 
-def test_command_that_mentions_a_panic_is_none():
+def test_command_mentioning_panic_is_not_a_panic():
     assert not tail_of(b"# dmesg | grep 'Kernel panic - not syncing'\r\n").has_panic
 
 

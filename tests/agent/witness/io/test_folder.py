@@ -35,7 +35,7 @@ def names(path: Path) -> set[str]:
     return {found.name for found in path.iterdir()}
 
 
-def test_old_versions_go_and_nothing_else_is_left(tmp_path: Path) -> None:
+def test_old_versions_and_temporary_files_are_removed(tmp_path: Path) -> None:
     folder = WitnessFolder(tmp_path)
     (tmp_path / "notes.txt").write_text("not ours")
     (tmp_path / f".fresh-1-{'0' * 32}").write_bytes(b"of a writer that died")
@@ -50,7 +50,7 @@ def test_old_versions_go_and_nothing_else_is_left(tmp_path: Path) -> None:
 
 
 class LateLink(WitnessFolder):
-    """A writer that is frozen between its look and its link: `meanwhile` happens then."""
+    """A writer that runs `meanwhile` between its version check and its link call."""
 
     def __init__(self, path: Path, meanwhile: Callable[[], None]) -> None:
         super().__init__(path)
@@ -62,7 +62,7 @@ class LateLink(WitnessFolder):
 
 
 @pytest.mark.parametrize("others", [1, VERSIONS_RETAINED, 3 * VERSIONS_RETAINED])
-def test_a_writer_that_was_frozen_is_told_no_however_long_ago_it_looked(
+def test_frozen_writer_loses_however_many_versions_were_written_meanwhile(
     tmp_path: Path, others: int
 ) -> None:
     folder = WitnessFolder(tmp_path)
@@ -78,8 +78,8 @@ def test_a_writer_that_was_frozen_is_told_no_however_long_ago_it_looked(
     assert folder.write_if(others + 1, record("b#1"))
 
 
-def test_a_frozen_writer_keeps_nobody_out(tmp_path: Path) -> None:
-    """In a process of its own, stopped between its look and its link."""
+def test_frozen_writer_does_not_block_others(tmp_path: Path) -> None:
+    """The writer is a process stopped between its version check and its link call."""
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe()
 
@@ -161,7 +161,7 @@ def test_a_truncated_record_is_noticed(tmp_path: Path) -> None:
         WitnessFolder(tmp_path).read()
 
 
-def test_a_folder_that_is_not_there_is_said_to_be_wanted(tmp_path: Path) -> None:
+def test_missing_folder_is_reported_and_not_created(tmp_path: Path) -> None:
     folder = WitnessFolder(tmp_path / "away")
 
     with pytest.raises(PeerUnreachable, match=r"cannot be used .* must exist"):
@@ -178,7 +178,7 @@ class NoLinks(WitnessFolder):
         raise OSError(30, "Read-only file system")
 
 
-def test_a_folder_that_takes_no_file_can_be_read_and_says_why_it_is_not_written(
+def test_read_only_folder_is_readable_and_write_reports_reason(
     tmp_path: Path,
 ) -> None:
     WitnessFolder(tmp_path).write_if(0, record("a#1"))
@@ -194,7 +194,7 @@ def test_a_folder_that_takes_no_file_can_be_read_and_says_why_it_is_not_written(
 
 
 class Slow:
-    """A port that answers when it is told to."""
+    """A store that blocks until `may_answer` is set."""
 
     def __init__(self, path: Path) -> None:
         self.folder = WitnessFolder(path)
@@ -210,7 +210,7 @@ class Slow:
 
 
 class Way:
-    """A door on the test's own loop, and what came through it."""
+    """A WitnessRunner on the test's event loop, and the events it emits."""
 
     def __init__(self, path: Path, port: Callable[[Path], WitnessStore] = WitnessFolder) -> None:
         self.witness = Witness("w", WitnessKind.SHARE, str(path))
@@ -231,7 +231,7 @@ class Way:
         return await asyncio.wait_for(self.events.get(), 20.0)
 
 
-async def test_looks_and_writes_come_back_as_events_with_their_beginning(tmp_path: Path) -> None:
+async def test_read_and_write_results_are_events_with_start_time(tmp_path: Path) -> None:
     way = Way(tmp_path)
 
     way.read(1.0)
@@ -245,7 +245,7 @@ async def test_looks_and_writes_come_back_as_events_with_their_beginning(tmp_pat
     assert way.events.empty(), "what was answered does not fail afterwards"
 
 
-async def test_a_folder_that_is_away_is_a_failure_with_its_reason(tmp_path: Path) -> None:
+async def test_missing_folder_yields_failure_event_with_reason(tmp_path: Path) -> None:
     way = Way(tmp_path / "away")
 
     way.read(1.0)
@@ -255,7 +255,7 @@ async def test_a_folder_that_is_away_is_a_failure_with_its_reason(tmp_path: Path
     assert "must exist" in failed.reason
 
 
-async def test_a_share_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
+async def test_hung_share_times_out_and_late_result_is_dropped(
     tmp_path: Path,
 ) -> None:
     slow = Slow(tmp_path)

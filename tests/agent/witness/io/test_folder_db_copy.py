@@ -29,7 +29,7 @@ def names(path: Path) -> set[str]:
     return {found.name for found in path.iterdir()}
 
 
-def test_older_copies_go_and_the_witnesss_own_records_stay(tmp_path: Path) -> None:
+def test_older_copies_are_removed_and_witness_records_are_kept(tmp_path: Path) -> None:
     assert WitnessFolder(tmp_path).write_if(0, record("a#1"))
     (tmp_path / f".fresh-copy-1-1-{'0' * 32}").write_bytes(b"of a writer that died")
     for revision in range(1, 5):
@@ -40,7 +40,7 @@ def test_older_copies_go_and_the_witnesss_own_records_stay(tmp_path: Path) -> No
 
 
 class LateRename(CopyFolder):
-    """A writer that is frozen between its look and its renaming: `meanwhile` happens then."""
+    """A writer that runs `meanwhile` between its version check and its rename."""
 
     def __init__(self, path: Path, meanwhile: Callable[[], None]) -> None:
         super().__init__(path)
@@ -76,7 +76,7 @@ def test_a_full_disk_keeps_the_copy_that_it_has(tmp_path: Path) -> None:
     assert names(tmp_path) == {"copy-3-1"}
 
 
-def test_a_damaged_newest_copy_is_a_failure_and_not_an_older_one(tmp_path: Path) -> None:
+def test_damaged_newest_copy_raises_not_ready(tmp_path: Path) -> None:
     CopyFolder(tmp_path).keep(copy_of(3, 1))
     path = tmp_path / "copy-3-1"
     content = path.read_bytes()
@@ -91,7 +91,7 @@ def test_a_damaged_newest_copy_is_a_failure_and_not_an_older_one(tmp_path: Path)
         CopyFolder(tmp_path).newest()
 
 
-def test_a_folder_that_is_away_is_said_to_be_wanted(tmp_path: Path) -> None:
+def test_missing_folder_raises_peer_unreachable(tmp_path: Path) -> None:
     folder = CopyFolder(tmp_path / "away")
 
     with pytest.raises(PeerUnreachable, match="must exist"):
@@ -104,7 +104,7 @@ def test_a_folder_that_is_away_is_said_to_be_wanted(tmp_path: Path) -> None:
 
 
 class Slow:
-    """A port that answers when it is told to."""
+    """A store that blocks until `may_answer` is set."""
 
     def __init__(self, path: Path) -> None:
         self.folder = CopyFolder(path)
@@ -120,7 +120,7 @@ class Slow:
 
 
 class Way:
-    """A door on the test's own loop, and what came through it."""
+    """A CopyRunner on the test's event loop, and the events it emits."""
 
     def __init__(self, path: Path, port: Callable[[Path], CopyStore] = CopyFolder) -> None:
         self.witness = Witness("w", WitnessKind.DISK, str(path))
@@ -138,7 +138,7 @@ class Way:
         return await asyncio.wait_for(self.events.get(), 20.0)
 
 
-async def test_a_copy_goes_there_and_comes_back(tmp_path: Path) -> None:
+async def test_runner_stores_and_fetches_copy(tmp_path: Path) -> None:
     way = Way(tmp_path)
     store, fetch = StoreDbCopy(way.witness, copy_of(3, 1), 1.0), FetchDbCopy(way.witness, 2.0)
 
@@ -153,7 +153,7 @@ async def test_a_copy_goes_there_and_comes_back(tmp_path: Path) -> None:
     assert way.events.empty(), "what was answered does not fail afterwards"
 
 
-async def test_a_disk_that_is_away_is_a_failure_with_its_reason(tmp_path: Path) -> None:
+async def test_missing_disk_yields_failure_event_with_reason(tmp_path: Path) -> None:
     way = Way(tmp_path / "away")
     way.door.submit(FetchDbCopy(way.witness, 1.0))
 
@@ -162,7 +162,7 @@ async def test_a_disk_that_is_away_is_a_failure_with_its_reason(tmp_path: Path) 
     assert "must exist" in failed.reason
 
 
-async def test_a_disk_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
+async def test_hung_disk_times_out_and_late_result_is_dropped(
     tmp_path: Path,
 ) -> None:
     slow = Slow(tmp_path)

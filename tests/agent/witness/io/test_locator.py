@@ -12,7 +12,7 @@ DISK = DiskId("6000000000000001")
 
 
 class Asked:
-    """Says which disks were asked for."""
+    """Records which disks were requested."""
 
     def __init__(self) -> None:
         self.disks: list[DiskId] = []
@@ -22,13 +22,13 @@ class Asked:
         raise NotReady("this is all that it does")
 
 
-def test_a_path_from_the_root_is_a_folder_also_where_there_is_a_san(tmp_path: Path) -> None:
+def test_absolute_path_resolves_to_folder_with_or_without_san(tmp_path: Path) -> None:
     for places in (WitnessLocator(None), WitnessLocator(Asked())):
         assert isinstance(places.records(tmp_path), WitnessFolder)
         assert isinstance(places.copies(tmp_path), CopyFolder)
 
 
-def test_a_disk_is_asked_of_the_san() -> None:
+def test_disk_path_is_resolved_through_san() -> None:
     asked = Asked()
     places = WitnessLocator(asked)
 
@@ -39,6 +39,6 @@ def test_a_disk_is_asked_of_the_san() -> None:
     assert asked.disks == [DISK, DISK]
 
 
-def test_without_a_san_a_disk_is_out_of_reach_and_says_so() -> None:
+def test_disk_path_without_san_raises_not_ready() -> None:
     with pytest.raises(NotReady, match="no access to a SAN"):
         WitnessLocator(None).records(Path(witness_path(DISK)))

@@ -1,4 +1,4 @@
-"""Witness and copies on a LUN keep what those in a folder keep, and outlive their target."""
+"""Witness records and database copies on a LUN: the store contracts and target restarts."""
 
 import asyncio
 import itertools
@@ -33,7 +33,7 @@ SIZE_BYTES = WITNESS_BYTES_MIN
 
 
 class San:
-    """A target that can be killed and begun again where it was."""
+    """A target that can be killed and restarted with the same state and ports."""
 
     def __init__(self, folder: Path, sizes: list[int]) -> None:
         self.folder = folder
@@ -93,7 +93,7 @@ Node = Callable[..., WitnessLun]
 
 
 class Way:
-    """One blank disk, and nodes that come to it; each call is one more node."""
+    """One blank disk; each call of `node` connects another node to it."""
 
     def __init__(self, san: San, thread: DiskLoop, number: int | None = None) -> None:
         self.san, self.thread = san, thread
@@ -130,7 +130,7 @@ class TestRecords(WitnessPortContract):
 
 
 class Holding:
-    """A node that holds the witness, as only such a one keeps copies."""
+    """A copy store that acquires the witness first, as only its holder may write."""
 
     def __init__(self, lun: WitnessLun) -> None:
         self._lun = lun
@@ -150,7 +150,7 @@ class TestCopies(CopyPortContract):
         return lambda: Holding(way.node())
 
 
-def test_who_was_preempted_keeps_no_copy_and_writes_no_record(way: Way) -> None:
+def test_preempted_node_cannot_write_copy_or_record(way: Way) -> None:
     first, second = way.node(), way.node()
     assert first.write_if(0, record("a#1"))
     first.keep(copy_of(1, 1))
@@ -164,7 +164,7 @@ def test_who_was_preempted_keeps_no_copy_and_writes_no_record(way: Way) -> None:
     assert second.newest() == copy_of(1, 1)
 
 
-def test_who_was_preempted_may_take_it_back_in_the_same_life(way: Way) -> None:
+def test_preempted_node_can_reacquire_in_same_incarnation(way: Way) -> None:
     first, second = way.node(), way.node()
     for version in range(0, 20, 2):
         assert first.write_if(version, record("a#1", version))
@@ -173,7 +173,7 @@ def test_who_was_preempted_may_take_it_back_in_the_same_life(way: Way) -> None:
     assert first.read() == (20, record("b#1", 18))
 
 
-def test_a_new_life_of_a_node_goes_on_where_the_last_one_was_and_that_one_is_out(way: Way) -> None:
+def test_new_incarnation_takes_over_and_locks_out_old_one(way: Way) -> None:
     old = way.node("a", 1)
     assert old.write_if(0, record("a#1"))
     new = way.node("a", 2)
@@ -215,7 +215,7 @@ def test_a_restart_of_the_san_keeps_the_holder_and_what_it_wrote(apart: Way) -> 
     assert second.newest() == copy_of(3, 5)
 
 
-def test_a_san_that_hangs_is_told_in_time_and_is_used_again(way: Way, san: San) -> None:
+def test_hung_san_times_out_and_is_usable_after_recovery(way: Way, san: San) -> None:
     node = way.node()
     assert node.write_if(0, record("a#1"))
     san.stop(signal.SIGSTOP)
@@ -230,7 +230,7 @@ def test_a_san_that_hangs_is_told_in_time_and_is_used_again(way: Way, san: San) 
     assert node.write_if(version, record("a#1", 3))
 
 
-def test_a_path_that_is_lost_leaves_the_other(way: Way, san: San, thread: DiskLoop) -> None:
+def test_witness_fails_over_to_second_path(way: Way, san: San, thread: DiskLoop) -> None:
     relay = Relay()
     port = asyncio.run_coroutine_threadsafe(relay.listen(san.ports[0]), thread.loop).result(10)
     node = way.node(ports=[port, san.ports[1]])
@@ -257,7 +257,7 @@ def test_a_disk_with_something_on_it_is_not_taken(way: Way) -> None:
         way.node().write_if(0, record("a#1"))
 
 
-def test_damage_is_noticed_and_no_free_witness(way: Way) -> None:
+def test_damaged_record_is_not_treated_as_free_witness(way: Way) -> None:
     node = way.node()
     assert node.write_if(0, record("a#1"))
     with way.san.image(way.number).open("r+b") as image:
@@ -268,7 +268,7 @@ def test_damage_is_noticed_and_no_free_witness(way: Way) -> None:
         node.read()
 
 
-def test_a_damaged_copy_is_a_failure_and_not_an_older_one(way: Way) -> None:
+def test_damaged_copy_raises_not_ready(way: Way) -> None:
     node = way.node()
     assert node.write_if(0, record("a#1"))
     node.keep(copy_of(1, 1, b"x" * 10_000))
@@ -280,7 +280,7 @@ def test_a_damaged_copy_is_a_failure_and_not_an_older_one(way: Way) -> None:
         node.newest()
 
 
-def test_a_disk_that_is_too_small_or_not_there_is_said_with_its_reason(
+def test_too_small_or_missing_disk_is_reported_with_reason(
     way: Way, san: San, thread: DiskLoop
 ) -> None:
     account = Account("iqn.2026-01.test:a", TARGET)

@@ -217,7 +217,7 @@ def test_migration_reports_progress(api, ps):
         ),
     ],
 )
-def test_group_that_ends_up_otherwise_is_an_error(api, ps, command, after, text):
+def test_group_that_ends_in_an_unexpected_state_is_an_error(api, ps, command, after, text):
     api.say("POST /groups/vm0/start", (202, {}))
     api.say("POST /groups/vm0/move", (202, {"node": "node2"}))
     api.say("GET /groups/vm0", (200, group()), (200, after))

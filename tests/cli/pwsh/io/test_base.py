@@ -1,4 +1,4 @@
-"""The base assembly in one session against a fake API: the client, errors, --json, the surround."""
+"""The base assembly against a fake API: the client, errors, --json and Windows emulation."""
 
 import pytest
 
@@ -79,7 +79,9 @@ def test_names_stay_one_segment_of_the_path(ps, server, name):
         (503, None, EXIT_OK, 2),
     ],
 )
-def test_write_is_repeated_only_if_nothing_was_done(ps, server, status, code, exit_code, attempts):
+def test_write_is_retried_only_if_it_definitely_had_no_effect(
+    ps, server, status, code, exit_code, attempts
+):
     server.say("POST /x", (status, error(code or "no-leader", "No.")), (200, {}))
 
     result = ps.run("[Hvlab.Api]::Lab.Post((Path /x), $null)")
@@ -125,7 +127,7 @@ def test_exit_code_is_that_of_the_last_statement(ps, script, exit_code):
     assert ps.run(script).exit_code == exit_code
 
 
-def test_json_shows_enums_as_words_and_layouts_as_text(ps):
+def test_json_shows_enums_as_names_and_formatted_output_as_text(ps):
     output = ps("""
         [pscustomobject]@{Day = [DayOfWeek]1; List = 1, 2.5, $null; Table = @{a = $true}}
         [double]::NaN; [uint64]::MaxValue; [pscustomobject]@{A = 1} | Format-Table

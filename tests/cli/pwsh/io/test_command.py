@@ -189,7 +189,7 @@ def test_terminal_gets_powershells_console_with_the_clusters_prompt(lab, tmp_pat
         os.close(terminal)
 
 
-def test_own_pwsh_gets_the_modules_and_the_surround(lab):
+def test_standalone_pwsh_gets_the_modules_and_windows_emulation(lab):
     assert call(lab.url, "shell", "--module-path").code == EXIT_OK
     script = f"""
         $null = Get-Item /  # loads the real Restart-Computer

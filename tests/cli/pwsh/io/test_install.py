@@ -36,7 +36,7 @@ def test_variable_wins_over_the_path_and_the_path_over_a_complete_cache(tmp_path
 
 
 @pytest.mark.parametrize("text", [None, "#!/bin/sh\necho hello\n", "not a program"])
-def test_pwsh_that_is_none_is_named_with_the_remedy(tmp_path, text):
+def test_invalid_pwsh_is_named_with_the_remedy(tmp_path, text):
     named = program(tmp_path / "mine", text) if text else tmp_path / "mine"
     environ = {"XDG_CACHE_HOME": str(tmp_path), "HVLAB_PWSH": str(named)}
 

@@ -135,7 +135,7 @@ async def test_old_records_are_not_in_memory_but_answer_every_query(store):
     assert (await stored(store, EVENTS))[0] == 1
 
 
-async def test_retention_deletes_what_the_properties_name_and_the_metrics_keep_counting(store):
+async def test_retention_deletes_old_records_without_lowering_metrics(store):
     agents = await age(store)
 
     async def limit(bench, prefix, oldest, **properties):

@@ -1,4 +1,4 @@
-"""Compaction of etcd, and a follower whose watch it overtakes."""
+"""Compaction of etcd, including a follower whose watch falls behind it."""
 
 import asyncio
 import contextlib

@@ -110,7 +110,7 @@ def test_lab_creates_missing_token_files_and_keeps_the_others(tmp_path):
     assert [path.stat().st_mode & 0o777 for path in tmp_path.iterdir()] == [0o600, 0o600]
 
 
-def test_without_a_file_the_environment_decides():
+def test_token_comes_from_environment_without_token_file():
     assert load_tokens(None, None, {}) is None
     assert load_tokens(None, None, {"HVLAB_TOKEN": ""}) is None
     assert load_tokens(None, None, {"HVLAB_TOKEN": "a"}) == Tokens(full="a")

@@ -9,7 +9,7 @@ NAME = "Caf\u00e9 Server 01"
 TYPED = quote("CAFE\u0301 server 01")
 
 
-async def test_any_spelling_finds_the_object_and_answers_keep_the_stored_one():
+async def test_name_lookup_ignores_case_and_unicode_form_and_returns_stored_name():
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"), ScriptedAgent("node2"))
         status, vm = await bench.post("/vms", name=NAME, memory="1MiB", node="NODE1")
@@ -46,5 +46,5 @@ async def test_control_characters_are_refused_in_new_names():
             assert answer["error"]["message"].isprintable()
 
 
-def test_an_event_is_one_line():
+def test_control_characters_in_event_text_are_escaped():
     assert LogEntry(1, "info", "a\nb\x1b").data(0.0, 1)["text"] == "a\\nb\\x1b"

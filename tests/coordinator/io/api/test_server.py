@@ -1,4 +1,4 @@
-"""The HTTP API translates and decides nothing; every mistake of a caller is one sentence."""
+"""The HTTP API end to end: requests, responses and errors for invalid input."""
 
 import asyncio
 from typing import Any
@@ -15,7 +15,7 @@ from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
 
 def check_shape(kind: Any, body: Any) -> None:
-    """`body` is what the documentation says, with every field documented."""
+    """Assert that `body` matches its documented schema and has no extra fields."""
     adapter: TypeAdapter[Any] = TypeAdapter(kind)
     assert adapter.dump_python(adapter.validate_python(body), mode="json") == body
 
@@ -40,7 +40,7 @@ async def test_before_there_is_a_cluster_status_names_the_nodes_that_are_availab
     assert status["leader"] == "here"
 
 
-async def test_a_cluster_forms_and_is_answered_once_its_view_holds() -> None:
+async def test_form_cluster_responds_after_first_view_is_committed() -> None:
     async with coordinator() as bench:
         await bench.join(ScriptedAgent("node1"), ScriptedAgent("node2"))
 
@@ -60,7 +60,7 @@ async def test_a_cluster_forms_and_is_answered_once_its_view_holds() -> None:
         check_shape(list[responses.Network], await bench.get("/networks"))
 
 
-async def test_a_node_joins_a_cluster_that_is_there() -> None:
+async def test_node_joins_existing_cluster() -> None:
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
         await bench.join(ScriptedAgent("node2"))
@@ -71,7 +71,7 @@ async def test_a_node_joins_a_cluster_that_is_there() -> None:
         assert [n["name"] for n in body["nodes"]] == ["node1", "node2"]
 
 
-async def test_a_vm_lives_from_its_creation_to_its_deletion() -> None:
+async def test_vm_can_be_stopped_reconfigured_started_and_deleted() -> None:
     async with coordinator() as bench:
         await bench_of_two(bench)
         check_shape(list[responses.Group], await bench.get("/groups"))
@@ -93,7 +93,7 @@ async def test_a_vm_lives_from_its_creation_to_its_deletion() -> None:
         assert await bench.get("/vms") == []
 
 
-async def test_a_vm_is_created_from_words_or_numbers_and_shown_in_the_same_words() -> None:
+async def test_create_vm_accepts_numbers_and_units_and_echoes_workload() -> None:
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
         words = "hotspot:rate=50MB/s,set=64KiB"
@@ -184,7 +184,7 @@ async def test_the_log_is_filtered_by_time_level_node_id_and_group() -> None:
         assert await bench.get("/log?until=1970-01-01 00:00") == []
 
 
-async def test_the_log_tells_the_newest_or_what_follows_an_event() -> None:
+async def test_log_returns_newest_events_or_those_after_an_index() -> None:
     async with coordinator() as bench:
         await bench_of_two(bench)
 
@@ -228,9 +228,7 @@ async def test_the_log_tells_the_newest_or_what_follows_an_event() -> None:
         ("/vms/a/start", {"now": True}, "Unknown field 'now': expected no fields"),
     ],
 )
-async def test_a_wrong_body_is_one_sentence_that_names_the_field(
-    path: str, body: Any, wrong: str
-) -> None:
+async def test_invalid_body_returns_422_naming_the_field(path: str, body: Any, wrong: str) -> None:
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
 
@@ -243,7 +241,7 @@ async def test_a_wrong_body_is_one_sentence_that_names_the_field(
 
 
 @pytest.mark.parametrize("body", ["", "{", "NaN,", '{"name": "\\ud800"}'])
-async def test_a_body_that_is_not_json_is_said_to_be_none(body: str) -> None:
+async def test_malformed_json_returns_422(body: str) -> None:
     async with coordinator() as bench:
         headers = {"Content-Type": "application/json"}
 
@@ -268,7 +266,7 @@ async def test_a_body_that_is_not_json_is_said_to_be_none(body: str) -> None:
         ("/status?x=1", "takes no query parameters"),
     ],
 )
-async def test_a_wrong_query_is_one_sentence(path: str, wrong: str) -> None:
+async def test_invalid_query_parameter_returns_422(path: str, wrong: str) -> None:
     async with coordinator() as bench:
         status, said = await bench.call("GET", path)
 
@@ -276,7 +274,7 @@ async def test_a_wrong_query_is_one_sentence(path: str, wrong: str) -> None:
     assert wrong in said["error"]["message"]
 
 
-async def test_what_is_not_there_is_404_and_a_wrong_method_names_the_right_one() -> None:
+async def test_unknown_path_returns_404_and_wrong_method_returns_405() -> None:
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
 
@@ -306,7 +304,7 @@ async def test_what_is_not_there_is_404_and_a_wrong_method_names_the_right_one()
         ({"Content-Type": "application/x-www-form-urlencoded"}, 415, "not-json"),
     ],
 )
-async def test_a_page_in_a_browser_cannot_operate_the_cluster(
+async def test_foreign_host_origin_or_form_content_type_is_refused(
     headers: dict[str, str], status: int, code: str
 ) -> None:
     async with coordinator() as bench:
@@ -320,7 +318,7 @@ async def test_a_page_in_a_browser_cannot_operate_the_cluster(
 
 
 @pytest.mark.parametrize("host", ["localhost", "localhost:8080", "127.0.0.1", "[::1]:80"])
-async def test_an_address_and_localhost_are_names_of_this_server(host: str) -> None:
+async def test_ip_address_and_localhost_are_accepted_as_host(host: str) -> None:
     async with coordinator() as bench:
         headers = {"Host": host, "Origin": f"http://{host}"}
 
@@ -334,7 +332,7 @@ async def test_a_body_beyond_the_limit_is_refused() -> None:
     assert (status, said["error"]["code"]) == (413, "too-large")
 
 
-async def test_a_question_without_an_answer_in_time_has_an_open_outcome() -> None:
+async def test_request_timeout_returns_unknown_outcome() -> None:
     async with coordinator(ask_s=0.05) as bench:
         deaf = ScriptedAgent("node1")
         deaf.answers = lambda message: []  # type: ignore[method-assign]
@@ -345,7 +343,7 @@ async def test_a_question_without_an_answer_in_time_has_an_open_outcome() -> Non
     assert (status, said["error"]["code"]) == (504, "unknown-outcome")
 
 
-async def test_a_question_that_is_open_when_the_coordinator_stops_is_answered() -> None:
+async def test_pending_request_gets_504_when_coordinator_stops() -> None:
     async with coordinator() as bench:
         deaf = ScriptedAgent("node1")
         deaf.answers = lambda message: []  # type: ignore[method-assign]
@@ -371,7 +369,7 @@ async def test_the_documentation_is_a_valid_openapi_document() -> None:
     assert used <= document["components"]["schemas"].keys()
 
 
-async def test_the_page_for_people_needs_nothing_from_outside() -> None:
+async def test_docs_page_has_no_scripts_or_external_resources() -> None:
     async with coordinator() as bench, aiohttp.ClientSession() as http:
         async with http.get(bench.url.replace("/v1", "/docs")) as answer:
             page = await answer.text()

@@ -1,4 +1,4 @@
-"""The election on a real etcd: one begins, and another as soon as that one ends or is deposed."""
+"""Leader election on a real etcd: a follower takes over when the leader exits or is deposed."""
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
@@ -25,7 +25,7 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
 
 @dataclass
 class Candidate:
-    """What one coordinator is told by its election, in order."""
+    """One coordinator's election and its callbacks, in order."""
 
     election: Election
     task: asyncio.Task[None]
@@ -61,7 +61,7 @@ async def candidate(etcd: Etcd, prefix: str, name: str) -> AsyncIterator[Candida
         await store.close()
 
 
-async def test_one_leads_and_the_other_sees_it_until_it_leaves(etcd: Etcd) -> None:
+async def test_follower_sees_leader_and_takes_over_when_it_exits(etcd: Etcd) -> None:
     async with candidate(etcd, "leaving", "c1") as first:
         assert await first.next() == "begin"
         first.election.feed(QuorumChanged(True))
@@ -75,7 +75,7 @@ async def test_one_leads_and_the_other_sees_it_until_it_leaves(etcd: Etcd) -> No
             assert first.told.empty()
 
 
-async def test_one_that_was_deposed_makes_room_for_the_other(etcd: Etcd) -> None:
+async def test_deposed_leader_steps_down_and_follower_is_elected(etcd: Etcd) -> None:
     async with candidate(etcd, "deposed", "c1") as first:
         assert await first.next() == "begin"
         async with candidate(etcd, "deposed", "c2") as second:
@@ -86,7 +86,7 @@ async def test_one_that_was_deposed_makes_room_for_the_other(etcd: Etcd) -> None
             assert second.election.elected
 
 
-async def test_one_whose_lease_was_taken_away_lets_go(etcd: Etcd) -> None:
+async def test_leader_steps_down_when_its_lease_is_revoked(etcd: Etcd) -> None:
     async with candidate(etcd, "revoked", "c1") as first:
         assert await first.next() == "begin"
         first.election.feed(QuorumChanged(True))

@@ -1,4 +1,4 @@
-"""2012 R2 spreads the owners by itself; 2008 R2 leaves them where they are."""
+"""Disk ownership is balanced automatically in 2012 R2, and not in 2008 R2."""
 
 from dataclasses import replace
 
@@ -41,18 +41,18 @@ def owned_by(nodes: str, personality: Personality = Personality.R2012) -> Stage:
     return stage
 
 
-def test_a_disk_moves_from_who_owns_most_to_who_owns_fewest() -> None:
+def test_disk_moves_from_node_with_most_disks_to_node_with_fewest() -> None:
     stage = owned_by("aaab")
 
     assert balance.next_move(stage.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
 
 
 @pytest.mark.parametrize("nodes", ["", "a", "ab", "abc", "aabc", "aabbcc", "aabbc"])
-def test_owners_that_are_one_apart_stay(nodes: str) -> None:
+def test_no_rebalancing_if_disk_counts_differ_by_at_most_one(nodes: str) -> None:
     assert balance.next_move(owned_by(nodes).state) is None
 
 
-def test_the_cluster_of_2008_r2_moves_nothing_by_itself() -> None:
+def test_2008r2_does_not_rebalance_disks() -> None:
     assert balance.next_move(owned_by("aaaa", Personality.R2008).state) is None
 
 
@@ -68,7 +68,7 @@ def test_an_operators_move_suspends_balancing_until_the_members_change() -> None
     assert balance.next_move(stage.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
 
 
-def test_nothing_moves_while_anything_else_does() -> None:
+def test_no_rebalancing_while_a_disk_is_being_released() -> None:
     stage = owned_by("aaab")
     row = stage.state.cache.disks[DiskId("6003")]
     stage.put(disk_key(row.id), replace(row, state=DiskState.RELEASING).data())

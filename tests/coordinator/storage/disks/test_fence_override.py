@@ -1,4 +1,4 @@
-"""What nobody can fence moves on an operator's oath only, and that is told."""
+"""A disk that cannot be fenced fails over only on operator confirmation, which is logged."""
 
 from coordinator.requests import Accepted, CreateVm, Declined, ForceDisk
 from protocol.disks import DiskId
@@ -16,7 +16,7 @@ from tests.coordinator.storage.stories import (
 
 
 def unfenced() -> tuple[World, San, DiskId, str]:
-    """The owner died with a VM, and the target removes nobody's keys."""
+    """Kill the disk's owner, which runs a VM, while the target cannot remove keys."""
     world, san, disk = shared()
     owner = owner_of(world, disk)
     assert isinstance(world.ask(CreateVm(SQL, on_volume(), NodeName(owner), True)), Accepted)
@@ -27,7 +27,7 @@ def unfenced() -> tuple[World, San, DiskId, str]:
     return world, san, disk, owner
 
 
-def test_without_a_fence_or_an_oath_nothing_moves() -> None:
+def test_unfenced_disk_stays_offline_without_confirmation() -> None:
     world, _, disk, owner = unfenced()
     life = world[owner].incarnation
 
@@ -41,7 +41,7 @@ def test_without_a_fence_or_an_oath_nothing_moves() -> None:
     assert 9075 not in world.events()
 
 
-def test_on_oath_the_disk_and_what_is_on_it_move_and_it_is_told() -> None:
+def test_confirmed_override_fails_over_disk_and_vm_and_is_logged() -> None:
     world, _, disk, owner = unfenced()
 
     assert world.ask(ForceDisk("Volume1", True)) == Accepted({"disk": "Volume1", "forced": True})
@@ -53,7 +53,7 @@ def test_on_oath_the_disk_and_what_is_on_it_move_and_it_is_told() -> None:
     assert world.events().count(9075) == 1
 
 
-def test_where_nobody_is_to_be_fenced_there_is_nothing_to_swear() -> None:
+def test_override_is_refused_if_no_fence_is_pending() -> None:
     world, _, _ = shared()
 
     for disk, code in (("Cluster Disk 1", "nothing-to-force"), ("ghost", "unknown-disk")):
@@ -62,7 +62,7 @@ def test_where_nobody_is_to_be_fenced_there_is_nothing_to_swear() -> None:
         assert refusal.code == code
 
 
-def test_nobody_can_swear_that_a_node_is_off_that_lives() -> None:
+def test_override_is_refused_for_node_that_is_alive() -> None:
     world, san, disk = shared()
     owner = owner_of(world, disk)
     san.cannot_fence = "the target is half broken"

@@ -1,4 +1,4 @@
-"""Whatever dies, freezes or loses its path: what a departed life can write stays where it is."""
+"""Under any fault, no disk or VM is reassigned while a removed incarnation can still write."""
 
 from collections.abc import Callable
 from typing import Any
@@ -25,7 +25,7 @@ DISK = DiskId("6001")
 
 
 class Watched:
-    """A world in which every transaction is held against the obvious rule before it counts."""
+    """A world that checks the fencing invariant on every applied transaction."""
 
     def __init__(self) -> None:
         self.world, self.san, self.disk = shared()
@@ -59,7 +59,7 @@ class Watched:
             assert not found, f"{key} was given away while {found} can write"
 
     def zombies(self, of: DiskId) -> set[str]:
-        """Lives that were granted the disk, are in no held view, and whose keys still stand."""
+        """Return incarnations outside the committed view that still have a grant and a key."""
         held = ViewRow.read(self.world.row(VIEW)).held
         members = {member.incarnation for member in held.members} if held else set()
         cluster = next(iter(self.world.agents.values())).known
@@ -74,7 +74,7 @@ class Watched:
         }
 
     def owners(self) -> list[str]:
-        """Lives that serve the disk and could still write to it: never two."""
+        """Return the incarnations that own the disk and can still write to it."""
         cluster = next(iter(self.world.agents.values())).known
         keys = {key[:7] for key in self.san.luns[self.disk].keys}
         return [
@@ -113,7 +113,7 @@ class Watched:
         self.world.drain()
 
     def succeed(self) -> None:
-        """Another coordinator takes over at this very moment; what the first knew is gone."""
+        """Replace the coordinator with a new one that has only the stored state."""
         old = self.world
         self.world = another(old, f"c{old.core.term + 1}")
         for name, agent in self.world.agents.items():
@@ -139,7 +139,7 @@ steps = st.tuples(
 @settings(max_examples=40, deadline=None)
 @given(story=st.lists(steps, max_size=12))
 @pytest.mark.slow
-def test_nothing_is_given_away_while_a_departed_life_can_write(
+def test_nothing_is_reassigned_while_removed_incarnation_can_write(
     story: list[tuple[str, str, float]],
 ) -> None:
     watched = Watched()
@@ -176,7 +176,7 @@ def staged(*registrants: Registrant, **fields: Any) -> Stage:
     return stage
 
 
-def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
+def test_non_members_and_marked_generations_are_pending_fences() -> None:
     stage = staged(
         Registrant(life("a"), 2), Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3)
     )
@@ -189,7 +189,7 @@ def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
     assert not fencing.may_move(stage.state, row)
 
 
-def test_only_what_was_fenced_far_enough_is_taken_off_and_who_lives_on_stays() -> None:
+def test_fence_must_cover_marked_generation_and_removes_only_non_members() -> None:
     stage = staged(Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3))
 
     assert RecordFence(DISK, (FenceTarget(life("c"), 2),)).prepare(stage.state) is None
@@ -200,7 +200,7 @@ def test_only_what_was_fenced_far_enough_is_taken_off_and_who_lives_on_stays() -
     assert stage.state.cache.disks[DISK].registrants == (Registrant(life("c"), 1),)
 
 
-def test_only_members_are_admitted_and_the_view_is_compared() -> None:
+def test_registration_is_recorded_only_for_members_and_compares_view() -> None:
     stage = staged()
 
     assert RecordRegistration(DISK, life("a", 2), 1).prepare(stage.state) is None
@@ -211,7 +211,7 @@ def test_only_members_are_admitted_and_the_view_is_compared() -> None:
     assert stage.state.cache.disks[DISK].registrants == (Registrant(life("a"), 2),)
 
 
-def test_who_is_to_be_fenced_is_not_admitted_again_before() -> None:
+def test_node_awaiting_fence_cannot_register_again() -> None:
     stage = staged(Registrant(life("a"), 1))
     stage.write(MarkForFencing(DISK, life("a")))
 
@@ -222,13 +222,13 @@ def test_who_is_to_be_fenced_is_not_admitted_again_before() -> None:
 
 
 @pytest.mark.parametrize("state", list(DiskState))
-def test_a_row_comes_back_as_it_was_kept(state: DiskState) -> None:
+def test_disk_row_round_trips(state: DiskState) -> None:
     row = DiskRow(DISK, 4, 5, state=state, registrants=(Registrant(life("a"), 2, 9),), leaving=True)
 
     assert DiskRow.read(row.data()) == row
 
 
-def test_the_world_of_these_tests_notices_a_zombie() -> None:
+def test_invariant_checker_detects_unfenced_incarnation() -> None:
     watched = Watched()
     owner = watched.world.row(f"disk/{watched.disk}")["owner"]
     watched.world.die(owner)

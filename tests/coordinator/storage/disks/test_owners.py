@@ -1,4 +1,4 @@
-"""Every state of a disk meets every event: what is not in the table changes nothing."""
+"""The disk ownership state machine: events outside the transition table change nothing."""
 
 from dataclasses import replace
 from typing import Any
@@ -47,7 +47,7 @@ def row_of(stage: Stage) -> DiskRow:
 
 @pytest.mark.parametrize("state", list(DiskState))
 @pytest.mark.parametrize("event", EVENTS)
-def test_each_event_moves_each_state_as_the_table_says(state: DiskState, event: str) -> None:
+def test_transition_follows_the_table(state: DiskState, event: str) -> None:
     after = transition(DiskRow(DISK, 1, 1, state=state), event)
 
     assert (None if after is None else after.state) == TRANSITIONS.get((state, event))
@@ -63,7 +63,7 @@ PLANS: dict[str, Plan] = {
 
 @pytest.mark.parametrize("state", list(DiskState))
 @pytest.mark.parametrize("event", sorted(PLANS))
-def test_plans_write_what_the_table_says_and_nothing_else(state: DiskState, event: str) -> None:
+def test_plans_write_only_transitions_in_the_table(state: DiskState, event: str) -> None:
     stage = staged(state)
     write_set = PLANS[event].prepare(stage.state)
 
@@ -75,7 +75,7 @@ def test_plans_write_what_the_table_says_and_nothing_else(state: DiskState, even
 
 @pytest.mark.parametrize("state", [DiskState.PENDING, DiskState.ONLINE, DiskState.RELEASING])
 @pytest.mark.parametrize("life_and_epoch", [("b", 3), ("a", 2), ("a", 4)])
-def test_only_the_owner_under_its_very_epoch_is_believed(
+def test_reports_from_non_owner_or_other_epoch_are_ignored(
     state: DiskState, life_and_epoch: tuple[str, int]
 ) -> None:
     stage, (name, epoch) = staged(state), life_and_epoch
@@ -88,7 +88,7 @@ def test_only_the_owner_under_its_very_epoch_is_believed(
         assert plan.prepare(stage.state) is None
 
 
-def test_an_owner_in_the_held_view_is_not_lost() -> None:
+def test_ownership_is_revoked_only_outside_committed_view() -> None:
     stage = staged(DiskState.ONLINE)
     assert RevokeOwner(DISK, life("a")).prepare(stage.state) is None
 
@@ -97,7 +97,7 @@ def test_an_owner_in_the_held_view_is_not_lost() -> None:
     assert row_of(stage).state is DiskState.OFFLINE
 
 
-def test_a_clean_release_gives_the_disk_on_in_the_same_transaction() -> None:
+def test_clean_release_assigns_next_owner_in_same_transaction() -> None:
     stage = staged(DiskState.RELEASING, move_to=NodeName("c"))
     stage.write(RecordReleased(DISK, life("a"), E3, is_clean=True))
 
@@ -105,7 +105,7 @@ def test_a_clean_release_gives_the_disk_on_in_the_same_transaction() -> None:
     assert (row.state, row.owner, row.epoch, row.move_to) == (DiskState.PENDING, "c", 4, None)
 
 
-def test_after_an_unclean_release_nobody_is_given_it_before_the_fence() -> None:
+def test_unclean_release_blocks_new_owner_until_fenced() -> None:
     stage = staged(DiskState.ONLINE)
     stage.write(RecordReleased(DISK, life("a"), E3, is_clean=False, generation=2))
 
@@ -113,7 +113,7 @@ def test_after_an_unclean_release_nobody_is_given_it_before_the_fence() -> None:
     assert AssignOwner(DISK).prepare(stage.state) is None
 
 
-def test_an_epoch_on_the_disk_is_gone_above() -> None:
+def test_new_owner_epoch_exceeds_epoch_found_on_disk() -> None:
     stage = staged(DiskState.OFFLINE)
     report = stage.agent("b").storage
     assert report is not None
@@ -124,7 +124,7 @@ def test_an_epoch_on_the_disk_is_gone_above() -> None:
     assert row_of(stage).epoch == 42
 
 
-def test_a_disk_that_leaves_is_online_first_and_then_released() -> None:
+def test_removed_disk_is_released_and_tombstone_keeps_registrants() -> None:
     stage = staged(DiskState.ONLINE, leaving=True)
     stage.write(ResumeRemoval(DISK))
     stage.write(RecordReleased(DISK, life("a"), E3, is_clean=False, generation=1))
@@ -143,7 +143,7 @@ def test_a_disk_is_mounted_only_after_it_was_formatted() -> None:
     assert row_of(stage).state is DiskState.ONLINE
 
 
-def test_a_disk_that_was_not_formatted_is_in_available_storage_again_and_says_why() -> None:
+def test_failed_format_returns_disk_to_available_storage_with_reason() -> None:
     stage = staged(
         DiskState.PENDING, role=DiskRole.CSV, volume=VolumeName("Volume1"), format_as="label"
     )

@@ -1,4 +1,4 @@
-"""A disk of the SAN becomes the witness, is nothing else meanwhile, and comes back."""
+"""A SAN disk as the witness: it has no other use until it returns to Available Storage."""
 
 import dataclasses
 
@@ -34,7 +34,7 @@ def chosen(path: str, kind: WitnessKind = DISK, name: str = "Witness") -> SetQuo
 
 
 def reached(world: World) -> None:
-    """All agents reach one and the same witness."""
+    """Give all agents the same witness."""
     register = Register()
     for name in "abc":
         world[name].witness = register
@@ -55,7 +55,7 @@ def started() -> tuple[World, San, DiskId]:
     return world, san, first
 
 
-def test_a_disk_is_chosen_by_its_name_and_is_used_by_nobody_any_more() -> None:
+def test_disk_chosen_as_witness_is_no_longer_used_for_storage() -> None:
     world, san, first = started()
     _, second = san.luns
 
@@ -67,7 +67,7 @@ def test_a_disk_is_chosen_by_its_name_and_is_used_by_nobody_any_more() -> None:
     assert 9090 not in world.events(), "that is told of disks that were in the cluster with 9010"
 
 
-def test_the_same_disk_under_another_name_is_no_other_witness() -> None:
+def test_same_witness_disk_under_another_name_changes_no_votes() -> None:
     world, _, first = started()
     index = world.row("view")["votes"]["index"]
 
@@ -76,7 +76,7 @@ def test_the_same_disk_under_another_name_is_no_other_witness() -> None:
     assert world.row("view")["votes"]["index"] == index
 
 
-def test_it_is_nothing_else_meanwhile() -> None:
+def test_witness_disk_refuses_other_disk_operations() -> None:
     world, _, first = started()
     world.ask(SetProperty("EnableSharedVolumes", "Enabled"))
 
@@ -92,7 +92,7 @@ def test_it_is_nothing_else_meanwhile() -> None:
     assert isinstance(world.ask(AddClusterDisk(first)), Declined)
 
 
-def test_with_another_mode_it_is_in_available_storage_again() -> None:
+def test_witness_disk_returns_to_available_storage_after_mode_change() -> None:
     world, san, first = started()
     before = world.row(f"disk/{first}")
 
@@ -108,7 +108,7 @@ def test_with_another_mode_it_is_in_available_storage_again() -> None:
 
 
 @pytest.mark.parametrize("has_heard", [True, False])
-def test_it_stays_the_witness_until_its_holder_has_released_it(
+def test_disk_keeps_witness_role_until_holder_releases_it(
     has_heard: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world, _, first = started()
@@ -150,7 +150,7 @@ def test_a_disk_that_is_not_in_the_cluster_gets_a_row_when_it_is_the_witness() -
         (DiskContent.BLANK, WITNESS_BYTES_MIN - 4096, "use a larger LUN"),
     ],
 )
-def test_a_disk_that_holds_something_or_is_too_small_is_refused(
+def test_non_blank_or_too_small_disk_is_refused_as_witness(
     content: DiskContent, size_bytes: int, says: str
 ) -> None:
     world, san = clustered()
@@ -166,7 +166,7 @@ def test_a_disk_that_holds_something_or_is_too_small_is_refused(
     assert says in refusal.message
 
 
-def test_what_is_no_disk_that_could_be_a_witness_is_refused() -> None:
+def test_volume_unknown_disk_or_wrong_kind_is_refused_as_witness() -> None:
     world, san, first = shared()
 
     for path, kind, says in (
@@ -195,7 +195,7 @@ def test_a_disk_that_one_node_does_not_see_is_refused() -> None:
     assert "is not visible to b, c" in refusal.message
 
 
-def test_a_new_cluster_has_it_before_any_node_has_told_of_its_disks() -> None:
+def test_cluster_forms_with_witness_disk_before_disks_are_reported() -> None:
     disk = DiskId("6000000000000001")
     world = World("abc")
     reached(world)

@@ -1,4 +1,4 @@
-"""Disks through the deaths of their owners, and through everything that is less than that."""
+"""Disk ownership and fencing through node failures, lost paths and planned moves."""
 
 import pytest
 
@@ -60,7 +60,7 @@ def test_a_disk_that_one_node_does_not_see_is_not_clustered() -> None:
     assert "not visible to c" in refusal.message
 
 
-def test_nobody_is_granted_a_disk_before_the_row_says_that_it_registered() -> None:
+def test_disks_are_registered_then_granted_then_owned() -> None:
     world, san = clustered()
 
     grants = [s.message for s in world.sent(GrantDisk) if isinstance(s.message, GrantDisk)]
@@ -87,7 +87,7 @@ def test_a_planned_move_has_no_moment_with_two_owners() -> None:
 
 
 @pytest.mark.parametrize("victim", ["owner", "other"])
-def test_the_keys_of_a_dead_node_go_before_anything_moves(victim: str) -> None:
+def test_dead_node_is_fenced_before_disk_is_reassigned(victim: str) -> None:
     world, san, disk = shared()
     owner = owner_of(world, disk)
     dead = owner if victim == "owner" else next(n for n in "abc" if n != owner)
@@ -106,7 +106,7 @@ def test_the_keys_of_a_dead_node_go_before_anything_moves(victim: str) -> None:
     assert victim == "other" or fenced_at < max(owned_at)
 
 
-def test_without_a_path_to_the_disk_nothing_moves_and_the_vm_says_why() -> None:
+def test_failover_waits_until_a_survivor_has_a_path_to_fence() -> None:
     world, san, disk = shared()
     owner = owner_of(world, disk)
     world.ask(CreateVm(SQL, on_volume(), NodeName(owner), True))
@@ -162,7 +162,7 @@ def test_another_member_fences_if_the_owner_does_not_answer() -> None:
     assert [life for life, of, _ in san.fences if of == disk] == [world[third].incarnation]
 
 
-def test_an_owner_that_gave_up_uncleanly_is_fenced_although_it_lives() -> None:
+def test_live_owner_is_fenced_after_unclean_release() -> None:
     world, san, disk = shared()
     owner = world[owner_of(world, disk)]
     san.gives_up(owner, disk)
@@ -177,8 +177,8 @@ def test_an_owner_that_gave_up_uncleanly_is_fenced_although_it_lives() -> None:
     assert san.volumes[owner.incarnation, disk].epoch == disk_row(world, disk)["epoch"]
 
 
-def test_who_gave_up_uncleanly_and_is_alone_with_the_disk_removes_its_old_key_itself() -> None:
-    """Else nobody would, and the disk would have no owner until a node began anew."""
+def test_only_node_with_path_fences_its_own_old_key_after_unclean_release() -> None:
+    """Otherwise the disk would have no owner until a node restarted."""
     world, san, disk = shared()
     owner = world[owner_of(world, disk)]
     for name in sorted({*"abc"} - {owner.name}):
@@ -199,8 +199,8 @@ def test_who_gave_up_uncleanly_and_is_alone_with_the_disk_removes_its_old_key_it
     assert san.may_write(owner, disk)
 
 
-def test_who_gave_up_uncleanly_stays_one_who_has_to_be_fenced() -> None:
-    """Its next key may be there already."""
+def test_node_stays_a_registrant_after_its_old_key_is_fenced() -> None:
+    """It may have registered its next key already."""
     world, san, disk = shared()
     owner = world[owner_of(world, disk)]
     san.gives_up(owner, disk)
@@ -212,7 +212,7 @@ def test_who_gave_up_uncleanly_stays_one_who_has_to_be_fenced() -> None:
     assert kept.fenced_to == 0
 
 
-def test_a_node_that_lost_its_key_owns_nothing_and_its_guests_there_fail() -> None:
+def test_node_that_lost_its_key_loses_the_disk_and_its_vms() -> None:
     world, san, disk = shared()
     owner = world[owner_of(world, disk)]
     world.ask(CreateVm(SQL, on_volume(), owner.name, True))
@@ -232,7 +232,7 @@ def test_a_node_that_lost_its_key_owns_nothing_and_its_guests_there_fail() -> No
     assert any(SQL in agent.vms for agent in world.agents.values())
 
 
-def test_a_node_that_cannot_own_the_disk_is_passed_over() -> None:
+def test_node_that_fails_to_mount_disk_is_skipped() -> None:
     world, san, disk = shared()
     owner = owner_of(world, disk)
     others = [n for n in "abc" if n != owner]
@@ -244,7 +244,7 @@ def test_a_node_that_cannot_own_the_disk_is_passed_over() -> None:
     assert 5150 in world.events()
 
 
-def test_a_paused_node_gives_its_disks_away_first() -> None:
+def test_drain_moves_disks_off_the_node() -> None:
     world, _, disk = shared()
     owner = owner_of(world, disk)
     world.ask(PauseNode(NodeName(owner), True))
@@ -266,7 +266,7 @@ def test_a_node_that_is_stopped_owns_no_disk_when_it_leaves() -> None:
     assert sent, "its keys are removed once it is out"
 
 
-def test_a_disk_that_comes_again_starts_above_its_old_epochs() -> None:
+def test_re_added_disk_starts_above_its_old_epoch() -> None:
     world, san, disk = shared()
     for name in "ba":
         world.ask(MoveClusterDisk("Volume1", NodeName(name), True))
@@ -283,7 +283,7 @@ def test_a_disk_that_comes_again_starts_above_its_old_epochs() -> None:
     assert int(str(disk_row(world, disk)["epoch"])) > epoch
 
 
-def test_a_new_leader_goes_on_where_the_old_one_stopped() -> None:
+def test_new_leader_completes_disk_failover() -> None:
     world, san, disk = shared()
     owner = owner_of(world, disk)
     world.die(owner)
@@ -299,7 +299,7 @@ def test_a_new_leader_goes_on_where_the_old_one_stopped() -> None:
     assert san.fences
 
 
-def test_what_a_source_refused_after_its_guest_was_to_stand_is_in_the_log_once() -> None:
+def test_repeated_request_refused_report_is_logged_once() -> None:
     world, _, _ = shared()
     agent = world["a"]
     head = agent.known, agent.term, agent.incarnation

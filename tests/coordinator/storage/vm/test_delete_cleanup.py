@@ -1,4 +1,4 @@
-"""The files of a deleted VM go, whatever happens to those who remove them."""
+"""A deleted VM's files are removed despite errors, owner changes and leader changes."""
 
 import dataclasses
 
@@ -55,7 +55,7 @@ def test_deleting_a_vm_deletes_its_files() -> None:
     assert world.events().count(9074) == 1
 
 
-def test_what_could_not_be_removed_is_tried_until_it_can() -> None:
+def test_failed_file_removal_is_retried() -> None:
     world, san, disk = with_deleted("it is busy")
 
     assert left(world).files == (disk,)
@@ -69,7 +69,7 @@ def test_what_could_not_be_removed_is_tried_until_it_can() -> None:
     assert world.core.snapshot().volumes[0]["being_removed"] == []
 
 
-def test_a_new_vm_of_the_name_and_the_volume_wait_until_the_files_are_gone() -> None:
+def test_pending_removal_blocks_name_reuse_and_volume_removal() -> None:
     world, san, _ = with_deleted("it is busy")
 
     again = world.ask(CreateVm(SQL, on_volume(), A, True))
@@ -85,7 +85,7 @@ def test_a_new_vm_of_the_name_and_the_volume_wait_until_the_files_are_gone() -> 
     assert world.row(f"vm/{SQL}")["epoch"] == 2
 
 
-def test_a_disk_that_nobody_sees_any_more_can_be_given_back_with_what_is_on_it() -> None:
+def test_vanished_volume_can_be_removed_despite_pending_files() -> None:
     world, san, disk = with_deleted("it is busy")
     san.fails_to_own = dict.fromkeys("abc", "it is gone")
     del san.luns[disk]
@@ -98,7 +98,7 @@ def test_a_disk_that_nobody_sees_any_more_can_be_given_back_with_what_is_on_it()
     assert isinstance(world.ask(CreateVm(SQL, plain, A, False)), Accepted)
 
 
-def test_another_owner_carries_on() -> None:
+def test_file_removal_continues_on_new_volume_owner() -> None:
     world, san, disk = with_deleted("it is busy")
     before = owner_of(world, disk)
     other = next(node for node in (A, B, C) if node != before)
@@ -110,7 +110,7 @@ def test_another_owner_carries_on() -> None:
     assert san.removed == [(world[other].incarnation, disk, SQL, Epoch(1))]
 
 
-def test_the_owners_death_does_not_end_it() -> None:
+def test_file_removal_survives_death_of_volume_owner() -> None:
     world, san, disk = with_deleted("it is busy")
     before = owner_of(world, disk)
     world.die(before)
@@ -121,7 +121,7 @@ def test_the_owners_death_does_not_end_it() -> None:
     assert [life for life, _, _, _ in san.removed] != [world[before].incarnation]
 
 
-def test_another_leader_carries_on() -> None:
+def test_file_removal_continues_under_new_leader() -> None:
     world, san, _ = with_deleted("it is busy")
     second = another(world)
     for agent in second.agents.values():
@@ -135,7 +135,7 @@ def test_another_leader_carries_on() -> None:
     assert left(second).files == ()
 
 
-def test_a_late_word_of_an_older_vm_or_of_no_owner_counts_for_nothing() -> None:
+def test_stale_foreign_or_failed_removal_report_is_ignored() -> None:
     world, _, disk = with_deleted("it is busy")
     row = world.row(f"disk/{disk}")
     owner, epoch = Incarnation(str(row["owner_incarnation"])), Epoch(int(str(row["epoch"])))
@@ -156,11 +156,11 @@ def test_a_late_word_of_an_older_vm_or_of_no_owner_counts_for_nothing() -> None:
     assert left(world).files == (disk,)
 
 
-def test_a_deleted_vm_of_an_older_store_has_no_files_left() -> None:
+def test_tombstone_without_files_field_can_be_read() -> None:
     assert DeletedRow.read({"name": SQL, "epoch": 3}) == DeletedRow(SQL, Epoch(3))
 
 
-def test_what_is_left_of_a_vm_keeps_where_its_files_are() -> None:
+def test_tombstone_round_trips_with_pending_files() -> None:
     gone = DeletedRow(SQL, Epoch(3), (DiskId("6001"), DiskId("6002")))
 
     assert DeletedRow.read(gone.data()) == gone

@@ -1,4 +1,4 @@
-"""A VM's own disk: it is where the VM is, through starts, moves, deaths, and at S10."""
+"""A VM's dedicated disk follows it through starts, moves, failovers and live migration."""
 
 import dataclasses
 
@@ -66,7 +66,7 @@ def where(world: World, disk: DiskId) -> tuple[str | None, str | None]:
 
 
 def at_s10(world: World, disk: DiskId, to: str = "b") -> Scripted:
-    """The guest stands still on a, and the disk is online on the target."""
+    """Migrate up to the storage step (S10), with the guest paused on node a."""
     source = world["a"]
     source.consents = False
     assert isinstance(world.ask(MigrateVm(SQL, NodeName(to), "", Verify.OFF)), Accepted)
@@ -115,7 +115,7 @@ def test_a_disk_of_available_storage_joins_the_group_and_comes_online_before_the
     ]
 
 
-def test_no_other_node_is_told_who_serves_it() -> None:
+def test_other_nodes_get_no_owner_or_root_for_group_disk() -> None:
     world, _, disk = of_its_own()
 
     told = {
@@ -130,7 +130,7 @@ def test_no_other_node_is_told_who_serves_it() -> None:
         assert all(place.owner is None and place.root == "" for place in places)
 
 
-def test_only_a_disk_of_available_storage_is_taken_and_only_once() -> None:
+def test_disk_of_one_group_cannot_be_given_to_another() -> None:
     world, _, _ = of_its_own()
 
     again = world.ask(create(VmName("sql02")))
@@ -147,7 +147,7 @@ def test_a_virtual_disk_that_does_not_fit_is_refused() -> None:
     assert refusal.code == "disk-too-small"
 
 
-def test_its_owner_is_changed_by_moving_the_group_only() -> None:
+def test_group_disk_cannot_be_moved_or_removed_directly() -> None:
     world, _, _ = of_its_own()
 
     refusal = world.ask(MoveClusterDisk(DISK, B))
@@ -159,7 +159,7 @@ def test_its_owner_is_changed_by_moving_the_group_only() -> None:
     assert refusal.code == "not-available-storage"
 
 
-def test_a_vm_that_was_deleted_gives_it_back_without_its_files() -> None:
+def test_deleted_vms_disk_returns_to_available_storage_after_cleanup() -> None:
     world, san, disk = of_its_own()
     world.ask(StopVm(SQL))
     world.after(2)
@@ -182,7 +182,7 @@ def test_a_vm_that_was_deleted_gives_it_back_without_its_files() -> None:
 # ---- where the VM goes
 
 
-def test_a_group_that_is_off_takes_its_disk_along() -> None:
+def test_moving_offline_group_moves_its_disk() -> None:
     world, _, disk = of_its_own()
     world.ask(StopVm(SQL))
     world.after(2)
@@ -192,7 +192,7 @@ def test_a_group_that_is_off_takes_its_disk_along() -> None:
     assert where(world, disk) == ("b", None)
 
 
-def test_a_group_that_runs_is_stopped_then_its_disk_moves_then_it_starts() -> None:
+def test_moving_running_group_moves_both_disk_and_vm() -> None:
     world, san, disk = of_its_own()
 
     assert isinstance(world.ask(MoveGroup(SQL, B)), Accepted)
@@ -202,7 +202,7 @@ def test_a_group_that_runs_is_stopped_then_its_disk_moves_then_it_starts() -> No
     assert owners_on(san, disk) == ["b-1"]
 
 
-def test_the_death_of_its_node_is_a_fence_then_the_disk_then_the_vm() -> None:
+def test_node_death_fences_it_and_fails_over_disk_and_vm_together() -> None:
     world, san, disk = of_its_own()
 
     world.die("a")
@@ -215,7 +215,7 @@ def test_the_death_of_its_node_is_a_fence_then_the_disk_then_the_vm() -> None:
     assert world.row(f"disk/{disk}")["epoch"] > 1
 
 
-def test_a_node_without_a_path_to_it_is_given_neither() -> None:
+def test_node_without_path_gets_neither_disk_nor_vm() -> None:
     world, san, disk = of_its_own()
     san.pathless.add(("b", disk))
     san.report(world["b"])
@@ -230,7 +230,7 @@ def test_a_node_without_a_path_to_it_is_given_neither() -> None:
     assert where(world, disk) == ("c", "c")
 
 
-def test_an_owner_that_lost_its_path_is_fenced_and_the_vm_goes_where_the_disk_can_be() -> None:
+def test_vm_follows_its_disk_when_owner_loses_its_path() -> None:
     world, san, disk = of_its_own()
 
     san.gives_up(world["a"], disk)
@@ -244,7 +244,7 @@ def test_an_owner_that_lost_its_path_is_fenced_and_the_vm_goes_where_the_disk_ca
 # ---- live migration
 
 
-def test_at_s10_the_disk_goes_to_the_target_and_the_vm_only_with_the_commit() -> None:
+def test_disk_moves_at_storage_step_and_vm_at_commit() -> None:
     world, san, disk = of_its_own()
 
     at_s10(world, disk)
@@ -256,7 +256,7 @@ def test_at_s10_the_disk_goes_to_the_target_and_the_vm_only_with_the_commit() ->
     assert owners_on(san, disk) == ["b-1"]
 
 
-def test_a_consent_before_the_disk_is_with_the_target_commits_nothing() -> None:
+def test_migration_fails_if_target_cannot_own_the_disk() -> None:
     world, san, disk = of_its_own()
     san.fails_to_own["b"] = "its key was refused"
     at_s10(world, disk)
@@ -268,7 +268,7 @@ def test_a_consent_before_the_disk_is_with_the_target_commits_nothing() -> None:
 
 
 @pytest.mark.parametrize("who", ["source gives up", "target gives up", "operator"])
-def test_an_attempt_that_ends_after_the_move_brings_the_disk_back_and_says_so(who: str) -> None:
+def test_abort_after_disk_handover_returns_disk_to_source(who: str) -> None:
     world, san, disk = of_its_own()
     source = at_s10(world, disk)
 
@@ -315,7 +315,9 @@ POINTS = [before_the_release, while_the_target_mounts, after_the_move]
 
 @pytest.mark.parametrize("dies", ["a", "b"])
 @pytest.mark.parametrize("point", POINTS)
-def test_whoever_dies_at_s10_vm_and_disk_end_on_one_node(point: object, dies: str) -> None:
+def test_node_death_during_handover_leaves_vm_and_disk_on_one_node(
+    point: object, dies: str
+) -> None:
     world, san, disk = of_its_own()
     point(world, san, disk)  # type: ignore[operator]
 
@@ -332,7 +334,7 @@ def test_whoever_dies_at_s10_vm_and_disk_end_on_one_node(point: object, dies: st
 
 @pytest.mark.parametrize("commits", [True, False])
 @pytest.mark.parametrize("point", POINTS)
-def test_a_new_coordinator_at_s10_goes_on_from_the_rows(point: object, commits: bool) -> None:
+def test_new_leader_resumes_disk_handover(point: object, commits: bool) -> None:
     world, san, disk = of_its_own()
     point(world, san, disk)  # type: ignore[operator]
 
@@ -363,7 +365,7 @@ def test_a_new_coordinator_at_s10_goes_on_from_the_rows(point: object, commits: 
     assert [name for name, vms in later.running().items() if vms] == [end]
 
 
-def test_the_disk_moves_no_more_once_the_attempt_is_decided() -> None:
+def test_storage_progress_after_decision_does_not_move_disk() -> None:
     world, _, disk = of_its_own()
     source = at_s10(world, disk)
     world.ask(CancelAttempt(FIRST))

@@ -1,4 +1,4 @@
-"""The event log says which guests' memory was given up, and whether that was intended."""
+"""The event log records when a guest's memory was lost or deliberately discarded."""
 
 import pytest
 
@@ -48,7 +48,7 @@ def intercept(agent, kind, reply=lambda head, order: None):
 
 
 @pytest.mark.parametrize("operation", SAVING)
-def test_completed_save_gives_up_nothing(operation):
+def test_completed_save_loses_no_memory(operation):
     world = cluster()
     accepted(world, operation, 8)
 

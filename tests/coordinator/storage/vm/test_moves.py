@@ -1,4 +1,4 @@
-"""The files of a running VM move to another volume, or stay: decided once, in the VM's row."""
+"""Storage migration of a running VM: the outcome is decided once, in the VM's row."""
 
 from collections.abc import Callable
 
@@ -119,7 +119,7 @@ def maintained(world: World) -> None:
         (maintained, Outcome.FAILED, "Volume2 is in maintenance mode"),
     ],
 )
-def test_before_the_decision_it_can_be_given_up_and_the_new_files_go(
+def test_abort_before_commit_keeps_old_files_and_removes_new_ones(
     happens: Callable[[World], None], outcome: Outcome, reason: str
 ) -> None:
     world, san, (_, second) = moving()
@@ -142,7 +142,7 @@ def test_before_the_decision_it_can_be_given_up_and_the_new_files_go(
     assert [disk for _, disk, _, _ in san.removed] == [second]
 
 
-def test_the_vm_of_a_node_that_dies_starts_from_what_the_store_says() -> None:
+def test_failover_during_move_uses_the_committed_volume() -> None:
     for consents, volume in ((False, V1), (True, V2)):
         world, san, disks = moving()
         if consents:
@@ -158,7 +158,7 @@ def test_the_vm_of_a_node_that_dies_starts_from_what_the_store_says() -> None:
         assert {disk for _, disk, _, _ in san.removed} == {left}
 
 
-def test_a_vm_that_stops_ends_its_move() -> None:
+def test_stopping_vm_fails_its_storage_move() -> None:
     world, san, (_, second) = moving()
     assert isinstance(world.ask(StopVm(SQL)), Accepted)
     world.after(5)
@@ -173,7 +173,7 @@ def test_a_vm_that_stops_ends_its_move() -> None:
 
 
 def followed(world: World, san: San, leader: str) -> World:
-    """Another coordinator leads, and what was said to the one before is forgotten."""
+    """Return a new coordinator on the same store, with the agents' inboxes cleared."""
     heir = another(world, leader)
     for agent in heir.agents.values():
         agent.storage, agent.heard = san, []
@@ -183,7 +183,7 @@ def followed(world: World, san: San, leader: str) -> World:
     return heir
 
 
-def test_another_leader_goes_on_with_what_is_in_the_row() -> None:
+def test_new_leader_resumes_storage_move() -> None:
     world, san, _ = moving()
     heir = followed(world, san, "c2")
     assert heard(heir["a"], MoveStorage)
@@ -196,7 +196,7 @@ def test_another_leader_goes_on_with_what_is_in_the_row() -> None:
     assert not row(third).is_moving_storage
 
 
-def test_consent_of_another_life_or_another_move_counts_for_nothing() -> None:
+def test_mirrored_report_from_other_node_or_move_is_ignored() -> None:
     world, _, _ = moving()
     world["b"].say(
         StorageMirrored(world["b"].known, world["b"].term, world["b"].incarnation, SQL, Epoch(1), 1)
@@ -232,7 +232,7 @@ def test_a_move_and_a_live_migration_exclude_each_other() -> None:
     assert away.code == "volume-in-use"
 
 
-def test_what_cannot_be_is_refused_with_a_sentence() -> None:
+def test_invalid_storage_move_is_refused() -> None:
     world, san, (_, second) = with_two_volumes()
 
     def code(vm: str, volume: str) -> str:

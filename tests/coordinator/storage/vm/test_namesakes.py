@@ -74,16 +74,16 @@ def delete_one_of_a_pair():
     return removed(san)
 
 
-def test_deleting_one_of_a_stored_pair_keeps_their_folder():
+def test_deleting_one_of_two_case_variants_keeps_shared_folder():
     assert delete_one_of_a_pair() == set()
 
 
-def test_a_mutant_that_ignores_the_pair_removes_their_folder():
+def test_mutant_that_ignores_case_variants_removes_shared_folder():
     with without(namesakes, "sharing_folder"):
         assert delete_one_of_a_pair()
 
 
-def test_a_namesake_on_another_volume_loses_its_own_folder():
+def test_deleting_case_variant_on_other_volume_removes_its_folder():
     world, san, (_, second) = with_two_volumes()
     store_namesake(world, V2)
     world.ask(DeleteVm("SQL01"))
@@ -103,7 +103,7 @@ def test_files_do_not_move_into_the_folder_of_a_namesake():
     assert removed(san) == set()
 
 
-def test_another_spelling_waits_for_the_files_of_a_deleted_vm_and_continues_its_epochs():
+def test_case_variant_of_deleted_vm_waits_for_cleanup_and_continues_epochs():
     world, san, _ = with_deleted("it is busy")
     assert world.ask(create("SQL01")).code == "files-remain"
 

@@ -1,4 +1,4 @@
-"""What a VM waits for before it may start, in words, and which nodes reach its files."""
+"""Storage conditions that block a VM's start, and which nodes can access its files."""
 
 from dataclasses import replace
 from typing import Any
@@ -52,7 +52,7 @@ def reports(stage: Stage, name: str, access: VolumeAccess, epoch: int = 3, **fie
     stage.agent(name).storage = DiskReport(LAB, Term(3), life(name), (seen,), (volume,))
 
 
-def test_a_vm_that_has_no_files_on_volumes_needs_nothing_of_them() -> None:
+def test_vm_without_volume_files_has_no_storage_requirements() -> None:
     stage = staged(state=DiskState.OFFLINE)
 
     assert requirements.start_blocker(stage.state, spec()) == ""
@@ -69,7 +69,7 @@ def test_a_vm_that_has_no_files_on_volumes_needs_nothing_of_them() -> None:
         ({"registrants": (Registrant(life("b"), 1, 2),)}, "b-1 may still write to Volume1"),
     ],
 )
-def test_what_it_waits_for_is_said(fields: dict[str, Any], words: str) -> None:
+def test_start_blocker_names_the_cause(fields: dict[str, Any], words: str) -> None:
     stage = staged(**fields)
 
     assert words in requirements.start_blocker(stage.state, STORED)
@@ -77,7 +77,7 @@ def test_what_it_waits_for_is_said(fields: dict[str, Any], words: str) -> None:
 
 
 @pytest.mark.parametrize("access", list(VolumeAccess))
-def test_only_who_reaches_the_volume_may_run_it(access: VolumeAccess) -> None:
+def test_vm_may_run_only_with_direct_or_redirected_access(access: VolumeAccess) -> None:
     stage = staged()
     reports(stage, "b", access)
 
@@ -86,7 +86,7 @@ def test_only_who_reaches_the_volume_may_run_it(access: VolumeAccess) -> None:
     assert requirements.may_run(stage.state, A, STORED)
 
 
-def test_an_older_epoch_or_a_volume_that_cannot_be_written_does_not_count() -> None:
+def test_stale_epoch_or_read_only_volume_does_not_allow_running() -> None:
     stage = staged()
     reports(stage, "a", VolumeAccess.DIRECT, epoch=2)
     reports(stage, "b", VolumeAccess.DIRECT, is_read_only=True)
@@ -95,7 +95,7 @@ def test_an_older_epoch_or_a_volume_that_cannot_be_written_does_not_count() -> N
     assert not requirements.may_run(stage.state, B, STORED)
 
 
-def test_direct_access_needs_a_registration_that_is_in_the_row() -> None:
+def test_direct_access_requires_recorded_registration() -> None:
     stage = staged(registrants=(Registrant(life("a"), 1), Registrant(life("c"), 1)))
 
     assert not requirements.has_access(stage.state, B, STORED)
@@ -118,9 +118,7 @@ RUNNING = replace(ON, live=True, owner_incarnation=life("a"))
         (RUNNING, RecordStopped(SQL, life("a"), Epoch(2), "it crashed")),
     ],
 )
-def test_whatever_gives_a_vm_to_a_node_rests_on_the_disks_of_its_files(
-    vm: VmRow | None, plan: Plan
-) -> None:
+def test_every_placement_has_the_vms_disks_in_its_read_set(vm: VmRow | None, plan: Plan) -> None:
     stage = staged()
     if vm is not None:
         stage.put(vm_key(SQL), vm.data())

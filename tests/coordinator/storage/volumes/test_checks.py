@@ -1,4 +1,4 @@
-"""A check that an operator waits for is answered by who was asked, and for what was asked."""
+"""A volume check accepts a result only from the owner that was asked, at its epoch."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from tests.coordinator.storage.stories import owner_of, shared
 
 
 def asked() -> tuple[World, CheckVolume, str]:
-    """The owner, which it names, was asked and has not answered yet."""
+    """Request a check. Return the world, the unanswered order and the owner."""
     world, _, disk = shared()
     assert world.ask(CheckSharedVolume("Volume1")) is None
     order = world.sent(CheckVolume)[-1].message
@@ -25,7 +25,7 @@ def say(world: World, name: str, order: CheckVolume, epoch: Epoch) -> None:
     world.drain()
 
 
-def test_the_owner_that_was_asked_answers_the_operator() -> None:
+def test_check_result_from_owner_is_returned() -> None:
     world, order, owner = asked()
 
     say(world, owner, order, order.epoch)
@@ -35,7 +35,7 @@ def test_the_owner_that_was_asked_answers_the_operator() -> None:
 
 
 @pytest.mark.parametrize("wrong", ["node", "epoch"])
-def test_an_answer_to_another_question_is_no_answer(wrong: str) -> None:
+def test_check_result_from_other_node_or_epoch_is_ignored(wrong: str) -> None:
     world, order, owner = asked()
     other = next(name for name in "abc" if name != owner)
 

@@ -1,4 +1,4 @@
-"""A new VM is proposed the shared volume with the most room."""
+"""A new VM is placed on the shared volume with the most free space."""
 
 from dataclasses import replace
 from typing import Any
@@ -32,7 +32,7 @@ def volume(stage: Stage, number: int, free_bytes: int, **fields: Any) -> VolumeS
 
 
 def staged(*free_bytes: int, **fields: Any) -> Stage:
-    """Volume1, 2 .. with so much room; the `fields` are those of the last."""
+    """Return volumes with these amounts of free space; `fields` apply to the last."""
     stage = Stage()
     statuses = [
         volume(stage, number, free, **(fields if number == len(free_bytes) else {}))
@@ -49,7 +49,7 @@ def chosen(stage: Stage, wanted: VmSpec = WITH_DISK) -> str:
     return found.home
 
 
-def test_it_is_the_volume_with_the_most_room_and_of_equals_the_first() -> None:
+def test_volume_with_most_free_space_is_chosen_and_ties_go_to_first() -> None:
     assert chosen(staged(9 * MIB, 20 * MIB, 12 * MIB)) == "Volume2"
     assert chosen(staged(20 * MIB, 20 * MIB)) == "Volume1"
     assert chosen(staged(9 * MIB), spec()) == "Volume1"
@@ -65,11 +65,11 @@ def test_it_is_the_volume_with_the_most_room_and_of_equals_the_first() -> None:
         {"epoch": Epoch(4)},
     ],
 )
-def test_a_volume_on_which_nothing_can_be_made_is_not_proposed(fields: dict[str, Any]) -> None:
+def test_unusable_volume_is_not_chosen(fields: dict[str, Any]) -> None:
     assert chosen(staged(9 * MIB, 20 * MIB, **fields)) == "Volume1"
 
 
-def test_without_room_anywhere_it_is_refused_and_the_way_out_named() -> None:
+def test_placement_is_refused_if_no_volume_has_enough_space() -> None:
     found = assign_volume(staged(MIB, 7 * MIB).state, WITH_DISK)
 
     assert isinstance(found, Declined)
@@ -77,13 +77,13 @@ def test_without_room_anywhere_it_is_refused_and_the_way_out_named() -> None:
     assert "None of Volume1, Volume2 is online with 8388608 bytes free" in found.message
 
 
-def test_a_volume_that_is_named_stays() -> None:
+def test_explicitly_named_volume_is_kept() -> None:
     named = replace(spec(), home=VolumeName("Volume1"))
 
     assert chosen(staged(9 * MIB, 20 * MIB), named) == "Volume1"
 
 
-def test_in_a_cluster_without_volumes_nothing_is_proposed() -> None:
+def test_without_volumes_vm_gets_no_home_and_disks_are_refused() -> None:
     world = formed()
 
     assert isinstance(world.ask(CreateVm(SQL, spec(), A, True)), Accepted)
@@ -93,7 +93,7 @@ def test_in_a_cluster_without_volumes_nothing_is_proposed() -> None:
     assert (refusal.status, refusal.code) == (422, "disk-without-volume")
 
 
-def test_a_vm_that_is_to_be_local_is() -> None:
+def test_local_vm_is_assigned_no_volume() -> None:
     world, _, _ = shared()
 
     assert isinstance(world.ask(CreateVm(SQL, spec(), A, True, local=True)), Accepted)

@@ -1,4 +1,4 @@
-"""From Available Storage to a volume that every node has, and back."""
+"""Adding, changing and removing Cluster Shared Volumes."""
 
 import dataclasses
 
@@ -34,7 +34,7 @@ from tests.coordinator.storage.stories import (
 )
 
 
-def test_shared_volumes_are_enabled_once_and_the_second_time_is_harmless() -> None:
+def test_enabling_shared_volumes_is_idempotent_and_irreversible() -> None:
     world, _ = clustered()
 
     assert isinstance(world.ask(AddSharedVolume("Cluster Disk 1")), Declined)
@@ -62,7 +62,7 @@ def test_a_volume_is_on_every_node_under_the_same_name_and_epoch() -> None:
 
 
 def test_only_a_clustered_disk_becomes_a_shared_volume() -> None:
-    """So it needs all that clustered disks need: that every node sees it, to begin with."""
+    """A volume thus has a clustered disk's requirements, such as visibility to all nodes."""
     world = formed()
     (disk,) = with_san(world, 1).luns
     world.ask(SetProperty("EnableSharedVolumes", "Enabled"))
@@ -75,7 +75,7 @@ def test_only_a_clustered_disk_becomes_a_shared_volume() -> None:
     assert isinstance(world.ask(AddSharedVolume(disk)), Accepted)
 
 
-def test_the_folder_of_all_volumes_is_renamed_before_vms_have_files_there() -> None:
+def test_volumes_root_can_be_renamed_only_while_unused() -> None:
     world, san, disk = shared()
 
     assert isinstance(world.ask(SetProperty("SharedVolumesRoot", "Shares")), Accepted)
@@ -112,7 +112,7 @@ def test_moving_a_shared_volume_as_a_disk_names_the_right_command() -> None:
     assert (refusal.code, "5948" in refusal.message) == ("use-csv", True)
 
 
-def test_maintenance_of_a_volume_is_refused_for_a_disk_that_is_none() -> None:
+def test_volume_maintenance_is_refused_for_plain_disk() -> None:
     world, _, _ = shared()
     world.ask(RemoveSharedVolume("Volume1"))
     world.after(2)
@@ -189,7 +189,7 @@ def test_a_vm_is_created_on_nodes_that_reach_its_volume_only() -> None:
     assert SQL not in world["a"].vms
 
 
-def test_a_check_is_answered_by_the_owner_or_not_at_all() -> None:
+def test_volume_check_times_out_without_owner_reply() -> None:
     world, _, _ = shared()
     assert world.ask(CheckSharedVolume("Volume1")) is None
     assert isinstance(world.ask(CheckSharedVolume("Volume7")), Declined)
@@ -197,7 +197,7 @@ def test_a_check_is_answered_by_the_owner_or_not_at_all() -> None:
     assert any("did not respond" in getattr(a, "message", "") for a in world.answers.values())
 
 
-def test_what_nodes_report_becomes_events_once() -> None:
+def test_path_loss_and_recovery_are_each_logged_once() -> None:
     world, san, disk = shared()
     other = next(n for n in "abc" if n != owner_of(world, disk))
     san.pathless.add((other, disk))

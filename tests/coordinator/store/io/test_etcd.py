@@ -1,4 +1,4 @@
-"""The store's contract on a real etcd, and what only etcd can get wrong."""
+"""The store contract on a real etcd, and etcd-specific failures."""
 
 import asyncio
 import itertools
@@ -42,7 +42,7 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
 
 
 def a_prefix() -> str:
-    """Tests share an etcd as clusters do: each has a prefix of its own."""
+    """Return a fresh key prefix, so that tests can share one etcd."""
     return f"cluster{next(_prefixes)}"
 
 
@@ -56,7 +56,7 @@ async def opened(etcd: Etcd, prefix: str) -> AsyncIterator[EtcdStore]:
 
 
 class Counted:
-    """Tells revisions as if the store were new: etcd counts for all that live in it."""
+    """Offsets revisions so that a shared etcd looks like a new store."""
 
     def __init__(self, store: EtcdStore, before: int) -> None:
         self._store = store
@@ -105,7 +105,7 @@ async def store(etcd: Etcd) -> AsyncIterator[Store]:
 
 
 @pytest.mark.parametrize("seed", range(2))
-async def test_random_transactions_end_as_in_the_obvious_model(store: Store, seed: int) -> None:
+async def test_random_transactions_match_reference_model(store: Store, seed: int) -> None:
     assert await contract.play(store, seed) == contract.ALL_KINDS
 
 
@@ -127,7 +127,7 @@ async def test_clusters_that_share_an_etcd_see_nothing_of_each_other(etcd: Etcd)
         assert [row.key for row in await other.range("")] == ["term"]
 
 
-async def test_a_prefix_belongs_to_the_lab_that_came_first(etcd: Etcd) -> None:
+async def test_prefix_claimed_by_one_lab_is_refused_to_another(etcd: Etcd) -> None:
     prefix = a_prefix()
     async with opened(etcd, prefix) as one, opened(etcd, prefix) as other:
         await one.claim("demo", "c1", "a")
@@ -137,7 +137,7 @@ async def test_a_prefix_belongs_to_the_lab_that_came_first(etcd: Etcd) -> None:
             await other.claim("other", "c3", "c")
 
 
-async def test_two_clusters_of_one_name_meet_at_their_coordinators(etcd: Etcd) -> None:
+async def test_same_coordinator_name_from_another_state_folder_is_refused(etcd: Etcd) -> None:
     prefix = a_prefix()
     async with opened(etcd, prefix) as one, opened(etcd, prefix) as other:
         await one.claim("demo", "coordinator", "the first's state folder")
@@ -165,7 +165,7 @@ async def test_a_leader_writes_under_a_term_that_another_connection_took(etcd: E
         assert await one.transact(Txn(term, puts=(Put("vm/a", {}),))) == StaleTerm(newer)
 
 
-async def test_of_terms_taken_at_once_each_is_another(etcd: Etcd) -> None:
+async def test_concurrently_taken_terms_are_distinct(etcd: Etcd) -> None:
     prefix = a_prefix()
     async with opened(etcd, prefix) as one, opened(etcd, prefix) as other:
         taken = await asyncio.gather(
@@ -174,7 +174,7 @@ async def test_of_terms_taken_at_once_each_is_another(etcd: Etcd) -> None:
     assert sorted(taken) == list(range(1, 11))
 
 
-async def test_a_watch_from_before_what_was_compacted_is_refused(etcd: Etcd) -> None:
+async def test_watch_from_compacted_revision_is_refused(etcd: Etcd) -> None:
     async with opened(etcd, a_prefix()) as store:
         term = await store.take_term(0, "c1")
         for _ in range(3):
@@ -189,7 +189,7 @@ async def test_a_watch_from_before_what_was_compacted_is_refused(etcd: Etcd) -> 
             assert await anext(watch) == Row("vm/b", {}, now + 1)
 
 
-async def test_the_next_member_is_asked_when_one_is_not_there(etcd: Etcd) -> None:
+async def test_unreachable_endpoint_is_skipped(etcd: Etcd) -> None:
     nobody = "http://127.93.4.9:9"
     store = await EtcdStore.open((nobody, *etcd.urls), a_prefix())
     try:
@@ -201,14 +201,14 @@ async def test_the_next_member_is_asked_when_one_is_not_there(etcd: Etcd) -> Non
         await store.close()
 
 
-async def test_an_etcd_that_is_not_there_is_one_sentence() -> None:
+async def test_unreachable_etcd_raises_store_error() -> None:
     with pytest.raises(StoreError, match=r"etcd is not responding: http://127\.93\.4\.9:9"):
         await EtcdStore.open(("http://127.93.4.9:9",), "x")
 
 
 @asynccontextmanager
 async def answering(said: bytes) -> AsyncIterator[str]:
-    """A server that takes whatever it is sent and says `said`; then the connection breaks."""
+    """Run a server that reads one request, sends `said` and closes the connection."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = await reader.readuntil(b"\r\n\r\n")
@@ -243,9 +243,7 @@ def http(status: str, body: str) -> bytes:
         (http("200 OK", "[1]"), "not an etcd response"),
     ],
 )
-async def test_an_answer_that_leaves_it_open_is_indefinite(
-    etcd: Etcd, said: bytes, words: str
-) -> None:
+async def test_ambiguous_etcd_response_is_indefinite(etcd: Etcd, said: bytes, words: str) -> None:
     async with opened(etcd, a_prefix()) as real, answering(said) as url:
         term = await real.take_term(0, "c1")
         content = await real.term_content(term)
@@ -260,7 +258,7 @@ async def test_an_answer_that_leaves_it_open_is_indefinite(
     assert words in result.reason
 
 
-async def test_what_etcd_refuses_was_certainly_not_done(etcd: Etcd) -> None:
+async def test_etcd_rejection_is_a_definite_error(etcd: Etcd) -> None:
     said = http("429 Later", '{"error": "etcdserver: mvcc: database space exceeded"}')
     async with answering(said) as url:
         store = EtcdStore(Gateway([url]), "x")
@@ -274,12 +272,12 @@ async def test_what_etcd_refuses_was_certainly_not_done(etcd: Etcd) -> None:
 
 
 @pytest.mark.parametrize("url", ["127.0.0.1:2379", "ftp://a", "http://", "http://a/v3"])
-def test_what_is_no_endpoint_is_refused(url: str) -> None:
+def test_invalid_endpoint_url_is_refused(url: str) -> None:
     with pytest.raises(ValueError, match="invalid etcd endpoint"):
         check_endpoint(url)
 
 
-async def test_an_etcd_behind_https_is_believed_if_an_authority_vouches_for_it(
+async def test_https_endpoint_requires_trusted_certificate(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     authority, secret = make_certificate(tmp_path)

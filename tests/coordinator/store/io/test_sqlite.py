@@ -1,4 +1,4 @@
-"""What only the SQLite store must do: its file, its lock, its failures, and a crash."""
+"""SQLite-specific store behaviour: the file, its lock, I/O failures and crashes."""
 
 import asyncio
 import os
@@ -68,7 +68,7 @@ def files_no_larger_than(size_bytes: int) -> Iterator[None]:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
 
-async def test_what_was_acknowledged_is_there_after_a_restart(tmp_path: Path) -> None:
+async def test_acknowledged_writes_survive_reopening(tmp_path: Path) -> None:
     async with opened(tmp_path / "db") as store:
         term = await store.take_term(5, "c1")
         await store.transact(Txn(term, puts=(Put("vm/a", {"n": 1}), Put("vm/b", {}))))
@@ -89,7 +89,7 @@ async def test_only_its_owner_may_read_the_store(tmp_path: Path) -> None:
     assert modes == {"db": 0o600, "db.lock": 0o600, "db-wal": 0o600}
 
 
-async def test_a_second_coordinator_on_a_store_is_told_who_holds_it(tmp_path: Path) -> None:
+async def test_locked_store_error_names_holder_pid(tmp_path: Path) -> None:
     async with opened(tmp_path / "db") as store:
         with pytest.raises(
             StoreLocked, match=rf"locked by the coordinator with pid {os.getpid()}:"
@@ -111,7 +111,7 @@ async def test_a_second_coordinator_on_a_store_is_told_who_holds_it(tmp_path: Pa
         ("PRAGMA application_id = 7", "another program's database"),
     ],
 )
-async def test_a_file_that_is_not_ours_is_refused_untouched(
+async def test_foreign_or_newer_database_is_refused_and_unmodified(
     tmp_path: Path, script: str, words: str
 ) -> None:
     with closing(sqlite3.connect(tmp_path / "db")) as db:
@@ -124,7 +124,7 @@ async def test_a_file_that_is_not_ours_is_refused_untouched(
     assert (tmp_path / "db").read_bytes() == before
 
 
-async def test_what_is_no_database_is_refused_in_one_sentence(tmp_path: Path) -> None:
+async def test_path_that_is_not_a_database_is_refused(tmp_path: Path) -> None:
     (tmp_path / "letter").write_text("dear reader, " * 100)
     for path in (tmp_path / "letter", tmp_path, tmp_path / "letter" / "db"):
         with pytest.raises(
@@ -133,7 +133,7 @@ async def test_what_is_no_database_is_refused_in_one_sentence(tmp_path: Path) ->
             await SqliteStore.open(path)
 
 
-async def test_a_commit_that_the_disk_did_not_confirm_is_indefinite_and_then_decided(
+async def test_failed_commit_write_is_indefinite_and_retry_applies(
     tmp_path: Path,
 ) -> None:
     async with opened(tmp_path / "db") as store:
@@ -147,7 +147,7 @@ async def test_a_commit_that_the_disk_did_not_confirm_is_indefinite_and_then_dec
         assert await store.transact(change) == Applied(2)
 
 
-async def test_a_commit_need_not_make_the_log_longer(tmp_path: Path) -> None:
+async def test_commit_does_not_grow_preallocated_wal(tmp_path: Path) -> None:
     async with opened(tmp_path / "db") as store:
         term = await store.take_term(0, "c1")
         with files_no_larger_than((tmp_path / "db-wal").stat().st_size):
@@ -168,7 +168,7 @@ async def test_a_failure_before_the_commit_is_definite(tmp_path: Path) -> None:
         assert (await store.get("vm/a")).revision == 0
 
 
-async def test_a_watch_from_before_the_forgotten_deletions_is_refused(tmp_path: Path) -> None:
+async def test_watch_from_before_compacted_tombstones_is_refused(tmp_path: Path) -> None:
     async with opened(tmp_path / "db") as store:
         term = await store.take_term(0, "c1")
         for _ in range(3):
@@ -183,7 +183,7 @@ async def test_a_watch_from_before_the_forgotten_deletions_is_refused(tmp_path: 
             assert await anext(watch) == Row("vm/b", {}, 8)
 
 
-async def test_watchers_hear_of_every_change_even_if_its_asker_was_cancelled(
+async def test_watch_sees_writes_of_cancelled_transactions(
     tmp_path: Path,
 ) -> None:
     async with opened(tmp_path / "db") as store, aclosing(store.watch("vm/", 1)) as watch:
@@ -202,7 +202,7 @@ async def test_watchers_hear_of_every_change_even_if_its_asker_was_cancelled(
 
 
 @pytest.mark.parametrize("killed_after", [1, 57, 311])
-async def test_a_store_killed_in_mid_writing_is_whole_and_has_all_it_acknowledged(
+async def test_kill_during_writes_keeps_store_consistent_and_durable(
     tmp_path: Path, killed_after: int
 ) -> None:
     path = tmp_path / "db"

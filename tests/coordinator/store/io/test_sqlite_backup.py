@@ -46,7 +46,7 @@ async def made(folder: Path, writes: int = 1, cluster: str = "one") -> None:
             await write(store, term, number, cluster)
 
 
-async def test_a_backup_taken_while_the_store_is_written_is_whole(tmp_path: Path) -> None:
+async def test_backup_during_writes_is_consistent(tmp_path: Path) -> None:
     async with opened(tmp_path) as store:
         term = await store.take_term(0, "c1")
         newest = 0
@@ -76,7 +76,7 @@ async def test_a_backup_taken_while_the_store_is_written_is_whole(tmp_path: Path
             assert await store.take_term(0, "c2") == 2
 
 
-async def test_what_was_acknowledged_before_a_backup_is_in_it(tmp_path: Path) -> None:
+async def test_backup_contains_acknowledged_writes(tmp_path: Path) -> None:
     async with opened(tmp_path) as store:
         await write(store, await store.take_term(7, "c1"), 41)
         found = backup(tmp_path, tmp_path / "kept")
@@ -85,7 +85,7 @@ async def test_what_was_acknowledged_before_a_backup_is_in_it(tmp_path: Path) ->
     assert left_by("kept", tmp_path) == ["kept"]
 
 
-async def test_nothing_is_put_under_a_running_coordinator(tmp_path: Path) -> None:
+async def test_restore_is_refused_while_store_is_locked(tmp_path: Path) -> None:
     await made(tmp_path)
     backup(tmp_path, tmp_path / "kept")
     async with opened(tmp_path):
@@ -116,7 +116,7 @@ async def test_a_newer_or_another_clusters_store_is_replaced_only_by_force(tmp_p
     assert (tmp_path / "one" / f"{STORE}.replaced").read_bytes() == before
 
 
-async def test_a_damaged_store_is_what_a_backup_is_for(tmp_path: Path) -> None:
+async def test_damaged_store_can_be_restored_without_force(tmp_path: Path) -> None:
     await made(tmp_path)
     backup(tmp_path, tmp_path / "kept")
     (tmp_path / STORE).write_bytes(b"rubbish" * 1000)
@@ -125,7 +125,7 @@ async def test_a_damaged_store_is_what_a_backup_is_for(tmp_path: Path) -> None:
         assert (await store.get("vm/a")).value == {"n": 0}
 
 
-async def test_every_refusal_is_one_sentence_and_exit_code_1(
+async def test_backup_and_restore_errors_print_one_line_and_exit_1(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     await made(tmp_path)

@@ -1,4 +1,4 @@
-"""Stores that cannot be lived with are refused in one sentence, and stay as they are."""
+"""Unusable SQLite stores are refused with a reason and left unmodified."""
 
 import sqlite3
 from collections.abc import AsyncIterator, Callable
@@ -23,7 +23,7 @@ async def opened(path: Path) -> AsyncIterator[SqliteStore]:
 
 
 async def filled(path: Path, crashed: bool) -> None:
-    """A store with some pages; one that `crashed` has much of it in its log alone."""
+    """Create a store of several pages; if `crashed`, much of it is only in the WAL."""
     live = path.with_name("live")
     async with opened(live) as store:
         term = await store.take_term(3, "c1")
@@ -37,7 +37,7 @@ async def filled(path: Path, crashed: bool) -> None:
 
 
 def copy(store: Path, path: Path) -> None:
-    """The store's file, and its log if it has one now."""
+    """Copy the store's file and its WAL, if it has one."""
     for name in ("", "-wal"):
         if (side := Path(f"{store}{name}")).exists():
             Path(f"{path}{name}").write_bytes(side.read_bytes())
@@ -78,7 +78,7 @@ async def test_a_damaged_store_is_refused_and_left_alone(
     assert files(path) == before
 
 
-async def test_what_is_no_store_keeps_its_log_as_well(tmp_path: Path) -> None:
+async def test_refusing_non_database_leaves_wal_untouched(tmp_path: Path) -> None:
     (tmp_path / "db").write_bytes(b"dear reader, " * 500)
     (tmp_path / "db-wal").write_bytes(b"see above, " * 500)
     before = files(tmp_path / "db")
@@ -89,7 +89,7 @@ async def test_what_is_no_store_keeps_its_log_as_well(tmp_path: Path) -> None:
     assert files(tmp_path / "db") == before
 
 
-async def test_a_row_that_is_no_value_is_named(tmp_path: Path) -> None:
+async def test_undecodable_row_is_named_in_error(tmp_path: Path) -> None:
     path = tmp_path / "db"
     await filled(path, crashed=False)
     with closing(sqlite3.connect(path)) as db:
@@ -99,7 +99,7 @@ async def test_a_row_that_is_no_value_is_named(tmp_path: Path) -> None:
         await SqliteStore.open(path)
 
 
-async def test_a_store_of_a_newer_version_keeps_its_log(tmp_path: Path) -> None:
+async def test_refusing_newer_schema_leaves_wal_untouched(tmp_path: Path) -> None:
     path = tmp_path / "db"
     with closing(sqlite3.connect(tmp_path / "live")) as db:
         db.execute("PRAGMA journal_mode = WAL")
@@ -114,7 +114,7 @@ async def test_a_store_of_a_newer_version_keeps_its_log(tmp_path: Path) -> None:
     assert files(path) == before
 
 
-async def test_a_whole_store_says_what_it_holds(tmp_path: Path) -> None:
+async def test_check_store_reports_cluster_term_and_revision(tmp_path: Path) -> None:
     await filled(tmp_path / "db", crashed=True)
     found = check_store(tmp_path / "db")
     assert found is not None

@@ -30,7 +30,7 @@ ONCE = Failover(MAJORITY, 10, 0.9, 1.0, 1.1, 1.2, ())
 
 @dataclass
 class Seen:
-    """A worker, as far as the verdict looks at it."""
+    """A worker, reduced to the fields that the single-instance check reads."""
 
     node: str
     runs: bool = True
@@ -50,19 +50,19 @@ class Seen:
     ],
     ids=str,
 )
-def test_with_the_clocks_of_the_field_the_sums_are_those_of_the_document(
+def test_failover_bounds_with_windows_timing_match_the_documented_values(
     case: Case, to_start_s: float
 ) -> None:
     assert sum(bound_terms(case, Timing()).values()) == pytest.approx(to_start_s, abs=0.01)
     assert view_bound_s(case, Timing()) == pytest.approx(to_start_s - 1.0, abs=0.01)
 
 
-def test_each_vm_adds_to_the_sum_what_its_transaction_may_take() -> None:
+def test_failover_bound_grows_by_one_transaction_per_vm() -> None:
     more = running_bound_s(MAJORITY, TIMING, 100) - running_bound_s(MAJORITY, TIMING, 1)
     assert more == pytest.approx(99 * PER_VM_S)
 
 
-def test_every_quorum_mode_is_measured_with_and_without_its_witness_s_holder() -> None:
+def test_cases_cover_every_quorum_mode_and_killing_the_witness_holder() -> None:
     measured = [case for mode, nodes in MODES for case in cases(mode, nodes)]
 
     assert {case.mode for case in measured} == set(QuorumMode)
@@ -72,7 +72,7 @@ def test_every_quorum_mode_is_measured_with_and_without_its_witness_s_holder() -
         assert dead == ({Victim.HOLDER, Victim.OTHER} if case.has_witness else {Victim.ANY})
 
 
-def test_a_failover_is_within_the_sum_or_says_what_is_not() -> None:
+def test_failover_result_names_the_exceeded_bound() -> None:
     assert ONCE.problem is None
     assert "view" in str(replace(ONCE, held_s=1.3).problem)
     assert "all VMs" in str(replace(ONCE, last_s=3.0).problem)
@@ -82,7 +82,7 @@ def test_a_failover_is_within_the_sum_or_says_what_is_not() -> None:
     )
 
 
-def test_rounds_of_one_case_are_told_as_their_median_and_spread() -> None:
+def test_rounds_of_a_case_are_shown_as_median_and_range() -> None:
     table = list(rows([ONCE, replace(ONCE, held_s=1.2), replace(ONCE, held_s=1.1, vms=1)]))
 
     assert [row[1] for row in table] == ["1", "10"]
@@ -101,7 +101,7 @@ def test_rounds_of_one_case_are_told_as_their_median_and_spread() -> None:
         ([Seen("node2", changed_s=8.0)], "before it had stopped"),
     ],
 )
-def test_a_vm_runs_elsewhere_exactly_once_and_never_before_it_has_ended(
+def test_single_instance_check_needs_one_restart_after_the_old_guest_ends(
     after: list[Seen], says: str
 ) -> None:
     before = [Seen("node1", runs=False, beat_s=9.0)]
@@ -110,7 +110,7 @@ def test_a_vm_runs_elsewhere_exactly_once_and_never_before_it_has_ended(
     assert bool(says) is bool(found)
 
 
-def test_a_guest_that_outlives_its_node_is_found() -> None:
+def test_guest_that_outlives_its_node_is_detected() -> None:
     alive = [Seen("node1")]
     found = check_single_instance("vm1", "node1", alive, [Seen("node2")])
     assert "still runs" in found

@@ -20,13 +20,13 @@ def test_gaps_are_counted_for_each_route_and_up_to_the_end(tmp_path: Path) -> No
     assert found == [0.2, 0.5, 0.8, 0.8, 0.9]
 
 
-def test_without_any_heartbeat_there_is_no_verdict(tmp_path: Path) -> None:
+def test_reading_gaps_fails_without_heartbeats(tmp_path: Path) -> None:
     (tmp_path / "node1.log").write_text("")
     with pytest.raises(LabError, match="no heartbeat"):
         read_gaps(tmp_path, 0.0, 1.0)
 
 
-def test_heartbeats_suffer_from_long_gaps_and_from_whatever_is_down() -> None:
+def test_long_gaps_removed_nodes_and_quorum_loss_are_reported_as_problems() -> None:
     assert BEATS.problem is None
     assert "99.9 %" in str(replace(BEATS, long_s=0.375).problem)
     assert "node1" in str(replace(BEATS, downs=("Node node1 was removed.",)).problem)

@@ -1,4 +1,4 @@
-"""The verdicts of the benchmark of an aged store."""
+"""Verdicts of the benchmark of a store with a long migration history."""
 
 import json
 
@@ -9,7 +9,7 @@ def samples(records, migration_s, start_s):
     return Samples(records, 1.0, migration_s, [0.002] * 3, start_s, [50e6] * 3)
 
 
-def test_migrations_are_compared_with_no_records_and_the_start_with_few_round_by_round():
+def test_large_history_is_compared_with_its_baselines_per_round():
     result = HistoryResult(
         samples(0, [0.1, 0.2, 0.4], [0.1] * 3),
         samples(5000, [9.0] * 3, [1.0, 2.0, 1.0]),

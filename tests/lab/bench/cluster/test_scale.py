@@ -1,4 +1,4 @@
-"""What a measurement of a cluster at rest says."""
+"""Results of the idle-cluster benchmark."""
 
 from dataclasses import replace
 
@@ -7,7 +7,7 @@ from lab.bench.cluster.scale import FULL, IdleResult, Size, table_rows, topology
 REST = IdleResult(FULL, (0.1, 0.2, 0.15), (0.02, 0.03), 1000, (), 0, 100 << 20)
 
 
-def test_a_cluster_at_rest_is_judged_by_its_cost_and_by_who_is_taken_for_dead() -> None:
+def test_idle_cluster_is_checked_for_cpu_use_and_false_node_removals() -> None:
     assert REST.problem is None
     assert "25%" in str(replace(REST, coordinator=(0.2, 0.3)).problem)
     assert "node1" in str(replace(REST, downs=("Node node1 was removed.",)).problem)
@@ -17,7 +17,7 @@ def test_a_cluster_at_rest_is_judged_by_its_cost_and_by_who_is_taken_for_dead() 
     assert dict(table_rows(REST))["coordinator, % of a core"] == "15.0 (10.0 - 20.0)"
 
 
-def test_the_real_half_of_the_cluster_is_what_the_lab_starts() -> None:
+def test_topology_contains_only_the_real_nodes() -> None:
     found = topology(Size(real=3, networks=2))
     assert (list(found.nodes), list(found.networks)) == (
         ["node1", "node2", "node3"],

@@ -19,13 +19,13 @@ def beats(longest_s: float, *downs: str) -> HeartbeatStats:
         (beats(0.8, "Node node1 was removed."), beats(0.9), "missed: Node node1 was removed."),
     ],
 )
-def test_classes_prove_nothing_unless_heartbeats_suffer_without_them(
+def test_verdict_is_inconclusive_unless_heartbeats_degrade_without_qos(
     kept: HeartbeatStats, bare: HeartbeatStats, verdict: str
 ) -> None:
     assert SharedLinkResult({WITH: kept, WITHOUT: bare}).verdict.startswith(verdict)
 
 
-def test_both_wires_have_the_same_rate_and_one_of_them_classes() -> None:
+def test_topologies_have_the_same_rate_and_only_one_has_traffic_classes() -> None:
     kept, bare = (topology(with_classes=some).networks["lan"] for some in (True, False))
 
     assert kept.rate == bare.rate == 125_000_000

@@ -14,7 +14,7 @@ def result(first_view_s, change_s, watched_s):
     return found
 
 
-def test_ratios_are_of_medians_and_the_slowest_change_counts():
+def test_verdicts_use_median_ratios_and_the_slowest_update():
     held, missed = result(1.0, 1.0, 1.09), result(1.01, 1.01, 1.1)
 
     assert json.loads(json.dumps(held.as_data()))["first_view_ratio"] == 2.0

@@ -13,7 +13,7 @@ from lab.bench.migration.client_gaps import (
 from lab.net.clients.clients import Client
 
 
-def test_a_wait_is_held_against_the_blackout_of_its_own_migration() -> None:
+def test_client_wait_is_measured_relative_to_its_migrations_blackout() -> None:
     crossings = [
         ClientSample(0.03, (0.01, 0.05)),
         ClientSample(0.5, (0.3, 0.51)),
@@ -26,7 +26,7 @@ def test_a_wait_is_held_against_the_blackout_of_its_own_migration() -> None:
     assert row.is_met
 
 
-def test_a_single_one_of_a_thousand_clients_that_waits_too_long_is_a_miss() -> None:
+def test_one_slow_client_in_a_thousand_misses_the_goal() -> None:
     good, bad = ClientSample(0.03, (0.05,)), ClientSample(0.03, (0.05, 1.2), late_s=(1.2,))
 
     row = wait_row(WAIT_GOALS[1000], [good, good, bad])
@@ -39,7 +39,7 @@ def test_without_a_migration_there_is_no_verdict() -> None:
     assert wait_row(WAIT_GOALS[1], []).verdict == "not available: no migration was completed"
 
 
-def test_one_connection_that_is_lost_is_a_miss_and_says_why() -> None:
+def test_one_lost_connection_misses_the_goal_and_gives_the_reason() -> None:
     ours, theirs = socket.socketpair()
     with ours, theirs:
         clients = [Client(ours, expected=ReceivedTotals(3, 60), answers=3) for _ in range(1000)]
@@ -53,5 +53,5 @@ def test_one_connection_that_is_lost_is_a_miss_and_says_why() -> None:
     assert "the guest hung up" in ill.beside
 
 
-def test_both_nodes_have_the_switch_that_clients_come_by() -> None:
+def test_both_nodes_have_the_external_switch() -> None:
     assert {node.switches for node in topology().nodes.values()} == {("external",)}

@@ -10,7 +10,7 @@ from protocol.workload import parse_workload
 
 
 @pytest.mark.parametrize("comparison", [*COMPARISONS, *OF_GOALS], ids=lambda one: one.name)
-def test_the_cases_of_a_comparison_have_names_of_their_own(comparison: Comparison) -> None:
+def test_case_names_are_unique_within_a_comparison(comparison: Comparison) -> None:
     names = [case.name for case in comparison.cases]
 
     assert len(set(names)) == len(names)
@@ -18,7 +18,7 @@ def test_the_cases_of_a_comparison_have_names_of_their_own(comparison: Compariso
 
 @pytest.mark.parametrize("load", [*LOADS, RECORDS], ids=lambda one: one.name)
 @pytest.mark.parametrize("memory_bytes", [16 << 20, 1 << 30])
-def test_a_load_is_a_workload_that_fits_the_vm(load: Load, memory_bytes: int) -> None:
+def test_loads_parse_as_workloads_that_fit_the_vm(load: Load, memory_bytes: int) -> None:
     workload = parse_workload(load.workload(memory_bytes))
 
     assert workload.set_bytes <= memory_bytes // 2
@@ -29,11 +29,11 @@ def test_parts_and_comparisons_do_not_share_a_name() -> None:
     assert not {part.value for part in Part} & BY_NAME.keys()
 
 
-def test_names_are_measured_once_and_in_their_order() -> None:
+def test_benchmark_selection_drops_duplicates_and_keeps_order() -> None:
     assert select_benchmarks(["rounds", "scale", "rounds"]) == ["rounds", "scale"]
 
 
-def test_goals_are_chosen_by_name_and_what_is_none_is_refused() -> None:
+def test_goals_are_parsed_by_name_and_unknown_names_rejected() -> None:
     assert parse_goals("") == []
     assert parse_goals("blackout, post-copy") == ["blackout", "post-copy"]
     with pytest.raises(
@@ -42,5 +42,5 @@ def test_goals_are_chosen_by_name_and_what_is_none_is_refused() -> None:
         parse_goals("speed")
 
 
-def test_all_parts_and_the_curves_of_marking_are_measured_when_nothing_is_named() -> None:
+def test_default_selection_is_all_parts_and_the_marking_benchmark() -> None:
     assert select_benchmarks([]) == [*(part.value for part in Part), "marking"]

@@ -11,7 +11,7 @@ VM_BYTES = 256 << 20
 
 
 def found() -> Curves:
-    """Twice as long at each step, and a bit more than the wire alone asks for."""
+    """Return times that double at each step and slightly exceed the link transfer time."""
     curves = Curves(VM_BYTES, factors(VM_BYTES))
     for cause in curves.causes:
         curves.totals_s[cause.name] = {
@@ -21,7 +21,7 @@ def found() -> Curves:
 
 
 @pytest.mark.live
-def test_what_a_wire_asks_for_grows_with_the_memory_and_falls_with_the_rate() -> None:
+def test_expected_time_grows_with_memory_and_falls_with_link_rate() -> None:
     curves = found()
     rate, memory, *busy = curves.causes
 
@@ -33,7 +33,7 @@ def test_what_a_wire_asks_for_grows_with_the_memory_and_falls_with_the_rate() ->
     assert {curves.expected_s(one, value) for one in busy for value in one.values} == {None}
 
 
-def test_each_cause_has_its_rows_and_a_picture_of_its_own() -> None:
+def test_each_factor_has_table_rows_and_a_plot() -> None:
     told = section(found())
 
     (table,) = told.tables
@@ -44,7 +44,7 @@ def test_each_cause_has_its_rows_and_a_picture_of_its_own() -> None:
 
 
 @pytest.mark.live
-def test_programs_that_count_have_one_processor_and_end_with_their_measurement() -> None:
+def test_busy_loops_are_pinned_to_one_cpu_and_stopped_on_exit() -> None:
     processor = min(os.sched_getaffinity(0))
     before = children()
 

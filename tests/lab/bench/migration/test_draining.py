@@ -1,4 +1,4 @@
-"""How a drain is held against what was foretold of it."""
+"""Comparison of a measured drain with its forecast."""
 
 import io
 
@@ -23,7 +23,7 @@ def shown(found: Drains) -> str:
     return out.getvalue()
 
 
-def test_a_drain_is_scored_by_its_time_its_bounds_and_its_order() -> None:
+def test_drain_is_scored_by_duration_error_bounds_and_order() -> None:
     assert a_drain(4.0).error == pytest.approx(0.2)
     assert a_drain(4.0).is_within
     assert not a_drain(6.5).is_within
@@ -34,7 +34,7 @@ def test_a_drain_is_scored_by_its_time_its_bounds_and_its_order() -> None:
     assert "0.25 (0.20 to 0.30)" in text
 
 
-def test_two_at_once_stand_beside_one_after_the_other() -> None:
+def test_concurrent_drain_is_shown_relative_to_sequential_drain() -> None:
     assert "0.50 (0.50 to 0.50)" in shown(
         Drains(1 << 27, {1: [a_drain(6.0)], 2: [a_drain(3.0, at_once=2)]})
     )
@@ -43,5 +43,5 @@ def test_two_at_once_stand_beside_one_after_the_other() -> None:
 
 
 @pytest.mark.parametrize(("name", "load", "rate"), LOADS)
-def test_vms_of_a_drain_have_workloads_that_there_are(name: str, load: Load, rate: int) -> None:
+def test_drain_vms_use_valid_workloads(name: str, load: Load, rate: int) -> None:
     assert parse_workload(f"{load.kind}:rate={rate}B/s").name == name

@@ -13,12 +13,12 @@ from lab.bench.migration.emulated import (
 MEMORY = 1 << 30
 
 
-def test_an_idle_guest_takes_its_memory_by_the_wire() -> None:
+def test_theoretical_time_of_idle_guest_is_memory_over_link_rate() -> None:
     assert theoretical_s(MEMORY, IDLE) == pytest.approx(MEMORY / PAGE_BYTES_PER_S)
 
 
-def test_a_guest_that_writes_little_of_a_large_set_takes_as_long_as_the_geometric_series() -> None:
-    """No page is written twice in a round, so each has the same part of the one before."""
+def test_theoretical_time_at_low_dirty_rate_is_a_geometric_series() -> None:
+    """No page is dirtied twice in a round, so each round shrinks by the same factor."""
     share = 0.1
     load = Load("calm", "uniform", round(share * PAGE_BYTES_PER_S), MEMORY << 10)
 
@@ -27,7 +27,7 @@ def test_a_guest_that_writes_little_of_a_large_set_takes_as_long_as_the_geometri
     assert total_s == pytest.approx((MEMORY << 11) / PAGE_BYTES_PER_S / (1 - share), rel=0.01)
 
 
-def test_it_is_judged_by_the_median_beside_what_was_reckoned() -> None:
+def test_verdict_compares_the_median_with_the_theoretical_time() -> None:
     found = EmulatedResult(
         10.0, {"loopback": [9.5, 10.9, 30.0], "netns": [11.2]}, {"other": "no rights"}
     )
@@ -37,7 +37,7 @@ def test_it_is_judged_by_the_median_beside_what_was_reckoned() -> None:
     assert as_table(MEMORY, found).caption == "other: no rights"
 
 
-def test_only_the_wire_of_migrations_is_slow() -> None:
+def test_only_the_migration_network_is_rate_limited() -> None:
     rates = {name: network.rate for name, network in topology(MEMORY).networks.items()}
 
     assert rates == {"management": None, "migration": BYTES_PER_S, "csv": None}

@@ -69,24 +69,24 @@ def rows(of: CaseIndex) -> dict[str, GoalResult]:
         ([], "not available: nobody measured it"),
     ],
 )
-def test_a_goal_is_held_by_its_median_or_says_by_how_much_not(
+def test_goal_verdict_uses_the_median_and_reports_the_shortfall(
     figures: list[float], verdict: str
 ) -> None:
     assert GoalResult(Goal("pause", 3.0, "ms"), figures, "nobody measured it").verdict == verdict
 
 
-def test_a_least_is_missed_from_below() -> None:
+def test_minimum_goal_is_missed_by_a_lower_value() -> None:
     goal = Goal("goodput", 0.9, at_least=True)
 
     assert GoalResult(goal, [0.95]).is_met
     assert GoalResult(goal, [0.45]).verdict == "missed by 0.45 x, 50 %"
 
 
-def test_of_what_must_always_hold_the_worst_figure_counts() -> None:
+def test_worst_case_goal_uses_the_worst_sample() -> None:
     assert not GoalResult(Goal("memory", 64.0, "MiB", worst=True), [10.0, 10.0, 65.0]).is_met
 
 
-def test_total_time_is_held_against_the_better_of_qemus_ways_in_each_round() -> None:
+def test_total_time_is_compared_with_the_faster_qemu_variant_per_round() -> None:
     found = rows(book(TOTAL, **{"QEMU plain": 4.0, "QEMU multifd": 2.0}))
 
     total = found["total time, 2 streams, zero pages, no checksums, beside QEMU's best pre-copy"]
@@ -97,7 +97,7 @@ def test_total_time_is_held_against_the_better_of_qemus_ways_in_each_round() -> 
     assert not found["memory of the target's agent over its VM's"].is_met
 
 
-def test_without_one_of_qemus_ways_the_other_is_the_yardstick_and_it_is_said() -> None:
+def test_missing_qemu_variant_is_reported_and_the_other_is_the_baseline() -> None:
     measured = book(TOTAL, **{"QEMU plain": 4.0})
     measured.by_name[MULTIFD.name].runs.clear()
     measured.by_name[MULTIFD.name].missing = "There is no multifd."
@@ -119,12 +119,12 @@ def test_each_part_of_a_blackout_is_shown_with_its_spread() -> None:
     assert "CPU steal: 25.0 (25.0 to 25.0) %" in row.beside
 
 
-def test_a_flush_takes_time_and_leaves_nothing_behind(tmp_path: Path) -> None:
+def test_flush_measurement_is_positive_and_leaves_no_files(tmp_path: Path) -> None:
     assert measure_flush_s(tmp_path) > 0
     assert list(tmp_path.iterdir()) == []
 
 
-def test_packing_is_judged_by_times_in_the_same_round() -> None:
+def test_compression_is_compared_by_times_of_the_same_round() -> None:
     (text,) = EVALUATORS[COMPRESSED_TEXT.name](book(COMPRESSED_TEXT, auto=0.25))
     (random,) = EVALUATORS[COMPRESSED_RANDOM.name](book(COMPRESSED_RANDOM, auto=1.02))
 
@@ -132,19 +132,19 @@ def test_packing_is_judged_by_times_in_the_same_round() -> None:
     assert random.is_met
 
 
-def test_a_row_says_how_many_figures_its_median_is_of() -> None:
+def test_goal_row_shows_the_sample_count() -> None:
     goal = Goal("pause", 3.0, "ms")
 
     assert len(GoalResult(goal, [1.0, 2.0]).cells) == len(GoalResult(goal).cells) == len(HEADINGS)
     assert GoalResult(goal, [1.0, 2.0]).cells[3] == "2"
 
 
-def test_every_goal_has_a_name_to_ask_for_it_by() -> None:
+def test_every_goal_can_be_selected_by_name() -> None:
     assert set(NAMES) == {comparison.name for comparison in COMPARISONS} | STANDALONE.keys()
     assert EVALUATORS.keys() == {comparison.name for comparison in COMPARISONS}
 
 
-def test_a_verification_that_failed_counts_though_the_next_try_went_well() -> None:
+def test_failed_verification_misses_the_goal_even_if_the_retry_passes() -> None:
     measured = book(VERIFIED)
     assert rows(measured)["both memories alike at the switch"].is_met
 
@@ -156,7 +156,7 @@ def test_a_verification_that_failed_counts_though_the_next_try_went_well() -> No
 
 
 @pytest.mark.parametrize(("case", "is_held"), [("delta: delta", True), ("text: auto", False)])
-def test_only_a_cache_for_deltas_may_take_more_memory(case: str, is_held: bool) -> None:
+def test_only_the_delta_cache_case_may_exceed_the_memory_limit(case: str, is_held: bool) -> None:
     modest = replace(RUN, over_bytes={"source": 50 << 20})
     found = [CaseResult(one, [RUN if one.name == case else modest]) for one in VERIFIED.cases]
 
@@ -171,7 +171,7 @@ def test_deltas_are_judged_by_the_rounds_after_the_first() -> None:
     assert row.figures == [0.1, 0.1]
 
 
-def test_a_forecast_is_judged_by_how_far_off_it_was_and_short_blackouts_do_not_count() -> None:
+def test_forecast_goals_use_relative_error_and_ignore_short_blackouts() -> None:
     found = rows(book(FORECASTS))
 
     assert found["forecast: error of total"].figures[0] == pytest.approx(0.05 / 1.05)
@@ -179,7 +179,7 @@ def test_a_forecast_is_judged_by_how_far_off_it_was_and_short_blackouts_do_not_c
     assert found["forecast: error of blackout over 50 ms"].verdict.startswith("not available")
 
 
-def test_a_forecast_is_of_the_whole_migration_with_making_room_and_cleaning_up() -> None:
+def test_forecast_is_compared_with_total_time_including_prepare_and_cleanup() -> None:
     run = replace(RUN, prepare_s=0.04, clean_s=0.01)
     case = FORECASTS.cases[0]
 
@@ -192,7 +192,7 @@ def test_a_forecast_is_of_the_whole_migration_with_making_room_and_cleaning_up()
 
 
 @pytest.mark.parametrize("comparison", COMPARISONS, ids=lambda one: one.name)
-def test_what_is_missing_is_a_sentence_in_every_row_that_needs_it(comparison: Comparison) -> None:
+def test_rows_of_unavailable_cases_give_the_reason(comparison: Comparison) -> None:
     found = [CaseResult(case, missing="There is no such thing here.") for case in comparison.cases]
 
     told = EVALUATORS[comparison.name](CaseIndex(ComparisonResult(comparison, 1 << 30, found)))

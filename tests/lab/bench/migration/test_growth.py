@@ -16,23 +16,23 @@ def series(memory_bytes: int, *totals_s: float) -> Series:
 
 
 @pytest.mark.parametrize(("free_gib", "gib"), [(100, 8), (19, 8), (18, 7), (7, 2)])
-def test_the_large_vm_has_room_twice_beside_the_small_one(free_gib: int, gib: int) -> None:
+def test_large_vm_is_sized_to_fit_twice_beside_the_small_vm(free_gib: int, gib: int) -> None:
     assert large_bytes(GIB, free_gib * GIB) == gib * GIB
 
 
-def test_a_machine_without_room_for_a_larger_vm_says_so() -> None:
+def test_too_little_host_memory_for_a_larger_vm_is_an_error() -> None:
     with pytest.raises(LabError, match="memory for two VMs of 2GiB"):
         large_bytes(GIB, 6 * GIB)
 
 
-def test_a_slow_minute_that_both_sizes_had_is_held_against_neither() -> None:
+def test_slowdown_that_affects_both_sizes_cancels_out() -> None:
     goodput, _ = goodput_rows(series(GIB, 1.0, 2.0), series(8 * GIB, 8.0, 16.0))
 
     assert goodput.figures == [1.0, 1.0]
     assert goodput.goal.name.endswith("8GiB")
 
 
-def test_the_worse_of_the_two_agents_counts() -> None:
+def test_lag_rows_use_the_worse_of_the_two_agents() -> None:
     found = lag_rows(series(GIB, 1.0), series(8 * GIB, 8.0))
 
     assert [row.figures for row in found] == [[30.0], [30.0], [70.0]]

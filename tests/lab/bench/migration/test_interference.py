@@ -1,4 +1,4 @@
-"""What is told of a migration beside a volume's file data."""
+"""The report of a migration that competes with a volume's file I/O."""
 
 import io
 
@@ -13,7 +13,7 @@ from lab.bench.migration.interference import (
 )
 
 
-def test_each_figure_stands_beside_what_it_is_alone() -> None:
+def test_each_figure_is_shown_relative_to_its_uncontended_baseline() -> None:
     found = Interference(1 << 28)
     for one in found.found.values():
         one.disk_alone, one.disk_beside = [80e6, 80e6], [40e6, 60e6]
@@ -29,7 +29,7 @@ def test_each_figure_stands_beside_what_it_is_alone() -> None:
     assert found.as_data()["vm_bytes"] == 1 << 28
 
 
-def test_limits_have_lists_of_their_own() -> None:
+def test_each_rate_limit_has_separate_sample_lists() -> None:
     found = Interference(1 << 28).found
 
     assert list(found) == list(RATES)

@@ -49,14 +49,16 @@ def compared(off: float = 0.0) -> ComparisonResult:
     ("times", "at_start", "when_sent"),
     [(1.2, 0.314, 0.167), (1.5, 0.583, 0.333), (2.0, 0.797, 0.5), (3.0, 0.940, 0.667)],
 )
-def test_theory_is_that_of_the_field(times: float, at_start: float, when_sent: float) -> None:
+def test_theoretical_dirty_shares_match_known_values(
+    times: float, at_start: float, when_sent: float
+) -> None:
     assert dirty_share("round", times) == pytest.approx(at_start, abs=0.001)
     assert dirty_share("sent", times) == pytest.approx(when_sent, abs=0.001)
     assert when_sent <= dirty_share("peek", times) <= at_start
     assert sent_share("peek", times) < when_sent
 
 
-def test_a_guest_that_is_slower_than_its_wire_has_no_plateau() -> None:
+def test_dirty_rate_up_to_the_link_rate_has_no_plateau() -> None:
     assert dirty_share("round", 0.9) == dirty_share("sent", 1.0) == 0.0
 
 
@@ -68,7 +70,7 @@ def test_a_plateau_is_read_from_settled_rounds_without_the_last() -> None:
         assert one.sent.count == 3
 
 
-def test_measured_and_theory_stand_side_by_side() -> None:
+def test_table_shows_measured_and_theoretical_values() -> None:
     rows = table(plateaus(compared(off=0.01))).rows
 
     assert list(rows[2]) == ["round", "2.00", "0.81 (0.81 to 0.81)", "0.80", *rows[2][4:]]
@@ -82,7 +84,7 @@ def test_the_report_shows_each_marking_as_points_on_a_curve() -> None:
     assert report_section(compared()).pictures[0][0] == drawn
 
 
-def test_what_was_not_measured_is_not_drawn() -> None:
+def test_unmeasured_cases_are_not_plotted() -> None:
     missing = ComparisonResult(
         MARKING_COMPARISON,
         1 << 26,

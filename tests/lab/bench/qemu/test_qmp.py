@@ -27,7 +27,7 @@ def names(way_capabilities: list[dict[str, object]]) -> list[object]:
     return [word["capability"] for word in way_capabilities]
 
 
-def test_each_way_says_what_it_needs_of_qemu() -> None:
+def test_each_variant_sets_its_qemu_capabilities_and_parameters() -> None:
     assert names([dict(word) for word in PLAIN.capabilities]) == ["events"]
     assert names([dict(word) for word in POST_COPY.capabilities]) == ["events", "postcopy-ram"]
     assert MULTIFD.parameters["multifd-channels"] == 2
@@ -35,7 +35,7 @@ def test_each_way_says_what_it_needs_of_qemu() -> None:
     assert TIGHT.parameters["downtime-limit"] == 5
 
 
-def test_the_guest_is_told_pages_for_each_tick_and_pages_of_its_set() -> None:
+def test_guest_args_are_pages_per_tick_and_working_set_pages() -> None:
     load = QemuLoad(20_000_000, 64 << 20)
 
     assert load.guest_args == "5 16384"
@@ -43,7 +43,7 @@ def test_the_guest_is_told_pages_for_each_tick_and_pages_of_its_set() -> None:
     assert QemuLoad().guest_args == "0 0"
 
 
-def test_a_machine_has_the_memory_that_it_was_given() -> None:
+def test_qemu_argv_has_memory_kernel_and_qmp_socket() -> None:
     words = argv(
         "qemu",
         ("1024", "memory-backend-ram,id=ram0"),
@@ -57,11 +57,11 @@ def test_a_machine_has_the_memory_that_it_was_given() -> None:
     assert "unix:q,server=on,wait=off" in words
 
 
-def test_a_gap_lies_between_the_last_beat_here_and_the_first_there() -> None:
+def test_gap_is_from_last_source_heartbeat_to_first_target_heartbeat() -> None:
     assert gap_s(heard(0, 3, 1.0), heard(3, 2, 1.05)) == pytest.approx(0.04)
 
 
-def test_a_guest_that_goes_on_counting_is_well() -> None:
+def test_guest_check_passes_if_the_counter_continues() -> None:
     assert check_guest(heard(120, 10), heard(2, 5, 1.0)) == ""
 
 
@@ -73,13 +73,13 @@ def test_a_guest_that_goes_on_counting_is_well() -> None:
         (heard(5, 3, bits=LOST), "corrupted page"),
     ],
 )
-def test_a_guest_that_is_silent_or_forgot_or_lost_a_page_is_not_well(
+def test_guest_check_fails_on_silence_lost_state_or_lost_page(
     target: HeartbeatLog, why: str
 ) -> None:
     assert why in check_guest(heard(0, 5), target)
 
 
-def test_a_version_is_read_as_debian_writes_it() -> None:
+def test_debian_qemu_version_string_is_parsed() -> None:
     text = "QEMU emulator version 10.0.2 (Debian 1:10.0.2+ds-2)\nCopyright"
 
     assert read_version(text) == (10, 0)

@@ -1,4 +1,4 @@
-"""What the measurement of shared volumes says of its figures."""
+"""Results of the shared-volume I/O benchmark."""
 
 import io
 
@@ -10,18 +10,18 @@ from lab.bench.storage.guest_io import GuestIoResult, as_table, death_max_s, spr
 FOUND = GuestIoResult([100e6, 80e6], [50e6, 60e6], [0.2, 0.3], [5.0])
 
 
-def test_redirected_is_held_against_direct_of_the_same_round() -> None:
+def test_redirected_io_is_compared_with_direct_io_of_the_same_round() -> None:
     assert FOUND.ratios == [0.5, 0.75]
     assert FOUND.as_data()["redirected_to_direct"] == [0.5, 0.75]
 
 
-def test_an_owners_death_may_take_detection_promises_and_two_seconds() -> None:
-    """Five seconds of silence, the delay of the last heartbeat, and what is added to be sure."""
+def test_io_pause_bound_after_owner_death_covers_detection_and_lease_expiry() -> None:
+    """5 s of missed heartbeats, the delay of the last one, and a safety margin."""
     assert 7.0 < death_max_s() < 12.0
     assert FOUND.as_data()["death_pause_max_s"] == death_max_s()
 
 
-def test_the_table_has_medians_with_their_spread_beside_what_may_be() -> None:
+def test_table_shows_medians_ranges_and_limits() -> None:
     shown = io.StringIO()
     Console(file=shown, width=120).print(as_table(FOUND))
 

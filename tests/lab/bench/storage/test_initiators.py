@@ -1,4 +1,4 @@
-"""What the table of a duel says; the duel itself is no test."""
+"""The result table of the initiator comparison; the benchmark itself is not run."""
 
 import io
 
@@ -7,7 +7,7 @@ import rich.console
 from lab.bench.storage.initiators import PairedResult, as_table
 
 
-def test_a_duel_is_judged_by_the_ratio_of_each_round() -> None:
+def test_paired_result_is_the_median_of_per_round_ratios() -> None:
     duel = PairedResult("reads", 0.3, ours=[1e6, 4e6, 3e6], theirs=[2e6, 4e6, 10e6])
 
     assert duel.ratios == [0.5, 1.0, 0.3]

@@ -37,7 +37,7 @@ def lab(tmp_path: Path) -> LabRecord:
     )
 
 
-def test_without_a_network_every_wire_that_both_are_on_is_meant(lab: LabRecord) -> None:
+def test_cut_without_a_network_covers_all_shared_networks(lab: LabRecord) -> None:
     assert [cut.network for cut in build_cuts(lab, "n1")] == ["lan", "csv"]
     assert [cut.network for cut in build_cuts(lab, "n1", peer="n2")] == ["lan"]
     assert [cut.network for cut in build_cuts(lab, "coordinator")] == ["lan"]
@@ -53,25 +53,25 @@ def test_without_a_network_every_wire_that_both_are_on_is_meant(lab: LabRecord) 
         ({"peer": "n2", "network": "csv"}, "no matching network in common with n2"),
     ],
 )
-def test_what_cannot_be_meant_is_refused_before_anything_is_cut(
+def test_invalid_cut_is_rejected_before_it_is_applied(
     lab: LabRecord, words: dict[str, str], said: str
 ) -> None:
     with pytest.raises(LabError, match=said):
         build_cuts(lab, "n1", **words)  # type: ignore[arg-type]
 
 
-def test_a_host_that_is_not_there_is_told_with_those_that_are(lab: LabRecord) -> None:
+def test_unknown_host_error_lists_the_known_hosts(lab: LabRecord) -> None:
     with pytest.raises(UnknownNode, match="n1, n2, coordinator"):
         build_cuts(lab, "n3")
 
 
-def test_a_lab_without_anything_between_its_programs_says_how_to_get_it(lab: LabRecord) -> None:
+def test_cut_without_relay_or_netns_fails_with_a_hint(lab: LabRecord) -> None:
     with pytest.raises(LabError, match=r"hvlab up --relay.*--fabric netns"):
         build_cuts(replace(lab, fabric="loopback"), "n1")
 
 
 @pytest.mark.live
-def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be_cut(
+def test_loopback_cut_requires_a_relayed_network_and_a_known_port(
     lab: LabRecord,
 ) -> None:
     layout = lay_out(load_topology(lab.topology_path).with_relay(), 9, Ports())
@@ -92,18 +92,18 @@ def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be
     assert not (lab.state_dir / "cuts.json").exists()
 
 
-def test_a_wire_in_a_namespace_is_slowed_by_ports_that_tell_a_class(lab: LabRecord) -> None:
+def test_netns_slowdown_rejects_a_port_without_a_traffic_class(lab: LabRecord) -> None:
     odd = build_slowdowns(lab, build_cuts(lab, "n1", port=7000), 0, 0.02)
     with pytest.raises(LabError, match="no program of the lab listens on port 7000"):
         cut(lab, odd)
 
 
-def test_a_rate_that_the_kernel_cannot_hold_is_refused_with_one_that_it_can(lab: LabRecord) -> None:
+def test_rate_below_the_kernel_minimum_is_rejected_with_the_minimum(lab: LabRecord) -> None:
     with pytest.raises(LabError, match="choose at least 2kbit/s"):
         build_slowdowns(lab, build_cuts(lab, "n1"), 125, 0)
 
 
-def test_a_rate_a_delay_and_a_loss_are_faults_beside_each_other(lab: LabRecord) -> None:
+def test_rate_delay_and_loss_faults_coexist(lab: LabRecord) -> None:
     relayed = replace(lab, fabric="loopback", relays=(None,))  # type: ignore[arg-type]
     where = build_cuts(relayed, "n1", network="csv", share=0.1)
     faults: tuple[Cut, ...] = ()
@@ -116,7 +116,7 @@ def test_a_rate_a_delay_and_a_loss_are_faults_beside_each_other(lab: LabRecord) 
     assert [(one.rate_bytes_per_s, one.delay_s) for one in faults] == [(0, 0), (0, 0.02), (2000, 0)]
 
 
-def test_a_cut_is_told_in_words() -> None:
+def test_describe_cut_names_hosts_network_class_and_share() -> None:
     whole = Cut(host="n1", network="csv")
     assert describe_cut(whole) == "n1 with all hosts on csv"
     part = Cut(host="n1", network="csv", peer="n2", way="out", kind="migration", share=0.25)

@@ -39,21 +39,21 @@ def lab(tmp_path: Path) -> LabRecord:
     )
 
 
-def test_ways_between_nodes_on_which_something_is_set_are_measured(lab: LabRecord) -> None:
+def test_only_impaired_paths_between_nodes_are_probed_by_default(lab: LabRecord) -> None:
     found = select_probes(lab, None, None)
     ways = [(way.network, way.sender, way.receiver) for way, _, _ in found]
     assert ways == [("csv", "n1", "n2"), ("csv", "n2", "n1")]
     assert {probe.impairment for _, _, probe in found} == {Impairment(loss=0.01)}
 
 
-def test_of_a_network_that_is_named_all_ways_are_measured_as_the_class_that_is_named(
+def test_named_network_is_probed_on_all_paths_with_the_named_class(
     lab: LabRecord,
 ) -> None:
     found = select_probes(lab, "lan", "heartbeat")
     assert [kind for _, kind, _ in found] == [TrafficClass.HEARTBEAT] * 2
 
 
-def test_words_that_mean_nothing_are_refused_with_those_that_do(lab: LabRecord) -> None:
+def test_invalid_network_or_class_is_rejected_with_the_valid_ones(lab: LabRecord) -> None:
     with pytest.raises(LabError, match="lan"):
         select_probes(lab, "lam", None)
     with pytest.raises(LabError, match="heartbeat"):

@@ -16,7 +16,7 @@ from lab.net.clients.dialects import LINES, WEB, Dialect
 def answered(
     answer: Callable[[int, bytes], bytes], words: Dialect = LINES
 ) -> tuple[tuple[Client, ...], threading.Thread]:
-    """One client, and somebody at the other end who answers lines until it is gone."""
+    """Return one client and a server thread that answers lines until it disconnects."""
     ours, theirs = socket.socketpair()
     ours.setblocking(False)
 
@@ -36,7 +36,7 @@ def right(lines: int, heard: bytes) -> bytes:
     return b"%d %d %08x\n" % (lines, len(heard), zlib.crc32(heard))
 
 
-def test_every_answer_is_checked_and_the_longest_wait_is_told() -> None:
+def test_load_verifies_replies_and_reports_the_longest_wait() -> None:
     clients, thread = answered(right)
     seen = run_load(clients, 0.1)
     close(clients)
@@ -46,7 +46,7 @@ def test_every_answer_is_checked_and_the_longest_wait_is_told() -> None:
     assert seen.gap_s(0.5) == seen.gap_s(1.0) == clients[0].gap_s > 0
 
 
-def test_nobody_is_asked_any_more_once_it_is_enough() -> None:
+def test_load_ends_when_the_stop_event_is_set() -> None:
     clients, thread = answered(right)
     enough = threading.Event()
     timer = threading.Timer(0.05, enough.set)
@@ -59,7 +59,7 @@ def test_nobody_is_asked_any_more_once_it_is_enough() -> None:
     assert seen.answers > 0
 
 
-def test_pages_are_checked_as_well_whatever_the_epoch_is() -> None:
+def test_http_replies_are_verified_regardless_of_epoch() -> None:
     memory = np.zeros((1, PAGE_WORDS), np.uint64)
 
     def page(requests: int, heard: bytes) -> bytes:
@@ -76,7 +76,7 @@ def test_pages_are_checked_as_well_whatever_the_epoch_is() -> None:
     assert seen.answers > 0
 
 
-def test_a_guest_that_hangs_up_is_trouble_and_the_others_go_on() -> None:
+def test_closed_connection_is_an_error_and_other_clients_continue() -> None:
     ours, theirs = socket.socketpair()
     theirs.close()
     others, thread = answered(right)
@@ -88,7 +88,7 @@ def test_a_guest_that_hangs_up_is_trouble_and_the_others_go_on() -> None:
     assert seen.answers > 0
 
 
-def test_a_byte_that_the_guest_has_not_heard_is_trouble() -> None:
+def test_byte_missed_by_the_guest_is_an_error() -> None:
     clients, thread = answered(lambda lines, heard: right(lines, heard[lines // 3 :]))
     seen = run_load(clients, 1.0)
     close(clients)

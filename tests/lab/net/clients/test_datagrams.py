@@ -5,7 +5,7 @@ import pytest
 from lab.net.clients.datagrams import DatagramClient
 
 
-def test_what_is_lost_is_counted_and_an_answer_that_is_late_is_not_lost() -> None:
+def test_lost_datagrams_are_counted_and_late_replies_are_not() -> None:
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
     client = DatagramClient(ours)
     sent = []
@@ -23,7 +23,7 @@ def test_what_is_lost_is_counted_and_an_answer_that_is_late_is_not_lost() -> Non
     theirs.close()
 
 
-def test_an_answer_to_what_was_never_sent_is_trouble() -> None:
+def test_reply_without_a_matching_request_is_an_error() -> None:
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
     client = DatagramClient(ours)
     client.send(1.0)

@@ -22,13 +22,13 @@ def home(tmp_path: Path) -> Home:
 
 
 def take(home: Home, topology: Topology, ports: Ports = ANY) -> int:
-    """Take addresses for a lab, as its launcher does; the second octet that it got."""
+    """Allocate a lab's addresses as the launcher does, and return the second octet."""
     with home.starting(topology.name):
         layout = Loopback(ports).allocate(topology, home)
         return int(layout.api_addresses["coordinator"].split(".")[1])
 
 
-def test_every_nic_has_an_address_that_names_network_and_host() -> None:
+def test_nic_addresses_are_unique_and_encode_network_and_host() -> None:
     layout = lay_out(builtin("demo"), 42, Ports())
 
     assert layout.nodes["node3"] == {
@@ -45,9 +45,7 @@ def test_every_nic_has_an_address_that_names_network_and_host() -> None:
     assert all(ipaddress.IPv4Address(address).is_loopback for address in everyone)
 
 
-def test_a_node_has_addresses_on_its_own_networks_only_and_the_api_is_where_clients_come_in() -> (
-    None
-):
+def test_nodes_get_addresses_on_their_networks_and_api_on_the_gateway_network() -> None:
     topology = parse_topology(
         "name: lab\n"
         "networks: {csv: {subnet: 10.0.1.0/24}, lan: {subnet: 10.0.2.0/24, gateway: true}}\n"
@@ -70,7 +68,7 @@ def test_labs_of_one_home_get_different_octets_while_they_start(home: Home) -> N
 
 
 @pytest.mark.live
-def test_an_octet_is_free_again_when_it_is_given_back_or_its_lab_is_gone(home: Home) -> None:
+def test_octet_is_freed_on_release_or_when_its_lab_is_gone(home: Home) -> None:
     demo = builtin("demo")
     marks = home.root / "octets"
 
@@ -85,7 +83,7 @@ def test_an_octet_is_free_again_when_it_is_given_back_or_its_lab_is_gone(home: H
 
 
 @pytest.mark.live
-def test_an_octet_on_which_a_port_is_in_use_is_passed_over(home: Home) -> None:
+def test_octet_with_a_port_in_use_is_skipped(home: Home) -> None:
     demo = builtin("demo")
     octet = take(home, demo)
     with socket.create_server((f"127.{octet}.2.1", 0)) as taken:
@@ -115,7 +113,7 @@ def test_a_port_that_is_in_use_on_all_addresses_is_named(home: Home, which: str,
 
 
 @pytest.mark.live
-def test_ports_of_udp_and_tcp_do_not_get_into_each_others_way() -> None:
+def test_port_check_reports_only_a_conflict_on_the_same_address() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
@@ -124,7 +122,7 @@ def test_ports_of_udp_and_tcp_do_not_get_into_each_others_way() -> None:
 
 
 @pytest.mark.live
-def test_an_address_that_cannot_be_had_is_one_sentence() -> None:
+def test_unbindable_address_gives_a_clear_error() -> None:
     with pytest.raises(LabError, match=r"cannot use TCP port 80 of 192\.0\.2\.1"):
         first_in_use([("TCP", "192.0.2.1", 80)])
 
@@ -145,7 +143,7 @@ def test_where_nodes_have_virtual_switches_the_relay_has_addresses_for_vms() -> 
     assert (door.address, door.kind) == ("127.10.2.250", TrafficClass.CLIENT)
 
 
-def test_on_a_shaped_network_programs_listen_behind_their_addresses_on_known_ports() -> None:
+def test_shaped_network_uses_backend_addresses_and_fixed_ports() -> None:
     topology = parse_topology(
         "name: lab\n"
         "networks: {lan: {subnet: 10.0.1.0/24}, slow: {subnet: 10.0.2.0/24, rate: 100Mbit/s}}\n"

@@ -18,7 +18,7 @@ sites:
 """
 
 
-def test_a_nic_does_to_what_it_sends_what_the_file_says() -> None:
+def test_nic_egress_impairments_follow_the_topology() -> None:
     sent = nic_impairments(parse_topology(LAB))
 
     assert sent["node1", "lan"] == Impairment(12_500_000, 0.001)
@@ -42,7 +42,7 @@ def test_between_two_sites_a_packet_passes_both_wans() -> None:
     assert impairment_between(topology, "free", "node1", "coordinator").delay_s == 0.005
 
 
-def test_what_is_behind_nothing_stays_as_it_is() -> None:
+def test_combining_with_a_clean_impairment_changes_nothing() -> None:
     rough = Impairment(10, 0.3, 0.1, 0.3, 0.1, 0.2, 0.3, True, 5, 6)
     assert rough.combine(CLEAN) == rough == CLEAN.combine(rough)
 
@@ -55,6 +55,6 @@ def test_what_is_behind_nothing_stays_as_it_is() -> None:
         ({"jitter_s": 0.1}, "arrive before they are sent"),
     ],
 )
-def test_an_impairment_that_cannot_be_is_refused(words: dict[str, float], says: str) -> None:
+def test_invalid_impairment_is_rejected(words: dict[str, float], says: str) -> None:
     with pytest.raises(ValueError, match=says):
         Impairment(**words)  # type: ignore[arg-type]

@@ -28,7 +28,7 @@ class Sent:
 def play(
     link: Link, sent: list[Sent], until_s: float = 1e9, stream: bool = False
 ) -> list[Delivery]:
-    """Offer all that is sent at its time, and look whenever something is due."""
+    """Offer each packet at its send time, and collect deliveries as they fall due."""
     arrived: list[Delivery] = []
     for number, one in enumerate(sent):
         arrived += link.deliver(one.at_s - 1e-12) if one.at_s else []
@@ -48,7 +48,7 @@ def steady(
 def slow_model(
     sent: list[Sent], rate: int, delay_s: float, priorities: dict[TrafficClass, int]
 ) -> list[tuple[float, int]]:
-    """When the wire is free, of all that wait the first of the highest class goes on it."""
+    """Reference model: an idle link sends the oldest packet of the highest priority."""
     waiting = list(enumerate(sent))
     free_at_s, arrivals = 0.0, []
     while waiting:
@@ -75,7 +75,7 @@ moments = st.lists(
     st.sampled_from([0.0, 0.125, 1.5]),
     st.permutations([1, 4, 7]),
 )
-def test_a_wire_with_priorities_is_as_the_obvious_model_has_it(
+def test_priority_link_matches_the_reference_model(
     sent: list[Sent], rate: int, delay_s: float, ranks: list[int]
 ) -> None:
     priorities = dict(zip(KINDS, ranks, strict=True))
@@ -91,7 +91,7 @@ def test_a_wire_with_priorities_is_as_the_obvious_model_has_it(
     assert [one.at_s for one in arrived] == pytest.approx([at_s for at_s, _ in expected])
 
 
-def test_what_looks_only_at_the_end_sees_what_who_looks_often_sees() -> None:
+def test_deliveries_do_not_depend_on_polling_frequency() -> None:
     sent = [*steady(50, 0.001), Sent(0.05, 500, HEARTBEAT)]
     shares = {HEARTBEAT: Share(priority=7)}
     often, once = (Link(Impairment(200_000, 0.01), shares, "seed") for _ in range(2))
@@ -102,7 +102,7 @@ def test_what_looks_only_at_the_end_sees_what_who_looks_often_sees() -> None:
 
 @settings(max_examples=25)
 @given(st.integers(10**4, 10**9), st.integers(64, 9000))
-def test_a_full_wire_carries_its_rate(rate: int, size_bytes: int) -> None:
+def test_saturated_link_delivers_at_its_rate(rate: int, size_bytes: int) -> None:
     link = Link(Impairment(rate_bytes_per_s=rate), backlog_bytes=10**12)
     arrived = play(link, steady(200, 0.0, size_bytes))
     assert 200 * size_bytes / arrived[-1].at_s == pytest.approx(rate, rel=0.001)
@@ -110,7 +110,9 @@ def test_a_full_wire_carries_its_rate(rate: int, size_bytes: int) -> None:
 
 @pytest.mark.parametrize("share", [0.001, 0.01, 0.1, 0.5])
 @pytest.mark.parametrize("chance", ["loss", "duplicate", "reorder", "corrupt"])
-def test_each_chance_happens_as_often_as_its_share_says(chance: str, share: float) -> None:
+def test_random_impairments_occur_at_their_configured_probability(
+    chance: str, share: float
+) -> None:
     impairment = replace(Impairment(delay_s=0.001), **{chance: share})  # type: ignore[arg-type]
     link = Link(impairment, seed="law", backlog_bytes=10**9)
     play(link, steady(MANY, 0.01))
@@ -137,7 +139,7 @@ def test_jitter_stays_within_its_bounds_and_leaves_the_mean_alone() -> None:
     assert sum(took) / MANY == pytest.approx(0.02, abs=0.0005)
 
 
-def test_one_impairment_leaves_the_others_alone() -> None:
+def test_lost_packets_do_not_depend_on_other_impairments() -> None:
     def lost(impairment: Impairment) -> set[int]:
         arrived = play(Link(impairment, seed="same", backlog_bytes=10**9), steady(1000, 0.01))
         return set(range(1000)) - {one.packet.payload for one in arrived}
@@ -152,7 +154,7 @@ def test_one_impairment_leaves_the_others_alone() -> None:
         assert lost(others) == alone
 
 
-def test_the_same_seed_plays_the_same_again_and_another_another() -> None:
+def test_deliveries_are_determined_by_the_seed() -> None:
     def once(seed: str) -> list[Delivery]:
         rough = Impairment(10**6, 0.01, 0.005, 0.1, 0.1, 0.1, 0.1)
         return play(Link(rough, seed=seed), steady(500, 0.001))
@@ -176,14 +178,14 @@ def test_a_flipped_bit_lies_within_its_packet() -> None:
     assert {one.flipped_bit for one in arrived} == set(range(24))
 
 
-def test_what_is_too_large_vanishes_and_smaller_packets_pass() -> None:
+def test_oversized_packets_are_dropped() -> None:
     link = Link(Impairment(largest_bytes=1000))
     sent = [Sent(0.0, size, CSV) for size in (999, 1000, 1001, 1500)]
     assert [one.packet.size_bytes for one in play(link, sent)] == [999, 1000]
     assert link.counters[CSV].too_large == 2
 
 
-def test_after_its_limit_a_wire_is_silent_until_it_is_told_otherwise() -> None:
+def test_link_drops_packets_after_its_byte_limit_until_reconfigured() -> None:
     link = Link(Impairment(limit_bytes=2500))
     assert len(play(link, steady(5, 0.001))) == 2
     assert link.counters[CSV].beyond_limit == 3
@@ -192,7 +194,7 @@ def test_after_its_limit_a_wire_is_silent_until_it_is_told_otherwise() -> None:
     assert [one.packet.payload for one in link.deliver(1.0)] == ["after"]
 
 
-def test_a_cut_loses_datagrams_and_those_on_their_way() -> None:
+def test_cut_drops_new_and_in_flight_datagrams() -> None:
     link = Link(Impairment(delay_s=1.0))
     link.offer(Packet("before", 100, CSV), 0.0)
     assert link.deliver(0.5) == []
@@ -216,7 +218,7 @@ def test_one_class_is_cut_while_the_others_go_on() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(1, 20), st.booleans()), max_size=12), st.integers(0, 9))
-def test_a_stream_is_never_lost_doubled_or_out_of_order_whatever_happens(
+def test_stream_is_delivered_once_and_in_order_under_any_impairment(
     steps: list[tuple[int, bool]], seed: int
 ) -> None:
     rough = Impairment(5 * 10**5, 0.02, 0.01, 0.3, 0.3, 0.3)
@@ -236,7 +238,7 @@ def test_a_stream_is_never_lost_doubled_or_out_of_order_whatever_happens(
     assert link.room_bytes() == Link().room_bytes()
 
 
-def test_a_stream_waits_for_room_and_a_datagram_without_room_is_dropped() -> None:
+def test_full_link_blocks_streams_and_drops_datagrams() -> None:
     link = Link(Impairment(rate_bytes_per_s=1000), backlog_bytes=2500, window_bytes=5000)
     play(link, steady(5, 0.0), until_s=-1.0)
     assert link.counters[CSV].dropped == 3
@@ -248,7 +250,7 @@ def test_a_stream_waits_for_room_and_a_datagram_without_room_is_dropped() -> Non
     assert link.room_bytes() == 5000
 
 
-def test_what_was_lost_of_a_stream_comes_a_round_trip_later() -> None:
+def test_lost_stream_packet_is_retransmitted_after_one_round_trip() -> None:
     link = Link(Impairment(delay_s=0.1, loss=0.999))
     link.offer(Packet("x", 1000, CSV, "one", is_stream=True), 0.0)
     assert link.due_s() == pytest.approx(0.3)

@@ -11,7 +11,7 @@ SEEN = Measured(
 )
 
 
-def test_what_is_near_enough_to_what_was_set_is_as_it_was_set() -> None:
+def test_measurement_within_tolerance_matches_the_settings() -> None:
     assert compare_with_settings(SET, SEEN) == {"loss": True, "delay": True, "rate": True}
 
 
@@ -25,24 +25,24 @@ def test_what_is_near_enough_to_what_was_set_is_as_it_was_set() -> None:
         ("loss", {"heard": 900 + 29}),
     ],
 )
-def test_each_figure_is_judged_alone(figure: str, seen: dict[str, float]) -> None:
+def test_each_metric_is_compared_independently(figure: str, seen: dict[str, float]) -> None:
     found = compare_with_settings(SET, replace(SEEN, **seen))  # type: ignore[arg-type]
     assert [name for name, good in found.items() if not good] == [figure]
 
 
-def test_a_connection_fills_its_wire_unless_something_is_lost() -> None:
+def test_low_throughput_is_accepted_only_on_a_lossy_link() -> None:
     slower = replace(SEEN, rate_bytes_per_s=23_700_000.0)
     assert compare_with_settings(SET, slower)["rate"]
     assert not compare_with_settings(replace(SET, loss=0.0), slower)["rate"]
 
 
-def test_a_slow_wire_may_take_the_time_of_the_datagram_itself_at_both_ends() -> None:
+def test_delay_check_allows_for_serialization_time_on_a_slow_link() -> None:
     slow = Impairment(rate_bytes_per_s=12_500)
     assert compare_with_settings(slow, replace(SEEN, heard=1000, delay_s=0.008))["delay"]
     assert not compare_with_settings(slow, replace(SEEN, heard=1000, delay_s=0.0001))["delay"]
 
 
-def test_a_wire_on_which_nothing_is_lost_loses_nothing_and_a_cut_one_all() -> None:
+def test_lossless_link_must_lose_nothing_and_cut_link_everything() -> None:
     assert not compare_with_settings(Impairment(), replace(SEEN, heard=999))["loss"]
     assert compare_with_settings(Impairment(cut=True), replace(SEEN, heard=0)) == {"cut": True}
     assert compare_with_settings(Impairment(cut=True), SEEN) == {"cut": False}
@@ -52,7 +52,7 @@ def test_a_wire_on_which_nothing_is_lost_loses_nothing_and_a_cut_one_all() -> No
     ("late_timers", "waited_s", "who"),
     [(50, 0.05, ()), (51, 0.0, ("the relay",)), (0, 0.06, ("the relay",))],
 )
-def test_a_few_late_timers_and_short_waits_are_no_starved_machine(
+def test_few_late_timers_and_short_waits_are_not_cpu_starvation(
     late_timers: int, waited_s: float, who: tuple[str, ...]
 ) -> None:
     timers = {"hvlab": (0, 0), "the relay": (late_timers, 1000)}

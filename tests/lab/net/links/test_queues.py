@@ -22,7 +22,7 @@ def carried(
     seconds: int = 4,
     wanted: tuple[TrafficClass, ...] = (CSV, MIGRATION),
 ) -> dict[TrafficClass, float]:
-    """Bytes per second of each class, while each of `wanted` has more to send than fits."""
+    """Return bytes per second per class while each class in `wanted` saturates the link."""
     link = Link(Impairment(RATE), shares, backlog_bytes=10**12)
     for _ in range(2 * RATE * seconds // SIZE):
         for kind in wanted:
@@ -31,20 +31,20 @@ def carried(
     return {kind: link.counters[kind].delivered_bytes / seconds for kind in TrafficClass}
 
 
-def test_the_higher_priority_takes_all_and_the_lower_what_is_left() -> None:
+def test_higher_priority_class_starves_the_lower_one() -> None:
     got = carried({CSV: Share(priority=5), MIGRATION: Share(priority=1)})
     assert got[CSV] == pytest.approx(RATE, rel=0.01)
     assert got[MIGRATION] == 0
 
 
-def test_equals_share_equally() -> None:
+def test_equal_classes_share_bandwidth_equally() -> None:
     got = carried({})
     assert got[CSV] == pytest.approx(got[MIGRATION], rel=0.01)
 
 
 @settings(max_examples=10, deadline=None)
 @given(st.integers(1, 50), st.integers(1, 50))
-def test_weights_share_in_their_proportion(one: int, other: int) -> None:
+def test_bandwidth_is_shared_in_proportion_to_weights(one: int, other: int) -> None:
     got = carried({CSV: Share(weight=one), MIGRATION: Share(weight=other)}, 2)
     assert got[CSV] / RATE == pytest.approx(one / (one + other), abs=0.01)
     assert got[CSV] + got[MIGRATION] == pytest.approx(RATE, rel=0.01)
@@ -52,20 +52,20 @@ def test_weights_share_in_their_proportion(one: int, other: int) -> None:
 
 @settings(max_examples=10, deadline=None)
 @given(st.integers(RATE // 100, RATE - 1))
-def test_a_minimum_is_kept_below_the_highest_priority(minimum: int) -> None:
+def test_minimum_rate_is_guaranteed_against_higher_priority(minimum: int) -> None:
     shares = {CSV: Share(priority=7), MIGRATION: Share(minimum_bytes_per_s=minimum)}
     got = carried(shares)
     assert got[MIGRATION] == pytest.approx(minimum, rel=0.02, abs=2 * SIZE)
     assert got[CSV] + got[MIGRATION] == pytest.approx(RATE, rel=0.01)
 
 
-def test_a_maximum_is_kept_on_an_idle_wire_and_others_take_the_rest() -> None:
+def test_maximum_rate_caps_a_class_and_others_get_the_rest() -> None:
     shares = {MIGRATION: Share(priority=7, maximum_bytes_per_s=RATE / 4)}
     assert carried(shares, wanted=(MIGRATION,))[MIGRATION] == pytest.approx(RATE / 4, rel=0.01)
     assert carried(shares)[CSV] == pytest.approx(RATE * 3 / 4, rel=0.01)
 
 
-def test_a_heartbeat_waits_for_one_packet_at_most_however_full_the_wire_is() -> None:
+def test_heartbeat_waits_for_at_most_one_packet_on_a_saturated_link() -> None:
     shares = {HEARTBEAT: Share(priority=7), MIGRATION: Share(priority=1)}
     link = Link(Impairment(RATE), shares, backlog_bytes=10**12)
     for _ in range(3000):
@@ -81,7 +81,7 @@ def test_a_heartbeat_waits_for_one_packet_at_most_however_full_the_wire_is() -> 
     assert max(waited) <= (9000 + 200) / RATE + 1e-9
 
 
-def test_a_class_that_was_idle_does_not_make_up_for_it_later() -> None:
+def test_idle_class_accumulates_no_credit() -> None:
     link = Link(Impairment(RATE), {}, backlog_bytes=10**12)
     for _ in range(4000):
         link.offer(Packet(None, SIZE, CSV), 0.0)

@@ -9,18 +9,18 @@ def of(*cuts: Cut) -> tuple[Rule, ...]:
     return rules(cuts, DEFAULT_PORTS, lambda host, network: f"{host}/{network}")
 
 
-def test_a_whole_cut_is_both_ways_and_hits_everything() -> None:
+def test_full_cut_drops_all_traffic_in_both_directions() -> None:
     assert of(WHOLE) == (Rule(in_port="n1/csv"), Rule(out_port="n1/csv"))
 
 
-def test_a_cut_may_be_one_way_and_between_two() -> None:
+def test_cut_can_be_one_way_between_two_hosts() -> None:
     out = Cut(host="n1", network="csv", peer="n2", way="out")
     assert of(out) == (Rule(in_port="n1/csv", out_port="n2/csv"),)
     into = Cut(host="n1", network="csv", peer="n2", way="in")
     assert of(into) == (Rule(in_port="n2/csv", out_port="n1/csv"),)
 
 
-def test_a_class_is_cut_at_either_end_of_its_connections() -> None:
+def test_class_cut_matches_source_and_target_port() -> None:
     found = of(Cut(host="n1", network="csv", way="out", kind="migration"))
     assert found == (
         Rule(in_port="n1/csv", transport=TCP, source_port=6600),
@@ -28,12 +28,12 @@ def test_a_class_is_cut_at_either_end_of_its_connections() -> None:
     )
 
 
-def test_heartbeats_are_not_taken_for_what_has_their_port_on_another_transport() -> None:
+def test_heartbeat_cut_matches_only_udp() -> None:
     found = of(Cut(host="n1", network="csv", way="out", kind="heartbeat"))
     assert {rule.transport for rule in found} == {UDP}
 
 
-def test_a_port_alone_is_cut_on_both_transports() -> None:
+def test_port_cut_matches_tcp_and_udp() -> None:
     found = of(Cut(host="n1", network="csv", way="out", port=7))
     assert {(rule.transport, rule.source_port or rule.target_port) for rule in found} == {
         (TCP, 7),
@@ -41,19 +41,19 @@ def test_a_port_alone_is_cut_on_both_transports() -> None:
     }
 
 
-def test_what_is_certain_comes_before_what_is_a_chance() -> None:
+def test_full_drop_rules_precede_probabilistic_rules() -> None:
     some = Cut(host="n1", network="csv", way="out", share=0.5)
     assert [rule.share for rule in of(some, WHOLE)] == [1.0, 1.0, 0.5]
 
 
-def test_a_cut_takes_the_place_of_those_that_it_covers_and_of_no_others() -> None:
+def test_new_cut_replaces_only_the_cuts_it_covers() -> None:
     small = Cut(host="n1", network="csv", kind="heartbeat", way="out")
     other = Cut(host="n2", network="csv", kind="heartbeat")
     assert with_cut((small, other), WHOLE) == (other, WHOLE)
     assert with_cut((WHOLE,), small) == (WHOLE, small)
 
 
-def test_healing_leaves_what_it_does_not_name() -> None:
+def test_healing_removes_only_the_cuts_it_covers() -> None:
     beats = Cut(host="n1", network="csv", kind="heartbeat")
     pages = Cut(host="n1", network="csv", kind="migration")
     assert without_covered((beats, pages), beats) == (pages,)
@@ -62,5 +62,5 @@ def test_healing_leaves_what_it_does_not_name() -> None:
     assert without_covered((WHOLE,), Cut(host="n1", network="migration")) == (WHOLE,)
 
 
-def test_a_cut_is_read_back_from_its_words() -> None:
+def test_cut_is_built_from_a_dict() -> None:
     assert Cut.from_dict({"host": "n1", "network": "csv"}) == WHOLE

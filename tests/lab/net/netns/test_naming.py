@@ -10,23 +10,23 @@ def test_no_interface_has_a_name_that_is_too_long() -> None:
     assert len(nic_name("a-network-of-15")) == LINUX_MOST
 
 
-def test_a_port_tells_whose_it_is_and_on_which_network() -> None:
+def test_port_name_encodes_host_and_network() -> None:
     assert parse_port(port(12, 3)) == (12, 3)
 
 
-def test_both_ends_of_a_wire_have_different_numbers() -> None:
+def test_port_interface_indexes_are_unique() -> None:
     ports = [port(host, network) for host in range(73) for network in range(17)]
     indexes = [port_index(one) for one in ports]
     assert len(set(indexes)) == len(ports)
     assert min(indexes) > 100  # a host's own interfaces are numbered from 1
 
 
-def test_no_two_names_of_a_lab_are_the_same_however_its_hosts_are_called() -> None:
+def test_host_named_switch_does_not_collide_with_the_switch_namespace() -> None:
     names = Names("3f2a")
     assert names.namespace("switch") != names.switch
 
 
-def test_a_network_may_have_a_name_that_means_something_to_the_kernel() -> None:
+def test_network_names_reserved_by_the_kernel_get_a_suffix() -> None:
     assert [nic_name(name) for name in ("lo", "all", "csv")] == ["lo.nic", "all.nic", "csv"]
 
 

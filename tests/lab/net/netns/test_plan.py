@@ -26,7 +26,7 @@ def planned(topology: Topology) -> Plan:
 
 
 @pytest.mark.parametrize("name", builtin_names())
-def test_every_name_and_address_of_a_plan_is_there_once(name: str) -> None:
+def test_plan_has_unique_valid_names_and_addresses(name: str) -> None:
     made = planned(builtin(name))
     wires = (*made.nics, made.outside)
     assert len({one.port for one in wires}) == len(wires)
@@ -44,7 +44,7 @@ def test_addresses_are_those_of_the_topologys_own_subnets() -> None:
             assert ipaddress.ip_address(address) in topology.networks[network].subnet
 
 
-def test_everybody_has_a_namespace_and_only_coordinators_are_on_the_operators_wire() -> None:
+def test_every_host_has_a_namespace_and_only_coordinators_join_operator_network() -> None:
     topology = builtin("san-two-nodes")
     made = planned(topology)
     layout = layout_of(topology, made, DEFAULT_PORTS)
@@ -56,7 +56,7 @@ def test_everybody_has_a_namespace_and_only_coordinators_are_on_the_operators_wi
     assert all(OPERATORS not in given for given in layout.coordinators.values())
 
 
-def test_a_nic_has_what_the_topology_says_of_it() -> None:
+def test_nic_settings_follow_the_topology() -> None:
     words = "nodes: {n1: {networks: {csv: {mtu: 1400}, wire: {rate: 10Mbit/s}}}, n2: }"
     made = planned(parse_topology(TINY.replace("nodes: {n1: , n2: }", words) % ("", "")))
     nics = {(one.host, one.network): one for one in made.nics}
@@ -82,7 +82,7 @@ def test_ports_are_found_by_names_without_a_plan() -> None:
         (", rate: 40Gbit/s", "", "rates above 34Gbit/s"),
     ],
 )
-def test_what_this_fabric_cannot_do_is_refused_with_the_one_that_can(
+def test_unsupported_topology_is_rejected_and_loopback_suggested(
     words: str, more: str, said: str
 ) -> None:
     refused = unsupported_reason(tiny(words, more))
@@ -92,6 +92,6 @@ def test_what_this_fabric_cannot_do_is_refused_with_the_one_that_can(
 
 
 @pytest.mark.parametrize("name", builtin_names())
-def test_nothing_is_said_against_what_it_can(name: str) -> None:
+def test_full_duplex_builtin_topologies_are_supported(name: str) -> None:
     if not any(one.duplex == "half" for one in builtin(name).networks.values()):
         assert unsupported_reason(builtin(name)) is None

@@ -18,7 +18,7 @@ def home_at(path: Path) -> Home:
     return Home(path)
 
 
-def test_what_was_made_is_found_by_the_labs_name_until_it_is_forgotten(tmp_path: Path) -> None:
+def test_record_is_found_by_lab_name_until_deleted(tmp_path: Path) -> None:
     home = home_at(tmp_path)
     records.write(home, MADE)
     assert records.find_by_lab(home, "tiny") == MADE
@@ -26,7 +26,7 @@ def test_what_was_made_is_found_by_the_labs_name_until_it_is_forgotten(tmp_path:
     assert records.find_by_lab(home, "tiny") is None
 
 
-def test_a_record_that_names_what_is_not_ours_is_no_record(tmp_path: Path) -> None:
+def test_truncated_record_or_one_with_foreign_namespaces_is_ignored(tmp_path: Path) -> None:
     home = home_at(tmp_path)
     path = records.folder(home) / "3f2a.json"
     records.write(home, MADE)
@@ -43,7 +43,7 @@ def test_labs_of_two_homes_have_different_marks_even_under_one_name(tmp_path: Pa
     assert len(records.mark(here, "x" * 32, "3f2a")) < 256
 
 
-def test_cuts_are_kept_with_the_lab(tmp_path: Path) -> None:
+def test_cuts_are_persisted_in_the_lab_folder(tmp_path: Path) -> None:
     assert records.cuts(tmp_path) == ()
     now = (Cut(host="n1", network="csv", kind="heartbeat", share=0.5),)
     records.write_cuts(tmp_path, now)

@@ -29,12 +29,12 @@ def wired(*cuts: Cut, topology: Topology = TOPOLOGY) -> LinkConfig:
 
 
 def changed(*cuts: Cut) -> dict[LinkEnd, Shape | None]:
-    """The ends that these faults shape otherwise."""
+    """Return the interfaces whose traffic shaping these faults change."""
     before, after = wired().shapes, wired(*cuts).shapes
     return {end: after[end] for end in after if after[end] != before[end]}
 
 
-def test_only_what_the_kernel_cannot_do_takes_the_detour() -> None:
+def test_only_impairments_the_kernel_cannot_apply_use_the_relay() -> None:
     assert relayed_paths(TOPOLOGY, (), DEFAULT_PORTS) == (
         NetworkPath("late", "n1", "n2"),
         NetworkPath("late", "n1", "n3"),
@@ -44,7 +44,7 @@ def test_only_what_the_kernel_cannot_do_takes_the_detour() -> None:
     assert (whole.delay_s, whole.rate_bytes_per_s) == (0.005, 0)
 
 
-def test_between_sites_everything_takes_the_detour_and_within_one_nothing() -> None:
+def test_only_paths_between_sites_use_the_relay() -> None:
     ways = relayed_paths(builtin("stretched"), (), DEFAULT_PORTS)
     seen = {(way.sender, way.receiver) for way in ways}
     assert ("node1", "node3") in seen
@@ -52,7 +52,7 @@ def test_between_sites_everything_takes_the_detour_and_within_one_nothing() -> N
     assert ("node1", "node2") not in seen
 
 
-def test_every_way_has_a_mark_of_its_own_that_fits_into_a_frames() -> None:
+def test_every_path_has_a_unique_32_bit_mark() -> None:
     topology = builtin("sixteen-nodes")
     ways = list(NetworkModel(topology).paths())
     marks = {mark(topology, way) for way in ways}
@@ -62,7 +62,7 @@ def test_every_way_has_a_mark_of_its_own_that_fits_into_a_frames() -> None:
     assert (rule.in_port, rule.out_port, rule.mark) == ("p.1.1", "p.2.1", 1101 << 16 | 1201)
 
 
-def test_a_delay_takes_the_ways_that_it_names_to_the_relay_and_leaves_the_rest_alone() -> None:
+def test_delay_fault_relays_only_the_paths_it_names() -> None:
     delay = Cut(host="n1", network="lan", peer="n2", way="out", delay_s=0.02)
     now = wired(delay)
     assert set(now.detours) - set(wired().detours) == {NetworkPath("lan", "n1", "n2")}
@@ -70,14 +70,14 @@ def test_a_delay_takes_the_ways_that_it_names_to_the_relay_and_leaves_the_rest_a
     assert changed(delay) == {}
 
 
-def test_what_is_cut_or_lost_is_dropped_before_anything_takes_the_detour() -> None:
+def test_drop_rules_precede_relay_rules() -> None:
     cut = Cut(host="n2", network="late", way="in")
     marks = [rule.mark for rule in wired(cut, Cut(host="n1", network="late", delay_s=1)).rules]
     assert marks[0] == 0
     assert marks == sorted(marks, key=bool)
 
 
-def test_the_rate_of_a_whole_nic_is_the_kernels_each_way_by_itself() -> None:
+def test_nic_rate_limit_is_applied_by_the_kernel_per_direction() -> None:
     ends = changed(Cut(host="n1", network="lan", way="out", rate_bytes_per_s=1_000_000))
     assert {end.interface: shape and shape.rate for end, shape in ends.items()} == {
         "lan": 1_000_000
@@ -86,7 +86,7 @@ def test_the_rate_of_a_whole_nic_is_the_kernels_each_way_by_itself() -> None:
     assert {end.interface for end in both} == {"lan", "p.1.1"}
 
 
-def test_a_fault_makes_no_wire_faster_than_its_topology_and_keeps_its_classes() -> None:
+def test_rate_fault_never_raises_the_rate_and_keeps_traffic_classes() -> None:
     assert changed(Cut(host="n1", network="late", rate_bytes_per_s=125_000_000)) == {}
     ends = changed(Cut(host="n1", network="fast", way="out", rate_bytes_per_s=1_000_000))
     (shape,) = ends.values()
@@ -95,7 +95,7 @@ def test_a_fault_makes_no_wire_faster_than_its_topology_and_keeps_its_classes() 
 
 
 @pytest.mark.parametrize("words", [{"kind": "migration"}, {"port": 6600}])
-def test_a_class_is_slowed_alone(words: dict[str, str]) -> None:
+def test_class_rate_limit_affects_only_that_class(words: dict[str, str]) -> None:
     cut = Cut.from_dict(
         {"host": "n1", "network": "lan", "way": "out", "rate_bytes_per_s": 10**6, **words}
     )
@@ -106,13 +106,13 @@ def test_a_class_is_slowed_alone(words: dict[str, str]) -> None:
     assert sum(leaf.ceiling == 10**6 for leaf in shape.classes) == 1
 
 
-def test_the_rate_between_two_hosts_alone_is_the_relays() -> None:
+def test_rate_limit_between_two_hosts_is_applied_by_the_relay() -> None:
     cut = Cut(host="n1", network="lan", peer="n2", rate_bytes_per_s=1_000_000)
     assert changed(cut) == {}
     assert [fault.impairment.rate_bytes_per_s for fault in wired(cut).faults] == [1_000_000] * 2
 
 
-def test_a_rate_that_no_relay_carries_is_told_where_packets_are_delayed_and_nowhere_else() -> None:
+def test_rate_above_relay_capacity_warns_only_on_delayed_networks() -> None:
     words = "rate: 10Gbit/s, subnet: 10.0"
     topology = parse_topology(
         f"name: fast\nnetworks: {{far: {{delay: 1ms, {words}.1.0/24}}, near: {{{words}.2.0/24}}}}\n"

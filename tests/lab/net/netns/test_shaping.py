@@ -28,7 +28,7 @@ def leaf(of: Shape, kind: TrafficClass) -> ShapedClass:
     return next(one for one in of.classes if one.minor == minor)
 
 
-def test_a_wire_without_classes_has_one_queue_for_all() -> None:
+def test_link_without_classes_has_a_single_queue() -> None:
     whole = shaped()
     assert [one.ceiling for one in whole.classes] == [GBIT]
     assert whole.matches == ()
@@ -41,26 +41,26 @@ def test_the_highest_priority_goes_first() -> None:
     assert leaf(whole, TrafficClass.CSV).prio == 7
 
 
-def test_a_minimum_is_promised_and_a_maximum_is_never_exceeded() -> None:
+def test_class_minimum_and_maximum_become_guaranteed_rate_and_ceiling() -> None:
     whole = shaped(migration=Queue.model_validate({"minimum": "250Mbit/s", "maximum": "500Mbit/s"}))
     one = leaf(whole, TrafficClass.MIGRATION)
     assert (one.guaranteed_rate, one.ceiling) == (GBIT // 4, GBIT // 2)
     assert leaf(whole, TrafficClass.CSV).ceiling == GBIT
 
 
-def test_a_maximum_below_the_least_promise_is_kept() -> None:
+def test_maximum_below_the_default_guarantee_lowers_the_guarantee() -> None:
     slow = Queue.model_validate({"maximum": "8kbit/s"})
     assert leaf(shaped(csv=slow), TrafficClass.CSV).guaranteed_rate == 1000
 
 
-def test_the_slowest_wire_has_no_burst_that_is_too_long_for_the_kernel() -> None:
+def test_burst_at_the_lowest_rate_stays_within_the_kernel_limit() -> None:
     csv = Queue.model_validate({"maximum": "8bit/s"})
     whole = shape(RATE_MIN, {"csv": csv}, MTU_MAX, DEFAULT_PORTS)
     assert whole.burst <= BURST_S_MAX * RATE_MIN
     assert all(one.burst <= BURST_S_MAX * one.guaranteed_rate for one in whole.classes)
 
 
-def test_weights_are_shares_of_turns_in_which_the_largest_packet_fits() -> None:
+def test_quantum_is_proportional_to_weight_and_fits_the_largest_packet() -> None:
     whole = shaped(csv=Queue(weight=3), migration=Queue(weight=1))
     heavy, light = leaf(whole, TrafficClass.CSV), leaf(whole, TrafficClass.MIGRATION)
     assert heavy.quantum == 3 * light.quantum
@@ -68,22 +68,22 @@ def test_weights_are_shares_of_turns_in_which_the_largest_packet_fits() -> None:
     assert heavy.prio == light.prio
 
 
-def test_a_class_is_told_by_its_transport_as_well_as_by_its_port() -> None:
+def test_traffic_class_is_identified_by_transport_and_port() -> None:
     assert ports_of(TrafficClass.HEARTBEAT, DEFAULT_PORTS) == (UDP, 3343)
     assert ports_of(TrafficClass.MANAGEMENT, DEFAULT_PORTS) == (TCP, 3343)
 
 
-def test_who_asks_for_an_address_goes_with_those_who_go_first() -> None:
+def test_arp_uses_the_highest_priority_class() -> None:
     whole = shaped(heartbeat=Queue(priority=7))
     first = leaf(whole, TrafficClass.HEARTBEAT).minor
     assert Match(minor=first, ethertype=ETHERTYPE_ARP) in whole.matches
 
 
-def test_packets_are_short_on_a_slow_wire_so_that_a_heartbeat_need_not_wait_for_long() -> None:
+def test_slow_link_limits_packet_size_to_bound_heartbeat_delay() -> None:
     slow = shape(1_250_000, {}, MTU, DEFAULT_PORTS)
     assert slow.packet_bytes / slow.rate < 0.003
     assert shaped().packet_bytes <= PACKET_MAX
 
 
-def test_a_slow_wire_takes_a_whole_packet_of_the_largest_mtu() -> None:
+def test_slow_link_still_fits_a_jumbo_frame() -> None:
     assert shape(1000, {}, 9000, DEFAULT_PORTS).packet_bytes > 9000

@@ -18,7 +18,7 @@ DOORS = list(network_listeners("lan", ADDRESSES, {"a", "b"}, Ports()))
 THERE, BACK = NetworkPath("lan", "a", "b"), NetworkPath("lan", "b", "a")
 
 
-def test_a_port_means_every_class_that_travels_by_it() -> None:
+def test_port_cut_selects_every_traffic_class_on_that_port() -> None:
     assert classes_of(Cut(host="a", network="lan", port=3343), DOORS) == (
         TrafficClass.HEARTBEAT,
         TrafficClass.MANAGEMENT,
@@ -28,13 +28,13 @@ def test_a_port_means_every_class_that_travels_by_it() -> None:
     assert list(faults_of(nothing, DOORS)) == []
 
 
-def test_a_way_is_seen_from_whose_wire_it_is() -> None:
+def test_cut_direction_is_relative_to_its_host() -> None:
     for way, hit in (("both", {THERE, BACK}), ("out", {THERE}), ("in", {BACK})):
         cut = Cut(host="a", network="lan", way=way)  # type: ignore[arg-type]
         assert set(impairments_by_path(faults_of(cut, DOORS), [THERE, BACK])) == hit
 
 
-def test_faults_of_one_way_add_up_and_one_class_has_what_all_have_and_its_own() -> None:
+def test_faults_on_a_path_combine_and_classes_inherit_the_common_ones() -> None:
     cuts = [
         Cut(host="a", network="lan", way="out", delay_s=0.02),
         Cut(host="b", network="lan", way="in", delay_s=0.01),
@@ -46,6 +46,6 @@ def test_faults_of_one_way_add_up_and_one_class_has_what_all_have_and_its_own() 
     assert hurt.by_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
 
 
-def test_faults_are_read_as_they_were_written() -> None:
+def test_faults_round_trip_through_serialization() -> None:
     faults = [Fault("lan", "a", "", Impairment(cut=True), (TrafficClass.CSV,))]
     assert load(dump(faults)) == faults

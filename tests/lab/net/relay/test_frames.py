@@ -24,13 +24,13 @@ def frame(transport: int, source: int, target: int, ethertype: int = 0x0800) -> 
         (b"", TrafficClass.CLIENT),
     ],
 )
-def test_a_frame_is_of_the_class_that_a_port_at_either_end_tells(
+def test_frame_is_classified_by_source_or_destination_port(
     content: bytes, kind: TrafficClass
 ) -> None:
     assert classify(content, TOLD) is kind
 
 
-def test_a_long_frame_counts_as_the_pieces_that_a_wire_would_carry() -> None:
+def test_gso_frame_counts_the_header_overhead_of_each_segment() -> None:
     whole = VnetHeader.parse(VNET_HEADER.pack(0, 0, 0, 0, 0, 0))
     assert whole.overhead_bytes(1514) == 0
     split = VnetHeader.parse(VNET_HEADER.pack(1, 1, 66, 1448, 34, 16))

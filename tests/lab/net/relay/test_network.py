@@ -19,7 +19,7 @@ def test_between_two_sites_packets_pass_the_wans_and_within_one_they_do_not() ->
     assert delivery.at_s == pytest.approx(1.005, abs=0.0005)
 
 
-def test_a_fault_that_comes_or_goes_leaves_the_others_on_the_same_way_alone() -> None:
+def test_adding_or_removing_a_fault_keeps_other_faults_on_the_path() -> None:
     wires = NetworkModel(builtin("demo"))
     way = NetworkPath("csv", "node1", "node2")
     slow = Fault("csv", "node1", "", Impairment(delay_s=1.0))

@@ -12,13 +12,13 @@ from lab.net.relay.plan import (
 from lab.topology.topology import builtin
 
 
-def test_only_the_networks_on_which_something_happens_are_relayed() -> None:
+def test_only_impaired_networks_are_relayed() -> None:
     assert shaped_networks(builtin("demo")) == ()
     assert shaped_networks(builtin("one-wire")) == ("lan",)
     assert shaped_networks(builtin("stretched")) == ("management", "migration", "csv")
 
 
-def test_a_wire_that_is_faster_than_the_relay_goes_direct_and_that_is_said() -> None:
+def test_network_faster_than_the_relay_bypasses_it_with_a_warning() -> None:
     four = builtin("four-nodes")
     assert shaped_networks(four) == ("management", "csv")
     (remark,) = loopback_warnings(four)
@@ -26,7 +26,7 @@ def test_a_wire_that_is_faster_than_the_relay_goes_direct_and_that_is_said() -> 
     assert loopback_warnings(builtin("one-wire")) == ()
 
 
-def test_every_host_has_doors_of_its_own_behind_which_it_listens() -> None:
+def test_every_host_has_unique_listeners_and_a_backend_address() -> None:
     found = list(
         network_listeners("lan", {"a": "127.9.1.1", "coordinator": "127.9.1.250"}, {"a"}, Ports())
     )
@@ -34,9 +34,7 @@ def test_every_host_has_doors_of_its_own_behind_which_it_listens() -> None:
     assert {door.behind for door in found} == {"127.9.1.101", "127.9.1.200"}
 
 
-def test_a_lab_with_shaped_wires_has_doors_on_those_networks_and_one_that_asks_for_it_on_all() -> (
-    None
-):
+def test_listeners_cover_shaped_networks_or_all_if_relay_is_requested() -> None:
     demo = builtin("demo")
     assert layout_listeners(lay_out(demo, 9, Ports())) == []
     found = layout_listeners(lay_out(demo.with_relay(), 9, Ports()))

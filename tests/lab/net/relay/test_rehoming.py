@@ -26,7 +26,7 @@ ROUNDS_MAX = 400
 
 
 def right_answers(text: bytes) -> bytes:
-    """What the guest says to a client that says `text`."""
+    """Return the guest's expected replies to a client that sends `text`."""
     ends = [place + 1 for place, byte in enumerate(text) if byte == ord("\n")]
     answers = (
         b"%d %d %08x\n" % (line, end, zlib.crc32(text[:end])) for line, end in enumerate(ends, 1)
@@ -35,7 +35,7 @@ def right_answers(text: bytes) -> bytes:
 
 
 class Cable:
-    """Carries messages as bytes, both ways, until `left` of them have passed; then none."""
+    """A tunnel that carries encoded messages both ways and is cut after `left` bytes."""
 
     def __init__(self, left: int) -> None:
         self.left = left
@@ -48,7 +48,7 @@ class Cable:
 
 
 class Vm:
-    """A guest and its memory, and the adapter that it has at the moment."""
+    """A guest, its memory and its current network adapter."""
 
     def __init__(self) -> None:
         self.memory = np.zeros((1024, PAGE_BYTES // 8), np.uint64)
@@ -63,7 +63,7 @@ class Vm:
         self.epoch += 1
 
     def stand_and_go(self) -> None:
-        """At the same node or another one: all that it takes lies in the pages."""
+        """Pause and resume the guest from its memory pages alone, as a migration does."""
         self.pages.store(self.adapter.serialize(self.pages.room_bytes))
         self.adapter = ProxiedClients(self.pages.load())
         self.guest = Service(Workload("service"), self.memory, self.adapter)
@@ -133,26 +133,26 @@ def check(cut: Callable[[Vm], None], lengths: Iterator[int]) -> int:
 
 
 def only_the_cable(vm: Vm) -> None:
-    """The guest runs on, and says what it has to say."""
+    """Lose only the tunnel: the guest keeps running and replying."""
     vm.guest.step(100)
 
 
 @pytest.mark.parametrize("cut", [Vm.stand_and_go, only_the_cable])
-def test_a_cut_behind_any_byte_loses_nothing_and_repeats_nothing(cut: Callable[[Vm], None]) -> None:
+def test_tunnel_cut_after_any_byte_loses_and_duplicates_nothing(cut: Callable[[Vm], None]) -> None:
     whole = check(cut, itertools.repeat(1 << 20))
     for length in range(1, whole + 1):
         check(cut, itertools.chain([length], itertools.repeat(1 << 20)))
 
 
 @pytest.mark.parametrize("seed", range(50))
-def test_cables_that_break_again_and_again_bring_everything_in_the_end(seed: int) -> None:
+def test_repeated_tunnel_cuts_still_deliver_everything(seed: int) -> None:
     chance = random.Random(seed)
     lengths = iter(lambda: chance.randint(60, 300), None)
     check(lambda vm: chance.choice((Vm.stand_and_go, only_the_cable))(vm), lengths)
 
 
 def plugged(port: Port, vm: Vm) -> tuple[int, ...]:
-    """Who is lost when the VM is plugged in."""
+    """Attach the VM to the port, and return the clients whose connections are lost."""
     answer, lost = port.plug(TunnelOpen("", Epoch(vm.epoch), 2.0, vm.adapter.on_tunnel_open()))
     vm.adapter.on_resumed(answer)
     return lost
@@ -166,7 +166,7 @@ def exchange(port: Port, vm: Vm) -> None:
         port.on_message(one)
 
 
-def test_a_guest_that_was_booted_anew_knows_nobody_but_those_it_is_the_first_to_hear() -> None:
+def test_reboot_drops_established_clients_and_serves_new_ones() -> None:
     port, vm = Port(), Vm()
     plugged(port, vm)
     old = Client(port, b"one\n")
@@ -184,7 +184,7 @@ def test_a_guest_that_was_booted_anew_knows_nobody_but_those_it_is_the_first_to_
     assert new.heard == right_answers(b"two\n")
 
 
-def test_who_hangs_up_while_the_vm_moves_is_gone_afterwards() -> None:
+def test_client_that_disconnects_during_migration_is_cleaned_up() -> None:
     port, vm = Port(), Vm()
     plugged(port, vm)
     client = Client(port, b"one\n")
@@ -201,7 +201,7 @@ def test_who_hangs_up_while_the_vm_moves_is_gone_afterwards() -> None:
     assert not vm.adapter.on_tunnel_open()
 
 
-def test_whom_the_guest_has_no_place_for_is_sent_away_and_the_others_are_answered() -> None:
+def test_clients_beyond_the_connection_limit_are_dropped_and_others_served() -> None:
     port, vm = Port(), Vm()
     clients = []
     while not port.is_full:
@@ -217,7 +217,7 @@ def test_whom_the_guest_has_no_place_for_is_sent_away_and_the_others_are_answere
     assert {client.heard for client in answered} == {right_answers(b"one\n")}
 
 
-def test_an_adapter_of_an_older_epoch_or_without_a_lease_is_not_let_in() -> None:
+def test_adapter_with_stale_epoch_or_expired_lease_is_rejected() -> None:
     port = Port()
     port.plug(TunnelOpen("", Epoch(5), 10.0, ()))
     assert "epoch 5" in port.rejection_reason(TunnelOpen("", Epoch(4), 10.0, ()), 1.0)
@@ -228,7 +228,7 @@ def test_an_adapter_of_an_older_epoch_or_without_a_lease_is_not_let_in() -> None
     )  # nobody is there any more
 
 
-def test_what_a_frozen_guest_says_after_its_lease_does_not_count() -> None:
+def test_port_lease_expires_unless_renewed() -> None:
     port = Port()
     port.plug(TunnelOpen("", Epoch(1), 10.0, ()))
     assert port.has_valid_lease(9.0)
@@ -237,7 +237,7 @@ def test_what_a_frozen_guest_says_after_its_lease_does_not_count() -> None:
     assert port.has_valid_lease(10.0)
 
 
-def test_who_has_heard_a_guest_is_not_handed_to_one_that_does_not_know_that() -> None:
+def test_client_that_received_data_is_dropped_if_new_adapter_does_not_know_it() -> None:
     port = Port()
     port.plug(TunnelOpen("", Epoch(1), 10.0, ()))
     client = port.add_client(ECHO_PORT)

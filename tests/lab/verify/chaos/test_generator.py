@@ -16,9 +16,7 @@ SEEN = ClusterSnapshot(members=frozenset(TERMS.nodes), owners={"vm1": "node1", "
 
 
 def made(seed: int, terms: ChaosConfig = TERMS, seen: ClusterSnapshot = SEEN) -> list[str]:
-    """All lines of one life, whose cluster always looks the same but for a new migration now and
-    then.
-    """
+    """Generate a chaos run against a cluster that changes only by occasional migrations."""
     maker, lines = ChaosGenerator(seed, terms), list[str]()
     lines += maker.initial_lines()
     while not maker.is_over:
@@ -31,13 +29,13 @@ def made(seed: int, terms: ChaosConfig = TERMS, seen: ClusterSnapshot = SEEN) ->
     return lines
 
 
-def test_the_same_seed_and_the_same_sights_make_the_same_chaos() -> None:
+def test_same_seed_and_observations_generate_the_same_schedule() -> None:
     assert made(7) == made(7)
     assert made(7) != made(8)
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_what_is_away_at_one_time_never_costs_the_quorum(mode: str) -> None:
+def test_concurrent_faults_never_lose_quorum(mode: str) -> None:
     terms = replace(TERMS, mode=mode, nodes=("node1", "node2", "node3", "node4"))
     seen, most = replace(SEEN, members=frozenset(terms.nodes)), 0
     for seed in range(5):
@@ -54,7 +52,7 @@ def test_what_is_away_at_one_time_never_costs_the_quorum(mode: str) -> None:
     assert most > 1
 
 
-def test_a_san_is_hurt_in_one_way_at_a_time_and_only_where_there_is_one() -> None:
+def test_san_faults_do_not_overlap_and_need_a_san() -> None:
     terms = replace(TERMS, volumes=("Volume1",))
     for seed in range(5):
         ends = set[str]()
@@ -71,7 +69,7 @@ def test_a_san_is_hurt_in_one_way_at_a_time_and_only_where_there_is_one() -> Non
     assert "san" not in " ".join(line for seed in range(5) for line in made(seed)).split()
 
 
-def test_whatever_is_broken_is_healed_in_the_end() -> None:
+def test_every_generated_fault_is_healed() -> None:
     for seed in range(5):
         lines = made(seed)
         alone = [
@@ -83,7 +81,7 @@ def test_whatever_is_broken_is_healed_in_the_end() -> None:
         assert not [words for words in alone if undo_commands(words)]
 
 
-def test_a_deed_that_was_refused_its_end_is_tidied_up() -> None:
+def test_nodes_left_paused_or_stopped_are_restored_at_the_end() -> None:
     maker = ChaosGenerator(1, replace(TERMS, duration_s=1.0))
     left = replace(SEEN, paused=("node2",), stopped=("node3",))
 
@@ -95,7 +93,7 @@ def test_a_deed_that_was_refused_its_end_is_tidied_up() -> None:
 
 
 @pytest.mark.parametrize("deed", [*FAULTS, *OPERATIONS], ids=lambda deed: deed.command)
-def test_every_deed_is_a_command_of_scenarios_and_what_undoes_it_is_known(
+def test_every_action_is_a_valid_scenario_command_with_a_known_undo(
     deed: ChaosAction,
 ) -> None:
     names = {"NODE": "node1", "PEER": "node2", "VM": "vm1", "VOLUME": "Volume1"}

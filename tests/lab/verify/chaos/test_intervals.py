@@ -1,4 +1,4 @@
-"""Against values from textbooks and tables."""
+"""Confidence intervals, checked against textbook values."""
 
 import pytest
 
@@ -14,7 +14,7 @@ from lab.verify.chaos.intervals import Estimate, percentile, proportion, rate
         (81, 263, 0.2553, 0.3662),
     ],
 )
-def test_a_share_lies_within_wilsons_interval(count: int, of: int, low: float, high: float) -> None:
+def test_proportion_has_the_wilson_interval(count: int, of: int, low: float, high: float) -> None:
     found = proportion(count, of)
 
     assert found is not None
@@ -25,7 +25,7 @@ def test_a_share_lies_within_wilsons_interval(count: int, of: int, low: float, h
     ("count", "low", "high"),
     [(0, 0.0, 3.69), (3, 0.62, 8.77), (10, 4.80, 18.39), (100, 81.4, 121.6)],
 )
-def test_a_rate_lies_within_poissons_limits(count: int, low: float, high: float) -> None:
+def test_rate_has_the_poisson_interval(count: int, low: float, high: float) -> None:
     found = rate(count, 2.0)
 
     assert found is not None
@@ -33,7 +33,7 @@ def test_a_rate_lies_within_poissons_limits(count: int, low: float, high: float)
     assert (found.low, found.high) == pytest.approx((low / 2, high / 2), rel=0.03)
 
 
-def test_a_percentile_lies_between_two_of_the_values() -> None:
+def test_percentile_interval_is_bounded_by_order_statistics() -> None:
     """Of 100 values the median lies between the 41st and the 60th."""
     values = [float(value) for value in range(100, 0, -1)]
 
@@ -41,5 +41,5 @@ def test_a_percentile_lies_between_two_of_the_values() -> None:
     assert percentile(values[:5], 0.99) == Estimate(100.0, 100.0, None)
 
 
-def test_of_nothing_there_is_no_figure() -> None:
+def test_empty_samples_give_no_estimate() -> None:
     assert (proportion(0, 0), rate(0, 0.0), percentile([], 0.5)) == (None, None, None)

@@ -25,18 +25,18 @@ LINES = (
 
 
 @given(st.sets(st.integers(0, 40), min_size=1))
-def test_only_what_it_takes_is_left(needed: set[int]) -> None:
+def test_minimize_keeps_only_the_necessary_items(needed: set[int]) -> None:
     async def is_enough(items: tuple[int, ...]) -> bool:
         return needed <= {*items}
 
     assert {*asyncio.run(minimize(range(41), is_enough))} == needed
 
 
-def test_what_breaks_and_what_heals_stay_together() -> None:
+def test_faults_are_grouped_with_their_undo_commands() -> None:
     assert [*group_with_undo(LINES)] == [(0,), (1, 4), (2, 5), (3,)]
 
 
-def test_a_schedule_says_when_the_moment_of_a_step_came() -> None:
+def test_schedule_round_trips_and_converts_step_triggers_to_times() -> None:
     again = parse_schedule(Schedule(HEAD, LINES).text())
 
     assert again == Schedule(HEAD, LINES)
@@ -48,7 +48,7 @@ def life(trouble: str) -> ChaosResult:
     return ChaosResult(1, "simulated", Schedule(HEAD, LINES).text(), failure=trouble)
 
 
-def test_the_same_trouble_is_looked_for_with_fewer_lines() -> None:
+def test_shrinking_keeps_only_lines_that_reproduce_the_same_failure() -> None:
     async def trouble_of(schedule: Schedule) -> str:
         killed = any("kill node3" in line for line in schedule.lines)
         return "vm2 runs on node1" if killed else "not well: vm1 is off"
@@ -59,7 +59,7 @@ def test_the_same_trouble_is_looked_for_with_fewer_lines() -> None:
     assert found.lines == ("4.500000 kill node3", "7.000000 revive node3")
 
 
-def test_what_does_not_come_again_is_not_shrunk_and_tries_are_counted() -> None:
+def test_shrinking_skips_unreproducible_failures_and_limits_its_tries() -> None:
     tries = 0
 
     async def trouble_of(_schedule: Schedule) -> str:

@@ -1,6 +1,4 @@
-"""Chaos in simulated time: promises are kept, a schedule tells the same story again, and what is
-broken on purpose is found and shrunk.
-"""
+"""Simulated chaos: invariants hold, schedules replay, and mutants are caught and shrunk."""
 
 import asyncio
 import contextlib
@@ -23,13 +21,13 @@ LASTS_S = 120.0
 
 
 def moves(log: list[str]) -> list[str]:
-    """What became of it, without what was done, and without when somebody saw that it was over."""
+    """Return the outcomes in a log, without the commands and the completion times."""
     return [line for line in log[:-1] if "# " not in line]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
-def test_a_schedule_that_is_played_again_tells_the_same_story(seed: int) -> None:
+def test_replayed_schedule_gives_the_same_outcomes(seed: int) -> None:
     chaos = SimChaos(seed, LASTS_S)
     life = chaos.run()
     again = SimScenarioRunner(parse_schedule(chaos.text).script(), is_coded=False)
@@ -45,7 +43,7 @@ Mutant = Callable[[], contextlib.AbstractContextManager[None]]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", [mutants.let_a_worker_outlive_its_lease])
-def test_what_is_broken_is_found_shrunk_and_saved_as_a_scenario(
+def test_mutant_failure_is_found_shrunk_and_saved_as_a_scenario(
     mutant: Mutant, tmp_path: Path
 ) -> None:
     with mutant():

@@ -1,4 +1,4 @@
-"""Hand-made records: lines that are right unless a test says otherwise."""
+"""Builders of record lines, which are valid unless a test overrides them."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -25,19 +25,19 @@ LAB = Lab(at=0.0, delay_s=1.0, threshold=5)
 
 
 def record(*lines: Line) -> Record:
-    """The lines by their times, numbered, as they would be read from a file."""
+    """Return a record of the lines, sorted by time and numbered as if read from a file."""
     told = sorted(lines, key=lambda line: line.at)
     return read_record(serialize_line(line) for line in (LAB, *told, End(at=told[-1].at)))
 
 
 def verdict(identity: str, lines: Iterable[Line]) -> Verdict:
-    """Of one invariant."""
+    """Return the verdict for one invariant."""
     found = check_record(record(*lines)).findings
     return next(one.verdict for one in found if one.invariant.id == identity)
 
 
 def runs(node: str, from_s: float, to_s: float, **more: Any) -> list[Line]:
-    """A copy of vm1 that begins, goes on, and is gone after that; `epoch`, `steps` and so on."""
+    """Return the lines of a vm1 instance that starts, runs and exits."""
     more = {"vm": "vm1", "copy": f"{node}@{from_s}", "epoch": 1, "until_s": to_s, **more}
     first = Guest(at=from_s, node=node, does="runs", since_s=from_s, ran_s=from_s, **more)
     last = replace(first, at=to_s, ran_s=to_s)
@@ -56,14 +56,14 @@ def view(at: float, number: int, members: Iterable[str] = NODES, **more: Any) ->
 
 
 def knows(at: float, number: int, nodes: Iterable[str] = NODES, term: int = 1) -> list[Line]:
-    """These nodes run, and have that view on their disks."""
+    """Return lines saying that these nodes are running and have persisted the view."""
     return [Program(at=at, name=node, does="runs", term=term, view=number) for node in nodes]
 
 
 def moved(
     began_s: float, ended_s: float, decision: Any = "committed", number: int = 1, **more: Any
 ) -> list[Line]:
-    """A migration of vm1 from node1 to node2, decided in the middle."""
+    """Return the lines of a migration of vm1 from node1 to node2, decided halfway."""
     ends = {"source": "node1", "target": "node2", **more}
     begun = Attempt(at=began_s, attempt=number, vm="vm1", decision="open", began_s=began_s, **ends)
     decided = replace(begun, at=(began_s + ended_s) / 2, decision=decision)

@@ -1,4 +1,4 @@
-"""Histories of a block: against a search through all orders, and wrong in each way by hand."""
+"""The block linearizability check, against brute force and hand-written histories."""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -46,7 +46,7 @@ def is_wrong(*history: Access) -> bool:
 
 
 def has_an_order(history: Sequence[Access], replaced_s: Mapping[str, float]) -> bool:
-    """Whether one of all orders explains it: the obvious search, which takes for ever with more."""
+    """Check linearizability by trying every order; feasible only for short histories."""
     written = {one.value for one in history if one.does == "writes"}
 
     def ends_s(one: Access) -> float:
@@ -87,7 +87,7 @@ ACCESSES = st.builds(
 
 
 @given(st.lists(ACCESSES, min_size=1, max_size=6))
-def test_sorting_finds_what_a_search_through_all_orders_finds(history: list[Access]) -> None:
+def test_linearizability_check_agrees_with_brute_force(history: list[Access]) -> None:
     replaced_s = replacement_times(history)
     assume(not has_rewritten_value([*find_zones(history, replaced_s)]))
 
@@ -128,23 +128,23 @@ RIGHT = {
 
 
 @pytest.mark.parametrize("history", WRONG.values(), ids=WRONG)
-def test_a_wrong_history_is_caught(history: list[Access]) -> None:
+def test_non_linearizable_history_is_a_violation(history: list[Access]) -> None:
     assert verdict("I4", history) is Verdict.BROKEN
 
 
 @pytest.mark.parametrize("history", RIGHT.values(), ids=RIGHT)
-def test_a_right_history_passes(history: list[Access]) -> None:
+def test_linearizable_history_passes(history: list[Access]) -> None:
     assert verdict("I4", history) is Verdict.KEPT
 
 
-def test_of_what_was_missed_nothing_follows() -> None:
+def test_gap_in_recorded_accesses_causes_no_false_violation() -> None:
     history = [wrote("1", 1, 2), read("?", 5, 6), read("??", 7, 8)]
 
     assert is_wrong(*history)
     assert not is_wrong(history[0], replace(history[1], missed=3), history[2])
 
 
-def test_a_copy_that_nobody_saw_may_have_written_and_excuses_no_loss() -> None:
+def test_unobserved_instance_excuses_unknown_values_but_not_lost_writes() -> None:
     seen = [read("0", 1, 2), read("1", 21, 22, "b")]
     first, second = runs("node1", 0, 10, epoch=1), runs("node2", 20, 30, epoch=2)
     later = runs("node2", 20, 30, epoch=3)
@@ -154,7 +154,7 @@ def test_a_copy_that_nobody_saw_may_have_written_and_excuses_no_loss() -> None:
     assert verdict("I4", [*first, *later, *seen, read("0", 23, 24, "b")]) is Verdict.BROKEN
 
 
-def test_who_has_the_name_of_a_deleted_vm_has_another_disk() -> None:
+def test_vm_recreated_under_the_same_name_has_a_new_block_history() -> None:
     history = [read("0", 1, 2), wrote("1", 3, 4), read("0", 7, 8, "b")]
     deletion = Event(at=5.0, id=9031, vm="vm1")
 
@@ -162,7 +162,7 @@ def test_who_has_the_name_of_a_deleted_vm_has_another_disk() -> None:
     assert verdict("I4", [*history, deletion]) is Verdict.KEPT
 
 
-def test_a_block_that_gets_an_old_value_again_is_not_judged() -> None:
+def test_block_rewritten_with_an_earlier_value_is_not_checkable() -> None:
     history = [wrote("1", 1, 2), wrote("2", 3, 4), wrote("1", 5, 6), read("2", 7, 8)]
 
     with pytest.raises(NotCheckable):

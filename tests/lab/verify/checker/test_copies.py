@@ -23,7 +23,7 @@ RUNS = st.lists(
 
 
 @given(RUNS)
-def test_two_copies_at_once_are_found_wherever_they_are(times: list[Run]) -> None:
+def test_single_copy_check_finds_exactly_the_overlapping_instances(times: list[Run]) -> None:
     lines = [line for began, ended in times for line in runs("node1", began, ended)]
 
     at_once = any(
@@ -35,7 +35,7 @@ def test_two_copies_at_once_are_found_wherever_they_are(times: list[Run]) -> Non
     assert bool(list(check_single_copy(record(*lines)))) == at_once
 
 
-def test_two_copies_that_run_at_once_again_and_again_are_told_of_once() -> None:
+def test_repeated_overlap_of_two_instances_is_reported_once() -> None:
     first, last, _ = runs("node1", 1.0, 50.0)
     again: list[Line] = []
     for began in (5.0, 10.0, 15.0):
@@ -45,7 +45,7 @@ def test_two_copies_that_run_at_once_again_and_again_are_told_of_once() -> None:
     assert len(list(check_single_copy(record(first, last, *again)))) == 1
 
 
-def test_a_copy_that_stopped_by_itself_is_no_danger_whatever_its_lease_says() -> None:
+def test_start_within_old_lease_is_allowed_if_the_old_instance_has_paused() -> None:
     first, last, _ = runs("node1", 1.0, 9.0, until_s=30.0)
     stood = replace(last, at=9.5, does="stands", since_s=9.2)
 
@@ -53,7 +53,7 @@ def test_a_copy_that_stopped_by_itself_is_no_danger_whatever_its_lease_says() ->
     assert list(check_no_start_within_lease(record(first, *runs("node2", 9.3, 40.0))))
 
 
-def test_a_ledger_that_still_reads_its_disk_has_lost_nothing() -> None:
+def test_ledger_still_reading_its_disk_at_boot_is_not_data_loss() -> None:
     before = runs("node1", 1.0, 5.0, entries=9)
     boots, knows, _ = runs("node2", 8.0, 9.0, entries=0)
 

@@ -1,4 +1,4 @@
-"""Each invariant has a record that breaks it, which must be caught, and one that keeps it."""
+"""Each invariant has a violating record, which must be caught, and a valid one."""
 
 from dataclasses import replace
 
@@ -43,7 +43,7 @@ SLEEPS = [replace(line, at=5.0, ran_s=5.0) for line in runs("node1", 1.0, 30.0)[
 
 
 def held(at: float, **more: object) -> Line:
-    """The copy of vm1 on node1 as it stands still."""
+    """Return a line for the paused instance of vm1 on node1."""
     return replace(STAYED[1], at=at, does="stands", since_s=at, **more)
 
 
@@ -141,14 +141,14 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
 NEVER = {"I14", "I15", "L7", "L8"}
 
 
-def test_every_invariant_is_tried_or_says_that_no_record_can_show_it() -> None:
+def test_every_invariant_has_test_records_or_is_declared_uncheckable() -> None:
     assert {one.id for one in INVARIANTS} == CASES.keys() | NEVER
     empty = record(*WHOLE)
     lacking = {one.invariant.id for one in check_record(empty).findings if one.reason}
     assert lacking >= NEVER
 
 
-def test_what_an_operator_has_sworn_to_is_neither_kept_nor_broken() -> None:
+def test_double_run_after_forced_quorum_is_not_checked() -> None:
     forced = view(9.0, 2, ["node2"], forced=True)
     twice = [*runs("node1", 1.0, 30.0), *runs("node2", 10.0, 30.0, epoch=2)]
 
@@ -159,17 +159,17 @@ def test_what_an_operator_has_sworn_to_is_neither_kept_nor_broken() -> None:
 
 
 @pytest.mark.parametrize("identity", CASES)
-def test_a_record_that_breaks_it_is_caught(identity: str) -> None:
+def test_violating_record_is_caught(identity: str) -> None:
     assert verdict(identity, CASES[identity][0]) is Verdict.BROKEN
 
 
 @pytest.mark.parametrize("identity", CASES)
-def test_a_record_that_keeps_it_passes(identity: str) -> None:
+def test_valid_record_passes(identity: str) -> None:
     assert verdict(identity, CASES[identity][1]) is Verdict.KEPT
 
 
-def test_a_vm_that_starts_where_it_was_to_go_was_not_made_for_the_migration() -> None:
-    """Its guest had died; the end of the migration is seen when the VM runs there already."""
+def test_restart_on_target_after_abort_is_not_a_leftover_migration_copy() -> None:
+    """The guest died; the abort is observed after the VM has restarted on the target."""
     begun, decided, ended = moved(10.0, 12.0, "aborted")
     late = [begun, replace(decided, at=13.0), replace(ended, at=13.1)]
 
@@ -177,7 +177,7 @@ def test_a_vm_that_starts_where_it_was_to_go_was_not_made_for_the_migration() ->
     assert verdict("I6", [*late, *runs("node2", 11.9, 40.0)]) is Verdict.BROKEN
 
 
-def test_a_target_that_was_sent_away_while_nobody_could_see_the_view_may_keep_its_copy() -> None:
+def test_target_removed_in_an_unobserved_view_may_keep_its_copy() -> None:
     aborted, asleep = moved(10.0, 12.0, "aborted"), [TARGET, replace(TARGET, at=14.0)]
     views = [view(1.0, 1), view(15.0, 2, ["node1", "node3"])]
     removed = Event(at=11.9, id=1135, node="node2")

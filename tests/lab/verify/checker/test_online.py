@@ -15,7 +15,7 @@ TIMES = st.lists(
 
 
 @given(TIMES)
-def test_whoever_looks_on_finds_what_the_judge_finds_later(times: list[tuple[int, int]]) -> None:
+def test_online_monitor_agrees_with_the_offline_check(times: list[tuple[int, int]]) -> None:
     found = [runs(f"node{began}", began, began + lasts) for began, lasts in times]
     lines: list[Line] = sorted((line for copy in found for line in copy), key=lambda line: line.at)
 
@@ -25,7 +25,7 @@ def test_whoever_looks_on_finds_what_the_judge_finds_later(times: list[tuple[int
     assert bool(seen) == bool([*check_single_copy(record(*lines))])
 
 
-def test_a_copy_that_sleeps_long_and_wakes_is_known_again() -> None:
+def test_monitor_detects_overlap_when_a_long_paused_instance_resumes() -> None:
     begins, wakes, _ = runs("node1", 1.0, 200.0)
     other, goes_on, _ = runs("node2", 100.0, 150.0)
     watching = SingleCopyMonitor()

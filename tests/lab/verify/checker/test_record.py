@@ -6,14 +6,14 @@ from tests.lab.verify.checker.lines import runs
 GUEST = runs("node1", 1.0, 2.0)[0]
 
 
-def test_a_line_is_read_as_it_was_written_under_its_number() -> None:
+def test_lines_round_trip_and_get_line_numbers() -> None:
     (first, second) = read_record([serialize_line(GUEST), serialize_line(GUEST)]).lines_of(Guest)
 
     assert (first.number, second.number) == (1, 2)
     assert serialize_line(second) == serialize_line(GUEST)
 
 
-def test_an_event_log_is_a_record() -> None:
+def test_event_log_can_be_read_as_a_record() -> None:
     (event,) = read_record(
         ['{"index": 3, "at": 5.5, "id": 1201, "level": "info", "vm": "vm1", "text": "..."}\n']
     ).lines_of(Event)
@@ -42,6 +42,6 @@ def test_the_last_line_may_be_torn() -> None:
         ),
     ],
 )
-def test_what_is_no_record_is_refused_with_its_line(text: list[str], said: str) -> None:
+def test_invalid_record_is_rejected_with_the_line_number(text: list[str], said: str) -> None:
     with pytest.raises(InvalidRecord, match=said):
         read_record(text)

@@ -1,4 +1,4 @@
-"""What excuses a cluster that does not recover in time."""
+"""Conditions that exempt a cluster from the recovery deadlines."""
 
 import pytest
 
@@ -25,20 +25,20 @@ LOST = [*WHOLE, *runs("node3", 1.0, 50.0), GONE, *runs("node1", 1.0, 99.0, vm="o
         Program(at=52.0, name="node3", does="runs"),
     ],
 )
-def test_nothing_is_demanded_while_something_else_is_broken(excuse: Line) -> None:
+def test_recovery_is_not_checked_while_another_fault_is_active(excuse: Line) -> None:
     assert list(check_dead_nodes_removed(record(*LOST)))
     with pytest.raises(NotCheckable):
         list(check_dead_nodes_removed(record(*LOST, excuse)))
 
 
-def test_a_group_that_has_no_place_need_not_run() -> None:
+def test_failover_is_not_required_if_no_node_can_host_the_group() -> None:
     nowhere = Event(at=60.0, id=1205, vm="vm1")
 
     assert list(check_failover(record(*LOST)))
     assert not list(check_failover(record(*LOST, nowhere)))
 
 
-def test_a_node_that_was_cut_off_may_be_sent_away() -> None:
+def test_partitioned_node_may_be_removed_from_membership() -> None:
     fewer = view(90.0, 2, NODES[:2])
 
     assert list(check_live_nodes_stay(record(*WHOLE, fewer)))

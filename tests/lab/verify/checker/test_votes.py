@@ -6,7 +6,7 @@ BOTH = {"votes": {"node1": 1, "node2": 1}, "witness": "share", "witness_votes": 
 ALONE: list[Line] = [*knows(1.0, 2, ["node1"]), view(3.0, 2, ["node1"], **BOTH)]
 
 
-def test_a_witness_counts_once_it_knows_the_view_and_one_that_nobody_sees_is_believed() -> None:
+def test_witness_vote_counts_if_it_has_the_view_or_is_unobserved() -> None:
     assert not list(check_view_quorum(record(Witness(at=2.0, name="share", view=2), *ALONE)))
     assert list(check_view_quorum(record(Witness(at=2.0, name="share", view=1), *ALONE)))
     assert not list(check_view_quorum(record(*ALONE)))

@@ -1,4 +1,4 @@
-"""Every execution with few deviations; `python -m lab.exploration` goes further."""
+"""Exhaustive exploration with few deviations; `python -m lab.exploration` goes deeper."""
 
 import gc
 import pickle
@@ -23,7 +23,7 @@ ONE_OF = {
 
 
 def _only_beats(world: World) -> bool:
-    """A heartbeat is about to arrive: whatever goes wrong now could as well a moment later."""
+    """Return whether a heartbeat is next, so that a fault now equals one just after it."""
     return bool(world.queue) and world.queue[0].kind == "beat"
 
 
@@ -44,7 +44,7 @@ def test_one_fault_at_any_point_leaves_one_running_copy(story, fault):
     assert tally.states > 20
 
 
-def test_a_copy_of_a_state_goes_on_as_the_state_itself_does(calm):
+def test_copies_of_a_state_evolve_identically(calm):
     one, other = pickle.loads(calm), pickle.loads(calm)
     for _ in range(200):
         execution.step(one)
@@ -52,7 +52,7 @@ def test_a_copy_of_a_state_goes_on_as_the_state_itself_does(calm):
         assert fingerprint(one) == fingerprint(other)
 
 
-def test_a_calm_cluster_comes_back_to_states_that_it_has_been_in(calm):
+def test_idle_cluster_cycles_through_a_finite_set_of_states(calm):
     world, seen = pickle.loads(calm), set()
     for _ in range(400):
         execution.step(world)
@@ -102,7 +102,7 @@ def test_each_deviation_leads_to_another_state(calm):
     assert len(set(met)) == len(met) > 8
 
 
-def test_guests_that_ignore_their_lease_are_found_out(monkeypatch):
+def test_explorer_catches_guests_that_ignore_their_lease(monkeypatch):
     monkeypatch.setattr(guests, "may_run", lambda held, end_s, now: not held)
     story = next(story for story in SCENARIOS if story.name == "hand-over")
     explorer = Explorer(story.allows_faults, stops_at_first=True)

@@ -1,6 +1,4 @@
-"""Every step of a migration and every state of its machines, hurt: no cell ends badly, and none is
-missing.
-"""
+"""The fault matrix over migration steps and states: every cell exists and passes."""
 
 from typing import get_args
 
@@ -31,7 +29,7 @@ JUDGED = "source: kill, 9 s"
 
 
 def sample() -> list[Cell]:
-    """Those, and each state with one of its faults, another one for each."""
+    """Return each step with the ALWAYS faults, and each state with one rotating fault."""
     cells = [cell for cell in CELLS if not cell.moment.end and cell.row in ALWAYS]
     for number, moment in enumerate(STATE_MOMENTS):
         can_be = [cell for cell in CELLS if cell.moment == moment]
@@ -48,7 +46,7 @@ def played() -> dict[Cell, CellResult]:
 
 
 @pytest.mark.slow
-def test_the_vm_runs_once_and_where_the_decision_says_whatever_was_hurt(
+def test_vm_runs_exactly_once_on_the_decided_node_under_every_fault(
     played: dict[Cell, CellResult],
 ) -> None:
     wrong = [f"{cell}: {came.reason}" for cell, came in played.items() if came.reason]
@@ -57,7 +55,7 @@ def test_the_vm_runs_once_and_where_the_decision_says_whatever_was_hurt(
 
 
 @pytest.mark.slow
-def test_every_step_and_every_state_was_met(played: dict[Cell, CellResult]) -> None:
+def test_every_step_and_state_is_reached(played: dict[Cell, CellResult]) -> None:
     met = {cell.moment for cell, came in played.items() if came.verdict is Verdict.KEPT}
 
     assert {*STEP_MOMENTS, *STATE_MOMENTS} - met == set()
@@ -65,8 +63,8 @@ def test_every_step_and_every_state_was_met(played: dict[Cell, CellResult]) -> N
 
 
 @pytest.mark.slow
-def test_both_ends_of_the_commit_are_reached(played: dict[Cell, CellResult]) -> None:
-    """A matrix in which nothing was ever committed, or aborted, would prove half of nothing."""
+def test_matrix_has_both_committed_and_aborted_migrations(played: dict[Cell, CellResult]) -> None:
+    """A matrix without commits, or without aborts, would test only one outcome."""
     decisions = {came.decision for came in played.values()}
 
     assert {"committed", "aborted"} <= decisions
@@ -79,13 +77,13 @@ def test_every_fault_that_the_simulation_knows_has_a_row() -> None:
     assert {*FAULTS, *STORAGE_FAULTS} - rows == set()
 
 
-def test_every_state_of_both_machines_has_a_migration_that_comes_by() -> None:
+def test_every_source_and_target_state_is_an_injection_point() -> None:
     for end, states in (("source", source_states), ("target", target_states)):
         covered = {moment.state_type for moment in STATE_MOMENTS if moment.end == end}
         assert covered == set(get_args(states.State)) - {states.Done}
 
 
-def test_no_step_and_no_state_is_without_a_cell_and_what_cannot_be_says_why() -> None:
+def test_every_combination_is_a_cell_or_has_a_reason_to_be_impossible() -> None:
     assert {cell.moment for cell in CELLS} == {*STEP_MOMENTS, *STATE_MOMENTS}
     assert {*CELLS, *IMPOSSIBLE} == set(ALL_COMBINATIONS)
     assert all(IMPOSSIBLE.values())

@@ -17,7 +17,7 @@ RESTART_S = 7.0
 
 
 class Restarting(Client):
-    """A coordinator that has died when it is asked for its status: the next one answers."""
+    """An API whose status request is answered only after a coordinator restart."""
 
     now_s = 100.0
 
@@ -26,7 +26,7 @@ class Restarting(Client):
         return ANSWERS.get(path, [])
 
 
-async def test_an_answer_is_as_old_as_itself_and_not_as_the_question() -> None:
+async def test_lines_are_timestamped_at_the_response_not_the_request() -> None:
     lines, api = list[Line](), Restarting("http://127.0.0.1")
     answers = ApiRecorder(api, ChangeFilter(lines.append), {}, lambda: api.now_s)
 

@@ -1,4 +1,4 @@
-"""Records of simulated clusters: right ones pass, and those of broken products are caught."""
+"""Records of simulated clusters: correct runs pass the checker, and mutants are caught."""
 
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
@@ -40,7 +40,7 @@ def kept(judgement: CheckResult) -> set[str]:
 
 @contextlib.contextmanager
 def unchecked() -> Iterator[None]:
-    """The simulation's own checker is silent, so that a story goes on when a promise is broken."""
+    """Disable the simulation's own checker, so that a run continues after a violation."""
 
     def silent(hear: Any) -> Any:
         def heard(self: Any, *what: Any) -> None:
@@ -57,7 +57,7 @@ def unchecked() -> Iterator[None]:
 
 @contextlib.contextmanager
 def recording() -> Iterator[Callable[[], CheckResult]]:
-    """Every new cluster is recorded; what it yields ends that and judges the record."""
+    """Record every new cluster; yield a function that stops and checks the record."""
     lines: list[Line] = []
     recorders: list[SimRecorder] = []
 
@@ -90,7 +90,7 @@ CAUGHT: list[tuple[Callable[[], AbstractContextManager[None]], Callable[[], SimC
 @pytest.mark.parametrize(
     ("mutant", "drill", "identity"), CAUGHT, ids=lambda one: getattr(one, "__name__", one)
 )
-def test_a_broken_product_is_caught_by_its_record_alone(
+def test_mutant_is_caught_from_the_record_alone(
     mutant: Callable[[], AbstractContextManager[None]],
     drill: Callable[[], SimCluster],
     identity: str,
@@ -107,7 +107,7 @@ def test_a_broken_product_is_caught_by_its_record_alone(
 @pytest.mark.parametrize(
     ("drill", "identity"), [(drill, identity) for _, drill, identity in CAUGHT]
 )
-def test_the_same_story_passes_without_a_mutant(
+def test_same_scenario_passes_without_the_mutant(
     drill: Callable[[], SimCluster], identity: str
 ) -> None:
     with recording() as judge:
@@ -118,7 +118,7 @@ def test_the_same_story_passes_without_a_mutant(
     assert identity in kept(found)
 
 
-def test_a_seed_is_not_changed_by_its_record() -> None:
+def test_recording_does_not_change_a_seeds_run() -> None:
     with recording() as judge:
         report = seeds.SeedRunner(407).run()
         found = judge()
@@ -129,7 +129,7 @@ def test_a_seed_is_not_changed_by_its_record() -> None:
     assert kept(found) >= {"I1", "I2", "I6", "I7", "I8", "I17", "I18", "L3", "L4", "L6"}
 
 
-def test_a_seed_with_shared_disks_keeps_its_promises_and_no_lie_about_a_block_passes() -> None:
+def test_storage_seed_record_passes_and_tampered_block_histories_fail() -> None:
     with recording() as judge:
         player = storage_seeds.StorageRunner(3)
         player.run()
@@ -156,7 +156,7 @@ def test_a_seed_with_shared_disks_keeps_its_promises_and_no_lie_about_a_block_pa
 
 
 def a_read_after_writes(accesses: Sequence[Access]) -> tuple[Access, tuple[Access, Access]]:
-    """An answered read, the first write of its block, and the one whose value it found."""
+    """Return a completed read, its block's first write, and the write that it saw."""
     for read in reversed(accesses):
         same = [one for one in accesses if (one.vm, one.block) == (read.vm, read.block)]
         writes = [one for one in same if one.does == "writes" and one.ended_s is not None]

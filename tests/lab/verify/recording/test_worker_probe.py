@@ -23,7 +23,7 @@ from lab.verify.recording.worker_probe import (
 from protocol.io.kernel import memfd_create
 
 
-def test_what_a_process_has_used_only_grows_and_is_nothing_once_it_is_gone() -> None:
+def test_cpu_time_is_monotonic_and_zero_for_a_missing_process() -> None:
     here = stat(os.getpid())
     assert here is not None
     before = cpu_s(here.process)
@@ -74,7 +74,7 @@ while True:
 
 
 @pytest.mark.live
-def test_a_worker_that_closes_a_file_while_it_is_looked_at_is_found(tmp_path: Path) -> None:
+def test_worker_that_closes_a_file_during_the_scan_is_found(tmp_path: Path) -> None:
     control, memory = ControlBlock.create("vm1"), memfd_create("vm-vm1")
     forks = ["sh", "-c", """sh -c '"$0" -c "$1" & wait' "$0" "$1" & wait"""]
     with subprocess.Popen(
@@ -98,8 +98,8 @@ def test_a_worker_that_closes_a_file_while_it_is_looked_at_is_found(tmp_path: Pa
 
 
 @pytest.mark.live
-def test_whoever_an_agent_forks_itself_is_no_second_copy_of_its_vms(tmp_path: Path) -> None:
-    """What it starts has all its files open for a moment; here all have them for good."""
+def test_direct_child_of_an_agent_is_not_counted_as_a_worker(tmp_path: Path) -> None:
+    """A forked child briefly inherits the agent's files; here it keeps them open."""
     control = ControlBlock.create("vm1")
     memory = memfd_create("vm-vm1")
     forks = "sleep 60 & sh -c 'sleep 60 & echo $!; wait' & wait"

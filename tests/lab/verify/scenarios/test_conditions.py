@@ -35,7 +35,7 @@ def test_each_condition_is_read_with_its_units(text: str, condition: Condition) 
     assert parse_conditions(text.split(), FIGURES) == ((condition,), len(text.split()))
 
 
-def test_several_are_joined_by_and_and_what_follows_is_left_to_others() -> None:
+def test_conditions_are_joined_by_and_and_trailing_words_left_unparsed() -> None:
     words = ["rounds", "=", "3", "and", "event", "1135", "every", "2"]
 
     found, taken = parse_conditions(words, FIGURES)
@@ -55,7 +55,7 @@ def test_several_are_joined_by_and_and_what_follows_is_left_to_others() -> None:
         ("rounds = 3 and", "invalid condition 'nothing'"),
     ],
 )
-def test_what_is_none_is_named_with_what_would_be_right(text: str, said: str) -> None:
+def test_invalid_condition_error_names_the_expected_form(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=said.replace("(", r"\(")):
         parse_conditions(text.split(), FIGURES)
 
@@ -75,7 +75,7 @@ def test_what_is_none_is_named_with_what_would_be_right(text: str, said: str) ->
         (AttemptEnded(2, "completed"), False),
     ],
 )
-def test_what_nobody_measured_is_neither_true_nor_false(
+def test_condition_on_an_unmeasured_metric_is_undecided(
     condition: Condition, held: bool | None
 ) -> None:
     assert evaluate(condition, SIGHT) is held

@@ -23,7 +23,9 @@ SIGHT = Observation({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST]
         ("attempt 2 completed", Verdict.FAIL, "attempt 2: not ended"),
     ],
 )
-def test_a_verdict_comes_with_what_was_found(text: str, verdict: Verdict, found: str) -> None:
+def test_expectation_verdict_includes_the_observed_value(
+    text: str, verdict: Verdict, found: str
+) -> None:
     judged = check_expectation(parse_expectation(text.split(), text, 1), SIGHT)
 
     assert (judged.text, judged.verdict) == (text, verdict)
@@ -31,6 +33,6 @@ def test_a_verdict_comes_with_what_was_found(text: str, verdict: Verdict, found:
 
 
 @pytest.mark.parametrize("text", ["gap < 1s and event 1", "gap < 1s often", "no gap < 1s at all"])
-def test_each_expectation_has_a_line_to_itself(text: str) -> None:
+def test_multiple_expectations_on_one_line_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="one expectation per line"):
         parse_expectation(text.split(), text, 1)

@@ -26,7 +26,7 @@ def run(
     return History(60.0, spans, deeds, events, (), END)
 
 
-def test_a_guest_that_moved_stood_still_and_did_not_begin_anew() -> None:
+def test_migration_counts_as_a_gap_without_a_restart() -> None:
     moved = run(
         Span("a", "node1", "1", 1, 0.0, 5.0),
         Span("a", "node2", "2", 2, 5.25, 60.0),
@@ -39,7 +39,7 @@ def test_a_guest_that_moved_stood_still_and_did_not_begin_anew() -> None:
     assert "failover" not in figures
 
 
-def test_one_that_was_lost_begins_anew_and_its_way_back_is_the_failover() -> None:
+def test_lost_guest_counts_as_a_restart_and_its_gap_as_failover_time() -> None:
     lost = run(Span("a", "node1", "1", 1, 0.0, 5.0), Span("a", "node2", "2", 2, 11.0, 60.0))
 
     figures = compute_metrics(lost)
@@ -47,19 +47,19 @@ def test_one_that_was_lost_begins_anew_and_its_way_back_is_the_failover() -> Non
     assert (figures["gap"], figures["failover"], figures["restarts"]) == (6.0, 6.0, 1.0)
 
 
-def test_one_that_stood_still_in_its_own_process_has_a_gap_and_no_failover() -> None:
+def test_pause_in_the_same_process_counts_as_a_gap_without_a_restart() -> None:
     paused = run(Span("a", "node1", "1", 1, 0.0, 5.0), Span("a", "node1", "1", 2, 8.0, 60.0))
 
     assert (compute_metrics(paused)["gap"], compute_metrics(paused)["restarts"]) == (3.0, 0.0)
 
 
-def test_vms_are_not_mixed_up() -> None:
+def test_gaps_are_computed_per_vm() -> None:
     two = run(Span("a", "node1", "1", 1, 0.0, 5.0), Span("b", "node1", "2", 1, 9.0, 60.0))
 
     assert compute_metrics(two)["gap"] == 0.0
 
 
-def test_a_removal_is_false_only_if_nothing_had_hurt_the_node() -> None:
+def test_node_removal_is_false_only_without_a_fault_on_that_node() -> None:
     removed = (event(1062, 0.0, node="node1"), event(1135, 10.0, node="node1"))
     killed, other = ExecutedCommand(5.0, "kill node1"), ExecutedCommand(5.0, "kill node2")
 
@@ -67,7 +67,7 @@ def test_a_removal_is_false_only_if_nothing_had_hurt_the_node() -> None:
     assert compute_metrics(run(events=removed, deeds=(other,)))["false-downs"] == 1
 
 
-def test_what_was_healed_before_a_node_joined_again_excuses_nothing() -> None:
+def test_fault_healed_before_rejoin_does_not_explain_a_later_removal() -> None:
     deeds = (ExecutedCommand(5.0, "cut-off node1"), ExecutedCommand(20.0, "heal node1"))
     times = ((1062, 0.0), (1135, 10.0), (1062, 21.0), (1135, 50.0))
     events = tuple(event(number, at, node="node1") for number, at in times)

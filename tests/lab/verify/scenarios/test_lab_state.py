@@ -6,26 +6,26 @@ def standing(node: str, members: tuple[str, ...] = ("n1",), holder: str = "") ->
     return LabState(at, at, holder, StoredState({"a": node}, members))
 
 
-def test_what_is_not_known_is_like_everything() -> None:
+def test_unknown_stored_state_matches_any() -> None:
     silent = LabState({"a": ("n1",)}, {"a": ("n1",)})
 
     assert standing("n1").matches(silent)
     assert not standing("n2").matches(silent)
 
 
-def test_members_matter_where_something_runs() -> None:
+def test_membership_is_compared_only_if_a_vm_runs() -> None:
     assert not standing("n1").matches(standing("n1", ()))
     assert standing("").matches(standing("", ()))
 
 
-def test_it_matters_that_the_witness_is_held_where_it_has_to_be_and_not_by_which_member() -> None:
+def test_witness_comparison_ignores_which_member_holds_it() -> None:
     assert standing("n1", holder="n1").matches(standing("n1", holder="n2"))
     assert standing("n1", holder="n1").matches(standing("n1"))
     assert not standing("n1", holder="n9").matches(standing("n1", holder="n1"))
     assert not standing("n1").matches(standing("n1", holder="n1"))
 
 
-def test_a_vm_that_may_be_anywhere_is_still_where_its_owner_is() -> None:
+def test_vm_with_masked_placement_must_still_run_on_its_owner() -> None:
     one, other, lost = standing("n1"), standing("n2"), standing("n3")
     stray = LabState(lost.running_on, lost.copies, "", StoredState({"a": "n2"}, ("n1",)))
 

@@ -13,7 +13,7 @@ def with_events(count: int) -> Observation:
     return Observation({}, {}, [{"id": 1, "text": ""}] * count, {})
 
 
-def test_each_event_that_is_new_counts_and_the_same_ones_are_chosen_however_they_are_seen() -> None:
+def test_repeating_triggers_fire_the_same_for_batched_and_single_events() -> None:
     for seed in range(10):
         one_by_one, at_once = (RepeatingTriggers(SCRIPT.lines, (), seed) for _ in range(2))
         due = [line for count in range(1, 21) for line in one_by_one.due(with_events(count))]
@@ -22,7 +22,7 @@ def test_each_event_that_is_new_counts_and_the_same_ones_are_chosen_however_they
         assert at_once.due(with_events(20)) == []
 
 
-def test_a_line_waits_until_it_came_as_often_as_before_it_in_simulated_time() -> None:
+def test_line_waits_until_triggers_fired_as_often_as_in_simulation() -> None:
     repeats = RepeatingTriggers(SCRIPT.lines, (OFTEN, OFTEN, ONCE, LOOK, OFTEN), seed=0)
 
     assert not repeats.are_done(LOOK)

@@ -18,7 +18,7 @@ DISK = Witness("w", WitnessKind.DISK, "/w")
 STAGE = RequestContext(SPEC, {QuorumMode.DISK_ONLY: DISK}.get, lambda: AttemptId(4))
 
 
-def test_words_are_orders_of_operators_or_none() -> None:
+def test_operator_commands_become_requests_and_faults_do_not() -> None:
     vm, node = VmName("a"), NodeName("node1")
     assert build_request(["vm", "a", "on", "node1"], STAGE) == CreateVm(vm, SPEC, node, start=True)
     assert isinstance(build_request(["migrate", "a", "to", "node1"], STAGE), MigrateVm)

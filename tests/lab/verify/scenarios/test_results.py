@@ -21,13 +21,13 @@ def played(name: str, *verdicts: Verdict) -> ScenarioResult:
     ("verdicts", "verdict"),
     [((), PASS), ((PASS, PASS), PASS), ((PASS, OPEN), OPEN), ((OPEN, FAIL, PASS), FAIL)],
 )
-def test_one_failure_makes_all_fail_and_else_what_proves_nothing_leaves_it_open(
+def test_worst_verdict_ranks_fail_over_inconclusive_over_pass(
     verdicts: tuple[Verdict, ...], verdict: Verdict
 ) -> None:
     assert worst_verdict(verdicts) is verdict
 
 
-def test_other_programs_read_in_the_xml_what_did_not_come_true() -> None:
+def test_junit_xml_reports_failed_and_inconclusive_scenarios() -> None:
     text = as_junit([played("good", PASS), played("bad", FAIL, PASS), played("vague", OPEN)])
 
     (suite,) = junitparser.JUnitXml.fromstring(text.encode())

@@ -4,7 +4,7 @@ from lab.verify.scenarios.script import Line, parse
 from protocol.names import Step
 
 
-def test_a_script_says_what_the_lab_is_made_of_and_what_is_done_when() -> None:
+def test_script_parses_into_settings_nodes_and_timed_lines() -> None:
     script = parse(
         "# It promises.\nwith nodes 2 grace 6\n0.5 migrate a to node2 # now\nS6 add node3"
     )
@@ -15,10 +15,10 @@ def test_a_script_says_what_the_lab_is_made_of_and_what_is_done_when() -> None:
     assert script.lines == (Line(0.5, "migrate a to node2", 3), Line(Step("S6"), "add node3", 4))
 
 
-def test_who_comes_back_is_no_spare() -> None:
+def test_evicted_and_readded_node_is_not_a_spare() -> None:
     assert parse("1 evict node3\n9 add node3").spares == ()
 
 
-def test_a_lab_is_not_made_of_anything_else() -> None:
+def test_unknown_setting_is_rejected() -> None:
     with pytest.raises(ValueError, match="unknown setting cheese"):
         parse("with cheese 3")

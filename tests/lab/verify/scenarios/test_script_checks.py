@@ -39,11 +39,11 @@ LANGUAGE = Path(__file__).parents[4] / "docs/reference/scenarios.md"
         ("with volumes 1\n5 cut c1 san", "only nodes have paths to the SAN"),
     ],
 )
-def test_the_first_thing_that_is_off_is_named(text: str, said: str) -> None:
+def test_first_script_error_is_reported(text: str, said: str) -> None:
     assert said in str(find_error(parse(text)))
 
 
-def test_what_can_be_played_has_no_mistake() -> None:
+def test_valid_script_has_no_error() -> None:
     script = """
         with mode DiskOnly
         0 vm sql01 on node1
@@ -59,12 +59,12 @@ def test_what_can_be_played_has_no_mistake() -> None:
 
 
 @pytest.mark.parametrize("text", ["kill", "soon kill node1", "with nodes"])
-def test_a_line_that_cannot_be_read_says_how_lines_are_written(text: str) -> None:
+def test_malformed_line_is_a_parse_error(text: str) -> None:
     with pytest.raises(ValueError, match=r"incomplete line|invalid time|missing value"):
         parse(text)
 
 
-def test_the_document_has_every_command() -> None:
+def test_docs_list_every_script_command() -> None:
     text = LANGUAGE.read_text()
 
     assert [words for words in COMMANDS if f"`{words}`" not in text] == []

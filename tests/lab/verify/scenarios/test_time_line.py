@@ -41,7 +41,7 @@ HISTORY = History(
 LANES = {name: [(bar.at_s, bar.lasts_s) for bar in bars] for name, bars in build_lanes(HISTORY)}
 
 
-def test_there_is_a_lane_for_each_thing_that_lasts() -> None:
+def test_time_line_has_lanes_for_faults_nodes_vms_and_attempts() -> None:
     things = ["script", "kill node1", "node1", "a owner", "a running", "a, attempt 1"]
     assert list(LANES) == things
     assert LANES["kill node1"] == [(15.0, 15.0)], "nobody healed it"
@@ -54,14 +54,14 @@ def test_rounds_end_where_the_guest_was_paused_and_the_blackout_follows() -> Non
     assert LANES["a, attempt 1"] == [(7.0, 0.25), (5.5, 1.0), (6.5, 0.5), (8.0, 0.0)]
 
 
-def test_words_of_others_are_no_html() -> None:
+def test_time_line_escapes_html() -> None:
     drawn = render_time_line(HISTORY)
 
     assert "completed: &lt;b&gt;" in drawn
     assert "<b>:" not in drawn
 
 
-def test_text_from_a_scenario_stays_text_in_the_report():
+def test_report_escapes_markup_from_the_scenario():
     def report_with(text):
         history = replace(
             HISTORY,

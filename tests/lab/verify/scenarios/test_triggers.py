@@ -20,23 +20,23 @@ def moments(text: str, sights: Iterable[Observation], draws: Iterable[float] = (
     return [watch.should_fire(sight) for sight in sights]
 
 
-def test_a_state_counts_when_it_begins_and_not_for_as_long_as_it_lasts() -> None:
+def test_state_condition_is_edge_triggered() -> None:
     sights = [members(3), members(2), members(2), members(3), members(2)]
 
     assert moments("members = 2 times 9", sights) == [False, True, False, False, True]
 
 
-def test_each_event_counts_by_itself() -> None:
+def test_each_event_fires_the_trigger_up_to_its_limit() -> None:
     assert moments("event 1135 times 2", [LOST, LOST, LOST]) == [True, True, False]
 
 
-def test_every_second_time_means_not_the_first() -> None:
+def test_every_2_fires_on_even_occurrences() -> None:
     sights = [LOST, NOTHING, LOST, LOST, LOST]
 
     assert moments("event 1135 every 2 times 9", sights) == [False, False, True, False, True]
 
 
-def test_chance_decides_only_when_the_moment_has_come() -> None:
+def test_chance_is_drawn_only_when_the_condition_fires() -> None:
     sights = [NOTHING, LOST, LOST, LOST]
 
     came = moments("event 1135 chance 50% times 9", sights, draws=[0.7, 0.2, 0.5])
@@ -44,14 +44,14 @@ def test_chance_decides_only_when_the_moment_has_come() -> None:
     assert came == [False, False, True, False]
 
 
-def test_all_conditions_must_hold_at_one_look() -> None:
+def test_all_conditions_must_hold_in_the_same_observation() -> None:
     both = Observation({"round": 3.0, "sent": 0.5}, {}, [], {})
     shares = [Observation({"round": 2.0, "sent": 0.5}, {}, [], {}), NOTHING, both]
 
     assert moments("round = 3 and sent > 40%", shares) == [False, False, True]
 
 
-def test_what_is_done_once_and_without_chance_is_plain() -> None:
+def test_trigger_is_one_shot_unless_repeated() -> None:
     plain = [parse_trigger(f"event 1{more}".split()).is_one_shot for more in ("", " times 2")]
 
     assert plain == [True, False]
@@ -67,12 +67,12 @@ def test_what_is_done_once_and_without_chance_is_plain() -> None:
         ("blackout < 1s", "unknown metric 'blackout'"),
     ],
 )
-def test_words_that_are_off_are_named(text: str, said: str) -> None:
+def test_invalid_trigger_error_names_the_problem(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=said):
         parse_trigger(text.split())
 
 
-def test_no_draw_is_made_for_what_is_certain() -> None:
+def test_trigger_without_chance_fires_regardless_of_the_draw() -> None:
     draws = itertools.repeat(0.999999)
 
     assert moments("event 1135", [LOST], draws) == [True]

@@ -1,4 +1,4 @@
-"""A cluster comes and goes whole, at whatever moment its coordinator dies."""
+"""Removing and forming a cluster completes whenever its coordinator crashes."""
 
 from collections.abc import Callable
 
@@ -13,7 +13,7 @@ REMOVE = RemoveCluster()
 
 
 def killed_after(cluster: SimCluster, events: int) -> None:
-    """The coordinator ends when so many more events have happened, and is started anew later."""
+    """Kill the coordinator after this many more events, and restart it later."""
     world, looked = cluster.world, cluster.world.after_event
     last = world.events + events
 
@@ -36,7 +36,7 @@ def asked_until(cluster: SimCluster, request: Request, is_done: Callable[[], boo
 
 
 @pytest.mark.parametrize("events", range(20))
-def test_a_cluster_is_removed_and_formed_anew_though_its_coordinator_dies(events: int) -> None:
+def test_cluster_is_removed_and_formed_again_despite_coordinator_crashes(events: int) -> None:
     cluster = SimCluster(events)
     cluster.start()
     nodes = tuple(cluster.machines)

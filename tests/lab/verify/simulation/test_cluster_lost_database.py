@@ -1,4 +1,4 @@
-"""The rows of the store are lost with its coordinator: the disk witness brings them back."""
+"""The store is lost with its coordinator, and is restored from the disk witness."""
 
 import pytest
 
@@ -31,7 +31,7 @@ def lose_rows(cluster: SimCluster) -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("mode", [QuorumMode.NODE_AND_DISK, QuorumMode.DISK_ONLY])
-def test_what_the_disk_keeps_comes_back_and_the_guest_never_stops(
+def test_database_is_restored_from_disk_witness_without_restarting_the_guest(
     seed: int, mode: QuorumMode
 ) -> None:
     cluster = lab(seed, mode)
@@ -52,7 +52,7 @@ def test_what_the_disk_keeps_comes_back_and_the_guest_never_stops(
     )
 
 
-def test_while_a_node_is_away_nothing_comes_back() -> None:
+def test_database_restore_waits_until_all_nodes_are_up() -> None:
     cluster = lab(0, QuorumMode.NODE_AND_DISK)
     lose_rows(cluster)
     cluster.machines[NodeName("node1")].kill()
@@ -66,7 +66,7 @@ def test_while_a_node_is_away_nothing_comes_back() -> None:
     assert cluster.store.get(f"vm/{SQL}").value is not None
 
 
-def test_a_share_has_nothing_to_give_back() -> None:
+def test_file_share_witness_cannot_restore_the_database() -> None:
     cluster = lab(0, QuorumMode.NODE_AND_SHARE)
     assert cluster.witnesses[SHARE_WITNESS.path].copy is None
     lose_rows(cluster)

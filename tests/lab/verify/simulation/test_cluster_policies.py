@@ -1,6 +1,4 @@
-"""Policies decide in the simulated cluster as they do on a node: its guests can be slowed, and its
-wires paced.
-"""
+"""Migration policies in the simulated cluster, with guest throttling and rate limits."""
 
 from collections.abc import Iterator
 
@@ -56,7 +54,7 @@ def until_throttled(cluster: SimCluster) -> None:
     assert throttled(cluster)
 
 
-def test_auto_converge_brings_a_guest_across_that_is_faster_than_its_wire() -> None:
+def test_auto_converge_migrates_a_guest_that_outpaces_the_link() -> None:
     cluster = lab()
     move(cluster, "auto-converge")
     cluster.run(60.0)
@@ -80,7 +78,7 @@ def test_2008_r2_never_slows_the_guest() -> None:
 
 
 @pytest.mark.parametrize("hurt", ["cancelled", "cut off", "source killed"])
-def test_whatever_ends_the_attempt_the_guest_has_its_time_back(hurt: str) -> None:
+def test_throttle_is_removed_however_the_attempt_ends(hurt: str) -> None:
     cluster = lab()
     attempt = move(cluster, "auto-converge")
     until_throttled(cluster)
@@ -102,7 +100,7 @@ def test_whatever_ends_the_attempt_the_guest_has_its_time_back(hurt: str) -> Non
     assert not throttled(cluster)
 
 
-def test_a_simulated_wire_is_as_slow_as_the_migration_was_allowed() -> None:
+def test_simulated_round_duration_follows_the_rate_limit() -> None:
     cluster = lab()
     cluster.pages_per_s = 1000.0
     move(cluster, "2008r2", rate_bytes_per_s=256 * PAGE_BYTES)
@@ -112,7 +110,7 @@ def test_a_simulated_wire_is_as_slow_as_the_migration_was_allowed() -> None:
     assert first["seconds"] == pytest.approx(first["pages"] / 256)
 
 
-def test_a_throttled_guest_makes_so_many_steps_fewer() -> None:
+def test_throttle_reduces_guest_steps_proportionally() -> None:
     cluster = lab()
     (worker,) = [worker for worker in workers(cluster) if worker.vm == VM]
     for share, steps in ((0.0, 600), (0.25, 450), (0.99, 6)):

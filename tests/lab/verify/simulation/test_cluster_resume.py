@@ -1,4 +1,4 @@
-"""A migration's own network is cut while rounds travel: it goes on over the next one."""
+"""A migration whose network is cut during pre-copy resumes over the next network."""
 
 from dataclasses import dataclass, field
 
@@ -17,7 +17,7 @@ NODES = (SOURCE, TARGET)
 
 @dataclass
 class Play:
-    """A migration, and at a step a cut of the network that it goes over, or a reset at one side."""
+    """A migration with a network cut or a one-sided reset injected at a given step."""
 
     step: Step
     lasts_s: float
@@ -75,9 +75,7 @@ class Play:
 
 @pytest.mark.parametrize("delay_s", [0.0, 0.1, 0.3, 0.6])
 @pytest.mark.parametrize("step", [Step.FIRST_ROUND, Step.ROUND])
-def test_a_cut_of_the_network_that_pages_travel_on_costs_time_and_no_attempt(
-    step: Step, delay_s: float
-) -> None:
+def test_migration_resumes_on_another_network_after_a_cut(step: Step, delay_s: float) -> None:
     play = Play(step, 40.0, delay_s)
 
     assert play.run() == "committed"
@@ -88,7 +86,7 @@ def test_a_cut_of_the_network_that_pages_travel_on_costs_time_and_no_attempt(
 @pytest.mark.parametrize("side", NODES)
 @pytest.mark.parametrize("step", [Step.FIRST_ROUND, Step.ROUND])
 @pytest.mark.parametrize("delay_s", [0.0, 0.1])
-def test_a_reset_is_lived_through_on_the_same_network(
+def test_migration_resumes_on_the_same_network_after_a_reset(
     step: Step, side: str, delay_s: float
 ) -> None:
     play = Play(step, 0.0, delay_s, side=side)

@@ -27,7 +27,7 @@ WORK_S = 90.0
 
 
 class Savers:
-    """Operators who save, start and quick migrate, and a power supply that fails."""
+    """Random save, start and quick-migrate operations, mixed with node power failures."""
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)

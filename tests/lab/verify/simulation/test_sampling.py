@@ -1,4 +1,4 @@
-"""The question what a guest writes goes through a simulated cluster as through a real one."""
+"""Dirty-page sampling for estimates, in a simulated cluster."""
 
 from coordinator.requests import Accepted, CreateVm, EstimateDrain, EstimateVm, Response
 from lab.verify.simulation.cluster import SimCluster, SimConfig
@@ -17,7 +17,7 @@ def lab() -> SimCluster:
     return cluster
 
 
-def test_an_estimate_sees_what_a_wave_writes() -> None:
+def test_estimate_measures_the_wave_workloads_working_set() -> None:
     cluster, answers = lab(), list[Response]()
 
     assert cluster.submit(EstimateVm(VM, TWO, "2008r2"), answers.append)
@@ -31,7 +31,7 @@ def test_an_estimate_sees_what_a_wave_writes() -> None:
     assert cluster.settle(10.0) == []
 
 
-def test_a_drain_is_foretold_there_too() -> None:
+def test_drain_estimate_lists_the_nodes_vms() -> None:
     cluster, answers = lab(), list[Response]()
 
     assert cluster.submit(EstimateDrain(ONE), answers.append)

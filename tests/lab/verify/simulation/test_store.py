@@ -1,4 +1,4 @@
-"""The treacherous store: what becomes of a request, and that honest askers can live with it."""
+"""The faulty simulated store: request outcomes, and how correct clients cope with them."""
 
 import heapq
 import itertools
@@ -25,7 +25,7 @@ ALL_TROUBLE = RequestNoise(answer_lost=0.2, request_lost=0.2, request_late=0.2, 
 
 
 class Clock:
-    """A world of which only the time matters."""
+    """A minimal world with only a virtual clock."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -51,7 +51,7 @@ def a_store(trouble: RequestNoise, seed: int = 1) -> tuple[Clock, SimStore]:
 CHANGE = Txn(1, (Compare("vm/a", 0),), (Put("vm/a", {"n": 1}),))
 
 
-def test_an_honest_store_answers_once_and_in_time() -> None:
+def test_fault_free_store_answers_once_within_its_delay() -> None:
     clock, store = a_store(RequestNoise(delay_s=(0.1, 0.2)))
     answers: list[tuple[float, Result]] = []
     store.submit(CHANGE, lambda result: answers.append((clock.now, result)))
@@ -72,7 +72,7 @@ def test_an_honest_store_answers_once_and_in_time() -> None:
         (Outcome.REQUEST_LATE, False, True),
     ],
 )
-def test_an_indefinite_answer_may_mean_any_of_three_things(
+def test_indefinite_request_may_be_applied_now_later_or_never(
     fate: Outcome, there_at_the_answer: bool, there_in_the_end: bool
 ) -> None:
     clock, store = a_store(RequestNoise(late_s=(1.0, 1.0)))
@@ -91,7 +91,7 @@ def test_an_indefinite_answer_may_mean_any_of_three_things(
     assert store.outcomes == {fate: 1}
 
 
-def test_a_late_request_loses_against_the_same_sent_again() -> None:
+def test_delayed_request_and_its_retry_apply_only_once() -> None:
     clock, store = a_store(RequestNoise(late_s=(1.0, 1.0)))
     answers: list[Result] = []
     store.override = lambda _txn: Outcome.REQUEST_LATE
@@ -114,7 +114,7 @@ def test_a_late_request_of_an_old_term_changes_nothing() -> None:
     assert store.backend.get("vm/a") == Row("vm/a", None, 0)
 
 
-def test_an_outage_loses_requests_and_answers_until_it_ends() -> None:
+def test_outage_drops_requests_and_responses_until_it_ends() -> None:
     clock, store = a_store(RequestNoise(delay_s=(0.1, 0.1)))
     answers: dict[str, Any] = {}
     clock.after(0.00, lambda: store.submit(CHANGE, lambda r: answers.update(answer_cut=r)))
@@ -130,7 +130,7 @@ def test_an_outage_loses_requests_and_answers_until_it_ends() -> None:
     assert store.outcomes == {Outcome.CUT_OFF: 2, Outcome.ANSWERED: 1}
 
 
-def test_two_coordinators_share_one_truth_and_one_leads() -> None:
+def test_coordinators_share_one_backend_and_the_stale_term_is_rejected() -> None:
     clock, truth = Clock(), MemoryStore()
     ways = [SimStore(truth, Random(seed), clock.after) for seed in (1, 2)]
     terms: list[int | Indefinite] = []
@@ -148,7 +148,7 @@ def test_two_coordinators_share_one_truth_and_one_leads() -> None:
     assert [row.key for row in truth.range("vm/")] == ["vm/b"]
 
 
-def test_what_was_sent_does_not_change_under_way() -> None:
+def test_submitted_value_is_copied_at_submission() -> None:
     clock, store = a_store(RequestNoise())
     value = {"owner": "node1"}
     store.submit(Txn(1, puts=(Put("vm/a", value),)), lambda _: None)
@@ -158,7 +158,7 @@ def test_what_was_sent_does_not_change_under_way() -> None:
 
 
 class Marker:
-    """Adds its mark to one row by compare-and-set; in doubt it asks and sends the same again."""
+    """Appends to a row by compare-and-set; reads it back before retrying if in doubt."""
 
     def __init__(self, store: SimStore, mark: int) -> None:
         self.store, self.mark, self.done = store, mark, False
@@ -188,7 +188,7 @@ class Marker:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_who_asks_before_repeating_loses_nothing_and_repeats_nothing(seed: int) -> None:
+def test_read_before_retry_gives_exactly_once_updates(seed: int) -> None:
     clock, store = a_store(ALL_TROUBLE, seed)
     markers = [Marker(store, mark) for mark in range(6)]
 
@@ -200,7 +200,7 @@ def test_who_asks_before_repeating_loses_nothing_and_repeats_nothing(seed: int) 
     assert sorted(row.value["marks"]) == [*range(6)]
 
 
-def test_a_seed_tells_the_same_story_and_every_trouble_comes() -> None:
+def test_store_noise_is_deterministic_and_produces_every_outcome() -> None:
     def story() -> tuple[list[tuple[float, Result]], dict[Outcome, int]]:
         clock, store = a_store(ALL_TROUBLE, seed=7)
         answers: list[tuple[float, Result]] = []
@@ -224,6 +224,6 @@ def test_a_seed_tells_the_same_story_and_every_trouble_comes() -> None:
         ({"timeout_s": 0.1, "delay_s": (0.0, 0.2)}, "timeout_s"),
     ],
 )
-def test_trouble_that_cannot_be_is_refused(wrong: dict[str, Any], words: str) -> None:
+def test_invalid_request_noise_is_rejected(wrong: dict[str, Any], words: str) -> None:
     with pytest.raises(ValueError, match=words):
         RequestNoise(**wrong)

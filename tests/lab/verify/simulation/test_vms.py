@@ -1,4 +1,4 @@
-"""A simulated agent's VMs have the timing of the program's."""
+"""VMs of a simulated agent have the same timing behaviour as those of the real agent."""
 
 from collections.abc import Callable
 from typing import Any
@@ -15,7 +15,7 @@ VM, OTHER = VmName("vm1"), VmName("vm2")
 
 
 def a_lab() -> tuple[SimCluster, SimAgent, list[Any]]:
-    """A calm lab whose node1 has a running VM, and what its agent hears of VMs from now on."""
+    """Return a fault-free lab with a VM on node1, and that agent's later VM events."""
     cluster = SimCluster(5)
     cluster.start()
     cluster.submit(CreateVm(VM, wave_vm(10), ONE, start=True))
@@ -36,7 +36,7 @@ def listening(feed: Callable[[Any], None], heard: list[Any]) -> Callable[[Any], 
     return both
 
 
-def test_words_to_a_worker_are_obeyed_in_their_order() -> None:
+def test_worker_applies_commands_in_order() -> None:
     cluster, agent, _ = a_lab()
     worker = agent.vms.worker(VM)
     assert worker is not None
@@ -47,7 +47,7 @@ def test_words_to_a_worker_are_obeyed_in_their_order() -> None:
         assert worker.holds is Hold.NONE
 
 
-def test_words_keep_their_order_while_the_worker_sleeps() -> None:
+def test_worker_commands_stay_ordered_across_a_freeze() -> None:
     cluster, agent, _ = a_lab()
     worker = agent.vms.worker(VM)
     assert worker is not None
@@ -62,7 +62,7 @@ def test_words_keep_their_order_while_the_worker_sleeps() -> None:
         assert worker.holds is Hold.NONE
 
 
-def test_a_dead_worker_is_told_of_once_and_the_vm_starts_anew() -> None:
+def test_worker_crash_is_reported_once_and_the_vm_restarts() -> None:
     cluster, agent, heard = a_lab()
 
     assert agent.vms.crash_worker(VM)
@@ -75,7 +75,7 @@ def test_a_dead_worker_is_told_of_once_and_the_vm_starts_anew() -> None:
     assert cluster.checker.vms[VM]["epoch"] == 2
 
 
-def test_what_is_destroyed_while_its_worker_is_buried_is_only_told_as_destroyed() -> None:
+def test_destroy_right_after_a_crash_reports_only_destroyed() -> None:
     cluster, agent, heard = a_lab()
 
     agent.vms.crash_worker(VM)
@@ -85,7 +85,7 @@ def test_what_is_destroyed_while_its_worker_is_buried_is_only_told_as_destroyed(
     assert {type(event) for event in heard} == {events.VmDestroyed}
 
 
-def test_a_fork_under_way_is_waited_for_when_its_vm_is_destroyed() -> None:
+def test_destroy_waits_for_a_fork_in_progress() -> None:
     cluster, agent, heard = a_lab()
 
     agent.vms.create(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))
@@ -98,7 +98,7 @@ def test_a_fork_under_way_is_waited_for_when_its_vm_is_destroyed() -> None:
     assert [worker.vm for worker in cluster.machines[ONE].workers] == [VM]
 
 
-def test_a_fork_under_way_when_the_agent_dies_leaves_a_worker_for_a_moment_only() -> None:
+def test_worker_forked_while_the_agent_dies_exits_promptly() -> None:
     cluster, agent, _ = a_lab()
     machine = cluster.machines[ONE]
     agent.vms.create(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))

@@ -1,6 +1,4 @@
-"""The simulated witness: one writer wins, whoever gave up may still have written, cuts are per
-node.
-"""
+"""The simulated witness: one writer wins, timed-out writes may apply, and cuts are per node."""
 
 from typing import Any
 
@@ -11,7 +9,7 @@ from lab.verify.simulation.world import World
 
 
 class Place:
-    """A witness, and what its users were answered."""
+    """A witness and the responses that its clients received."""
 
     def __init__(self) -> None:
         self.world = World(1)
@@ -31,7 +29,7 @@ class Place:
         return told
 
 
-def test_of_two_who_read_the_same_version_one_writes() -> None:
+def test_only_one_of_two_writers_of_the_same_version_succeeds() -> None:
     place = Place()
     place.write(0, "mine", "node1")
     place.write(0, "yours", "node2")
@@ -41,7 +39,7 @@ def test_of_two_who_read_the_same_version_one_writes() -> None:
     assert [seen.version for seen in place.run()] == [1]
 
 
-def test_a_witness_that_only_one_side_sees_answers_only_that_side() -> None:
+def test_witness_cut_affects_only_the_cut_node() -> None:
     place = Place()
     place.net.cut(witness_path("node2"))
     place.read("node1")
@@ -53,7 +51,7 @@ def test_a_witness_that_only_one_side_sees_answers_only_that_side() -> None:
     assert isinstance(failed, Failed)
 
 
-def test_a_write_that_nobody_is_told_of_is_done_all_the_same() -> None:
+def test_write_is_applied_even_if_its_response_is_lost() -> None:
     place = Place()
     place.witness.noise = RequestNoise(answer_lost=1.0)
     place.write(0, "mine")
@@ -62,7 +60,7 @@ def test_a_write_that_nobody_is_told_of_is_done_all_the_same() -> None:
     assert place.witness.record == "mine"
 
 
-def test_a_late_write_loses_to_whoever_wrote_meanwhile() -> None:
+def test_delayed_write_loses_to_an_intervening_write() -> None:
     place = Place()
     place.witness.noise = RequestNoise(request_late=1.0, late_s=(5.0, 5.0))
     place.write(0, "late")
@@ -74,7 +72,7 @@ def test_a_late_write_loses_to_whoever_wrote_meanwhile() -> None:
     assert place.witness.record == "early"
 
 
-def test_what_was_kept_comes_back_under_a_higher_version() -> None:
+def test_restored_backup_gets_a_higher_version() -> None:
     place = Place()
     place.write(0, "old")
     place.run()

@@ -1,4 +1,4 @@
-"""Virtual time, seeded chance, clocks that differ, and a network that loses, cuts and breaks."""
+"""Virtual time, seeded randomness, clock drift, and a network with loss, cuts and resets."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from lab.verify.simulation.net import Link, LinkEnd, Network, NetworkNoise
 from lab.verify.simulation.world import Clock, World
 
 
-def test_events_happen_in_the_order_of_their_times_and_then_of_their_making() -> None:
+def test_events_run_in_time_order_then_insertion_order() -> None:
     world, told = World(1), list[str]()
     world.after(2.0, told.append, "late")
     world.after(1.0, told.append, "first")
@@ -20,7 +20,7 @@ def test_events_happen_in_the_order_of_their_times_and_then_of_their_making() ->
     assert world.now == 5.0
 
 
-def test_what_lies_beyond_the_end_waits() -> None:
+def test_events_after_the_run_deadline_stay_queued() -> None:
     world, told = World(1), list[str]()
     world.after(2.0, told.append, "later")
 
@@ -42,7 +42,7 @@ def test_the_checker_is_called_after_every_event() -> None:
     assert seen == [1.0, 2.0]
 
 
-def test_one_draw_more_in_one_stream_leaves_the_others_as_they_were() -> None:
+def test_random_streams_are_independent() -> None:
     one, other = World(5), World(5)
     one.stream("network").random()
 
@@ -50,7 +50,7 @@ def test_one_draw_more_in_one_stream_leaves_the_others_as_they_were() -> None:
 
 
 @pytest.mark.parametrize("rate", [0.996, 1.0, 1.004])
-def test_a_clock_tells_when_its_time_comes_in_the_world(rate: float) -> None:
+def test_drifting_clock_converts_to_and_from_world_time(rate: float) -> None:
     world = World(1)
     clock = Clock(world, rate, 1234.5)
     world.run(100.0)
@@ -60,7 +60,7 @@ def test_a_clock_tells_when_its_time_comes_in_the_world(rate: float) -> None:
 
 
 class Pair:
-    """A link between `a` and `b`, and what both ends heard."""
+    """A link between `a` and `b`, and the messages that each end received."""
 
     def __init__(self) -> None:
         self.world = World(1)
@@ -86,7 +86,7 @@ def test_a_link_keeps_the_order() -> None:
     assert pair.heard["b"] == words
 
 
-def test_what_was_sent_into_a_cut_arrives_in_order_when_it_heals_in_time() -> None:
+def test_messages_sent_during_a_short_cut_arrive_in_order_after_healing() -> None:
     pair = Pair()
     pair.net.cut(("lan", "a", "b"))
     pair.say("one", "two")
@@ -99,7 +99,7 @@ def test_what_was_sent_into_a_cut_arrives_in_order_when_it_heals_in_time() -> No
     assert pair.heard == {"a": [], "b": ["one", "two"]}
 
 
-def test_a_cut_that_lasts_breaks_the_senders_end_first() -> None:
+def test_long_cut_times_out_the_sender_first() -> None:
     pair = Pair()
     pair.net.cut(("lan", "a", "b"))
     pair.say("lost")
@@ -111,8 +111,8 @@ def test_a_cut_that_lasts_breaks_the_senders_end_first() -> None:
     assert pair.heard["b"] == ["timed out waiting for data"]
 
 
-def test_a_link_that_is_held_up_both_ways_is_looked_at_once_for_each_heal() -> None:
-    """Each cut that heals beside it must not double what there is to look at."""
+def test_unrelated_heals_do_not_multiply_retries_of_a_blocked_link() -> None:
+    """Healing another path must not double the link's pending retries."""
     pair = Pair()
     others = [("lan", "c", str(number)) for number in range(60)]
     for way in (("lan", "a", "b"), ("lan", "b", "a"), *others):
@@ -128,7 +128,7 @@ def test_a_link_that_is_held_up_both_ways_is_looked_at_once_for_each_heal() -> N
     assert pair.heard == {"a": ["two"], "b": ["one"]}
 
 
-def test_a_closed_end_is_heard_of_after_what_it_said() -> None:
+def test_close_is_delivered_after_pending_messages() -> None:
     pair = Pair()
     pair.say("last words")
     pair.link.close(pair.ends["a"], "done")
@@ -138,7 +138,7 @@ def test_a_closed_end_is_heard_of_after_what_it_said() -> None:
     assert pair.heard["b"] == ["last words", "done"]
 
 
-def test_who_speaks_to_an_end_that_is_gone_is_reset() -> None:
+def test_sending_to_a_closed_end_causes_a_reset() -> None:
     pair = Pair()
     pair.net.cut(("lan", "b", "a"))
     pair.link.close(pair.ends["b"], "killed")  # nobody hears of it
@@ -152,7 +152,7 @@ def test_who_speaks_to_an_end_that_is_gone_is_reset() -> None:
     assert pair.heard["a"] == ["killed"]
 
 
-def test_cuts_nest_and_count_what_they_hold_up() -> None:
+def test_cuts_nest_and_count_dropped_messages() -> None:
     world = World(1)
     net, heard, way = Network(world), list[Any](), ("lan", "a", "b")
     net.listen("b", lambda _, message: heard.append(message))
@@ -170,7 +170,7 @@ def test_cuts_nest_and_count_what_they_hold_up() -> None:
     assert heard == ["heard"]
 
 
-def test_datagrams_are_lost_and_doubled_as_the_weather_says() -> None:
+def test_datagram_loss_and_duplication_follow_the_noise_settings() -> None:
     world = World(1)
     net, heard = Network(world, NetworkNoise(loss=0.2, duplicates=0.3)), list[Any]()
     net.listen("b", lambda _, message: heard.append(message))

@@ -75,7 +75,7 @@ async def test_a_recorded_connection_cannot_be_replayed():
         assert received == [Echo(1)]
 
 
-async def test_idle_connections_are_displaced_and_keep_no_member_out():
+async def test_idle_handshakes_are_evicted_so_members_can_connect():
     async with echo_server(LoggingAuth("server"), links_max=8) as (address, _):
         with contextlib.ExitStack() as opened:
             readers = []

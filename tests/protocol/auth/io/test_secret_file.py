@@ -31,7 +31,7 @@ def test_a_new_secret_is_private_random_and_never_overwritten(tmp_path):
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16", "utf-16-le"])
 @pytest.mark.parametrize("form", ["{}", "{}\r\n", "\n  {} \t\n\n"])
-def test_every_way_of_saving_it_gives_the_same_keys(tmp_path, encoding, form):
+def test_secret_gives_same_keys_in_any_encoding_and_padding(tmp_path, encoding, form):
     path = write(tmp_path, form.format(TEXT).encode(encoding), 0o400)
 
     assert read_secret(path).key("x") == ClusterSecret(TEXT).key("x")

@@ -1,4 +1,4 @@
-"""Post-copy between two edges: what a guest writes while its missing pages are taken out."""
+"""Post-copy between two nodes: guest writes while the discard bitmap is applied."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ from tests.agent.migration.postcopy.io.test_target import (
 
 
 @needs_kernel
-async def test_what_is_named_again_is_missing_too_and_need_not_travel_in_the_pause(
+async def test_pages_in_second_bitmap_are_not_sent_during_pause(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -40,7 +40,7 @@ async def test_what_is_named_again_is_missing_too_and_need_not_travel_in_the_pau
 
 
 @needs_kernel
-async def test_of_a_vm_that_is_gone_nothing_is_named_and_the_core_hears_why(tmp_path: Path) -> None:
+async def test_rescan_of_destroyed_vm_reports_peer_lost(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await named(here, there)

@@ -1,4 +1,4 @@
-"""What a guest wrote after it was named what its target lacks."""
+"""Post-copy late pages: those that the guest dirtied after the discard bitmap was sent."""
 
 import asyncio
 import contextlib
@@ -43,7 +43,7 @@ from tests.agent.migration.postcopy.io.test_target import (
 
 
 class HeldTracker:
-    """Looks once it is let."""
+    """A tracker whose `look` blocks until `goes_on` is set."""
 
     def __init__(self, tracker: DirtyTracker) -> None:
         self._tracker = tracker
@@ -58,7 +58,7 @@ class HeldTracker:
 
 
 @needs_kernel
-async def test_a_worker_lives_until_it_is_known_what_its_guest_wrote_last(tmp_path: Path) -> None:
+async def test_source_worker_is_not_killed_before_final_dirty_scan(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await named(here, there)
@@ -80,7 +80,7 @@ async def test_a_worker_lives_until_it_is_known_what_its_guest_wrote_last(tmp_pa
 
 
 @needs_kernel
-async def test_a_guest_is_held_at_pages_of_which_none_was_named_before_the_pause(
+async def test_late_pages_are_fetched_when_discard_bitmap_was_empty(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -101,7 +101,7 @@ async def test_a_guest_is_held_at_pages_of_which_none_was_named_before_the_pause
 
 @needs_kernel
 @pytest.mark.parametrize("verify", [Verify.FULL, Verify.SAMPLED])
-async def test_both_ends_leave_out_of_their_digests_what_is_late_and_did_not_travel(
+async def test_digests_on_both_ends_exclude_unsent_late_pages(
     tmp_path: Path, verify: Verify
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -126,7 +126,7 @@ async def test_both_ends_leave_out_of_their_digests_what_is_late_and_did_not_tra
 
 
 @needs_kernel
-async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: Path) -> None:
+async def test_late_batch_does_not_overwrite_running_guest(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await switched(here, there)
@@ -146,7 +146,7 @@ async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: 
         assert pages(there)[0, 1] != 7
 
 
-async def test_nobody_writes_over_pages_before_some_were_named(tmp_path: Path) -> None:
+async def test_late_batch_before_discard_bitmap_writes_nothing(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(64 * 4096, Workload("idle")))
         before = pages(there).copy()

@@ -34,7 +34,7 @@ def pair() -> tuple[socket.socket, socket.socket]:
     return here, there
 
 
-def test_a_target_that_gives_up_under_a_batch_is_heard_before_its_connection_breaks() -> None:
+def test_target_abort_mid_batch_is_read_before_connection_reset() -> None:
     here, there = pair()
     with closing(VmMemory.create("served", PAGES * PAGE_BYTES)) as memory, here:
         memory.array[:] = 7

@@ -63,7 +63,7 @@ needs_kernel = needs_kernel_tracking
 async def copied(
     here: Machine, there: Machine, spec: VmSpec = WAVE, *, is_encrypted: bool = False
 ) -> None:
-    """S3 to S6: one round, of which the guest makes much dirty again."""
+    """Steps S3 to S6: send one round and let the guest dirty pages again."""
     await with_guest(here, spec)
     await connected(here, there, spec, is_encrypted=is_encrypted)
     here.source.send_round(SendRound(A, 0))
@@ -76,13 +76,13 @@ async def copied(
 async def named(
     here: Machine, there: Machine, rates: tuple[tuple[NetworkName, int], ...] = ()
 ) -> int:
-    """S7: what will be missing goes out of the target's memory. Returns how many pages that is."""
+    """Step S7: discard the dirty pages on the target and return their count."""
     here.source.open_postcopy(OpenPostcopy(A, rates))
     return await taken_out(here, there)
 
 
 async def taken_out(here: Machine, there: Machine) -> int:
-    """The map that is being drawn gets to the target. Returns how many pages it lacks then."""
+    """Deliver the pending bitmap to the target; return its count of missing pages."""
     parts = (await here.heard(DiscardBitmapReady)).parts
     for part in parts:
         here.source.send(A, part)
@@ -102,7 +102,7 @@ async def switched(
     rates: tuple[tuple[NetworkName, int], ...] = (),
     most_pages: int = 0,
 ) -> int:
-    """S7 to S9. Returns how many pages are missing, with what the guest wrote last."""
+    """Steps S7 to S9. Return the count of missing pages, including late ones."""
     missing = await named(here, there, rates)
     here.vms.set_holds(VM, E, Hold.ATTEMPT)
     await here.heard(GuestPaused)
@@ -113,7 +113,7 @@ async def switched(
 
 
 async def resumed(here: Machine, there: Machine) -> None:
-    """S12 and S14."""
+    """Stop the source's guest, fetch pages and resume on the target (S12 and S14)."""
     here.vms.stop_guest(VM)
     there.target.fetch_pages(A)
     there.vms.set_holds(VM, NEXT, Hold.NONE)
@@ -121,7 +121,7 @@ async def resumed(here: Machine, there: Machine) -> None:
 
 
 async def pulled_whole(there: Machine) -> None:
-    """S14 is over, and the guest has found each page as it had left it."""
+    """Wait for post-copy to finish (S14) and check that the memory is consistent."""
     await there.heard(PostcopyDone)
     there.vms.set_holds(VM, NEXT, Hold.OPERATOR)
     await there.heard(GuestPaused)
@@ -131,7 +131,7 @@ async def pulled_whole(there: Machine) -> None:
 @needs_kernel
 @pytest.mark.parametrize("is_encrypted", [False, True], ids=["in the clear", "encrypted"])
 @pytest.mark.parametrize("most_pages", [0, 1_000_000], ids=["named late", "sent late"])
-async def test_a_guest_runs_before_its_pages_are_there_and_finds_every_one_of_them(
+async def test_guest_resumes_with_missing_pages_and_memory_ends_consistent(
     tmp_path: Path, is_encrypted: bool, most_pages: int
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -154,7 +154,7 @@ async def test_a_guest_runs_before_its_pages_are_there_and_finds_every_one_of_th
 
 
 @needs_kernel
-async def test_all_of_a_memory_can_be_missing_but_the_registers(tmp_path: Path) -> None:
+async def test_postcopy_works_with_every_page_missing_except_registers(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(16 << 20, Workload("wave", 80_000_000)))
         outgoing = here.source._attempts[A]
@@ -170,7 +170,7 @@ async def test_all_of_a_memory_can_be_missing_but_the_registers(tmp_path: Path) 
 
 
 @needs_kernel
-async def test_a_guest_waits_while_its_source_cannot_be_reached_and_goes_on_afterwards(
+async def test_postcopy_completes_after_source_reconnects(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -200,7 +200,7 @@ def is_asleep(pid: int | None) -> bool:
 
 
 class Gate:
-    """Nobody is let in while it is shut."""
+    """Makes the target refuse new connections while it is shut."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
@@ -213,7 +213,7 @@ class Gate:
 
 
 @needs_kernel
-async def test_a_source_that_is_lost_leaves_the_guest_waiting_and_never_with_zeros(
+async def test_source_loss_blocks_guest_instead_of_supplying_zero_pages(
     tmp_path: Path,
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -240,7 +240,7 @@ async def test_a_source_that_is_lost_leaves_the_guest_waiting_and_never_with_zer
 
 
 @needs_kernel
-async def test_a_guest_that_waits_for_a_page_ends_with_its_agent(tmp_path: Path) -> None:
+async def test_guest_blocked_on_missing_page_exits_with_its_agent(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await switched(here, there)
@@ -261,7 +261,7 @@ async def test_a_guest_that_waits_for_a_page_ends_with_its_agent(tmp_path: Path)
 
 
 @needs_kernel
-async def test_a_source_hears_that_a_target_gave_up(tmp_path: Path) -> None:
+async def test_target_abort_is_reported_to_source_as_final(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(256 << 20, Workload("wave", 400_000_000)))
         await switched(here, there)
@@ -289,7 +289,7 @@ async def test_an_idle_vm_gets_its_pages_without_a_worker(tmp_path: Path) -> Non
         assert np.array_equal(pages(here), pages(there))
 
 
-async def test_pages_are_pulled_no_faster_than_their_network_allows(tmp_path: Path) -> None:
+async def test_postcopy_respects_network_rate_limit(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(8 << 20, Workload("idle")))
         outgoing = here.source._attempts[A]
@@ -304,7 +304,9 @@ async def test_pages_are_pulled_no_faster_than_their_network_allows(tmp_path: Pa
         assert served.seconds > 0.15, "8 MiB at 40 MB/s"
 
 
-async def test_a_guest_that_cannot_be_held_at_a_missing_page_does_not_come(tmp_path: Path) -> None:
+async def test_discard_without_userfaultfd_is_refused_and_leaves_memory_intact(
+    tmp_path: Path,
+) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         worker = there.vms[VM].worker
@@ -322,9 +324,7 @@ async def test_a_guest_that_cannot_be_held_at_a_missing_page_does_not_come(tmp_p
 
 
 @pytest.mark.parametrize("bad", [(4, b"\xff"), (-8, b"\xff"), (0, b"\xff" * 9), (8, b"\xff" * 8)])
-async def test_a_map_that_lies_is_told_and_takes_no_page(
-    tmp_path: Path, bad: tuple[int, bytes]
-) -> None:
+async def test_invalid_discard_bitmap_is_reported(tmp_path: Path, bad: tuple[int, bytes]) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(64 * 4096, Workload("wave", 1_000_000)))
         there.target.discard(DiscardPages(A, *bad))
@@ -357,7 +357,7 @@ LIES = {
 
 @needs_kernel
 @pytest.mark.parametrize(("words", "why"), LIES.values(), ids=LIES)
-async def test_a_source_that_lies_brings_nothing_and_may_try_again(
+async def test_invalid_batch_disconnects_without_delivering_pages(
     tmp_path: Path, words: bytes, why: str
 ) -> None:
     async with machines(tmp_path) as (here, there):
@@ -390,7 +390,7 @@ STRANGERS = {
 
 
 @pytest.mark.parametrize("words", STRANGERS.values(), ids=STRANGERS)
-async def test_a_stranger_brings_no_pages(tmp_path: Path, words: bytes) -> None:
+async def test_invalid_postcopy_hello_is_rejected(tmp_path: Path, words: bytes) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(64 * 4096, Workload("wave", 1_000_000)))
 

@@ -1,4 +1,4 @@
-"""Encrypted connections for tests: two ends that know each other, back to back."""
+"""TLS socket pairs for tests, whose ends trust each other's certificate."""
 
 import asyncio
 import socket
@@ -12,7 +12,7 @@ EncryptedPair = tuple[EncryptedSocket, EncryptedSocket]
 
 
 async def shaken(pair: tuple[socket.socket, socket.socket]) -> EncryptedPair:
-    """What a source and a target make of a connection; both block afterwards."""
+    """Run the TLS handshake on both sockets and return them in blocking mode."""
     skip_without("openssl", "openssl")
     source, target = Credentials(), Credentials()
     for sock in pair:

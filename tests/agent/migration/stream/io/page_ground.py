@@ -1,4 +1,4 @@
-"""Memories and streams for the tests of the page path, and a receiver to abuse."""
+"""Memories, socket pairs and receivers for page stream tests."""
 
 import mmap
 import os
@@ -34,7 +34,7 @@ SocketPair = tuple[socket.socket, socket.socket]
 
 
 class Memory:
-    """A VM's memory, with a page behind it that nobody may write."""
+    """A VM's memory followed by a guard page that must stay untouched."""
 
     def __init__(self, pages: int) -> None:
         self.pages = pages
@@ -95,7 +95,7 @@ def path(
     encoders: Sequence[Encoder] = (),
     starts: bool = True,
 ) -> Iterator[Path]:
-    """With `starts` off nobody receives until `start`."""
+    """With `starts=False` the receivers do not run until `start` is called."""
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
     pairs = [pair() for _ in range(streams)]
     fresh = np.ones(vm_pages, dtype=np.bool_)
@@ -139,7 +139,7 @@ Abused = tuple[socket.socket, "queue.Queue[StreamEvent]", Memory, PageReceiver]
 
 @contextmanager
 def hostile(vm_pages: int = 16, patience_s: float = PATIENCE_S) -> Iterator[Abused]:
-    """A receiver whose other end is ours to abuse."""
+    """Yield a receiver and the raw socket at its other end."""
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
     here, there = tcp_pair()
     with closing(Memory(vm_pages)) as target, here:

@@ -1,4 +1,4 @@
-"""Pages packed, sent, and unpacked over real sockets, while somebody writes them."""
+"""Compression and delta encoding over real sockets, under concurrent writes."""
 
 import queue
 import socket
@@ -97,7 +97,7 @@ def fill(memory: VmMemory) -> None:
 
 @contextmanager
 def writing(memory: VmMemory) -> Iterator[None]:
-    """Somebody who changes a few words of the hot pages, and clears or rewrites some of them."""
+    """Run a thread that modifies, clears and rewrites hot pages."""
     done = threading.Event()
 
     def write() -> None:
@@ -121,7 +121,7 @@ def writing(memory: VmMemory) -> Iterator[None]:
 @pytest.mark.parametrize(("streams", "checked"), [(1, True), (2, False)])
 @pytest.mark.parametrize("delta_bytes", [0, MIB, 64 * MIB])
 @pytest.mark.parametrize("compress", Compress)
-def test_memories_are_the_same_in_the_end(
+def test_memories_match_after_final_round_for_every_codec(
     compress: Compress, delta_bytes: int, streams: int, checked: bool
 ) -> None:
     travel = MigrationOptions(streams, compress, delta_bytes=delta_bytes, checked=checked)
@@ -143,11 +143,11 @@ def test_memories_are_the_same_in_the_end(
         assert sum(sent.delta_pages for sent in rounds) == 0
 
 
-def test_a_choice_that_changes_nothing_costs_nothing() -> None:
+def test_no_encoders_are_created_without_compression_or_delta() -> None:
     assert create_encoders(MigrationOptions(streams=4), VM_PAGES) == []
 
 
-def test_pages_with_64_changed_bytes_take_a_few_percent_of_themselves() -> None:
+def test_delta_of_64_changed_bytes_is_at_most_15_percent_of_page() -> None:
     generator = np.random.default_rng(1)
     with way(MigrationOptions(delta_bytes=64 * MIB)) as path:
         fill(path.source)
@@ -163,7 +163,7 @@ def test_pages_with_64_changed_bytes_take_a_few_percent_of_themselves() -> None:
         assert np.array_equal(path.source.array, path.target.array)
 
 
-def test_a_page_that_was_zero_between_is_sent_whole() -> None:
+def test_zeroed_page_is_next_sent_in_full_instead_of_as_delta() -> None:
     some = runs_from_numbers(np.array([7]))
     with way(MigrationOptions(delta_bytes=64 * MIB), 16) as path:
         path.source.array[:] = random_pages(16)
@@ -178,7 +178,7 @@ def test_a_page_that_was_zero_between_is_sent_whole() -> None:
         assert np.array_equal(path.source.array, path.target.array)
 
 
-def test_text_is_packed_on_a_slow_wire_without_being_told() -> None:
+def test_auto_compression_compresses_text_on_slow_link() -> None:
     with way(MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=20_000_000)) as path:
         path.source.array[:] = text_pages(VM_PAGES)
         sent = path.send(0, all_pages(VM_PAGES))
@@ -186,7 +186,7 @@ def test_text_is_packed_on_a_slow_wire_without_being_told() -> None:
         assert np.array_equal(path.source.array, path.target.array)
 
 
-def test_random_pages_are_not_packed_and_soon_hardly_tried() -> None:
+def test_auto_compression_leaves_random_pages_uncompressed() -> None:
     with way(MigrationOptions(compress=Compress.AUTO, rate_bytes_per_s=200_000_000)) as path:
         path.source.array[:] = random_pages(VM_PAGES)
         sent = path.send(0, all_pages(VM_PAGES))
@@ -195,7 +195,7 @@ def test_random_pages_are_not_packed_and_soon_hardly_tried() -> None:
         assert np.array_equal(path.source.array, path.target.array)
 
 
-def test_what_is_remembered_keeps_within_the_budget_of_all_streams() -> None:
+def test_delta_caches_of_all_streams_share_one_budget() -> None:
     budget = 8 * MIB
     encoders = create_encoders(MigrationOptions(streams=4, delta_bytes=budget), VM_PAGES)
     memories = [one.memory_bytes for one in encoders if isinstance(one, StreamEncoder)]
@@ -215,10 +215,10 @@ def test_what_is_remembered_keeps_within_the_budget_of_all_streams() -> None:
     st.sampled_from(Compress),
     st.sampled_from([0, 100_000, MIB]),
 )
-def test_whatever_is_written_between_rounds_the_target_can_follow(
+def test_decoder_reproduces_memory_for_any_writes_between_rounds(
     rounds: list[tuple[set[int], str]], compress: Compress, delta_bytes: int
 ) -> None:
-    """The encoder beside a target that has just what it was sent, without sockets."""
+    """Runs the encoder and decoder directly, without sockets."""
     encoder = StreamEncoder(MigrationOptions(compress=compress, delta_bytes=delta_bytes), 40)
     decoder = create_decoder()
     here, there = half_random(40), empty(40)
@@ -263,6 +263,6 @@ def _write(memory: Content, numbers: np.ndarray, how: str, generator: np.random.
 
 
 @pytest.mark.parametrize("kind", [Kind.PAGES, Kind.ZERO, Kind.END, Kind.KEPT])
-def test_what_nobody_packed_is_not_unpacked(kind: Kind) -> None:
+def test_decoder_refuses_unencoded_batch_kinds(kind: Kind) -> None:
     with pytest.raises(BadBatch, match=kind.name):
         create_decoder().decode(kind, np.array([1]), memoryview(b""), empty(1))

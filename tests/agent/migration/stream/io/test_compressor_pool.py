@@ -1,4 +1,4 @@
-"""Packing in several threads gives what packing in one gives."""
+"""Multi-threaded compression gives the same result as single-threaded compression."""
 
 import threading
 
@@ -10,7 +10,7 @@ from agent.migration.stream.io.compressor_pool import CompressorPool
 from tests.agent.migration.stream.contents import half_random, random_pages, text_pages
 
 
-def test_every_piece_is_packed_once_and_stands_where_it_stood() -> None:
+def test_pool_compresses_every_piece_and_preserves_order() -> None:
     packers = CompressorPool(streams=1)
     pieces = [half_random(8, seed) for seed in range(20)]
     pieces[7] = random_pages(8)
@@ -23,7 +23,7 @@ def test_every_piece_is_packed_once_and_stands_where_it_stood() -> None:
 
 
 @pytest.mark.parametrize("streams", [1, 2, 16])
-def test_streams_that_pack_at_the_same_time_do_not_disturb_each_other(streams: int) -> None:
+def test_concurrent_callers_get_identical_results(streams: int) -> None:
     packers = CompressorPool(streams)
     pieces = [text_pages(16, seed) for seed in range(4)]
     wanted = CompressorPool(16).compress(pieces, 1)
@@ -38,5 +38,5 @@ def test_streams_that_pack_at_the_same_time_do_not_disturb_each_other(streams: i
     assert found == [wanted] * 4
 
 
-def test_nothing_to_pack_is_nothing_packed() -> None:
+def test_empty_input_gives_empty_output() -> None:
     assert CompressorPool(1).compress([], 1) == []

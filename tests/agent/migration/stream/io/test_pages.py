@@ -1,4 +1,4 @@
-"""Page streams over real sockets: what arrives is what was there, and nothing else is touched."""
+"""Page streams over real sockets: pages arrive intact and nothing else is written."""
 
 import concurrent.futures
 import contextlib
@@ -99,7 +99,7 @@ def test_a_round_without_pages_still_ends() -> None:
         assert [arrival.pages for arrival in way.landed()] == [0, 0]
 
 
-def test_a_page_that_became_zero_again_is_cleared_and_a_fresh_one_is_not_touched() -> None:
+def test_rezeroed_page_is_cleared_and_never_written_page_is_not_touched() -> None:
     with path(8) as way:
         way.source.array[3] = 1
         way.send(0, all_pages(8), zero_check=True)
@@ -113,7 +113,7 @@ def test_a_page_that_became_zero_again_is_cleared_and_a_fresh_one_is_not_touched
         assert (way.target.array[5] == 9).all()
 
 
-def test_memory_that_was_never_used_travels_as_zeros_and_takes_no_room_at_its_source() -> None:
+def test_untouched_memory_is_sent_as_zeros_without_allocating_on_source() -> None:
     pages = 4 * 4096
     with path(pages, checked=False) as way:
         way.source.array[2 * 4096 - 1, 511] = 1
@@ -162,7 +162,7 @@ def test_zero_pages_are_found_without_a_copy_of_their_batch(every: int, used_sha
     assert most_bytes < 2 << 20
 
 
-def test_a_batch_whose_pages_nobody_wants_now_costs_nothing() -> None:
+def test_pages_rejected_by_batch_filter_are_not_sent() -> None:
     with path(600) as way:
         way.source.array[:] = 5
         sent = way.sender.send_round(
@@ -179,7 +179,7 @@ def test_a_batch_whose_pages_nobody_wants_now_costs_nothing() -> None:
 
 
 def wide_pair() -> SocketPair:
-    """The kernel takes all that the test sends before anybody reads it."""
+    """Return a TCP pair whose send buffer holds everything that the test sends."""
     here, there = tcp_pair()
     here.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 << 20)
     return here, there
@@ -189,9 +189,7 @@ def wide_pair() -> SocketPair:
 def written_on_the_way(
     wrote: list[int], told: list[int]
 ) -> Iterator[tuple[Path, "concurrent.futures.Future[RoundStats]"]]:
-    """A round of 600 pages, of which a guest writes some when all were sent and none was read. It
-    is asked, and says that it wrote those that are `told`.
-    """
+    """Send 600 pages; modify `wrote` before they are read, and report `told` as dirty."""
     with path(600, pair=wide_pair, starts=False) as way:
         scribble(np.random.default_rng(1), way.source, all_pages(600))
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -211,7 +209,7 @@ def written_on_the_way(
             yield way, sending
 
 
-def test_what_the_guest_writes_on_the_way_is_left_and_its_neighbours_come_again() -> None:
+def test_pages_written_in_flight_are_deferred_and_neighbours_resent() -> None:
     with written_on_the_way([5, 300, 301], [5, 300, 301]) as (way, sending):
         sent = sending.result()
         (landed,) = way.landed()
@@ -222,7 +220,7 @@ def test_what_the_guest_writes_on_the_way_is_left_and_its_neighbours_come_again(
         assert set(np.flatnonzero(~alike).tolist()) <= {5, 300, 301}
 
 
-def test_what_changed_on_the_way_although_nobody_wrote_it_ends_the_round() -> None:
+def test_checksum_mismatch_without_guest_write_fails_round() -> None:
     with written_on_the_way([5], [300]) as (_, sending):
         with pytest.raises(BadBatch, match="corrupted in transit"):
             sending.result()
@@ -238,9 +236,7 @@ def test_what_changed_on_the_way_although_nobody_wrote_it_ends_the_round() -> No
         MigrationOptions(compress=Compress.ZSTD, delta_bytes=64 << 20, checked=False),
     ],
 )
-def test_what_is_packed_on_the_way_arrives_as_it_was(
-    travel: MigrationOptions, streams: int
-) -> None:
+def test_compressed_and_delta_pages_arrive_intact(travel: MigrationOptions, streams: int) -> None:
     rng = np.random.default_rng(9)
     encoders = create_encoders(replace(travel, streams=streams), 3000)
     with path(3000, streams, checked=travel.checked, encoders=encoders) as way:
@@ -262,7 +258,7 @@ def test_what_is_packed_on_the_way_arrives_as_it_was(
         assert sum(one.delta_pages for one in sent) > 0
 
 
-def test_a_round_takes_as_long_as_its_rate_asks_for_and_all_streams_share_it() -> None:
+def test_rate_limit_is_shared_by_all_streams() -> None:
     rate = 40_000_000
     with path(1200, 2) as way:
         scribble(np.random.default_rng(1), way.source, all_pages(1200))
@@ -273,7 +269,7 @@ def test_a_round_takes_as_long_as_its_rate_asks_for_and_all_streams_share_it() -
 
 
 @pytest.mark.parametrize("end", ["stop", "close"])
-def test_a_round_that_waits_for_its_turn_can_be_ended(end: str) -> None:
+def test_rate_limited_round_can_be_stopped_or_closed(end: str) -> None:
     errors: queue.Queue[BaseException] = queue.Queue()
     stop = threading.Event()
     with path(4096) as way:

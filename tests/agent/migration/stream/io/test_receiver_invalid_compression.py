@@ -1,4 +1,4 @@
-"""Packed batches from somebody who means harm: the stream ends, and the memory is as it was."""
+"""Malformed compressed batches end the stream and leave the memory unchanged."""
 
 import contextlib
 import queue
@@ -44,7 +44,7 @@ def packed(content: Content) -> bytes:
 
 
 def hit(data: bytes) -> tuple[StreamEvent, Content]:
-    """What becomes of a target on whose stream this comes, and of its memory."""
+    """Send `data` to a receiver; return its first event and the resulting memory."""
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
     with closing(VmMemory.create("target", VM_PAGES * PAGE_BYTES)) as memory:
         memory.array[:] = THERE
@@ -88,20 +88,20 @@ LIES: dict[str, Callable[[], bytes]] = {
 
 
 @pytest.mark.parametrize("name", LIES)
-def test_a_lie_ends_the_stream_and_writes_nothing(name: str) -> None:
+def test_invalid_encoded_batch_ends_stream_and_writes_nothing(name: str) -> None:
     arrival, memory = hit(LIES[name]())
     assert isinstance(arrival, StreamFailed), arrival
     assert isinstance(arrival.error, BadBatch), arrival
     assert np.array_equal(memory, THERE)
 
 
-def test_the_truth_is_written() -> None:
-    """Else the lies above would prove nothing."""
+def test_valid_compressed_batch_is_written() -> None:
+    """Positive control for the invalid batches above."""
     _, memory = hit(batch(Kind.ZSTD, packed(HERE), checksum=page_checksum(HERE)))
     assert np.array_equal(memory[SOME.numbers()], HERE)
 
 
-def test_a_bomb_takes_no_memory() -> None:
+def test_decompression_bomb_allocates_under_4_mib() -> None:
     tracemalloc.start()
     try:
         hit(batch(Kind.ZSTD, BOMB[: 3 * PAGE_BYTES]))
@@ -116,7 +116,7 @@ def test_a_bomb_takes_no_memory() -> None:
     st.binary(min_size=1, max_size=3 * PAGE_BYTES),
     st.booleans(),
 )
-def test_whatever_the_payload_is_only_the_named_pages_can_change(
+def test_arbitrary_payload_changes_only_listed_pages(
     kind: Kind, payload: bytes, checked: bool
 ) -> None:
     _, memory = hit(batch(kind, payload, checksum=1 if checked else 0))

@@ -1,4 +1,4 @@
-"""A receiver of pages whose other end lies: an error of ours, and a memory that is untouched."""
+"""Invalid page batches end the stream with a typed error."""
 
 import struct
 
@@ -51,7 +51,7 @@ def test_a_hostile_batch_ends_the_stream_and_writes_nothing(data: bytes, sentenc
 
 
 @pytest.mark.parametrize("numbers", [[3], list(range(16)), [1, 4, 9, 10]])
-def test_pages_that_are_not_what_the_source_sent_end_the_stream(numbers: list[int]) -> None:
+def test_header_checksum_mismatch_ends_stream(numbers: list[int]) -> None:
     runs = runs_from_numbers(np.array(numbers))
     content = np.random.default_rng(1).integers(0, 9, (len(numbers), 512), np.uint64)
     head = encode(Kind.PAGES, ATTEMPT, 0, runs, checksum=page_checksum(content))
@@ -68,7 +68,7 @@ def test_pages_that_are_not_what_the_source_sent_end_the_stream(numbers: list[in
 
 
 @pytest.mark.parametrize("numbers", [[3], list(range(300)), [1, 4, *range(9, 290)]])
-def test_pages_that_are_not_what_the_sum_behind_them_says_end_the_stream(
+def test_trailer_checksum_mismatch_ends_stream(
     numbers: list[int],
 ) -> None:
     runs = runs_from_numbers(np.array(numbers))
@@ -90,7 +90,7 @@ def test_pages_that_are_not_what_the_sum_behind_them_says_end_the_stream(
         assert "checksum" in str(error)
 
 
-def test_a_source_whose_sums_are_never_right_ends_the_stream() -> None:
+def test_too_many_checksum_mismatches_end_stream() -> None:
     runs = runs_from_numbers(np.arange(12))
     wrong = encode(Kind.LIVE, ATTEMPT, 0, runs) + bytes(12 * PAGE_BYTES) + encode_checksums([7])
     with hostile() as (peer, arrivals, _, _):

@@ -1,4 +1,4 @@
-"""Streams that are right but for one thing, and those that are right in nothing."""
+"""Fuzzing of the page receiver with nearly valid and random streams."""
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -29,14 +29,14 @@ batches = st.builds(
 
 @quick
 @given(st.lists(batches, max_size=5), st.integers(0, 200))
-def test_whatever_a_source_says_ends_in_an_error_of_ours(said: list[bytes], cut: int) -> None:
+def test_generated_batches_end_in_typed_error(said: list[bytes], cut: int) -> None:
     whole = b"".join(said)
     assert hear_out(whole[: max(0, len(whole) - cut)])
 
 
 @quick
 @given(st.binary(max_size=600))
-def test_whatever_a_fuzzer_draws_ends_in_an_error_of_ours(data: bytes) -> None:
+def test_random_bytes_end_in_typed_error(data: bytes) -> None:
     assert hear_out(data)
     assert hear_out(batches_from(data))
 
@@ -61,5 +61,5 @@ FULL = header(Kind.PAGES, 0, 1, VM_PAGES * PAGE_BYTES, 0) + one(0, VM_PAGES)
         (header(Kind.END, 0, 0, 0, 0) * 2, "round 0 during round 1"),
     ],
 )
-def test_a_lie_is_named(said: bytes, sentence: str) -> None:
+def test_invalid_stream_error_names_the_violation(said: bytes, sentence: str) -> None:
     assert sentence in hear_out(said)

@@ -1,4 +1,4 @@
-"""Streams of pages that end before their time: who notices, who is woken, and what goes on."""
+"""Page streams that end early: timeouts, peer death, close and partial writes."""
 
 import queue
 import socket
@@ -31,7 +31,7 @@ from tests.agent.migration.stream.io.page_ground import (
 
 
 @pytest.mark.parametrize("runs", [all_pages(16), runs_from_numbers(np.array([1, 4, 9]))])
-def test_a_source_that_dies_inside_a_batch_is_noticed(runs: Runs) -> None:
+def test_source_disconnect_mid_batch_raises_peer_unreachable(runs: Runs) -> None:
     with hostile() as (peer, arrivals, target, _):
         peer.sendall(encode(Kind.PAGES, ATTEMPT, 0, runs) + b"\xff" * (PAGE_BYTES + 100))
         peer.close()
@@ -131,7 +131,7 @@ def test_a_stopped_round_ends_before_its_next_batch() -> None:
         lambda sizes: st.tuples(st.just(sizes), st.integers(0, sum(sizes)))
     )
 )
-def test_a_transfer_that_was_cut_short_goes_on_where_it_was(case: tuple[list[int], int]) -> None:
+def test_advance_vectors_resumes_after_partial_write(case: tuple[list[int], int]) -> None:
     sizes, moved = case
     vectors = np.array([(100 * n, size) for n, size in enumerate(sizes)], dtype=IOVEC)
     whole = [100 * n + byte for n, size in enumerate(sizes) for byte in range(size)]
@@ -142,7 +142,7 @@ def test_a_transfer_that_was_cut_short_goes_on_where_it_was(case: tuple[list[int
     assert left == whole[moved:]
 
 
-def test_more_pieces_than_one_system_call_takes_are_all_sent() -> None:
+def test_send_vectors_handles_more_than_iov_max() -> None:
     here, there = socket.socketpair()
     content = np.random.default_rng(6).bytes(3000)
     data = np.frombuffer(content, dtype=np.uint8)

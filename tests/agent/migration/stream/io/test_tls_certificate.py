@@ -9,7 +9,7 @@ from tests.support.needs import needs_program
 pytestmark = needs_program("openssl", "openssl")
 
 
-def test_each_life_has_a_key_of_its_own_and_shows_its_certificate_alone() -> None:
+def test_credentials_are_unique_and_expose_no_private_key() -> None:
     one, other = Credentials().start(), Credentials()
 
     assert one.certificate != other.certificate
@@ -19,12 +19,12 @@ def test_each_life_has_a_key_of_its_own_and_shows_its_certificate_alone() -> Non
 
 
 @pytest.mark.parametrize("peers", [[], [b""], [b"no certificate"]])
-def test_nobody_is_trusted_without_a_certificate(peers: list[bytes]) -> None:
+def test_context_without_valid_peer_certificate_is_refused(peers: list[bytes]) -> None:
     with pytest.raises(Refused, match="other node has no certificate"):
         Credentials().context(peers, is_server=True)
 
 
-def test_bytes_that_are_no_certificate_keep_nobody_else_out() -> None:
+def test_invalid_peer_certificate_is_skipped_and_valid_one_is_trusted() -> None:
     known = Credentials().certificate
 
     trust = Credentials().context([b"no certificate", known], is_server=True)

@@ -1,4 +1,4 @@
-"""What a stream of pages promises, kept over an encrypted connection."""
+"""Page stream guarantees over a TLS connection."""
 
 import asyncio
 import threading
@@ -35,7 +35,7 @@ def ends() -> Iterator[tuple[Stream, Stream]]:
         yield one, two
 
 
-def test_a_connection_decides_how_its_stream_works(ends: tuple[Stream, Stream]) -> None:
+def test_stream_class_follows_socket_type(ends: tuple[Stream, Stream]) -> None:
     plain, other = tcp_pair()
     with other, closing(create_stream(plain, SILENCE_S)) as stream:
         assert type(stream) is Stream
@@ -53,7 +53,7 @@ def test_pieces_of_any_length_arrive_whole(ends: tuple[Stream, Stream], count: i
     assert target == data
 
 
-def test_pages_leave_from_a_file_and_from_where_they_lie_apart() -> None:
+def test_send_file_and_scattered_vectors_work_over_tls() -> None:
     here, there = pair()
     with (
         closing(Memory(64)) as source,
@@ -74,7 +74,9 @@ def test_pages_leave_from_a_file_and_from_where_they_lie_apart() -> None:
         assert not target.array[1:32:2].any()
 
 
-def test_silence_ends_a_transfer_and_not_a_wait_between_rounds(ends: tuple[Stream, Stream]) -> None:
+def test_progress_timeout_applies_to_transfer_but_not_to_idle_wait(
+    ends: tuple[Stream, Stream],
+) -> None:
     here, there = ends
     began_s = time.monotonic()
     with pytest.raises(PeerUnreachable, match=r"no progress for 0\.3 s"):
@@ -90,7 +92,7 @@ def test_silence_ends_a_transfer_and_not_a_wait_between_rounds(ends: tuple[Strea
     assert not waiting.is_alive()
 
 
-def test_what_came_with_the_last_read_is_not_waited_for(ends: tuple[Stream, Stream]) -> None:
+def test_wait_readable_returns_for_buffered_plaintext(ends: tuple[Stream, Stream]) -> None:
     here, there = ends
     here.send(b"the end of a round, and the next one")
     end, rest = bytearray(18), bytearray(18)
@@ -102,12 +104,12 @@ def test_what_came_with_the_last_read_is_not_waited_for(ends: tuple[Stream, Stre
     assert end + rest == b"the end of a round, and the next one"
 
 
-def test_a_peer_that_reads_nothing_is_not_waited_for(ends: tuple[Stream, Stream]) -> None:
+def test_send_times_out_when_peer_does_not_read(ends: tuple[Stream, Stream]) -> None:
     with pytest.raises(PeerUnreachable, match="no progress"):
         ends[0].send(bytes(64 << 20))
 
 
-def test_another_thread_ends_a_transfer(ends: tuple[Stream, Stream]) -> None:
+def test_interrupt_from_other_thread_ends_receive(ends: tuple[Stream, Stream]) -> None:
     here, there = pair()
     here_stream, patient = create_stream(here, SILENCE_S), create_stream(there, PATIENCE_S)
     ended: list[BaseException] = []
@@ -126,7 +128,7 @@ def test_another_thread_ends_a_transfer(ends: tuple[Stream, Stream]) -> None:
     assert len(ended) == 1
 
 
-def test_bytes_that_were_changed_on_their_way_break_the_stream(ends: tuple[Stream, Stream]) -> None:
+def test_tampered_tls_record_breaks_stream(ends: tuple[Stream, Stream]) -> None:
     here, there = pair()
     with here, closing(create_stream(there, SILENCE_S)) as stream:
         sealed = bytearray(here.session.encrypt(b"pages"))

@@ -47,7 +47,9 @@ async def test_requests_and_replies_pass_with_the_same_secret():
 
 
 @each_mismatch
-async def test_a_mismatch_reaches_no_volume(client_secret, server_secret, client_logs, server_logs):
+async def test_secret_mismatch_is_rejected_before_volume_lookup(
+    client_secret, server_secret, client_logs, server_logs
+):
     client, server = LoggingAuth("client", client_secret), LoggingAuth("server", server_secret)
 
     reason, asked = await attach(client, server)

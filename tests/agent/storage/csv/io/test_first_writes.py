@@ -1,6 +1,4 @@
-"""Blocks that are written for the first time while others are: the owner's zeros never come after a
-write that was answered, and what another file left is never read.
-"""
+"""Concurrent first writes: zeroing never overwrites acknowledged data or exposes old data."""
 
 import asyncio
 from collections import deque
@@ -28,7 +26,7 @@ KEY = RegistrationKey(b"lifeAAA\1")
 
 
 class HeldLun(MemoryLun):
-    """Each write of zeros waits for a gate of its own, where there is one; other writes pass."""
+    """A LUN whose writes of zeros each wait for a gate, if any; other writes pass."""
 
     gates: deque[asyncio.Event]
     held: Sequence[asyncio.Event] = ()
@@ -48,7 +46,7 @@ class HeldLun(MemoryLun):
 
 @pytest.fixture
 async def lun() -> HeldLun:
-    """A disk on which something lies everywhere."""
+    """A formatted disk whose blocks all held old data."""
     lun = HeldLun("a", MemoryDisk())
     lun.gates = deque()
     lun.use(KEY)
@@ -98,7 +96,7 @@ async def read(mount: Mount, grant: int, offset: int) -> bytes:
     return bytes(target)
 
 
-async def test_a_redirected_write_waits_for_the_zeros_that_another_one_asked_for(
+async def test_redirected_write_waits_for_zeroing_started_by_another_write(
     lun: HeldLun, service: VolumeService
 ) -> None:
     mount, grant = service.mount, await opened(service)
@@ -114,7 +112,7 @@ async def test_a_redirected_write_waits_for_the_zeros_that_another_one_asked_for
     assert await read(mount, grant, 8192) == NEW
 
 
-async def test_a_redirected_read_beside_a_first_write_shows_zeros(
+async def test_redirected_read_during_first_write_returns_zeros(
     lun: HeldLun, service: VolumeService
 ) -> None:
     mount, grant = service.mount, await opened(service)
@@ -129,7 +127,7 @@ async def test_a_redirected_read_beside_a_first_write_shows_zeros(
     await writing
 
 
-async def test_an_answer_names_no_blocks_as_written_that_are_still_to_become_zeros(
+async def test_extents_are_not_reported_written_before_zeroing_completes(
     lun: HeldLun, service: VolumeService
 ) -> None:
     grant = await opened(service)
@@ -166,7 +164,7 @@ async def test_a_new_owner_shows_what_was_written_and_zeros_around_it(
     assert await read(mount, grant, BLOCK_BYTES) == bytes(BLOCK_BYTES)
 
 
-async def test_first_writes_one_behind_the_other_ask_the_owner_less_and_less(
+async def test_sequential_first_writes_need_few_journal_records(
     tmp_path: Path,
 ) -> None:
     async with Ground(tmp_path) as ground:

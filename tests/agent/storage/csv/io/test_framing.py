@@ -1,4 +1,4 @@
-"""Frames with file data behind them, however the network slices them and whatever a peer sends."""
+"""Framing of messages with file data, under any fragmentation and malformed input."""
 
 import asyncio
 import struct
@@ -14,7 +14,7 @@ from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 
 
 class Ends:
-    """What one wire has heard; `feed` is the network."""
+    """Records what one FrameProtocol receives; `feed` plays the network."""
 
     def __init__(self) -> None:
         self.heard: list[tuple[object, bytes | None]] = []
@@ -56,7 +56,7 @@ DATA = bytes(range(256)) * 1200
 
 
 @pytest.mark.parametrize("slice_bytes", [1, 7, 4096, 65536, 1 << 20])
-def test_what_was_sent_arrives_however_it_was_sliced(slice_bytes: int) -> None:
+def test_frames_are_reassembled_from_any_fragmentation(slice_bytes: int) -> None:
     ends = Ends()
     many = tuple(messages.FileExtent(n, 1, True) for n in range(2048))
     opened = messages.FileOpened(9, 1, 1, 1 << 30, 0, 2048, many)
@@ -89,7 +89,7 @@ def test_what_was_sent_arrives_however_it_was_sliced(slice_bytes: int) -> None:
     ],
     ids=["too much data", "no data", "less than none", "huge frame", "garbage", "another message"],
 )
-def test_a_peer_that_talks_nonsense_is_hung_up_on(sent: bytes) -> None:
+def test_invalid_frame_closes_connection(sent: bytes) -> None:
     ends = Ends()
 
     ends.feed(sent, 1 << 16)
@@ -98,7 +98,7 @@ def test_a_peer_that_talks_nonsense_is_hung_up_on(sent: bytes) -> None:
     assert ends.heard == []
 
 
-async def test_two_wires_carry_what_is_written_to_them() -> None:
+async def test_frame_with_payload_crosses_tcp_connection() -> None:
     got: asyncio.Queue[Any] = asyncio.Queue()
     loop = asyncio.get_running_loop()
     made: list[FrameProtocol] = []

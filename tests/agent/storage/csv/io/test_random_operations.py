@@ -1,6 +1,4 @@
-"""Random stories on the real edge: three nodes write to their disks while owners move and die, and
-paths come and go. What was acknowledged is there at the end.
-"""
+"""Three nodes write during random owner moves and path faults; no acknowledged write is lost."""
 
 import asyncio
 import random
@@ -20,7 +18,7 @@ DEEDS = 10
 
 
 class Writer:
-    """Writes numbered blocks, one after the other on each, and remembers what was acknowledged."""
+    """Writes numbered blocks, serially per block, and records what was acknowledged."""
 
     def __init__(self, node: Node, disk: VhdFile, dice: random.Random) -> None:
         self.node = node
@@ -56,7 +54,7 @@ def content(value: int) -> bytes:
 
 
 class Play:
-    """One story."""
+    """One random sequence of faults and ownership moves."""
 
     def __init__(self, ground: Ground, dice: random.Random) -> None:
         self.ground = ground
@@ -89,7 +87,7 @@ class Play:
                 pass
 
     async def lose_owner(self, heir: Node) -> None:
-        """The owner's path goes: it gives the volume up, and its keys are removed."""
+        """Cut the owner's path; it releases the volume, is fenced, and `heir` takes over."""
         owner = self.ground.owner
         assert owner is not None
         owner.lun.cut()
@@ -105,7 +103,9 @@ class Play:
 
 
 @pytest.mark.parametrize("seed", range(6))
-async def test_what_was_acknowledged_is_there_whatever_happened(seed: int, tmp_path: Path) -> None:
+async def test_acknowledged_writes_survive_random_faults_and_owner_moves(
+    seed: int, tmp_path: Path
+) -> None:
     dice = random.Random(seed)
     async with Ground(tmp_path, "abc") as ground:
         await ground.format(ground.nodes["a"])

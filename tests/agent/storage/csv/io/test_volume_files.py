@@ -1,4 +1,4 @@
-"""Names and files of a volume as nodes see them: texts, folders, checks, and what is removed."""
+"""File operations on a shared volume: text files, folders, checks and removal."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -36,7 +36,7 @@ def ground_service(node: Node) -> VolumeService:
     return ownership.service
 
 
-async def test_texts_are_there_wholly_and_names_lead_nowhere_else(ground: Ground) -> None:
+async def test_text_file_is_replaced_whole_and_path_traversal_is_refused(ground: Ground) -> None:
     b = ground.nodes["b"]
     await b.volumes.write_text(VOLUME, "/vm1/vm1.json", '{"name": "vm1"}')
     await b.volumes.write_text(VOLUME, "/vm1/vm1.json", '{"name": "vm1", "more": "' + "x" * 999)
@@ -52,7 +52,7 @@ async def test_texts_are_there_wholly_and_names_lead_nowhere_else(ground: Ground
     assert await b.volumes.entries(VOLUME, "/") == ()
 
 
-async def test_the_folder_of_a_volume_says_what_it_is(ground: Ground, tmp_path: Path) -> None:
+async def test_volume_json_reports_owner_and_state(ground: Ground, tmp_path: Path) -> None:
     await settled(ground.nodes["b"], VolumeAccess.DIRECT)
 
     label = (tmp_path / "b" / "ClusterStorage" / VOLUME / "volume.json").read_text()
@@ -73,7 +73,7 @@ async def test_a_check_of_a_volume_finds_nothing_wrong(ground: Ground) -> None:
 
 
 async def removed(ground: Ground, node: Node, vm_epoch: int) -> str:
-    """The reason why not; empty if it was."""
+    """Order the VM's files removed; return the failure reason, empty on success."""
     node.said = [said for said in node.said if not isinstance(said, messages.FilesRemoved)]
     head = CLUSTER, TERM, node.me
     node.tell(messages.RemoveFiles(*head, DISK, Epoch(ground.epoch), VM, Epoch(vm_epoch)))
@@ -83,10 +83,10 @@ async def removed(ground: Ground, node: Node, vm_epoch: int) -> str:
     return done.reason
 
 
-async def test_the_files_of_a_deleted_vm_go_also_if_a_dead_life_has_them_open(
+async def test_open_files_are_removed_but_blocks_are_freed_only_after_fence(
     ground: Ground,
 ) -> None:
-    """What it may still write to is given to nobody else before it was fenced."""
+    """Blocks that a holder can still write are not reallocated until it is fenced."""
     a, b = ground.nodes["a"], ground.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     await a.volumes.write_text(VOLUME, "/vm1/vm1.json", "{}")
@@ -103,7 +103,7 @@ async def test_the_files_of_a_deleted_vm_go_also_if_a_dead_life_has_them_open(
     assert service.mount.filesystem.free_bytes - before >= MIB
 
 
-async def test_a_late_order_leaves_the_files_of_a_newer_vm_of_that_name(ground: Ground) -> None:
+async def test_removal_with_stale_vm_epoch_keeps_files_of_newer_vm(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(5))

@@ -1,7 +1,4 @@
-"""Two nodes and a real san: a volume written by one and read by the other, through what may break.
-
-The nodes' disks live on one loop here, but for the last test, which gives each its own thread.
-"""
+"""A volume shared by two nodes on a real SAN, with owner and path failures."""
 
 import asyncio
 import json
@@ -83,7 +80,7 @@ async def test_a_direct_write_on_one_node_is_read_on_the_other(ground: Ground) -
     await on_a.close()
 
 
-async def test_after_a_kill_of_the_owner_what_waited_goes_on(ground: Ground) -> None:
+async def test_queued_write_completes_after_owner_failover(ground: Ground) -> None:
     a, b = ground.nodes["a"], ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -100,7 +97,9 @@ async def test_after_a_kill_of_the_owner_what_waited_goes_on(ground: Ground) -> 
     await disk.close()
 
 
-async def test_a_cut_path_is_gone_around_and_used_again(ground: Ground, san: Serving) -> None:
+async def test_path_cut_redirects_io_and_heal_restores_direct_io(
+    ground: Ground, san: Serving
+) -> None:
     b = ground.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
@@ -134,7 +133,7 @@ async def test_a_vhd_is_as_long_as_it_was_made_and_reads_zeros(ground: Ground) -
     await disk.close()
 
 
-async def test_the_disks_of_an_agent_live_in_a_thread_of_their_own(
+async def test_disk_loop_runs_in_own_thread_and_reports_exceptions(
     san: Serving, tmp_path: Path
 ) -> None:
     door = DiskLoopBridge(tmp_path, {CSV: "127.0.0.1"}, lambda: luns_of(san, "a"), lambda: 0.0)

@@ -1,4 +1,4 @@
-"""What a disk holds, told of disks with all sizes of blocks; and how it is formatted."""
+"""Probing and formatting disks of various block sizes."""
 
 from collections.abc import Sequence
 
@@ -59,7 +59,7 @@ async def test_a_disk_with_blocks_that_fit_is_formatted_and_mounted(block_bytes:
 
 
 @pytest.mark.parametrize("block_bytes", [513, 520, 8192])
-async def test_a_disk_with_odd_blocks_carries_no_volume_and_is_left_alone(block_bytes: int) -> None:
+async def test_unsupported_block_size_is_refused_and_disk_is_untouched(block_bytes: int) -> None:
     disk = Memory(block_bytes)
     before = bytes(disk.content)
 
@@ -78,14 +78,14 @@ async def test_a_disk_that_is_too_small_is_not_formatted_even_by_force() -> None
     assert not any(disk.content)
 
 
-async def test_a_disk_without_room_for_superblocks_is_refused_and_not_failed() -> None:
+async def test_disk_too_small_for_superblocks_is_not_mountable() -> None:
     disk = Memory(512, HEAD_BLOCKS * BLOCK_BYTES)
     assert "too small" in (await probe_content(disk)).reason
     with pytest.raises(NotMountable, match="too small"):
         await format_disk(disk, "mine", Epoch(1), force=True)
 
 
-async def test_what_a_stranger_wrote_is_overwritten_only_by_force() -> None:
+async def test_foreign_content_is_overwritten_only_with_force() -> None:
     disk = Memory(512)
     disk.content[1080:1082] = b"\x53\xef"
     assert (await probe_content(disk)).kind is DiskContent.FOREIGN
@@ -98,7 +98,7 @@ async def test_what_a_stranger_wrote_is_overwritten_only_by_force() -> None:
     assert (await probe_content(disk)).is_ours
 
 
-async def test_a_witness_of_before_needs_no_force_and_is_none_afterwards() -> None:
+async def test_former_witness_disk_is_formatted_without_force() -> None:
     disk = Memory(512)
     for version in (0, 1):
         slot, at = encode_slot(version, b"a record"), slot_offset(version)
@@ -111,7 +111,7 @@ async def test_a_witness_of_before_needs_no_force_and_is_none_afterwards() -> No
         await format_disk(disk, "other", Epoch(2), force=False)
 
 
-async def test_asked_twice_it_formats_once() -> None:
+async def test_format_is_idempotent() -> None:
     disk = Memory(512)
     await format_disk(disk, "mine", Epoch(1), force=False)
     before = bytes(disk.content)
@@ -119,7 +119,7 @@ async def test_asked_twice_it_formats_once() -> None:
     assert disk.content == before
 
 
-async def test_what_cannot_be_read_is_unknown_and_says_why() -> None:
+async def test_unreadable_disk_is_unknown_with_reason() -> None:
     disk = Memory(512)
     disk.is_broken = True
     found = await probe_content(disk)

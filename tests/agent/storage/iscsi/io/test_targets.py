@@ -1,4 +1,4 @@
-"""What a disk promises, against a target that we did not write and against our own."""
+"""The iSCSI initiator against tgtd and against hvlab's own target."""
 
 import asyncio
 import random
@@ -54,7 +54,7 @@ def running(
 
 @pytest.fixture
 def begun(running: Running) -> Begun:
-    """A target with one disk, and the disks of as many nodes as are wanted."""
+    """Return a context manager that connects any number of nodes to a one-disk target."""
 
     @asynccontextmanager
     async def begin(
@@ -108,7 +108,7 @@ async def test_what_was_written_is_read_in_all_sizes(begun: Begun) -> None:
         await lun.flush()
 
 
-async def test_many_commands_are_under_way_at_once(begun: Begun) -> None:
+async def test_concurrent_reads_and_writes_succeed(begun: Begun) -> None:
     async with begun() as (luns,):
         lun = only(luns)
         pages = [bytes([number % 251]) * 4096 for number in range(400)]
@@ -130,7 +130,7 @@ async def test_a_range_past_the_end_or_in_half_blocks_is_refused(begun: Begun) -
                 await lun.write(lba, [bytes(length)])
 
 
-async def test_digests_guard_both_directions(begun: Begun) -> None:
+async def test_io_works_with_header_and_data_digests(begun: Begun) -> None:
     async with begun(digests=True) as (luns,):
         lun = only(luns)
         agreed = luns.connection(0)
@@ -144,19 +144,19 @@ async def test_digests_guard_both_directions(begun: Begun) -> None:
         assert await read(lun, 5, 2048) == data
 
 
-async def test_the_right_secret_of_chap_lets_in(begun: Begun) -> None:
+async def test_login_succeeds_with_correct_chap_secret(begun: Begun) -> None:
     async with begun(chap=SECRET) as (luns,):
         assert only(luns).paths_up == 1
 
 
-async def test_a_wrong_secret_of_chap_is_told_in_a_sentence(begun: Begun) -> None:
+async def test_wrong_chap_secret_is_reported_as_refused_login(begun: Begun) -> None:
     async with begun(chap=Credentials(SECRET.name, b"another secret of it")) as (luns,):
         assert not luns.luns
         (reason,) = luns.paths.reasons.values()
         assert "refused the login" in reason
 
 
-async def test_a_preempted_node_writes_no_more_and_the_fencer_goes_on(
+async def test_preempted_node_cannot_write_until_it_registers_next_key(
     begun: Begun, request: pytest.FixtureRequest
 ) -> None:
     aborts = "tgtd" not in request.node.name  # which knows PREEMPT only
@@ -198,7 +198,7 @@ async def test_a_preempted_node_writes_no_more_and_the_fencer_goes_on(
         assert await read(b, 0, 1) == b"c" * 512
 
 
-async def test_an_unregistered_node_waits_in_vain_and_writes_nothing(begun: Begun) -> None:
+async def test_unregistered_write_raises_path_lost_and_writes_nothing(begun: Begun) -> None:
     async with begun(unguarded=False) as (luns,):
         lun = only(luns)
         before = await read(lun, 0, 1)
@@ -209,7 +209,7 @@ async def test_an_unregistered_node_waits_in_vain_and_writes_nothing(begun: Begu
         assert await read(lun, 0, 1) == before
 
 
-async def test_a_key_that_was_let_go_gives_way_to_the_next(begun: Begun) -> None:
+async def test_abandoned_key_is_replaced_by_next_key(begun: Begun) -> None:
     async with begun(unguarded=False) as (luns,):
         lun = only(luns)
         lun.use(KEY_A)
@@ -229,7 +229,7 @@ async def test_a_key_that_was_let_go_gives_way_to_the_next(begun: Begun) -> None
         assert await lun.keys() == (KEY_B,)
 
 
-async def test_a_lost_path_costs_no_write_and_no_read(begun: Begun) -> None:
+async def test_io_continues_when_one_of_two_paths_is_cut(begun: Begun) -> None:
     relay = Relay()
     async with begun(portals=2, through=relay) as (luns,):
         lun = only(luns)
@@ -250,7 +250,7 @@ async def test_a_lost_path_costs_no_write_and_no_read(begun: Begun) -> None:
         await until(lambda: lun.paths_up == 2, "the path is back")
 
 
-async def test_a_write_without_an_answer_is_repeated_once_its_session_is_surely_dead(
+async def test_unanswered_write_is_retried_on_other_path_after_settling(
     begun: Begun,
 ) -> None:
     relay = Relay()
@@ -269,7 +269,7 @@ async def test_a_write_without_an_answer_is_repeated_once_its_session_is_surely_
         assert await read(lun, 0, 8) == b"w" * 4096
 
 
-async def test_without_any_path_it_is_told_that_nobody_knows(begun: Begun) -> None:
+async def test_write_without_any_path_raises_path_lost(begun: Begun) -> None:
     relay = Relay()
     async with begun(through=relay) as (luns,):
         lun = only(luns)
@@ -320,7 +320,7 @@ async def test_a_path_that_comes_back_is_registered_again(begun: Begun) -> None:
         await lun.write(1, [b"y" * 512])
 
 
-async def test_a_second_login_under_the_same_name_ends_the_first(begun: Begun) -> None:
+async def test_second_login_with_same_isid_ends_first_session(begun: Begun) -> None:
     async with begun() as (luns,):
         first = luns.connection(0)
         assert first is not None

@@ -1,4 +1,4 @@
-"""A disk in two places while a guest writes: nothing that was acknowledged is missing in either."""
+"""Disk mirroring under guest writes: no acknowledged write is missing from either disk."""
 
 import asyncio
 import random
@@ -27,9 +27,7 @@ def small_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @dataclass
 class Blocks:
-    """A disk of sectors. What is written lands some turns of the loop later, sector by sector, and
-    is stable once it was written through or flushed.
-    """
+    """A disk whose writes land sector by sector, and are durable after FUA or a flush."""
 
     lots: random.Random
     cached: bytearray = field(default_factory=lambda: bytearray(SECTORS * SECTOR))
@@ -77,9 +75,7 @@ class Blocks:
 
 @dataclass
 class Guest:
-    """Writes through, several at once and never two to the same sectors, until each has succeeded;
-    `acked` is what it has been told, sector by sector.
-    """
+    """Issues FUA writes to disjoint sectors, with retries; `acked` records successes."""
 
     disk: MirroredDisk
     lots: random.Random
@@ -138,7 +134,7 @@ async def turns(count: int) -> None:
     crash_at=st.one_of(st.none(), st.integers(0, 400)),
     ends=st.sampled_from(["switch", "leave", "leave early"]),
 )
-def test_no_acknowledged_write_is_lost_whichever_side_the_switch_fell(
+def test_no_acknowledged_write_is_lost_on_switch_abort_or_crash(
     seed: int, failures: tuple[int, int], late_failures: int, crash_at: int | None, ends: str
 ) -> None:
     move = a_move(random.Random(seed), failures, late_failures, crash_at, ends)
@@ -209,7 +205,7 @@ def bytes_of(text: str) -> tuple[memoryview]:
     return (memoryview(text.encode().ljust(SECTOR, b".")),)
 
 
-async def test_a_write_is_answered_once_both_places_have_it() -> None:
+async def test_write_completes_only_after_both_disks_have_it() -> None:
     lots = random.Random(1)
     old, new = Blocks(lots), Blocks(lots, hangs=asyncio.Event())
     disk = MirroredDisk(old)
@@ -226,7 +222,7 @@ async def test_a_write_is_answered_once_both_places_have_it() -> None:
     await disk.abort_mirror()
 
 
-async def test_a_place_that_is_left_holds_nobody_up_and_is_not_reached_any_more() -> None:
+async def test_abort_unblocks_writes_and_closes_hung_destination() -> None:
     lots = random.Random(1)
     old, new = Blocks(lots), Blocks(lots, hangs=asyncio.Event())
     disk = MirroredDisk(old)
@@ -240,7 +236,7 @@ async def test_a_place_that_is_left_holds_nobody_up_and_is_not_reached_any_more(
     assert bytes(new.stable) == bytes(len(new.stable))
 
 
-async def test_a_new_place_that_does_not_answer_is_told_of(
+async def test_stalled_destination_is_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(mirror, "STALL_TIMEOUT_S", 0.01)
@@ -262,7 +258,7 @@ async def test_a_new_place_that_does_not_answer_is_told_of(
     assert "has not responded for" in troubles[0]
 
 
-async def test_a_write_that_the_new_place_refused_is_not_answered_but_done_again_there() -> None:
+async def test_write_failed_on_destination_is_not_acked_and_fails_after_switch() -> None:
     lots, troubles = random.Random(1), list[str]()
     old, new = Blocks(lots), Blocks(lots)
     disk = MirroredDisk(old)
@@ -282,7 +278,7 @@ async def test_a_write_that_the_new_place_refused_is_not_answered_but_done_again
         await writing
 
 
-async def test_writes_to_the_same_bytes_end_alike_in_both_places() -> None:
+async def test_overlapping_writes_leave_both_disks_identical() -> None:
     for seed in range(50):
         lots = random.Random(seed)
         old, new = Blocks(lots), Blocks(lots)
@@ -295,7 +291,7 @@ async def test_writes_to_the_same_bytes_end_alike_in_both_places() -> None:
         await disk.abort_mirror()
 
 
-async def test_after_the_switch_the_old_place_gets_nothing() -> None:
+async def test_old_disk_gets_no_writes_after_switch() -> None:
     lots = random.Random(1)
     old, new = Blocks(lots), Blocks(lots)
     disk = MirroredDisk(old)

@@ -1,6 +1,4 @@
-"""A volume in memory, for tests of the edge: disks that can be stalled or made to fail, and that
-refuse an epoch when a newer one was seen.
-"""
+"""An in-memory volume whose disks can stall or fail, and that rejects stale epochs."""
 
 import asyncio
 from collections.abc import Coroutine, Sequence
@@ -74,7 +72,7 @@ class SameLoop:
 
 
 class ModelVhd:
-    """One opening of a disk, under one epoch."""
+    """An open handle to a disk, at one epoch."""
 
     def __init__(self, volume: ModelVolume, content: bytearray, vm: VmName, epoch: Epoch) -> None:
         self._volume = volume

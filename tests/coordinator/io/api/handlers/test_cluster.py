@@ -1,4 +1,4 @@
-"""Quorum, properties, nodes and networks over HTTP, with a real core behind it."""
+"""HTTP API for quorum, properties, nodes and networks, against a real core."""
 
 from pathlib import Path
 from typing import Any
@@ -11,7 +11,7 @@ from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
 
 def check_shape(kind: Any, body: Any) -> None:
-    """`body` is what the documentation says, with every field documented."""
+    """Assert that `body` matches its documented schema and has no extra fields."""
     adapter: TypeAdapter[Any] = TypeAdapter(kind)
     assert adapter.dump_python(adapter.validate_python(body), mode="json") == body
 
@@ -72,7 +72,7 @@ async def test_several_properties_are_set_at_once_and_shown() -> None:
         ([], 422, "at least one name and its value"),
     ],
 )
-async def test_a_property_that_cannot_be_changes_nothing(
+async def test_invalid_property_update_is_refused_and_changes_nothing(
     body: Any, status: int, wrong: str
 ) -> None:
     async with coordinator() as bench:
@@ -89,7 +89,7 @@ async def test_a_property_that_cannot_be_changes_nothing(
 # ---- quorum
 
 
-async def test_quorum_shows_every_voter_and_what_may_fail() -> None:
+async def test_quorum_lists_voters_and_failure_tolerance() -> None:
     async with coordinator() as bench:
         await three(bench)
 
@@ -111,7 +111,7 @@ async def test_before_there_is_a_cluster_there_is_no_quorum() -> None:
     assert (quorum["mode"], quorum["has_quorum"]) == (None, False)
 
 
-async def test_a_vote_is_taken_and_given_back() -> None:
+async def test_node_weight_zero_removes_its_vote() -> None:
     async with coordinator() as bench:
         await three(bench)
 
@@ -158,7 +158,9 @@ async def test_a_vote_is_taken_and_given_back() -> None:
         ({"mode": "DiskOnly", "witness": "/w"}, 422, "Invalid field 'witness'"),
     ],
 )
-async def test_a_mode_and_its_witness_must_fit(body: Any, status: int, wrong: str) -> None:
+async def test_invalid_quorum_mode_or_witness_is_refused(
+    body: Any, status: int, wrong: str
+) -> None:
     async with coordinator() as bench:
         await three(bench)
         before = await bench.get("/quorum")
@@ -201,7 +203,7 @@ async def test_a_cluster_is_formed_with_a_witness_and_a_personality(tmp_path: Pa
         ({"nodes": ["node1"], "oath": True}, 409, "already has quorum"),
     ],
 )
-async def test_force_needs_nodes_and_an_oath_and_a_lost_quorum(
+async def test_force_quorum_requires_nodes_confirmation_and_lost_quorum(
     body: Any, status: int, wrong: str
 ) -> None:
     async with coordinator() as bench:
@@ -215,7 +217,7 @@ async def test_force_needs_nodes_and_an_oath_and_a_lost_quorum(
 # ---- nodes
 
 
-async def test_a_node_is_evicted_and_its_vote_with_it() -> None:
+async def test_eviction_removes_node_and_its_vote() -> None:
     async with coordinator() as bench:
         await three(bench)
 
@@ -266,7 +268,7 @@ async def test_a_node_is_stopped_and_started() -> None:
         ("PUT", "/migration-networks", {"order": "management"}, 422, "bad-request"),
     ],
 )
-async def test_what_cannot_be_is_one_sentence_and_changes_nothing(
+async def test_invalid_node_or_network_request_is_refused_and_changes_nothing(
     method: str, path: str, body: Any, status: int, code: str
 ) -> None:
     async with coordinator() as bench:
@@ -287,7 +289,7 @@ async def test_what_cannot_be_is_one_sentence_and_changes_nothing(
 # ---- networks
 
 
-async def test_a_network_has_a_metric_of_its_own_until_it_is_handed_back() -> None:
+async def test_network_metric_can_be_overridden_and_reset_to_automatic() -> None:
     async with coordinator() as bench:
         await three(bench)
         check_shape(list[responses.Network], await bench.get("/networks"))
@@ -300,7 +302,7 @@ async def test_a_network_has_a_metric_of_its_own_until_it_is_handed_back() -> No
         assert network["auto_metric"] is True
 
 
-async def test_the_order_for_migrations_is_set_and_forgotten() -> None:
+async def test_migration_network_order_can_be_set_and_cleared() -> None:
     async with coordinator() as bench:
         await three(bench)
         check_shape(responses.MigrationNetworks, await bench.get("/migration-networks"))

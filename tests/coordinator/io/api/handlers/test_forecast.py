@@ -1,4 +1,4 @@
-"""Forecasts over HTTP, with a real core behind it and nodes that answer at once."""
+"""HTTP API for migration estimates, against a real core with scripted agents."""
 
 from typing import Any
 
@@ -24,7 +24,7 @@ async def with_vm(bench: Bench) -> ScriptedAgent:
     return one
 
 
-async def test_an_estimate_has_the_shape_that_is_documented() -> None:
+async def test_estimate_passes_options_to_agent_and_matches_schema() -> None:
     async with coordinator() as bench:
         node = await with_vm(bench)
 
@@ -42,7 +42,7 @@ async def test_an_estimate_has_the_shape_that_is_documented() -> None:
         assert said["target"] == "node2"
 
 
-async def test_no_body_means_all_policies_and_the_best_node() -> None:
+async def test_estimate_without_body_chooses_target_automatically() -> None:
     async with coordinator() as bench:
         await with_vm(bench)
 
@@ -51,7 +51,7 @@ async def test_no_body_means_all_policies_and_the_best_node() -> None:
         assert (status, said["target"]) == (200, "node2")
 
 
-async def test_the_estimate_of_a_drain_has_the_shape_that_is_documented() -> None:
+async def test_drain_estimate_matches_schema() -> None:
     async with coordinator() as bench:
         await with_vm(bench)
 
@@ -78,7 +78,7 @@ async def test_the_estimate_of_a_drain_has_the_shape_that_is_documented() -> Non
         ("/nodes/node9/estimate", {}, 404, "node9"),
     ],
 )
-async def test_what_cannot_be_foretold_is_one_sentence(
+async def test_invalid_estimate_request_is_refused(
     path: str, body: dict[str, Any], status: int, wrong: str
 ) -> None:
     async with coordinator() as bench:

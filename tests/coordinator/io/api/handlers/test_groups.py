@@ -1,4 +1,4 @@
-"""Groups and resources over HTTP, with a real core behind it."""
+"""HTTP API for groups and resources, against a real core."""
 
 from typing import Any
 
@@ -64,7 +64,7 @@ async def test_a_group_moves_stops_and_starts() -> None:
         await bench.until("/groups/sql01", state="Online")
 
 
-async def test_a_resource_fails_on_purpose() -> None:
+async def test_resource_failure_injection_is_accepted() -> None:
     async with coordinator() as bench:
         await with_group(bench)
 
@@ -100,7 +100,7 @@ async def test_a_resource_fails_on_purpose() -> None:
         ("POST", "/resources/ghost/fail", None, 404, "unknown-resource"),
     ],
 )
-async def test_what_cannot_be_is_one_sentence_and_changes_nothing(
+async def test_invalid_group_or_resource_request_is_refused_and_changes_nothing(
     method: str, path: str, body: Any, status: int, code: str
 ) -> None:
     async with coordinator() as bench:

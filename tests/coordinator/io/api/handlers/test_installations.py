@@ -1,4 +1,4 @@
-"""How nodes are set up, over HTTP: shown and changed before there is a cluster, and in one."""
+"""HTTP API for node installation settings, before and after the cluster is formed."""
 
 from typing import Any
 
@@ -13,12 +13,12 @@ WHERE = "/nodes/node1/installation"
 
 
 async def led(bench: Bench, *agents: ScriptedAgent) -> None:
-    """These are connected, and the coordinator decides; it has no cluster."""
+    """Connect the agents and wait until the coordinator leads. No cluster is formed."""
     await bench.join(*agents)
     await bench.until("/status", leader="here")
 
 
-async def test_a_bare_node_is_set_up_and_then_taken() -> None:
+async def test_node_can_form_cluster_only_after_clustering_is_installed() -> None:
     async with coordinator() as bench:
         agent = ScriptedAgent("node1", installation=BARE)
         await led(bench, agent)
@@ -35,7 +35,7 @@ async def test_a_bare_node_is_set_up_and_then_taken() -> None:
         assert agent.installation == installation.Installation(managed_by=())
 
 
-async def test_ways_are_turned_on_one_by_one() -> None:
+async def test_remote_management_methods_are_toggled_individually() -> None:
     async with coordinator() as bench:
         await led(bench, ScriptedAgent("node1", installation=BARE))
 
@@ -57,7 +57,7 @@ WRONG: tuple[tuple[Any, str], ...] = (
 )
 
 
-async def test_what_is_off_changes_nothing() -> None:
+async def test_invalid_installation_update_is_refused_and_changes_nothing() -> None:
     async with coordinator() as bench:
         await led(bench, ScriptedAgent("node1"))
         before = await bench.get(WHERE)

@@ -1,4 +1,4 @@
-"""How a request over HTTP says how pages travel, how fast, and whether it waits."""
+"""HTTP API for migration options, rate limits and queueing."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ async def three(bench: Bench, *, consents: bool = True) -> None:
         await bench.until(f"/vms/{name}", state="Online")
 
 
-async def test_every_choice_is_made_in_the_words_of_people_and_shown_in_bytes_and_seconds() -> None:
+async def test_options_accept_units_and_are_returned_in_bytes_and_seconds() -> None:
     async with coordinator() as bench:
         await three(bench)
 
@@ -49,9 +49,7 @@ async def test_every_choice_is_made_in_the_words_of_people_and_shown_in_bytes_an
         ({"kept": "yes"}, "true or false"),
     ],
 )
-async def test_what_nobody_can_carry_out_is_refused_in_a_sentence(
-    fields: dict[str, Any], says: str
-) -> None:
+async def test_invalid_migration_option_is_refused(fields: dict[str, Any], says: str) -> None:
     async with coordinator() as bench:
         await three(bench)
 
@@ -61,7 +59,7 @@ async def test_what_nobody_can_carry_out_is_refused_in_a_sentence(
         assert (await bench.get("/vms/sql01"))["attempt"] is None
 
 
-async def test_one_that_waits_is_shown_and_can_be_cancelled() -> None:
+async def test_queued_migration_is_shown_and_can_be_cancelled() -> None:
     async with coordinator() as bench:
         await three(bench, consents=False)
         await bench.post("/vms/sql01/migrate", to="node2")
@@ -76,7 +74,7 @@ async def test_one_that_waits_is_shown_and_can_be_cancelled() -> None:
         assert (await bench.get(path))["outcome"] == "cancelled"
 
 
-async def test_a_node_is_limited_and_so_are_its_migrations() -> None:
+async def test_node_rate_limit_caps_its_migrations() -> None:
     async with coordinator() as bench:
         await three(bench)
         where = "/nodes/node1/migration-rate"

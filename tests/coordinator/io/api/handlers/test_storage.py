@@ -1,4 +1,4 @@
-"""Disks and shared volumes over HTTP, with a real core behind it and nodes that obey."""
+"""HTTP API for disks and shared volumes, against a real core with scripted agents."""
 
 from collections.abc import Callable
 from typing import Any
@@ -37,7 +37,7 @@ DISK, NAME = "6000000000000001", "Cluster%20Disk%201"
 
 
 def storing(name: str) -> ScriptedAgent:
-    """A node that sees one LUN."""
+    """Return a scripted agent that sees one LUN."""
     agent = ScriptedAgent(name)
     used: dict[str, Any] = {"registered": 0, "granted": 0, "at": None}
 
@@ -124,7 +124,7 @@ async def test_a_disk_is_added_moved_and_removed() -> None:
         await bench.until(f"/disks/{DISK}", clustered=False)
 
 
-async def test_a_volume_is_in_the_status_and_can_be_all_that_it_can_be() -> None:
+async def test_volume_can_be_redirected_moved_checked_renamed_and_removed() -> None:
     async with coordinator() as bench:
         await with_volume(bench)
 
@@ -152,7 +152,7 @@ async def test_a_volume_is_in_the_status_and_can_be_all_that_it_can_be() -> None
         assert (await bench.get("/volumes")) == []
 
 
-async def test_a_volume_is_answered_by_every_word_by_which_it_is_changed() -> None:
+async def test_volume_can_be_addressed_by_disk_name_or_disk_id() -> None:
     async with coordinator() as bench:
         await with_volume(bench)
 
@@ -161,7 +161,7 @@ async def test_a_volume_is_answered_by_every_word_by_which_it_is_changed() -> No
             assert (code, row.get("name"), row.get("redirected")) == (200, "Volume1", on)
 
 
-async def test_a_vm_on_a_volume_has_its_files_there_and_keeps_it() -> None:
+async def test_vm_files_are_placed_on_volume_and_block_its_removal() -> None:
     async with coordinator() as bench:
         await with_volume(bench)
 
@@ -201,7 +201,7 @@ async def test_a_vm_is_given_a_volume_unless_it_is_to_be_local() -> None:
             assert (status, body["error"]["code"]) == (422, "disk-and-volume")
 
 
-async def test_what_is_not_there_is_not_found() -> None:
+async def test_unknown_disk_or_volume_returns_404() -> None:
     async with coordinator() as bench:
         await bench.form(storing("node1"))
 

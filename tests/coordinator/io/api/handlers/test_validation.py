@@ -1,4 +1,4 @@
-"""Validation over HTTP, with a real core behind it and a node that answers at once."""
+"""HTTP API for cluster validation, against a real core with a scripted agent."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ DISKS = Disks()
 
 
 async def validated(bench: Bench, body: dict[str, Any]) -> dict[str, Any]:
-    """The validation, once it has come to its end."""
+    """Run a validation and return its completed record."""
     await bench.form(ScriptedAgent("node1", storage=told))
     status, begun = await bench.call("POST", "/validations", json=body)
     assert status == 202, begun
@@ -29,7 +29,7 @@ async def validated(bench: Bench, body: dict[str, Any]) -> dict[str, Any]:
     return dict(row)
 
 
-async def test_a_validation_has_the_shape_that_is_documented() -> None:
+async def test_validation_responses_match_schema() -> None:
     async with coordinator() as bench:
         row = await validated(bench, {"report": "before <we> start"})
 
@@ -43,7 +43,7 @@ async def test_a_validation_has_the_shape_that_is_documented() -> None:
         assert all(test["name"] in report["html"] for test in row["tests"])
 
 
-async def test_what_does_not_exist_or_does_not_run_is_one_sentence() -> None:
+async def test_invalid_validation_request_is_refused() -> None:
     async with coordinator() as bench:
         await validated(bench, {"include": ["Inventory"]})
 
@@ -58,7 +58,7 @@ async def test_what_does_not_exist_or_does_not_run_is_one_sentence() -> None:
             assert (got, wrong in said["error"]["message"]) == (status, True), said
 
 
-def test_a_page_escapes_what_nodes_have_told() -> None:
+def test_html_report_escapes_text_from_nodes() -> None:
     line = {"result": "Warning", "text": "<script>alert(1)</script>"}
     table = {"title": "T", "columns": ["<i>"], "rows": [["</table>"]]}
     test = {

@@ -1,4 +1,4 @@
-"""Why, over HTTP, with a real core and its event log behind it."""
+"""The `why` endpoints, against a real core and its event log."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.coordinator.io.api.test_server import bench_of_two, check_shape
 from tests.coordinator.io.scripted import coordinator
 
 
-async def test_attempts_and_vms_are_explained_in_the_shape_that_is_documented() -> None:
+async def test_why_responses_for_attempt_and_vm_match_schema() -> None:
     async with coordinator() as bench:
         await bench_of_two(bench)
         _, asked = await bench.post("/vms/sql01/migrate", to="node2", verify="full")
@@ -25,7 +25,7 @@ async def test_attempts_and_vms_are_explained_in_the_shape_that_is_documented() 
 
 
 @pytest.mark.parametrize("path", ["/vms/ghost", "/attempts/9", "/attempts/sql01"])
-async def test_what_is_not_there_is_one_sentence(path: str) -> None:
+async def test_why_of_unknown_vm_or_attempt_returns_404(path: str) -> None:
     async with coordinator() as bench:
         await bench_of_two(bench)
 

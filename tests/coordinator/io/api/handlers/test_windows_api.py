@@ -41,7 +41,7 @@ async def test_core_groups_errors_and_a_stopped_cluster():
         assert (await bench.post("/nodes/node1/pause", drain=True))[1]["wait"]
 
 
-async def test_properties_of_later_personalities_are_accepted_on_request_without_effect():
+async def test_properties_of_later_personalities_need_all_flag_and_have_no_effect():
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
         change = {"json": {"DynamicQuorum": 1, "ClusterLogLevel": 5}}

@@ -1,4 +1,4 @@
-"""A node that only exists on its control link, against real sockets."""
+"""A synthetic node, which has only a control connection, tested over real sockets."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -39,7 +39,7 @@ NODES = (NodeName("synthetic01"), NodeName("synthetic02"))
 
 
 async def asked(link: Link) -> AsyncIterator[Message]:
-    """What one synthetic agent says, to a coordinator that only knows these few words."""
+    """Collect the messages that one synthetic agent sends to a minimal coordinator."""
     hello = await link.receive()
     assert isinstance(hello, Hello)
     yield hello
@@ -57,7 +57,7 @@ async def asked(link: Link) -> AsyncIterator[Message]:
         yield await link.receive()
 
 
-async def test_a_synthetic_agent_says_what_a_coordinator_needs_to_hear() -> None:
+async def test_synthetic_agent_acks_views_starts_vms_and_answers_pings() -> None:
     said: list[Message] = []
     done = asyncio.Event()
     place = SyntheticNode(NODES[0], {NET: "127.0.0.1"})

@@ -1,11 +1,11 @@
-"""The measurement of codecs measures what it says, on very little memory."""
+"""The codec benchmark, run on a small amount of memory."""
 
 from lab.bench.migration import codecs
 
 MIB = 1 << 20
 
 
-def test_every_way_carries_the_same_memory_and_has_its_figures() -> None:
+def test_codec_benchmark_reports_every_codec_and_memory_kind() -> None:
     found = codecs.measure_codecs(2 * MIB, 1, lambda _line: None)
     assert list(found) == ["text", "random", "delta"]
     for results in found.values():

@@ -36,7 +36,7 @@ def free_port(kind: socket.SocketKind) -> int:
 
 
 class Ground:
-    """A relay between two hosts, with a door each for datagrams and for streams."""
+    """A relay between two hosts, each with a datagram and a stream listener."""
 
     def __init__(self, words: str, folder: Path) -> None:
         nodes = "nodes: {a: {memory: 1GiB}, b: {memory: 1GiB}}\n"
@@ -63,7 +63,7 @@ class Ground:
         self.relay = Relay(self.topology, all_doors, "test")
 
     async def pair(self) -> tuple[socket.socket, socket.socket]:
-        """A connection from `a` to `b`, as both ends have it."""
+        """Connect `a` to `b` and return both sockets."""
         loop = asyncio.get_running_loop()
         with socket.socket() as listener:
             listener.bind((backend_address(B), self.tcp))
@@ -101,7 +101,7 @@ def _now() -> float:
 
 
 async def carry(client: socket.socket, server: socket.socket, content: bytes) -> float:
-    """Send all of it and its end; how long until it is there."""
+    """Send the data and EOF, and return the transfer time."""
     loop, begun_s = asyncio.get_running_loop(), _now()
 
     async def send() -> None:
@@ -126,9 +126,7 @@ async def carry(client: socket.socket, server: socket.socket, content: bytes) ->
         ", duplex: half, rate: 1Gbit/s",
     ],
 )
-async def test_streams_arrive_whole_both_ways_at_once_on_any_wire(
-    tmp_path: Path, words: str
-) -> None:
+async def test_bidirectional_streams_arrive_intact_on_any_link(tmp_path: Path, words: str) -> None:
     async with ground(tmp_path, words) as made:
         client, server = await made.pair()
         with client, server:
@@ -136,7 +134,7 @@ async def test_streams_arrive_whole_both_ways_at_once_on_any_wire(
             await asyncio.gather(carry(client, server, there), carry(server, client, back))
 
 
-async def test_a_rate_is_what_it_says(tmp_path: Path) -> None:
+async def test_throughput_matches_the_configured_rate(tmp_path: Path) -> None:
     content, wanted_s = bytes(12_500_000), 0.5 * 1514 / 1448
     took_s: list[float] = []
     async with ground(tmp_path, ", rate: 200Mbit/s") as made:
@@ -149,7 +147,7 @@ async def test_a_rate_is_what_it_says(tmp_path: Path) -> None:
     assert min(took_s) == pytest.approx(wanted_s, rel=0.05), took_s
 
 
-async def test_a_delay_is_what_it_says_for_streams_and_datagrams(tmp_path: Path) -> None:
+async def test_stream_and_datagram_latency_match_the_configured_delay(tmp_path: Path) -> None:
     streams, datagrams = [], []
     async with ground(tmp_path, ", delay: 40ms") as made:
         with made.ear(A) as a, made.ear(B) as b:
@@ -166,7 +164,7 @@ async def test_a_delay_is_what_it_says_for_streams_and_datagrams(tmp_path: Path)
     assert min(datagrams) == pytest.approx(0.04, abs=0.01)
 
 
-async def test_loss_is_what_it_says_and_counted_by_class(tmp_path: Path) -> None:
+async def test_loss_matches_the_configured_share_and_is_counted_by_class(tmp_path: Path) -> None:
     async with ground(tmp_path, ", loss: 20%") as made:
         heard = 0
         with made.ear(A) as a, made.ear(B) as b:
@@ -192,7 +190,7 @@ async def _until_counted(made: Ground, offered: int, kind: str = "heartbeat") ->
         await asyncio.sleep(0)
 
 
-async def test_a_cut_of_one_class_one_way_stops_that_alone_until_it_is_healed(
+async def test_one_way_class_cut_blocks_only_that_class_until_healed(
     tmp_path: Path,
 ) -> None:
     async with ground(tmp_path) as made:
@@ -213,7 +211,7 @@ async def test_a_cut_of_one_class_one_way_stops_that_alone_until_it_is_healed(
             assert await loop.sock_recv(server, 100) == b"held"
 
 
-async def test_bytes_of_a_clean_way_are_counted_though_the_kernel_moves_them(
+async def test_bytes_forwarded_by_the_kernel_on_a_clean_path_are_counted(
     tmp_path: Path,
 ) -> None:
     async with ground(tmp_path) as made:
@@ -230,7 +228,7 @@ async def test_bytes_of_a_clean_way_are_counted_though_the_kernel_moves_them(
         assert counted["a", "out"] == pytest.approx(1_000_000 * 1514 / 1448, rel=0.05)
 
 
-async def test_who_listens_hears_of_no_connection_whose_answers_would_not_arrive(
+async def test_connection_is_not_accepted_while_the_return_path_is_cut(
     tmp_path: Path,
 ) -> None:
     async with ground(tmp_path) as made:
@@ -254,7 +252,7 @@ async def test_who_listens_hears_of_no_connection_whose_answers_would_not_arrive
             server.close()
 
 
-async def test_who_dies_is_missed_on_the_other_side(tmp_path: Path) -> None:
+async def test_connection_reset_is_propagated_to_the_peer(tmp_path: Path) -> None:
     async with ground(tmp_path, ", delay: 1ms") as made:
         loop = asyncio.get_running_loop()
         client, server = await made.pair()
@@ -265,7 +263,7 @@ async def test_who_dies_is_missed_on_the_other_side(tmp_path: Path) -> None:
                 pass
 
 
-async def test_where_nobody_listens_the_connection_is_reset(tmp_path: Path) -> None:
+async def test_connection_is_reset_if_the_backend_is_not_listening(tmp_path: Path) -> None:
     async with ground(tmp_path) as made:
         loop = asyncio.get_running_loop()
         with socket.socket() as client:
@@ -276,7 +274,7 @@ async def test_where_nobody_listens_the_connection_is_reset(tmp_path: Path) -> N
                 await loop.sock_recv(client, 100)
 
 
-async def test_requests_that_mean_nothing_are_answered_with_what_is_off(tmp_path: Path) -> None:
+async def test_invalid_control_requests_get_an_error_naming_the_problem(tmp_path: Path) -> None:
     (fault,) = dump([Fault("lan", "a", "", Impairment())])
     async with ground(tmp_path) as made:
         for request, says in (

@@ -1,4 +1,4 @@
-"""Real clients of a real guest, whose adapter is plugged into a relay."""
+"""Real clients of a real guest whose network adapter is attached to a relay."""
 
 import asyncio
 import socket
@@ -30,7 +30,7 @@ WITHIN_S = 30.0
 
 
 class Guest:
-    """Runs in a thread from `go` to `stand`, as in a worker."""
+    """A guest that runs in a thread between `go` and `stand`, as in a worker."""
 
     def __init__(self) -> None:
         self.memory = np.zeros((1024, PAGE_BYTES // 8), np.uint64)
@@ -44,7 +44,7 @@ class Guest:
         self.epoch += 1
 
     def move(self) -> None:
-        """To another worker, which has nothing of it but its pages."""
+        """Move the guest to another worker, transferring only its memory pages."""
         cable = TunnelConfig(SUBNET, "127.0.0.1", SWITCH, PORT)
         self.adapter = ProxiedAdapter(VM, cable, lambda: Epoch(self.epoch))
         self.guest = Service(Workload("service"), self.memory, self.adapter)
@@ -80,7 +80,7 @@ async def guest() -> AsyncIterator[Guest]:
 
 
 async def connected() -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Once the VM is there for the first time."""
+    """Connect as soon as the VM is first reachable."""
     async with asyncio.timeout(WITHIN_S):
         while True:
             try:
@@ -89,7 +89,7 @@ async def connected() -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
                 await asyncio.sleep(0)  # the relay has its turn
 
 
-async def test_more_than_fits_under_way_is_said_while_the_vm_is_nowhere(guest: Guest) -> None:
+async def test_data_beyond_the_window_sent_during_blackout_is_delivered(guest: Guest) -> None:
     reader, writer = await connected()
     writer.write(b"before\n")
     async with asyncio.timeout(WITHIN_S):
@@ -107,7 +107,7 @@ async def test_more_than_fits_under_way_is_said_while_the_vm_is_nowhere(guest: G
     writer.close()
 
 
-async def test_http_and_datagrams_are_carried_as_well(guest: Guest) -> None:
+async def test_http_and_udp_are_forwarded(guest: Guest) -> None:
     _, writer = await connected()
     writer.close()
     web = clients.open_tcp_clients(VM, 1, client_port(HTTP_PORT), WEB)
@@ -118,7 +118,7 @@ async def test_http_and_datagrams_are_carried_as_well(guest: Guest) -> None:
     assert all(one.answers for one in asking)
 
 
-async def test_who_was_heard_by_a_guest_that_is_lost_is_reset(guest: Guest) -> None:
+async def test_connection_is_reset_when_the_guest_reboots(guest: Guest) -> None:
     reader, writer = await connected()
     async with asyncio.timeout(WITHIN_S):
         writer.write(b"one\n")

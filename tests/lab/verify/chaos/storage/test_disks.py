@@ -1,4 +1,4 @@
-"""Entries are found wherever they lie on a LUN, and only whole ones."""
+"""Scanning a LUN finds intact ledger entries at any offset and skips torn ones."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The join of the san's log with disks and guests, on right and on wrong evidence."""
+"""Cross-checking the SAN's write log against disks and guests, on valid and invalid evidence."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -49,7 +49,7 @@ class Story:
         return check_storage(self.log, self.entries, self.counted, self.owners, 2, HEAD_BLOCKS)
 
 
-def test_a_fence_and_a_new_owner_are_right_and_so_is_a_write_that_was_under_way() -> None:
+def test_fenced_takeover_with_a_write_in_flight_passes() -> None:
     story = Story()
     story.append(7, 2, B, KEY_B)
     story.append(8, 2, B, KEY_B)
@@ -154,7 +154,7 @@ def _no_registrations_logged(story: Story) -> None:
         (_no_registrations_logged, "no registrations"),
     ],
 )
-def test_evidence_that_is_missing_is_no_success(hurt: Callable[[Story], None], says: str) -> None:
+def test_missing_evidence_is_inconclusive(hurt: Callable[[Story], None], says: str) -> None:
     story = Story()
     hurt(story)
 
@@ -164,7 +164,7 @@ def test_evidence_that_is_missing_is_no_success(hurt: Callable[[Story], None], s
     assert any(says in sentence for sentence in found.inconclusive), found
 
 
-def test_a_lab_in_which_nothing_was_written_proves_nothing() -> None:
+def test_run_without_writes_is_inconclusive() -> None:
     assert check_storage([], [], {}, [], 2, HEAD_BLOCKS).verdict is Verdict.INCONCLUSIVE
 
 

@@ -1,4 +1,4 @@
-"""Which life of a node there was at a moment, from what was seen of it."""
+"""Looking up a node's incarnation at a given time from observations."""
 
 from typing import cast
 
@@ -6,7 +6,7 @@ from lab.cluster import Cluster
 from lab.verify.chaos.storage.monitor import LedgerMonitor
 
 
-def test_the_life_of_a_moment_is_the_newest_that_was_seen_by_then_and_at_first_the_first() -> None:
+def test_incarnation_at_returns_the_latest_seen_or_else_the_first() -> None:
     watch = LedgerMonitor(cast(Cluster, None), {})
     watch.incarnations["node1"] = [(100.0, "node1-a"), (200.0, "node1-b")]
 

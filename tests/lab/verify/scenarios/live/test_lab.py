@@ -16,7 +16,7 @@ from lab.verify.scenarios.script_checks import find_error
 SCRIPTS = sorted((Path(__file__).parents[4] / "scenarios").glob("*/script"))
 
 
-def test_all_scenarios_can_be_played_on_real_labs() -> None:
+def test_all_scenarios_are_supported_on_live_labs() -> None:
     scripts = {path.parent.name: parse(path.read_text()) for path in SCRIPTS}
 
     assert len(scripts) >= 40
@@ -24,7 +24,7 @@ def test_all_scenarios_can_be_played_on_real_labs() -> None:
     assert {name: why for name, one in scripts.items() if (why := check_live_support(one))} == {}
 
 
-def test_a_real_lab_has_the_mode_of_the_script_and_its_times_as_the_clocks_are() -> None:
+def test_topology_has_the_scripts_quorum_mode_and_scaled_times() -> None:
     script = parse("with nodes 2 mode DiskOnly grace 20\n0 kill node1")
 
     topology = topology_for(script, delay_s=0.2, threshold=5)
@@ -35,7 +35,7 @@ def test_a_real_lab_has_the_mode_of_the_script_and_its_times_as_the_clocks_are()
     assert (topology.relay, len(topology.all_coordinators)) == (False, 1)
 
 
-def test_it_has_what_the_words_of_the_script_need() -> None:
+def test_topology_has_the_nodes_relay_and_coordinators_the_script_needs() -> None:
     script = parse("1 add node4\n5 cut-off node1\n6 freeze coordinator\n6 rival coordinator")
 
     topology = topology_for(script)
@@ -56,12 +56,12 @@ MIGRATION = "0 vm a on node1\n5 migrate a to node2\n"
         f"{MIGRATION}S6 kill node2\nexpect client-gap < 1s",
     ],
 )
-def test_what_no_real_lab_can_do_is_refused_with_the_reason(words: str) -> None:
+def test_simulation_only_script_is_rejected_with_the_reason(words: str) -> None:
     with pytest.raises(LabError, match="--fabric simulated"):
         topology_for(parse(words))
 
 
-def test_what_only_labs_of_containers_cannot_do_is_found_with_its_line() -> None:
+def test_command_unsupported_only_in_containers_is_reported_with_its_line() -> None:
     script = parse("5 cut-off node1\n6 kill node1\n7 revive node1")
     found = check_container_support(script)
 
@@ -71,13 +71,13 @@ def test_what_only_labs_of_containers_cannot_do_is_found_with_its_line() -> None
     assert "heal it" in str(found)
 
 
-def test_a_cut_that_is_healed_in_time_is_no_obstacle_to_containers() -> None:
+def test_containers_support_revive_after_the_partition_is_healed() -> None:
     words = "5 cut-off node1\n6 kill node1\n7 heal node1\n8 revive node1"
 
     assert check_container_support(parse(words)) is None
 
 
-def test_those_of_a_drain_are_as_slow_and_a_guest_whose_blackout_counts_writes_little() -> None:
+def test_drain_migrations_are_slowed_and_blackout_checks_use_a_light_guest() -> None:
     drain = parse("5 drain node1\nS6 kill node2")
     asleep = parse(f"{MIGRATION}when attempt 1 at S6: freeze node1\nexpect blackout < 1s")
 
@@ -86,7 +86,7 @@ def test_those_of_a_drain_are_as_slow_and_a_guest_whose_blackout_counts_writes_l
     assert migration_options_for(asleep) == migration_options_for(drain)
 
 
-def test_a_migration_is_as_slow_as_it_takes_to_meet_it_at_a_step() -> None:
+def test_migration_is_rate_limited_if_the_script_triggers_on_its_progress() -> None:
     texts = ("5 kill node1", "S6 kill node1", "S11 kill node1", "when round = 1: kill node1")
     calm, *slow = map(parse, texts)
 

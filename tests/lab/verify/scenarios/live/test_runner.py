@@ -30,7 +30,7 @@ def say(one: WorkerProbe, state: WorkerState, changed_s: int, beat_s: int) -> No
     one.control.write_progress(0, 0, beat_s * 10**9)
 
 
-def test_two_guests_that_make_steps_since_both_began_are_an_error(
+def test_two_instances_running_concurrently_are_an_error(
     copies: list[WorkerProbe],
 ) -> None:
     say(copies[0], RUNNING, changed_s=1, beat_s=7)
@@ -41,7 +41,7 @@ def test_two_guests_that_make_steps_since_both_began_are_an_error(
 
 
 @pytest.mark.parametrize("state", [PAUSED, RUNNING])
-def test_one_that_made_its_last_step_before_the_other_began_is_none(
+def test_instance_that_stopped_before_the_other_started_is_no_error(
     copies: list[WorkerProbe], state: WorkerState
 ) -> None:
     say(copies[0], state, changed_s=1, beat_s=4)
@@ -52,7 +52,7 @@ def test_one_that_made_its_last_step_before_the_other_began_is_none(
     assert copies[1].control.reply.state is RUNNING
 
 
-def test_nodes_die_and_return_together_and_all_else_comes_in_its_order() -> None:
+def test_simultaneous_kills_are_grouped_and_other_lines_stay_sequential() -> None:
     script = parse("0 vm a on node1\n0 vm b on node2\n5 kill node1\n5 kill node2\n6 kill node3")
 
     found = [(number, [line.text for line in lines]) for number, lines in group_lines(script.lines)]
@@ -65,7 +65,7 @@ def test_nodes_die_and_return_together_and_all_else_comes_in_its_order() -> None
     ]
 
 
-def test_what_is_done_at_a_step_is_done_while_the_migration_stands_there() -> None:
+def test_commands_at_the_same_migration_step_are_grouped() -> None:
     script = parse("5 migrate a to node2\nS6 freeze coordinator\nS6 rival coordinator\nS9 cancel")
 
     assert [len(lines) for _, lines in group_lines(script.lines)] == [1, 2, 1]

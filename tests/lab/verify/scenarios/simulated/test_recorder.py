@@ -1,4 +1,4 @@
-"""What is written down of a simulated run, beside what its own log tells."""
+"""The history recorded for a simulated run, in addition to its log."""
 
 from lab.verify.scenarios.history import History, compute_metrics
 from lab.verify.scenarios.script import parse
@@ -20,8 +20,8 @@ def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blacko
     assert compute_metrics(history)["restarts"] == 0
 
 
-def test_a_guest_stops_with_its_lease_and_not_when_somebody_looks() -> None:
-    """No event need come at that moment; the lease of a node that is cut off ends within 6 s."""
+def test_guest_span_ends_at_lease_expiry_not_at_observation() -> None:
+    """Expiry needs no event; a partitioned node's lease ends within 6 s."""
     _, history = played("0 vm a on node1\n5 cut-off node1\n60 heal node1")
 
     first, second = history.spans[:2]
@@ -29,7 +29,7 @@ def test_a_guest_stops_with_its_lease_and_not_when_somebody_looks() -> None:
     assert first.ended_s < second.began_s
 
 
-def test_a_fault_comes_in_the_middle_of_a_round() -> None:
+def test_trigger_injects_a_fault_in_the_middle_of_a_round() -> None:
     log, history = played(
         "0 vm a on node1\n5 migrate a to node2\nwhen round = 1 and sent > 40%: kill node2\n"
         "40 revive node2"
@@ -40,7 +40,7 @@ def test_a_fault_comes_in_the_middle_of_a_round() -> None:
     assert len(attempt["rounds"]) == 1, "the round that was under way is no round that ended"
 
 
-def test_a_seed_decides_what_comes_by_chance() -> None:
+def test_probabilistic_triggers_are_determined_by_the_seed() -> None:
     text = "0 vm a on node1\nwhen event 1201 times 9 chance 50%: kill-guest a\n30 look"
     logs = [SimScenarioRunner(parse(text), seed).run() for seed in (1, 1, 2, 3, 4)]
 
@@ -48,7 +48,7 @@ def test_a_seed_decides_what_comes_by_chance() -> None:
     assert len({log.count("# kill-guest") for log in logs}) > 1
 
 
-def test_a_fault_that_did_nothing_is_told() -> None:
+def test_fault_without_effect_is_reported() -> None:
     story = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
     story.run()
 

@@ -1,4 +1,4 @@
-"""Each fault of the simulation hurts, proves it, and leaves a cluster that gets well again."""
+"""Each simulated fault takes effect, confirms it, and the cluster recovers after healing."""
 
 import pytest
 
@@ -76,7 +76,7 @@ def test_a_fault_of_a_migration_takes_effect_and_heals(name: str) -> None:
     assert cluster.settle(60.0) == []
 
 
-def test_every_fault_has_a_name_of_its_own() -> None:
+def test_fault_names_are_unique() -> None:
     assert len(set(FAULTS)) == len(FAULTS)
 
 

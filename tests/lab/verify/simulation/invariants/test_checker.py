@@ -1,4 +1,4 @@
-"""The checker sees each kind of broken promise, and lets the lawful pass."""
+"""The simulation's checker detects each kind of invariant violation and accepts valid runs."""
 
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -33,14 +33,14 @@ VOTER = NodeName("voter")
 
 @dataclass
 class Machine:
-    """A disk, and nothing that runs."""
+    """A stub machine with a disk and no processes."""
 
     disk: NodeRecord = field(default_factory=NodeRecord)
     agent: None = None
 
 
 class Ground:
-    """A store, a checker and workers, with nobody else."""
+    """A store, a checker and workers, without a coordinator or agents."""
 
     def __init__(self) -> None:
         self.world = World(1)
@@ -103,7 +103,7 @@ def attempt(decision: str, ended: float | None = None) -> dict[str, Any]:
     }
 
 
-def test_the_owner_runs_its_guest() -> None:
+def test_guest_may_run_on_its_owner() -> None:
     ground = Ground()
     ground.view(1, "a-1")
     ground.owner("a-1", 1)
@@ -114,7 +114,7 @@ def test_the_owner_runs_its_guest() -> None:
     assert worker.is_running()
 
 
-def test_a_second_copy_is_seen_when_it_begins() -> None:
+def test_second_running_copy_is_detected_at_start() -> None:
     ground = Ground()
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 1)
@@ -142,12 +142,12 @@ def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
     assert not first.is_running()
 
 
-def test_a_guest_of_nobody_may_not_run() -> None:
+def test_guest_of_an_unknown_vm_is_a_violation() -> None:
     with pytest.raises(Violation, match="does not exist"):
         Ground().worker("a-1", 1).update_run_state()
 
 
-def test_a_view_that_holds_while_the_one_left_out_runs_is_seen() -> None:
+def test_committing_a_view_while_an_excluded_node_runs_is_a_violation() -> None:
     ground = Ground()
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 1)
@@ -157,7 +157,7 @@ def test_a_view_that_holds_while_the_one_left_out_runs_is_seen() -> None:
         ground.view(2, "b-1")
 
 
-def test_an_epoch_has_one_owner_and_never_goes_back() -> None:
+def test_epoch_with_two_owners_or_decreasing_is_a_violation() -> None:
     ground = Ground()
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 3)
@@ -170,7 +170,7 @@ def test_an_epoch_has_one_owner_and_never_goes_back() -> None:
         ground.owner("a-1", 2, live=False)
 
 
-def test_a_vm_is_given_to_members_of_a_view_that_holds_only() -> None:
+def test_vm_owner_must_be_in_the_committed_view() -> None:
     ground = Ground()
     ground.view(1, "a-1")
     ground.owner("a-1", 1, live=False)
@@ -200,7 +200,7 @@ def test_a_node_takes_part_in_one_attempt_at_a_time() -> None:
     assert ground.checker.attempts[2]["decision"] == "open"
 
 
-def test_two_views_of_one_number_are_seen() -> None:
+def test_two_views_with_the_same_number_are_a_violation() -> None:
     ground = Ground()
     ground.view(1, "a-1", held=False)
 
@@ -208,7 +208,7 @@ def test_two_views_of_one_number_are_seen() -> None:
         ground.view(1, "b-1", held=False)
 
 
-def test_a_node_that_forgets_a_term_is_seen() -> None:
+def test_decreasing_persisted_term_is_a_violation() -> None:
     ground = Ground()
     old, new = NodeRecord(HOME, highest_term=Term(3)), NodeRecord(HOME, highest_term=Term(2))
 
@@ -217,7 +217,7 @@ def test_a_node_that_forgets_a_term_is_seen() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, 7, 15, 16, 200])
-def test_a_wave_is_whole_after_any_number_of_steps(count: int) -> None:
+def test_wave_pattern_is_consistent_after_any_number_of_steps(count: int) -> None:
     worker = Ground().worker("a-1", 1)
     worker.step(count)
 
@@ -225,7 +225,7 @@ def test_a_wave_is_whole_after_any_number_of_steps(count: int) -> None:
     assert worker.steps == count
 
 
-def test_a_page_that_is_one_step_behind_breaks_the_wave() -> None:
+def test_stale_page_makes_the_wave_pattern_inconsistent() -> None:
     worker = Ground().worker("a-1", 1)
     worker.step(20)
     worker.pages[3] -= 1
@@ -233,7 +233,7 @@ def test_a_page_that_is_one_step_behind_breaks_the_wave() -> None:
     assert not is_wave_consistent(worker.pages)
 
 
-def test_however_steps_are_cut_the_pages_and_marks_are_the_same() -> None:
+def test_batched_and_single_steps_give_the_same_pages_and_dirty_bits() -> None:
     one, many = Ground().worker("a-1", 1), Ground().worker("a-1", 1)
     one.step(40)
     for _ in range(40):

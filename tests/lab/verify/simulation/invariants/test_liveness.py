@@ -1,4 +1,4 @@
-"""Single failures end in the simulation, and each liveness check catches its mutant."""
+"""The simulated cluster recovers from single failures; each liveness check catches its mutant."""
 
 import math
 
@@ -142,7 +142,7 @@ SEEDS = range(4)
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("scenario", [case[0] for case in CASES])
-def test_failure_ends(scenario, seed):
+def test_cluster_recovers_from_a_single_failure(scenario, seed):
     cluster = scenario(seed)
 
     assert cluster.settle(60.0) == []

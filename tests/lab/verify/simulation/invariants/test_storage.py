@@ -1,4 +1,4 @@
-"""Each promise about shared storage, broken once by hand: the checker has to notice."""
+"""The checker detects a hand-made violation of each shared-storage invariant."""
 
 from collections.abc import Callable
 
@@ -49,7 +49,7 @@ class Stage:
         self.checks.on_acknowledged("vm1", number + 1, 2)
 
 
-def test_a_right_history_is_right() -> None:
+def test_valid_history_passes() -> None:
     stage = Stage()
     stage.append(0)
     stage.append(1)
@@ -144,7 +144,7 @@ def _epoch_has_two_owners(stage: Stage) -> None:
     stage.row("node2-1", 3)
 
 
-def test_who_slept_while_it_was_deposed_may_believe_what_it_likes() -> None:
+def test_owner_deposed_while_paused_may_still_report_serving() -> None:
     stage = Stage()
     stage.keys.discard("node2-1")
 
@@ -197,7 +197,7 @@ def _acknowledged_and_not_safe(stage: Stage) -> None:
         (_acknowledged_and_not_safe, "was acknowledged but is lost"),
     ],
 )
-def test_a_wrong_history_is_noticed(wrong: Callable[[Stage], None], says: str) -> None:
+def test_invalid_history_is_a_violation(wrong: Callable[[Stage], None], says: str) -> None:
     stage = Stage()
 
     with pytest.raises(Violation, match=says):

@@ -1,4 +1,4 @@
-"""The slow count of votes: who has really acknowledged a view, and whether that is enough."""
+"""The independent vote count: which nodes acknowledged a view, and whether they are a quorum."""
 
 from typing import Any
 
@@ -18,7 +18,7 @@ PATH = "/disk"
 
 
 class Count:
-    """Four nodes and a witness, and what they say."""
+    """Four nodes and a witness, with their acknowledgements."""
 
     def __init__(self) -> None:
         world = World(1)
@@ -59,7 +59,7 @@ def view(
     }
 
 
-def test_three_of_four_are_enough_and_two_are_not() -> None:
+def test_quorum_of_four_nodes_needs_three_acks() -> None:
     count = Count()
     count.ack("node1", "node2")
     with pytest.raises(Violation, match="2 of 4 votes"):
@@ -79,7 +79,7 @@ def test_a_witness_counts_if_a_member_has_written_the_view_to_it() -> None:
     assert count.ballots.exemptions == [], "nothing was let pass that was not counted"
 
 
-def test_a_witness_counts_once_whoever_says_it() -> None:
+def test_witness_vote_counts_once_if_two_nodes_claim_it() -> None:
     count = Count()
     count.write("node1")
     count.write("node2")
@@ -92,7 +92,7 @@ def test_a_witness_counts_once_whoever_says_it() -> None:
         count.holds(shown)
 
 
-def test_a_word_for_the_witness_without_a_write_is_worth_nothing() -> None:
+def test_witness_vote_claimed_without_a_write_does_not_count() -> None:
     count = Count()
     count.write("node1", view=1)
     count.ack("node1", "node2", with_witness=True)
@@ -101,7 +101,7 @@ def test_a_word_for_the_witness_without_a_write_is_worth_nothing() -> None:
         count.holds(view("node1", "node2", with_witness=True))
 
 
-def test_changed_votes_need_the_old_ones_too() -> None:
+def test_vote_change_needs_a_quorum_of_the_old_configuration() -> None:
     count = Count()
     count.ack("node1", "node2", index=2)
 
@@ -109,14 +109,14 @@ def test_changed_votes_need_the_old_ones_too() -> None:
         count.holds(view("node1", "node2", voters=3, index=2), view("node1", "node2"))
 
 
-def test_an_acknowledgement_that_is_not_on_disk_is_seen() -> None:
+def test_ack_of_an_unpersisted_view_is_a_violation() -> None:
     said = ViewAcked(HOME, Term(1), Incarnation("node1-1"), ViewNumber(2))
 
     with pytest.raises(Violation, match="only view 1 on disk"):
         VoteChecker().on_view_acked(said, NodeRecord(HOME, Term(1), ViewNumber(1)))
 
 
-def test_an_acknowledgement_without_the_votes_on_disk_is_seen() -> None:
+def test_ack_without_persisted_vote_configuration_is_a_violation() -> None:
     count = Count()
     count.ack("node1", "node2", "node3", index=1)
 
@@ -124,7 +124,7 @@ def test_an_acknowledgement_without_the_votes_on_disk_is_seen() -> None:
         count.holds(view("node1", "node2", "node3", index=2))
 
 
-def test_a_forced_view_is_exempt_aloud() -> None:
+def test_forced_view_is_recorded_as_an_exemption() -> None:
     count = Count()
 
     count.holds(view("node1", forced=True))
@@ -133,7 +133,7 @@ def test_a_forced_view_is_exempt_aloud() -> None:
     assert "forced by an operator" in count.ballots.exemptions[0]
 
 
-def test_a_node_that_forgets_its_vote_configuration_is_seen() -> None:
+def test_vote_configuration_rollback_is_a_violation() -> None:
     old, new = (NodeRecord(HOME, votes=VoteConfig(index, ())) for index in (3, 2))
 
     with pytest.raises(Violation, match="from 3 back to 2"):

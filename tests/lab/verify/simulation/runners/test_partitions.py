@@ -1,6 +1,4 @@
-"""Networks broken in every shape, under every way to count votes: who has the votes runs, nobody
-else does, and it all comes together again.
-"""
+"""Every partition shape in every quorum mode: only the quorate side runs, and all rejoin."""
 
 import itertools
 
@@ -33,7 +31,7 @@ def played(size: int, mode: QuorumMode) -> list[Partition]:
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", QuorumMode, ids=lambda mode: mode.value)
 @pytest.mark.parametrize("size", EVERY)
-def test_the_side_with_the_votes_runs_everything_once_and_no_other_side_does(
+def test_only_the_side_with_quorum_runs_vms_and_each_exactly_once(
     size: int, mode: QuorumMode
 ) -> None:
     wrong = []
@@ -48,7 +46,7 @@ def test_the_side_with_the_votes_runs_everything_once_and_no_other_side_does(
     assert promised >= len(played(size, mode)) // 8, "too little was promised to prove anything"
 
 
-def test_every_shape_of_a_size_has_a_name_of_its_own() -> None:
+def test_partition_names_are_unique() -> None:
     for mode in QuorumMode:
         told = [shape.name for shape in partitions(5, mode, TIMING)]
 
@@ -67,7 +65,7 @@ def test_halves_have_a_majority_on_neither_side() -> None:
     assert (expected.sides, expected.may_run) == ((), frozenset())
 
 
-def test_the_half_that_holds_the_witness_goes_on() -> None:
+def test_half_that_holds_the_witness_keeps_quorum() -> None:
     ours = expected_outcome(halves(4), DISK, "node1")
     theirs = expected_outcome(halves(4), DISK, "node4")
 
@@ -91,7 +89,7 @@ def test_with_disk_only_one_node_that_sees_the_disk_is_enough() -> None:
 
 @pytest.mark.parametrize("how", ["wipe", "restore_backup"])
 @pytest.mark.parametrize("gap_s", [0.0, 3.0, 20.0])
-def test_a_witness_that_was_emptied_or_put_back_decides_no_split_twice(
+def test_cluster_recovers_from_a_split_after_witness_wipe_or_rollback(
     how: str, gap_s: float
 ) -> None:
     cluster = voting_lab(4, DISK, grace_s=30.0)

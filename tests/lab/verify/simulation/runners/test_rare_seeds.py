@@ -1,4 +1,4 @@
-"""Orders of faults that chance hardly ever finds: the product bears them, and each shows a rule."""
+"""Rare fault sequences: the cluster survives each, and each exercises one safety rule."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -24,18 +24,18 @@ SHOWN: dict[Callable[[], AbstractContextManager[None]], FaultSequence] = {
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_every_order_ends_well(seed: int) -> None:
+def test_every_rare_fault_sequence_passes(seed: int) -> None:
     assert run_seed(seed).failure == ""
 
 
-def test_every_order_is_there_for_a_rule() -> None:
+def test_every_rare_fault_sequence_has_a_mutant() -> None:
     assert set(SHOWN.values()) == set(SEQUENCES)
 
 
 @pytest.mark.parametrize(
     ("mutant", "order"), SHOWN.items(), ids=lambda one: getattr(one, "__name__", one)
 )
-def test_it_shows_who_breaks_that_rule(
+def test_rare_fault_sequence_catches_its_mutant(
     mutant: Callable[[], AbstractContextManager[None]], order: FaultSequence
 ) -> None:
     first = list(SEQUENCES).index(order)

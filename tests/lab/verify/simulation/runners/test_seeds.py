@@ -1,4 +1,4 @@
-"""What `hvlab sim` shows, and what travels in a simulated lab."""
+"""The output of `hvlab sim`, and message serialization in simulated labs."""
 
 import io
 from typing import Any, cast
@@ -28,13 +28,13 @@ def test_the_table_of_coverage_fits_80_columns_with_whole_labels() -> None:
     assert shown.count(" 1k") == len(FAULTS) * (len(Step) - 1)
 
 
-def test_in_every_tenth_lab_messages_become_bytes_on_their_way() -> None:
+def test_every_tenth_seed_serializes_messages() -> None:
     coded = [seed for seed in range(40) if random_config(seed).use_codec]
 
     assert len(coded) == 40 // CODEC_EVERY
 
 
-def test_what_cannot_become_bytes_does_not_travel_in_such_a_lab() -> None:
+def test_unserializable_message_is_rejected_when_the_codec_is_on() -> None:
     cluster = SimCluster(1, SimConfig(use_codec=True))
 
     assert cluster.round_trip(HelloRejected("no")) == HelloRejected("no")

@@ -1,4 +1,4 @@
-"""Seeds of the simulated lab with shared disks, and rules whose loss they notice."""
+"""Simulation seeds with shared disks, and the mutants that they catch."""
 
 import pytest
 
@@ -13,7 +13,7 @@ SEED_OF_THREE_NODES = 1
 
 
 @pytest.mark.slow
-def test_seeds_keep_every_promise_about_shared_storage() -> None:
+def test_storage_seeds_pass_and_cover_all_faults_and_probes() -> None:
     met: set[str] = set()
     for seed in SEEDS:
         report = run_seed(seed)
@@ -23,11 +23,11 @@ def test_seeds_keep_every_promise_about_shared_storage() -> None:
     assert {*STORAGE_FAULTS, *PROBES} <= met
 
 
-def test_a_seed_tells_the_same_story_again() -> None:
+def test_storage_seed_is_deterministic() -> None:
     assert run_seed(3).fingerprint == run_seed(3).fingerprint
 
 
-def test_a_disk_that_forgets_what_it_called_safe_is_noticed(
+def test_disk_that_ignores_fua_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     whole = san.Medium.write
@@ -40,8 +40,8 @@ def test_a_disk_that_forgets_what_it_called_safe_is_noticed(
     assert any("Violation" in trouble for trouble in troubles)
 
 
-def test_a_disk_that_refuses_nobody_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The owner sleeps with a write under way until another one owns the volume."""
+def test_disk_that_ignores_reservations_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The owner is paused with a write in flight until another node owns the volume."""
     assert _zombie_writes() == ""
     monkeypatch.setattr(LogicalUnit, "admit", lambda *_: None)
     assert "(I3)" in _zombie_writes()

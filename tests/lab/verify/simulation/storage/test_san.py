@@ -1,4 +1,4 @@
-"""The simulated target: what it takes, what it forgets, and whom it refuses."""
+"""The simulated SCSI target: write durability, crashes, reservations and path faults."""
 
 from collections.abc import Callable
 
@@ -74,7 +74,7 @@ class Bench:
         return answer.data
 
 
-def test_what_was_flushed_or_written_through_survives_a_crash_and_the_rest_may_not() -> None:
+def test_only_flushed_or_fua_writes_are_sure_to_survive_a_crash() -> None:
     kept = set()
     for seed in range(12):
         bench = Bench(seed)
@@ -108,7 +108,7 @@ def test_a_write_that_is_under_way_when_the_target_crashes_may_be_torn() -> None
     assert any(len(set(shape)) == 2 for shape in shapes)
 
 
-def test_reservations_survive_a_crash_and_keep_out_whoever_was_preempted() -> None:
+def test_reservations_survive_a_crash_and_block_the_preempted_initiator() -> None:
     bench = Bench()
     for nexus, key in ((A, 1), (B, 2)):
         bench.reserve(nexus, OutAction.REGISTER_AND_IGNORE, 0, key)
@@ -128,14 +128,14 @@ def test_reservations_survive_a_crash_and_keep_out_whoever_was_preempted() -> No
     assert bench.read(1) == block("a")
 
 
-def test_a_preempt_and_abort_is_answered_once_nothing_of_the_preempted_is_under_way() -> None:
+def test_preempt_and_abort_completes_after_the_victims_in_flight_writes() -> None:
     took = [_preempted_while_it_writes(seed) for seed in range(30)]
 
     assert any(took), "in some a write had begun, and ended before the answer"
 
 
 def _preempted_while_it_writes(seed: int) -> int:
-    """How many writes of the preempted one were taken; none after the answer."""
+    """Return how many of the preempted writes landed; none may follow the response."""
     bench, writes, answered = Bench(seed), list[float](), list[float]()
     for nexus, key in ((A, 1), (B, 2)):
         bench.reserve(nexus, OutAction.REGISTER_AND_IGNORE, 0, key)
