@@ -1,14 +1,17 @@
 """Routes, calls and replies.
 
-A `Route` holds everything that the server and the OpenAPI document need.
+A `Route` holds everything that the server and the OpenAPI document need. Declare one with `@route`.
 """
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from http import HTTPStatus
-from typing import Any
+from inspect import getdoc, isfunction
+from typing import Any, TypeVar
 
 from pydantic import BaseModel
+from pydantic.alias_generators import to_camel
 
 from coordinator.requests import Accepted, Declined, Response, Unknown
 from protocol.windows_errors import WIN32_BY_CODE, format_hresult, to_hresult
@@ -17,6 +20,10 @@ BASE = "/api/v1"
 EVENT_STREAM = "text/event-stream"
 REQUIRE_QUORUM = "Hvlab-Require-Quorum"
 """With the value 1, this request header makes a read fail while the cluster is not running."""
+
+OK, CREATED, ACCEPTED = HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.ACCEPTED
+NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+INVALID = HTTPStatus.UNPROCESSABLE_ENTITY
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +58,7 @@ class Route:
     summary: str
     response_type: Any
     handle: Handler
-    status: int = HTTPStatus.OK
+    status: int = OK
     body: type[BaseModel] | None = None
     query: type[BaseModel] | None = None
     error_statuses: tuple[int, ...] = ()
@@ -61,6 +68,46 @@ class Route:
         return self.body is None or not any(
             field.is_required() for field in self.body.model_fields.values()
         )
+
+
+Method = TypeVar("Method", bound=Callable[[Any, Call], Awaitable[Reply]])
+_DECLARED: dict[object, Callable[[Handler], Route]] = {}
+
+
+def route(
+    method: str,
+    path: str,
+    response_type: Any,
+    status: int = OK,
+    *,
+    body: type[BaseModel] | None = None,
+    query: type[BaseModel] | None = None,
+    errors: tuple[int, ...] | None = None,
+) -> Callable[[Method], Method]:
+    """Declare the decorated method as the handler of a route.
+
+    The method's name, in camel case, is the public operation id, and the first line of its
+    docstring is the summary. `errors` are the statuses to document beside the common ones. The
+    default is 404 and 409 for a write, and 404 for a read with a path parameter.
+    """
+    if errors is None:
+        errors = (NOT_FOUND, CONFLICT) if method != "GET" else (NOT_FOUND,) if "{" in path else ()
+
+    def declare(handler: Method) -> Method:
+        name = to_camel(handler.__name__)
+        summary = (getdoc(handler) or "").partition("\n")[0].removesuffix(".")
+        described = partial(Route, method, path, name, summary, response_type)
+        _DECLARED[handler] = lambda bound: described(bound, status, body, query, errors)
+        return handler
+
+    return declare
+
+
+def routes_of(handlers: object) -> Iterator[Route]:
+    """Yield the routes that the class of `handlers` declares, bound to that object."""
+    for member in vars(type(handlers)).values():
+        if isfunction(member) and member in _DECLARED:
+            yield _DECLARED[member](partial(member, handlers))
 
 
 def error(status: int, code: str, message: str) -> Reply:

@@ -208,7 +208,7 @@ class ClusterHost(SlotHost):
             if isinstance(index, Declined):
                 return to_reply(index, index.status)
             slot = self._slots[index] if index < len(self._slots) else await self._add_slot()
-            return await slot.operations.cluster.form(call)
+            return await slot.operations.cluster.form_cluster(call)
 
     async def _add_slot(self) -> ClusterSlot:
         await self._started.wait()

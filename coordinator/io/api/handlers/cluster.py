@@ -2,11 +2,10 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.listing import list_nodes
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import ACCEPTED, CONFLICT, CREATED, NOT_FOUND, OK, Call, Reply, route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.lists import NodesQuery
 from coordinator.io.api.schemas.responses import Cluster, ClusterNamed
@@ -35,9 +34,6 @@ from coordinator.requests import (
 from coordinator.status.snapshot import StatusSnapshot
 from protocol.names import NetworkName, NodeName, Personality, Timing, Witness
 
-OK, CREATED, ACCEPTED = HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.ACCEPTED
-NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
-
 
 class ClusterHandlers:
     def __init__(self, core: CoreClient, timing: Timing) -> None:
@@ -48,23 +44,33 @@ class ClusterHandlers:
     def snapshot(self) -> StatusSnapshot:
         return self._core.snapshot
 
+    @route("GET", "/status", responses.Status)
     async def status(self, call: Call) -> Reply:
+        """Get the cluster status."""
         return await self._status_reply(OK)
 
     async def _status_reply(self, status: int) -> Reply:
         pacer = self._core.pacer
         return Reply(status, await pacer.encode(from_status.status(await pacer.caught_up())))
 
-    async def summary(self, call: Call) -> Reply:
+    @route("GET", "/status/summary", responses.StatusSummary)
+    async def status_summary(self, call: Call) -> Reply:
+        """Get the cluster status with counts of VMs, and the VMs that need attention."""
         return Reply(OK, from_status.summary(await self._core.pacer.caught_up()))
 
+    @route("GET", "/cluster", Cluster, errors=(NOT_FOUND,))
     async def cluster(self, call: Call) -> Reply:
+        """Get the cluster and its nodes' validation results."""
         found = from_status.cluster(self._core.snapshot)
         if found is None:
             return self._core.not_found("no-cluster", "There is no cluster yet: form one first.")
         return Reply(OK, found)
 
-    async def form(self, call: Call) -> Reply:
+    @route(
+        "POST", "/cluster", responses.Status, CREATED, body=requests.FormBody, errors=(CONFLICT,)
+    )
+    async def form_cluster(self, call: Call) -> Reply:
+        """Form a cluster; returns when its first view is committed."""
         body: requests.FormBody = call.body
         delay_s = self._timing.delay_s if body.delay_s is None else body.delay_s
         threshold = self._timing.threshold if body.threshold is None else body.threshold
@@ -80,20 +86,28 @@ class ClusterHandlers:
         )
         return await self._with_status(await self._core.ask(request, CREATED))
 
-    async def remove(self, call: Call) -> Reply:
+    @route("DELETE", "/cluster", ClusterNamed, errors=(CONFLICT,))
+    async def remove_cluster(self, call: Call) -> Reply:
+        """Remove the cluster and release its nodes."""
         return await self._core.ask(RemoveCluster(), OK)
 
+    @route("POST", "/cluster/stop", Cluster, ACCEPTED)
     async def stop_cluster(self, call: Call) -> Reply:
+        """Take all groups offline and stop the cluster service on all nodes."""
         return await self._change_cluster(StopCluster())
 
+    @route("POST", "/cluster/start", Cluster, ACCEPTED, body=requests.StartBody)
     async def start_cluster(self, call: Call) -> Reply:
+        """Start the cluster service on all nodes."""
         return await self._change_cluster(StartCluster(call.body.ignore_persistent_state))
 
     async def _change_cluster(self, request: Request) -> Reply:
         reply = await self._core.ask(request, ACCEPTED)
         return Reply(ACCEPTED, from_status.cluster(self.snapshot)) if is_success(reply) else reply
 
-    async def join(self, call: Call) -> Reply:
+    @route("POST", "/nodes", responses.Status, CREATED, body=requests.JoinBody, errors=(CONFLICT,))
+    async def join_node(self, call: Call) -> Reply:
+        """Add a node; returns when the new view is committed."""
         request = JoinNode(NodeName(call.body.node), call.body.force)
         joined = await self._core.ask(request, CREATED)
         return await self._with_status(joined)
@@ -103,30 +117,48 @@ class ClusterHandlers:
 
     # ---- Properties
 
+    @route("GET", "/cluster/properties", list[responses.Property], query=requests.AllQuery)
     async def properties(self, call: Call) -> Reply:
+        """List cluster properties with ranges and defaults."""
         later = self.snapshot.later_properties if call.query.all else ()
         return Reply(OK, (*self.snapshot.properties, *later))
 
+    @route(
+        "PATCH",
+        "/cluster/properties",
+        list[responses.Property],
+        body=requests.PropertiesBody,
+        query=requests.AllQuery,
+    )
     async def set_properties(self, call: Call) -> Reply:
+        """Set cluster properties atomically."""
         body: requests.PropertiesBody = call.body
         reply = await self._core.ask(SetProperties(tuple(body.root.items()), call.query.all), OK)
         return await self.properties(call) if is_success(reply) else reply
 
     # ---- Quorum
 
+    @route("GET", "/quorum", responses.QuorumInFull)
     async def quorum(self, call: Call) -> Reply:
+        """Get the voters, vote counts and failure tolerance."""
         return Reply(OK, self._core.snapshot.quorum)
 
+    @route("PUT", "/quorum", responses.QuorumInFull, body=requests.QuorumBody, errors=(CONFLICT,))
     async def set_quorum(self, call: Call) -> Reply:
+        """Change the quorum mode and witness online."""
         body: requests.QuorumBody = call.body
         return await self._change_quorum(SetQuorum(body.mode, _witness(body.witness)))
 
-    async def force(self, call: Call) -> Reply:
+    @route("POST", "/quorum/force", responses.QuorumInFull, body=requests.ForceBody)
+    async def force_quorum(self, call: Call) -> Reply:
+        """Force the cluster to run on the given nodes without quorum."""
         body: requests.ForceBody = call.body
         request = ForceQuorum(_names(body.nodes), body.oath, body.ignore_persistent_state)
         return await self._change_quorum(request)
 
-    async def set_weight(self, call: Call) -> Reply:
+    @route("PATCH", "/nodes/{node}", responses.QuorumInFull, body=requests.WeightBody)
+    async def weigh_node(self, call: Call) -> Reply:
+        """Remove or restore a node's vote."""
         return await self._change_quorum(SetWeight(_node(call.path_params), call.body.weight))
 
     async def _change_quorum(self, request: Request) -> Reply:
@@ -135,10 +167,14 @@ class ClusterHandlers:
 
     # ---- Nodes
 
+    @route("GET", "/nodes", list[responses.Node], query=NodesQuery)
     async def nodes(self, call: Call) -> Reply:
+        """List nodes."""
         return await list_nodes(self._core, call.query)
 
+    @route("GET", "/nodes/{node}", responses.Node)
     async def node(self, call: Call) -> Reply:
+        """Get a node."""
         return self._node_reply(call.path_params["node"])
 
     def _node_reply(self, name: str) -> Reply:
@@ -147,26 +183,36 @@ class ClusterHandlers:
             return self._core.unknown_node(name)
         return Reply(OK, found)
 
-    async def set_rate_limit(self, call: Call) -> Reply:
+    @route("PUT", "/nodes/{node}/migration-rate", responses.Node, body=requests.LimitBody)
+    async def limit_node(self, call: Call) -> Reply:
+        """Set a node's migration rate limit."""
         node = _node(call.path_params)
         reply = await self._core.ask(LimitNode(node, call.body.rate), OK)
         return self._node_reply(node) if is_success(reply) else reply
 
-    async def pause(self, call: Call) -> Reply:
+    @route("POST", "/nodes/{node}/pause", responses.NodeNamed, ACCEPTED, body=requests.PauseBody)
+    async def pause_node(self, call: Call) -> Reply:
+        """Pause a node; `drain` also migrates its VMs away."""
         body: requests.PauseBody = call.body
         target = None if body.to is None else NodeName(body.to)
         request = PauseNode(_node(call.path_params), body.drain, target, body.force)
         wait = body.drain and self.snapshot.quorum["personality"] == Personality.R2008.value
         return await self._change_node(call.path_params, request, wait=wait)
 
-    async def resume(self, call: Call) -> Reply:
+    @route("POST", "/nodes/{node}/resume", responses.NodeNamed, ACCEPTED, body=requests.ResumeBody)
+    async def resume_node(self, call: Call) -> Reply:
+        """Resume a paused node."""
         request = ResumeNode(_node(call.path_params), call.body.failback)
         return await self._change_node(call.path_params, request)
 
-    async def stop(self, call: Call) -> Reply:
+    @route("POST", "/nodes/{node}/stop", responses.NodeNamed, ACCEPTED)
+    async def stop_node(self, call: Call) -> Reply:
+        """Stop a node's cluster service and move its groups."""
         return await self._change_node(call.path_params, StopNode(_node(call.path_params)))
 
-    async def start(self, call: Call) -> Reply:
+    @route("POST", "/nodes/{node}/start", responses.NodeNamed, ACCEPTED, body=requests.StartBody)
+    async def start_node(self, call: Call) -> Reply:
+        """Start a node's cluster service so that it can rejoin."""
         ignores_state, warnings = call.body.ignore_persistent_state, []
         if ignores_state and self.snapshot.overview["state"] == RunState.RUNNING.value:
             warnings.append("IgnorePersistentState has no effect: the cluster is already running.")
@@ -178,7 +224,9 @@ class ClusterHandlers:
             return Reply(reply.status, {**reply.data, "warnings": warnings})
         return reply
 
-    async def clear(self, call: Call) -> Reply:
+    @route("POST", "/nodes/{node}/clear", responses.Cleared)
+    async def clear_node(self, call: Call) -> Reply:
+        """Make a node forget a cluster that it is no longer in."""
         return await self._core.ask(ClearNode(_node(call.path_params)), OK)
 
     async def _change_node(
@@ -187,17 +235,23 @@ class ClusterHandlers:
         reply = await self._core.ask(request, ACCEPTED)
         return Reply(ACCEPTED, {"node": names["node"], **more}) if is_success(reply) else reply
 
-    async def evict(self, call: Call) -> Reply:
+    @route("DELETE", "/nodes/{node}", responses.NodeNamed)
+    async def evict_node(self, call: Call) -> Reply:
+        """Evict a node and remove its vote."""
         node = _node(call.path_params)
         reply = await self._core.ask(EvictNode(node), OK)
         return Reply(OK, {"node": node}) if is_success(reply) else reply
 
     # ---- Networks
 
+    @route("GET", "/networks", list[responses.Network])
     async def networks(self, call: Call) -> Reply:
+        """List networks."""
         return Reply(OK, self._core.snapshot.networks)
 
+    @route("GET", "/networks/{network}", responses.Network)
     async def network(self, call: Call) -> Reply:
+        """Get a network."""
         return self._network_reply(call.path_params["network"])
 
     def _network_reply(self, name: str) -> Reply:
@@ -206,7 +260,9 @@ class ClusterHandlers:
             return self._core.unknown_name("network", name, self._core.snapshot.networks)
         return Reply(OK, found)
 
+    @route("PATCH", "/networks/{network}", responses.Network, body=requests.NetworkBody)
     async def set_network(self, call: Call) -> Reply:
+        """Change a network's role, metric or rate limit."""
         body: requests.NetworkBody = call.body
         name = call.path_params["network"]
         request = SetNetwork(
@@ -215,10 +271,19 @@ class ClusterHandlers:
         reply = await self._core.ask(request, OK)
         return self._network_reply(name) if is_success(reply) else reply
 
+    @route("GET", "/migration-networks", responses.MigrationNetworks)
     async def migration_networks(self, call: Call) -> Reply:
+        """Get the migration networks in order of preference."""
         return Reply(OK, self._core.snapshot.migration)
 
+    @route(
+        "PUT",
+        "/migration-networks",
+        responses.MigrationNetworks,
+        body=requests.MigrationNetworksBody,
+    )
     async def set_migration_networks(self, call: Call) -> Reply:
+        """Set the order and exclusions of migration networks."""
         body: requests.MigrationNetworksBody = call.body
         order = tuple(NetworkName(name) for name in body.order)
         exclude = tuple(NetworkName(name) for name in body.exclude)
@@ -236,296 +301,3 @@ def _names(nodes: list[str]) -> tuple[NodeName, ...]:
 
 def _witness(body: requests.WitnessBody | None) -> Witness | None:
     return None if body is None else Witness(body.name, body.kind, body.path)
-
-
-def cluster_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
-    return (
-        *_lifecycle_routes(handlers),
-        *_quorum_routes(handlers),
-        *_node_routes(handlers),
-        *_network_routes(handlers),
-    )
-
-
-def _lifecycle_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET", "/status", "status", "Get the cluster status", responses.Status, handlers.status
-        ),
-        Route(
-            "GET",
-            "/status/summary",
-            "statusSummary",
-            "Get the cluster status with counts of VMs, and the VMs that need attention",
-            responses.StatusSummary,
-            handlers.summary,
-        ),
-        Route(
-            "GET",
-            "/cluster",
-            "cluster",
-            "Get the cluster and its nodes' validation results",
-            Cluster,
-            handlers.cluster,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "POST",
-            "/cluster",
-            "formCluster",
-            "Form a cluster; returns when its first view is committed",
-            responses.Status,
-            handlers.form,
-            CREATED,
-            body=requests.FormBody,
-            error_statuses=(CONFLICT,),
-        ),
-        Route(
-            "DELETE",
-            "/cluster",
-            "removeCluster",
-            "Remove the cluster and release its nodes",
-            ClusterNamed,
-            handlers.remove,
-            error_statuses=(CONFLICT,),
-        ),
-        Route(
-            "GET",
-            "/cluster/properties",
-            "properties",
-            "List cluster properties with ranges and defaults",
-            list[responses.Property],
-            handlers.properties,
-            query=requests.AllQuery,
-        ),
-        Route(
-            "POST",
-            "/cluster/stop",
-            "stopCluster",
-            "Take all groups offline and stop the cluster service on all nodes",
-            Cluster,
-            handlers.stop_cluster,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/cluster/start",
-            "startCluster",
-            "Start the cluster service on all nodes",
-            Cluster,
-            handlers.start_cluster,
-            ACCEPTED,
-            body=requests.StartBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "PATCH",
-            "/cluster/properties",
-            "setProperties",
-            "Set cluster properties atomically",
-            list[responses.Property],
-            handlers.set_properties,
-            body=requests.PropertiesBody,
-            query=requests.AllQuery,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )
-
-
-def _quorum_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/quorum",
-            "quorum",
-            "Get the voters, vote counts and failure tolerance",
-            responses.QuorumInFull,
-            handlers.quorum,
-        ),
-        Route(
-            "PUT",
-            "/quorum",
-            "setQuorum",
-            "Change the quorum mode and witness online",
-            responses.QuorumInFull,
-            handlers.set_quorum,
-            body=requests.QuorumBody,
-            error_statuses=(CONFLICT,),
-        ),
-        Route(
-            "POST",
-            "/quorum/force",
-            "forceQuorum",
-            "Force the cluster to run on the given nodes without quorum",
-            responses.QuorumInFull,
-            handlers.force,
-            body=requests.ForceBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )
-
-
-def _node_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/nodes",
-            "nodes",
-            "List nodes",
-            list[responses.Node],
-            handlers.nodes,
-            query=NodesQuery,
-        ),
-        Route(
-            "POST",
-            "/nodes",
-            "joinNode",
-            "Add a node; returns when the new view is committed",
-            responses.Status,
-            handlers.join,
-            CREATED,
-            body=requests.JoinBody,
-            error_statuses=(CONFLICT,),
-        ),
-        Route(
-            "GET",
-            "/nodes/{node}",
-            "node",
-            "Get a node",
-            responses.Node,
-            handlers.node,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "PATCH",
-            "/nodes/{node}",
-            "weighNode",
-            "Remove or restore a node's vote",
-            responses.QuorumInFull,
-            handlers.set_weight,
-            body=requests.WeightBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "PUT",
-            "/nodes/{node}/migration-rate",
-            "limitNode",
-            "Set a node's migration rate limit",
-            responses.Node,
-            handlers.set_rate_limit,
-            body=requests.LimitBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "DELETE",
-            "/nodes/{node}",
-            "evictNode",
-            "Evict a node and remove its vote",
-            responses.NodeNamed,
-            handlers.evict,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/nodes/{node}/pause",
-            "pauseNode",
-            "Pause a node; `drain` also migrates its VMs away",
-            responses.NodeNamed,
-            handlers.pause,
-            ACCEPTED,
-            body=requests.PauseBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/nodes/{node}/resume",
-            "resumeNode",
-            "Resume a paused node",
-            responses.NodeNamed,
-            handlers.resume,
-            ACCEPTED,
-            body=requests.ResumeBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/nodes/{node}/stop",
-            "stopNode",
-            "Stop a node's cluster service and move its groups",
-            responses.NodeNamed,
-            handlers.stop,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/nodes/{node}/start",
-            "startNode",
-            "Start a node's cluster service so that it can rejoin",
-            responses.NodeNamed,
-            handlers.start,
-            ACCEPTED,
-            body=requests.StartBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/nodes/{node}/clear",
-            "clearNode",
-            "Make a node forget a cluster that it is no longer in",
-            responses.Cleared,
-            handlers.clear,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )
-
-
-def _network_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/networks",
-            "networks",
-            "List networks",
-            list[responses.Network],
-            handlers.networks,
-        ),
-        Route(
-            "GET",
-            "/networks/{network}",
-            "network",
-            "Get a network",
-            responses.Network,
-            handlers.network,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "PATCH",
-            "/networks/{network}",
-            "setNetwork",
-            "Change a network's role, metric or rate limit",
-            responses.Network,
-            handlers.set_network,
-            body=requests.NetworkBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "GET",
-            "/migration-networks",
-            "migrationNetworks",
-            "Get the migration networks in order of preference",
-            responses.MigrationNetworks,
-            handlers.migration_networks,
-        ),
-        Route(
-            "PUT",
-            "/migration-networks",
-            "setMigrationNetworks",
-            "Set the order and exclusions of migration networks",
-            responses.MigrationNetworks,
-            handlers.set_migration_networks,
-            body=requests.MigrationNetworksBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )

@@ -1,10 +1,8 @@
 """Routes and handlers that predict migrations and drains."""
 
-from http import HTTPStatus
-
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.handlers.migration_options import option_overrides
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import OK, Call, Reply, route
 from coordinator.io.api.schemas import forecast
 from coordinator.io.api.schemas.forecast import EstimateBody
 from coordinator.requests import EstimateDrain, EstimateVm
@@ -15,41 +13,18 @@ class ForecastHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
-    async def vm(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/estimate", forecast.Estimate, body=EstimateBody)
+    async def estimate_vm(self, call: Call) -> Reply:
+        """Predict the migration of a running VM."""
         body: EstimateBody = call.body
         target = None if body.to is None else NodeName(body.to)
         options = tuple(option_overrides(body))
         request = EstimateVm(
             VmName(call.path_params["vm"]), target, body.policy or "", options, body.window
         )
-        return await self._core.ask(request, HTTPStatus.OK)
+        return await self._core.ask(request, OK)
 
-    async def drain(self, call: Call) -> Reply:
-        return await self._core.ask(
-            EstimateDrain(NodeName(call.path_params["node"])), HTTPStatus.OK
-        )
-
-
-def forecast_routes(handlers: ForecastHandlers) -> tuple[Route, ...]:
-    errors = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
-    return (
-        Route(
-            "POST",
-            "/vms/{vm}/estimate",
-            "estimateVm",
-            "Predict the migration of a running VM",
-            forecast.Estimate,
-            handlers.vm,
-            body=EstimateBody,
-            error_statuses=errors,
-        ),
-        Route(
-            "POST",
-            "/nodes/{node}/estimate",
-            "estimateDrain",
-            "Predict the drain of a node",
-            forecast.DrainEstimate,
-            handlers.drain,
-            error_statuses=errors,
-        ),
-    )
+    @route("POST", "/nodes/{node}/estimate", forecast.DrainEstimate)
+    async def estimate_drain(self, call: Call) -> Reply:
+        """Predict the drain of a node."""
+        return await self._core.ask(EstimateDrain(NodeName(call.path_params["node"])), OK)

@@ -1,11 +1,10 @@
 """Routes and handlers for groups and their resources."""
 
-from http import HTTPStatus
 from typing import Any
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.listing import list_groups, list_resources
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import ACCEPTED, NOT_FOUND, OK, Call, Reply, route
 from coordinator.io.api.schemas import requests, responses
 from coordinator.io.api.schemas.lists import GroupsQuery, ResourcesQuery
 from coordinator.requests import (
@@ -23,18 +22,19 @@ from coordinator.store.group_rows import CONFIGURATION
 from coordinator.vms.stops import KINDS
 from protocol.names import NodeName, VmName
 
-OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
-NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
-
 
 class GroupHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
+    @route("GET", "/groups", list[responses.Group], query=GroupsQuery, errors=(NOT_FOUND,))
     async def groups(self, call: Call) -> Reply:
+        """List the groups of VMs; `all` adds the core groups."""
         return await list_groups(self._core, call.query)
 
+    @route("GET", "/groups/{group}", responses.Group)
     async def group(self, call: Call) -> Reply:
+        """Get a group."""
         return self._group_reply(call.path_params["group"], OK)
 
     def _group_reply(self, name: str, status: int) -> Reply:
@@ -43,11 +43,15 @@ class GroupHandlers:
             return self._core.unknown_group(name)
         return Reply(status, found)
 
+    @route("PATCH", "/groups/{group}", responses.Group, body=requests.SettingsBody)
     async def set_group(self, call: Call) -> Reply:
+        """Change a group's settings atomically."""
         body: requests.SettingsBody = call.body
         return await self._change_group(call, SetGroup(_vm(call), _pairs(body)), OK)
 
-    async def move(self, call: Call) -> Reply:
+    @route("POST", "/groups/{group}/move", responses.Moved, ACCEPTED, body=requests.MoveBody)
+    async def move_group(self, call: Call) -> Reply:
+        """Take a group offline and bring it online on another node."""
         to = call.body.to
         request = MoveGroup(_vm(call), None if to is None else NodeName(to), call.body.type)
         reply = await self._core.ask(request, ACCEPTED)
@@ -58,13 +62,19 @@ class GroupHandlers:
             return group
         return Reply(ACCEPTED, {**group.data, "node": reply.data["node"], "how": reply.data["how"]})
 
-    async def start(self, call: Call) -> Reply:
+    @route("POST", "/groups/{group}/start", responses.Group, ACCEPTED)
+    async def start_group(self, call: Call) -> Reply:
+        """Bring a group online."""
         return await self._change_group(call, StartGroup(_vm(call)), ACCEPTED)
 
-    async def stop(self, call: Call) -> Reply:
+    @route("POST", "/groups/{group}/stop", responses.Group, ACCEPTED)
+    async def stop_group(self, call: Call) -> Reply:
+        """Take a group offline."""
         return await self._change_group(call, StopGroup(_vm(call)), ACCEPTED)
 
-    async def refresh(self, call: Call) -> Reply:
+    @route("POST", "/groups/{group}/refresh", responses.Refreshed)
+    async def refresh_group(self, call: Call) -> Reply:
+        """Check a VM's configuration against its possible owners."""
         reply = await self._core.ask(RefreshGroup(_vm(call)), OK)
         if not is_success(reply):
             return reply
@@ -76,10 +86,14 @@ class GroupHandlers:
         reply = await self._core.ask(request, status)
         return self._group_reply(call.path_params["group"], status) if is_success(reply) else reply
 
+    @route("GET", "/resources", list[responses.Resource], query=ResourcesQuery, errors=(NOT_FOUND,))
     async def resources(self, call: Call) -> Reply:
+        """List the resources of VMs; `all` adds those of the core groups."""
         return await list_resources(self._core, call.query)
 
+    @route("GET", "/resources/{resource}", responses.Resource)
     async def resource(self, call: Call) -> Reply:
+        """Get a resource."""
         return self._resource_reply(call.path_params["resource"], OK)
 
     def _resource_reply(self, name: str, status: int) -> Reply:
@@ -88,22 +102,30 @@ class GroupHandlers:
             return self._core.unknown_resource(name)
         return Reply(status, found)
 
+    @route("PATCH", "/resources/{resource}", responses.Resource, body=requests.SettingsBody)
     async def set_resource(self, call: Call) -> Reply:
+        """Change a resource's settings atomically."""
         body: requests.SettingsBody = call.body
         return await self._change_resource(
             call, SetResource(call.path_params["resource"], _pairs(body)), OK
         )
 
-    async def fail(self, call: Call) -> Reply:
+    @route("POST", "/resources/{resource}/fail", responses.Resource, ACCEPTED)
+    async def fail_resource(self, call: Call) -> Reply:
+        """Simulate a failure of a resource."""
         return await self._change_resource(
             call, FailResource(call.path_params["resource"]), ACCEPTED
         )
 
+    @route("POST", "/resources/{resource}/start", responses.Resource, ACCEPTED)
     async def start_resource(self, call: Call) -> Reply:
+        """Bring a resource and its providers online."""
         request = SwitchResource(call.path_params["resource"], online=True)
         return await self._change_resource(call, request, ACCEPTED)
 
+    @route("POST", "/resources/{resource}/stop", responses.Resource, ACCEPTED)
     async def stop_resource(self, call: Call) -> Reply:
+        """Take a resource and its dependents offline."""
         request = SwitchResource(call.path_params["resource"], online=False)
         return await self._change_resource(call, request, ACCEPTED)
 
@@ -125,137 +147,4 @@ def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
     return tuple(
         (name, tuple(value) if isinstance(value, list) else value)
         for name, value in body.settings.items()
-    )
-
-
-def group_routes(handlers: GroupHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/groups",
-            "groups",
-            "List the groups of VMs; `all` adds the core groups",
-            list[responses.Group],
-            handlers.groups,
-            query=GroupsQuery,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "GET",
-            "/groups/{group}",
-            "group",
-            "Get a group",
-            responses.Group,
-            handlers.group,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "PATCH",
-            "/groups/{group}",
-            "setGroup",
-            "Change a group's settings atomically",
-            responses.Group,
-            handlers.set_group,
-            body=requests.SettingsBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/groups/{group}/move",
-            "moveGroup",
-            "Take a group offline and bring it online on another node",
-            responses.Moved,
-            handlers.move,
-            ACCEPTED,
-            body=requests.MoveBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/groups/{group}/start",
-            "startGroup",
-            "Bring a group online",
-            responses.Group,
-            handlers.start,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/groups/{group}/stop",
-            "stopGroup",
-            "Take a group offline",
-            responses.Group,
-            handlers.stop,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "GET",
-            "/resources",
-            "resources",
-            "List the resources of VMs; `all` adds those of the core groups",
-            list[responses.Resource],
-            handlers.resources,
-            query=ResourcesQuery,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "POST",
-            "/groups/{group}/refresh",
-            "refreshGroup",
-            "Check a VM's configuration against its possible owners",
-            responses.Refreshed,
-            handlers.refresh,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/resources/{resource}/start",
-            "startResource",
-            "Bring a resource and its providers online",
-            responses.Resource,
-            handlers.start_resource,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/resources/{resource}/stop",
-            "stopResource",
-            "Take a resource and its dependents offline",
-            responses.Resource,
-            handlers.stop_resource,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "GET",
-            "/resources/{resource}",
-            "resource",
-            "Get a resource",
-            responses.Resource,
-            handlers.resource,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "PATCH",
-            "/resources/{resource}",
-            "setResource",
-            "Change a resource's settings atomically",
-            responses.Resource,
-            handlers.set_resource,
-            body=requests.SettingsBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/resources/{resource}/fail",
-            "failResource",
-            "Simulate a failure of a resource",
-            responses.Resource,
-            handlers.fail,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
     )

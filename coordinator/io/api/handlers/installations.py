@@ -2,12 +2,10 @@
 cluster.
 """
 
-from http import HTTPStatus
-
 from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import CONFLICT, OK, Call, Reply, route
 from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas.base import Answered
 from coordinator.io.api.schemas.requests import Body
@@ -47,10 +45,14 @@ class InstallationHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
+    @route("GET", "/installations", list[Installation])
     async def installations(self, call: Call) -> Reply:
-        return Reply(HTTPStatus.OK, self._core.snapshot.installations)
+        """List the installation settings of connected nodes."""
+        return Reply(OK, self._core.snapshot.installations)
 
+    @route("GET", "/nodes/{node}/installation", Installation)
     async def installation(self, call: Call) -> Reply:
+        """Get a node's installation settings."""
         return self._installation_reply(call.path_params["node"])
 
     def _installation_reply(self, name: str) -> Reply:
@@ -58,45 +60,21 @@ class InstallationHandlers:
         if found is None:
             message = f"Node {name!r} is not connected: start its agent, or check the name."
             return self._core.not_found("unknown-node", message)
-        return Reply(HTTPStatus.OK, found)
+        return Reply(OK, found)
 
-    async def change(self, call: Call) -> Reply:
+    @route(
+        "PATCH",
+        "/nodes/{node}/installation",
+        Installation,
+        body=InstallationBody,
+        errors=(CONFLICT,),
+    )
+    async def set_installation(self, call: Call) -> Reply:
+        """Change a node's installation settings."""
         body: InstallationBody = call.body
         node = NodeName(call.path_params["node"])
         request = SetInstallation(
             node, body.failover_clustering, tuple(body.remote_management.items())
         )
-        reply = await self._core.ask(request, HTTPStatus.OK)
+        reply = await self._core.ask(request, OK)
         return self._installation_reply(node) if is_success(reply) else reply
-
-
-def installation_routes(handlers: InstallationHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/installations",
-            "installations",
-            "List the installation settings of connected nodes",
-            list[Installation],
-            handlers.installations,
-        ),
-        Route(
-            "GET",
-            "/nodes/{node}/installation",
-            "installation",
-            "Get a node's installation settings",
-            Installation,
-            handlers.installation,
-            error_statuses=(HTTPStatus.NOT_FOUND,),
-        ),
-        Route(
-            "PATCH",
-            "/nodes/{node}/installation",
-            "setInstallation",
-            "Change a node's installation settings",
-            Installation,
-            handlers.change,
-            body=InstallationBody,
-            error_statuses=(HTTPStatus.CONFLICT,),
-        ),
-    )

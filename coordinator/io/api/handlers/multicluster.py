@@ -1,11 +1,10 @@
 """Routes and handlers that list a coordinator's clusters and add another."""
 
 from collections.abc import Sequence
-from http import HTTPStatus
 from typing import Protocol
 
 from coordinator.io.api.handlers.cluster import ClusterHandlers
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import CONFLICT, CREATED, OK, Call, Reply, route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.responses import Cluster
 from coordinator.status.snapshot import StatusSnapshot
@@ -27,36 +26,18 @@ class MulticlusterHandlers:
         self._own = own
         self._slots = slots
 
+    @route("GET", "/clusters", list[Cluster])
     async def clusters(self, call: Call) -> Reply:
+        """List this coordinator's clusters."""
         snapshots = (self._own.snapshot,) if self._slots is None else self._slots.snapshots()
         found = [from_status.cluster(snapshot) for snapshot in snapshots]
-        return Reply(HTTPStatus.OK, [one for one in found if one is not None])
+        return Reply(OK, [one for one in found if one is not None])
 
-    async def form(self, call: Call) -> Reply:
-        if self._slots is None:
-            return await self._own.form(call)
-        return await self._slots.form(call)
-
-
-def multicluster_routes(handlers: MulticlusterHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/clusters",
-            "clusters",
-            "List this coordinator's clusters",
-            list[Cluster],
-            handlers.clusters,
-        ),
-        Route(
-            "POST",
-            "/clusters",
-            "addCluster",
-            "Form an additional cluster",
-            responses.Status,
-            handlers.form,
-            HTTPStatus.CREATED,
-            body=requests.FormBody,
-            error_statuses=(HTTPStatus.CONFLICT,),
-        ),
+    @route(
+        "POST", "/clusters", responses.Status, CREATED, body=requests.FormBody, errors=(CONFLICT,)
     )
+    async def add_cluster(self, call: Call) -> Reply:
+        """Form an additional cluster."""
+        if self._slots is None:
+            return await self._own.form_cluster(call)
+        return await self._slots.form(call)

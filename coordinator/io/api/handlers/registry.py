@@ -3,25 +3,21 @@
 from coordinator.io.api.attempt_query import AttemptQuery
 from coordinator.io.api.core_client import REQUEST_TIMEOUT_S, CoreClient
 from coordinator.io.api.event_stream import EventStream
-from coordinator.io.api.handlers.cluster import ClusterHandlers, cluster_routes
-from coordinator.io.api.handlers.forecast import ForecastHandlers, forecast_routes
-from coordinator.io.api.handlers.groups import GroupHandlers, group_routes
-from coordinator.io.api.handlers.installations import InstallationHandlers, installation_routes
-from coordinator.io.api.handlers.log import LogHandlers, log_routes
-from coordinator.io.api.handlers.migrations import MigrationHandlers, migration_routes
-from coordinator.io.api.handlers.multicluster import (
-    ClusterSlots,
-    MulticlusterHandlers,
-    multicluster_routes,
-)
-from coordinator.io.api.handlers.storage import StorageHandlers, storage_routes
-from coordinator.io.api.handlers.transfers import TransferHandlers, transfer_routes
-from coordinator.io.api.handlers.validation import ValidationHandlers, validation_routes
-from coordinator.io.api.handlers.vms import VmHandlers, vm_routes
-from coordinator.io.api.handlers.why import WhyHandlers, why_routes
+from coordinator.io.api.handlers.cluster import ClusterHandlers
+from coordinator.io.api.handlers.forecast import ForecastHandlers
+from coordinator.io.api.handlers.groups import GroupHandlers
+from coordinator.io.api.handlers.installations import InstallationHandlers
+from coordinator.io.api.handlers.log import LogHandlers
+from coordinator.io.api.handlers.migrations import MigrationHandlers
+from coordinator.io.api.handlers.multicluster import ClusterSlots, MulticlusterHandlers
+from coordinator.io.api.handlers.storage import StorageHandlers
+from coordinator.io.api.handlers.transfers import TransferHandlers
+from coordinator.io.api.handlers.validation import ValidationHandlers
+from coordinator.io.api.handlers.vms import VmHandlers
+from coordinator.io.api.handlers.why import WhyHandlers
 from coordinator.io.api.loading import after_loading
 from coordinator.io.api.names import with_stored_names
-from coordinator.io.api.route import Route
+from coordinator.io.api.route import Route, routes_of
 from coordinator.io.driver import Backend
 from protocol.names import Timing
 
@@ -54,19 +50,6 @@ class Handlers:
 
 
 def routes(handlers: Handlers) -> tuple[Route, ...]:
-    declared = (
-        *cluster_routes(handlers.cluster),
-        *multicluster_routes(handlers.clusters),
-        *installation_routes(handlers.installations),
-        *vm_routes(handlers.vms),
-        *group_routes(handlers.groups),
-        *migration_routes(handlers.migrations),
-        *transfer_routes(handlers.transfers),
-        *forecast_routes(handlers.forecasts),
-        *why_routes(handlers.why),
-        *storage_routes(handlers.storage),
-        *validation_routes(handlers.validations),
-        *log_routes(handlers.log),
-    )
+    declared = (route for subject in vars(handlers).values() for route in routes_of(subject))
     core = handlers.core
     return tuple(after_loading(with_stored_names(route, core), core) for route in declared)

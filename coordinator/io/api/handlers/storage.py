@@ -1,10 +1,9 @@
 """Routes and handlers for disks and shared volumes."""
 
 from collections.abc import Callable
-from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import ACCEPTED, CREATED, OK, Call, Reply, route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.requests import (
     AddClusterDisk,
@@ -23,10 +22,6 @@ from coordinator.requests import (
 from protocol.disks import DiskId
 from protocol.names import NodeName
 
-OK, CREATED, ACCEPTED = HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.ACCEPTED
-NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
-NOT_FOUND_OR_CONFLICT = (NOT_FOUND, CONFLICT)
-
 
 class StorageHandlers:
     def __init__(self, core: CoreClient) -> None:
@@ -34,10 +29,14 @@ class StorageHandlers:
 
     # ---- Disks
 
+    @route("GET", "/disks", list[responses.Disk])
     async def disks(self, call: Call) -> Reply:
+        """List clustered disks and disks that can be added."""
         return Reply(OK, self._core.snapshot.disks)
 
+    @route("GET", "/disks/{disk}", responses.Disk)
     async def disk(self, call: Call) -> Reply:
+        """Get a disk by name or id."""
         return self._disk_reply(call.path_params["disk"], OK)
 
     def _disk_reply(self, query: str, status: int) -> Reply:
@@ -47,16 +46,22 @@ class StorageHandlers:
             return self._core.unknown_name("disk", query, rows, "see `hvlab disk list`")
         return Reply(status, found)
 
+    @route("POST", "/disks", responses.Disk, CREATED, body=requests.AddDiskBody)
     async def add_disk(self, call: Call) -> Reply:
+        """Add a disk that all nodes see to Available Storage."""
         disk = call.body.disk
         return await self._change_disk(AddClusterDisk(DiskId(disk)), disk, CREATED)
 
+    @route("DELETE", "/disks/{disk}", responses.Named, ACCEPTED)
     async def remove_disk(self, call: Call) -> Reply:
+        """Remove a disk from the cluster."""
         disk = call.path_params["disk"]
         reply = await self._core.ask(RemoveClusterDisk(disk), ACCEPTED)
         return Reply(ACCEPTED, {"disk": disk, "volume": ""}) if is_success(reply) else reply
 
+    @route("POST", "/disks/{disk}/owner", responses.Disk, ACCEPTED, body=requests.OwnerBody)
     async def move_disk(self, call: Call) -> Reply:
+        """Move a disk to another owner."""
         disk = call.path_params["disk"]
         return await self._move(MoveClusterDisk(disk, _target_node(call)), self._disk_reply)
 
@@ -68,15 +73,26 @@ class StorageHandlers:
             return row
         return Reply(ACCEPTED, {**row.data, "moving_to": reply.data["node"]})
 
+    @route("POST", "/disks/{disk}/maintenance", responses.Disk, body=requests.SwitchBody)
     async def maintain_disk(self, call: Call) -> Reply:
+        """Turn a disk's maintenance mode on or off."""
         disk = call.path_params["disk"]
         return await self._change_disk(MaintainDisk(disk, call.body.on), disk, OK)
 
+    @route("POST", "/disks/{disk}/force", responses.Disk, body=requests.OathBody)
     async def force_disk(self, call: Call) -> Reply:
+        """Skip fencing, after confirming that the unfenced nodes are powered off."""
         disk = call.path_params["disk"]
         return await self._change_disk(ForceDisk(disk, call.body.oath), disk, OK)
 
+    @route(
+        "POST",
+        "/disks/{disk}/clear-reservation",
+        responses.ReservationCleared,
+        body=requests.ClearReservationBody,
+    )
     async def clear_reservation(self, call: Call) -> Reply:
+        """Remove the reservation and all keys from a disk that is in no cluster."""
         node = None if call.body.node is None else NodeName(call.body.node)
         return await self._core.ask(ClearReservation(call.path_params["disk"], node), OK)
 
@@ -86,10 +102,14 @@ class StorageHandlers:
 
     # ---- Volumes
 
+    @route("GET", "/volumes", list[responses.Volume])
     async def volumes(self, call: Call) -> Reply:
+        """List shared volumes."""
         return Reply(OK, self._core.snapshot.volumes)
 
+    @route("GET", "/volumes/{volume}", responses.Volume)
     async def volume(self, call: Call) -> Reply:
+        """Get a shared volume and each node's access to it."""
         return self._volume_reply(call.path_params["volume"], OK)
 
     def _volume_reply(self, query: str, status: int) -> Reply:
@@ -101,35 +121,49 @@ class StorageHandlers:
             return self._core.unknown_name("shared volume", query, rows, hint)
         return Reply(status, found)
 
+    @route("POST", "/volumes", responses.Volume, CREATED, body=requests.AddVolumeBody)
     async def add_volume(self, call: Call) -> Reply:
+        """Convert a disk in Available Storage to a shared volume."""
         body: requests.AddVolumeBody = call.body
         reply = await self._core.ask(AddSharedVolume(body.disk, body.force), CREATED)
         return self._volume_reply(reply.data["volume"], CREATED) if is_success(reply) else reply
 
+    @route("DELETE", "/volumes/{volume}", responses.Named, ACCEPTED)
     async def remove_volume(self, call: Call) -> Reply:
+        """Return a shared volume to Available Storage."""
         volume = call.path_params["volume"]
         reply = await self._core.ask(RemoveSharedVolume(volume), ACCEPTED)
         return Reply(ACCEPTED, {"disk": "", "volume": volume}) if is_success(reply) else reply
 
+    @route("POST", "/volumes/{volume}/move", responses.Volume, ACCEPTED, body=requests.OwnerBody)
     async def move_volume(self, call: Call) -> Reply:
+        """Move a shared volume to another owner."""
         request = MoveClusterDisk(call.path_params["volume"], _target_node(call), True)
         return await self._move(request, self._volume_reply)
 
+    @route("POST", "/volumes/{volume}/maintenance", responses.Volume, body=requests.SwitchBody)
     async def maintain_volume(self, call: Call) -> Reply:
+        """Turn a shared volume's maintenance mode on or off."""
         volume = call.path_params["volume"]
         return await self._change_volume(MaintainDisk(volume, call.body.on, True), volume, OK)
 
+    @route("POST", "/volumes/{volume}/redirect", responses.Volume, body=requests.SwitchBody)
     async def redirect_volume(self, call: Call) -> Reply:
+        """Turn redirected access on or off."""
         volume = call.path_params["volume"]
         return await self._change_volume(RedirectVolume(volume, call.body.on), volume, OK)
 
+    @route("POST", "/volumes/{volume}/rename", responses.Volume, body=requests.RenameBody)
     async def rename_volume(self, call: Call) -> Reply:
+        """Rename a shared volume's folder."""
         name = call.body.name
         return await self._change_volume(
             RenameSharedVolume(call.path_params["volume"], name), name, OK
         )
 
+    @route("POST", "/volumes/{volume}/check", responses.Checked)
     async def check_volume(self, call: Call) -> Reply:
+        """Check a shared volume for errors on its owner."""
         return await self._core.ask(CheckSharedVolume(call.path_params["volume"]), OK)
 
     async def _change_volume(self, request: Request, volume: str, status: int) -> Reply:
@@ -139,184 +173,3 @@ class StorageHandlers:
 
 def _target_node(call: Call) -> NodeName | None:
     return None if call.body.to is None else NodeName(call.body.to)
-
-
-def storage_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
-    return (*_disk_routes(handlers), *_volume_routes(handlers))
-
-
-def _disk_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/disks",
-            "disks",
-            "List clustered disks and disks that can be added",
-            list[responses.Disk],
-            handlers.disks,
-        ),
-        Route(
-            "POST",
-            "/disks",
-            "addDisk",
-            "Add a disk that all nodes see to Available Storage",
-            responses.Disk,
-            handlers.add_disk,
-            CREATED,
-            body=requests.AddDiskBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "GET",
-            "/disks/{disk}",
-            "disk",
-            "Get a disk by name or id",
-            responses.Disk,
-            handlers.disk,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "DELETE",
-            "/disks/{disk}",
-            "removeDisk",
-            "Remove a disk from the cluster",
-            responses.Named,
-            handlers.remove_disk,
-            ACCEPTED,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/disks/{disk}/owner",
-            "moveDisk",
-            "Move a disk to another owner",
-            responses.Disk,
-            handlers.move_disk,
-            ACCEPTED,
-            body=requests.OwnerBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/disks/{disk}/maintenance",
-            "maintainDisk",
-            "Turn a disk's maintenance mode on or off",
-            responses.Disk,
-            handlers.maintain_disk,
-            body=requests.SwitchBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/disks/{disk}/force",
-            "forceDisk",
-            "Skip fencing, after confirming that the unfenced nodes are powered off",
-            responses.Disk,
-            handlers.force_disk,
-            body=requests.OathBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/disks/{disk}/clear-reservation",
-            "clearReservation",
-            "Remove the reservation and all keys from a disk that is in no cluster",
-            responses.ReservationCleared,
-            handlers.clear_reservation,
-            body=requests.ClearReservationBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-    )
-
-
-def _volume_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/volumes",
-            "volumes",
-            "List shared volumes",
-            list[responses.Volume],
-            handlers.volumes,
-        ),
-        Route(
-            "POST",
-            "/volumes",
-            "addVolume",
-            "Convert a disk in Available Storage to a shared volume",
-            responses.Volume,
-            handlers.add_volume,
-            CREATED,
-            body=requests.AddVolumeBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "GET",
-            "/volumes/{volume}",
-            "volume",
-            "Get a shared volume and each node's access to it",
-            responses.Volume,
-            handlers.volume,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "DELETE",
-            "/volumes/{volume}",
-            "removeVolume",
-            "Return a shared volume to Available Storage",
-            responses.Named,
-            handlers.remove_volume,
-            ACCEPTED,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/volumes/{volume}/move",
-            "moveVolume",
-            "Move a shared volume to another owner",
-            responses.Volume,
-            handlers.move_volume,
-            ACCEPTED,
-            body=requests.OwnerBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/volumes/{volume}/redirect",
-            "redirectVolume",
-            "Turn redirected access on or off",
-            responses.Volume,
-            handlers.redirect_volume,
-            body=requests.SwitchBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/volumes/{volume}/maintenance",
-            "maintainVolume",
-            "Turn a shared volume's maintenance mode on or off",
-            responses.Volume,
-            handlers.maintain_volume,
-            body=requests.SwitchBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/volumes/{volume}/rename",
-            "renameVolume",
-            "Rename a shared volume's folder",
-            responses.Volume,
-            handlers.rename_volume,
-            body=requests.RenameBody,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-        Route(
-            "POST",
-            "/volumes/{volume}/check",
-            "checkVolume",
-            "Check a shared volume for errors on its owner",
-            responses.Checked,
-            handlers.check_volume,
-            error_statuses=NOT_FOUND_OR_CONFLICT,
-        ),
-    )

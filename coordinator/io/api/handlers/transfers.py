@@ -1,26 +1,16 @@
 """Routes and handlers that save, export and import VMs."""
 
-from http import HTTPStatus
 from typing import Annotated
 
 from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.handlers.vms import check_guest, create_vm_request
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import ACCEPTED, OK, Call, Reply, route
 from coordinator.io.api.schemas import from_status, responses
 from coordinator.io.api.schemas.requests import PATH_CHARS_MAX, Body, CreateBody, Name
-from coordinator.requests import (
-    CancelTransfer,
-    DiscardState,
-    ExportVm,
-    ImportVm,
-    Request,
-    SaveVm,
-)
+from coordinator.requests import CancelTransfer, DiscardState, ExportVm, ImportVm, Request, SaveVm
 from protocol.names import Epoch, VmName
-
-ACCEPTED = HTTPStatus.ACCEPTED
 
 Folder = Annotated[str, Field(min_length=2, max_length=PATH_CHARS_MAX, pattern=r"^/[^\x00-\x1f]+$")]
 
@@ -48,11 +38,15 @@ class TransferHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
-    async def save(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/save", responses.Vm, ACCEPTED)
+    async def save_vm(self, call: Call) -> Reply:
+        """Save a VM's memory to a file and stop the VM."""
         return await self._change_vm(call, SaveVm(_vm(call)), ACCEPTED)
 
-    async def discard(self, call: Call) -> Reply:
-        return await self._change_vm(call, DiscardState(_vm(call)), HTTPStatus.OK)
+    @route("POST", "/vms/{vm}/discard-state", responses.Vm)
+    async def discard_state(self, call: Call) -> Reply:
+        """Discard a VM's saved state."""
+        return await self._change_vm(call, DiscardState(_vm(call)), OK)
 
     async def _change_vm(self, call: Call, request: Request, status: int) -> Reply:
         reply = await self._core.ask(request, status)
@@ -63,10 +57,14 @@ class TransferHandlers:
             else reply
         )
 
-    async def export(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/export", responses.TransferAsked, ACCEPTED, body=ExportBody)
+    async def export_vm(self, call: Call) -> Reply:
+        """Export a stopped VM to a folder."""
         return await self._core.ask(ExportVm(_vm(call), call.body.folder), ACCEPTED)
 
+    @route("POST", "/imports", responses.TransferAsked, ACCEPTED, body=ImportBody)
     async def import_vm(self, call: Call) -> Reply:
+        """Import a VM from an exported folder."""
         body: ImportBody = call.body
         if refusal := check_guest(body):
             return refusal
@@ -74,66 +72,11 @@ class TransferHandlers:
         request = ImportVm(create_vm_request(body), body.folder, body.processor or "", saved)
         return await self._core.ask(request, ACCEPTED)
 
-    async def cancel(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/cancel-transfer", responses.TransferAsked, ACCEPTED)
+    async def cancel_transfer(self, call: Call) -> Reply:
+        """Cancel an export or import."""
         return await self._core.ask(CancelTransfer(_vm(call)), ACCEPTED)
 
 
 def _vm(call: Call) -> VmName:
     return VmName(call.path_params["vm"])
-
-
-def transfer_routes(handlers: TransferHandlers) -> tuple[Route, ...]:
-    errors = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
-    return (
-        Route(
-            "POST",
-            "/vms/{vm}/save",
-            "saveVm",
-            "Save a VM's memory to a file and stop the VM",
-            responses.Vm,
-            handlers.save,
-            ACCEPTED,
-            error_statuses=errors,
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/discard-state",
-            "discardState",
-            "Discard a VM's saved state",
-            responses.Vm,
-            handlers.discard,
-            error_statuses=errors,
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/export",
-            "exportVm",
-            "Export a stopped VM to a folder",
-            responses.TransferAsked,
-            handlers.export,
-            ACCEPTED,
-            body=ExportBody,
-            error_statuses=errors,
-        ),
-        Route(
-            "POST",
-            "/imports",
-            "importVm",
-            "Import a VM from an exported folder",
-            responses.TransferAsked,
-            handlers.import_vm,
-            ACCEPTED,
-            body=ImportBody,
-            error_statuses=errors,
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/cancel-transfer",
-            "cancelTransfer",
-            "Cancel an export or import",
-            responses.TransferAsked,
-            handlers.cancel,
-            ACCEPTED,
-            error_statuses=errors,
-        ),
-    )

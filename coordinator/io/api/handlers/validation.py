@@ -1,42 +1,56 @@
 """Routes and handlers that start, follow and cancel validations and return their reports."""
 
-from http import HTTPStatus
-
 from coordinator.io.api.core_client import CoreClient
-from coordinator.io.api.route import Call, Reply, Route, error
-from coordinator.io.api.schemas import from_status, validation
+from coordinator.io.api.route import ACCEPTED, CONFLICT, NOT_FOUND, OK, Call, Reply, error, route
+from coordinator.io.api.schemas import from_status
+from coordinator.io.api.schemas.validation import (
+    Begun,
+    KnownTest,
+    Report,
+    ValidateBody,
+    Validation,
+    ValidationShort,
+)
 from coordinator.requests import CancelValidation, ValidateNodes
 from coordinator.store.validation_row import RUNNING
 from coordinator.validation.catalogue import TESTS
 from protocol.names import NodeName
-
-OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
 
 
 class ValidationHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
-    async def tests(self, call: Call) -> Reply:
+    @route("GET", "/validation-tests", list[KnownTest])
+    async def validation_tests(self, call: Call) -> Reply:
+        """List the validation tests."""
         return Reply(
             OK, [_test_data(test.category.value, test.name, test.description) for test in TESTS]
         )
 
-    async def start(self, call: Call) -> Reply:
-        body: validation.ValidateBody = call.body
+    @route("POST", "/validations", Begun, ACCEPTED, body=ValidateBody)
+    async def validate(self, call: Call) -> Reply:
+        """Start validating nodes, before or after they form a cluster."""
+        body: ValidateBody = call.body
         nodes = tuple(map(NodeName, body.nodes))
         request = ValidateNodes(nodes, tuple(body.include), tuple(body.ignore), body.report)
         return await self._core.ask(request, ACCEPTED)
 
+    @route("GET", "/validations", list[ValidationShort])
     async def validations(self, call: Call) -> Reply:
+        """List validations, newest first."""
         rows = [_with_tested_count(row) for row in reversed(self._core.snapshot.validations)]
         return Reply(OK, [{key: row[key] for key in row if key != "tests"} for row in rows])
 
-    async def get(self, call: Call) -> Reply:
+    @route("GET", "/validations/{validation}", Validation)
+    async def validation(self, call: Call) -> Reply:
+        """Get a validation with its results so far."""
         row = self._find_row(call)
         return row if isinstance(row, Reply) else Reply(OK, _with_tested_count(row))
 
-    async def report(self, call: Call) -> Reply:
+    @route("GET", "/validations/{validation}/report", Report, errors=(NOT_FOUND, CONFLICT))
+    async def validation_report(self, call: Call) -> Reply:
+        """Get a validation's HTML report."""
         row = self._find_row(call)
         if isinstance(row, Reply):
             return row
@@ -44,12 +58,14 @@ class ValidationHandlers:
             message = (
                 f"Validation {row['validation']} is still running: request the report when it ends."
             )
-            return error(HTTPStatus.CONFLICT, "validation-runs", message)
+            return error(CONFLICT, "validation-runs", message)
         from coordinator.validation.report import render_report  # lazy: imports jinja2
 
         return Reply(OK, {"report": row["report"], "html": render_report(row)})
 
-    async def cancel(self, call: Call) -> Reply:
+    @route("POST", "/validations/{validation}/cancel", Begun, ACCEPTED)
+    async def cancel_validation(self, call: Call) -> Reply:
+        """Cancel a validation."""
         row = self._find_row(call)
         if isinstance(row, Reply):
             return row
@@ -72,64 +88,3 @@ def _test_data(category: str, name: str, description: str) -> from_status.Data:
 def _with_tested_count(row: from_status.Data) -> from_status.Data:
     tested = [test for test in row["tests"] if test["begun_at"] is not None]
     return {**{k: v for k, v in row.items() if k != "term"}, "tested": len(tested)}
-
-
-def validation_routes(handlers: ValidationHandlers) -> tuple[Route, ...]:
-    not_found, conflict = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
-    return (
-        Route(
-            "GET",
-            "/validation-tests",
-            "validationTests",
-            "List the validation tests",
-            list[validation.KnownTest],
-            handlers.tests,
-        ),
-        Route(
-            "POST",
-            "/validations",
-            "validate",
-            "Start validating nodes, before or after they form a cluster",
-            validation.Begun,
-            handlers.start,
-            ACCEPTED,
-            body=validation.ValidateBody,
-            error_statuses=(not_found, conflict),
-        ),
-        Route(
-            "GET",
-            "/validations",
-            "validations",
-            "List validations, newest first",
-            list[validation.ValidationShort],
-            handlers.validations,
-        ),
-        Route(
-            "GET",
-            "/validations/{validation}",
-            "validation",
-            "Get a validation with its results so far",
-            validation.Validation,
-            handlers.get,
-            error_statuses=(not_found,),
-        ),
-        Route(
-            "GET",
-            "/validations/{validation}/report",
-            "validationReport",
-            "Get a validation's HTML report",
-            validation.Report,
-            handlers.report,
-            error_statuses=(not_found, conflict),
-        ),
-        Route(
-            "POST",
-            "/validations/{validation}/cancel",
-            "cancelValidation",
-            "Cancel a validation",
-            validation.Begun,
-            handlers.cancel,
-            ACCEPTED,
-            error_statuses=(not_found, conflict),
-        ),
-    )

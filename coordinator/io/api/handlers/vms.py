@@ -4,11 +4,20 @@ import asyncio
 import os
 import secrets
 from dataclasses import replace
-from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.listing import list_vhds, list_vms
-from coordinator.io.api.route import Call, Reply, Route, error
+from coordinator.io.api.route import (
+    ACCEPTED,
+    CREATED,
+    INVALID,
+    NOT_FOUND,
+    OK,
+    Call,
+    Reply,
+    error,
+    route,
+)
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.lists import VhdsQuery, VmsQuery
 from coordinator.io.api.schemas.requests import CreateBody
@@ -61,20 +70,20 @@ from protocol.names import (
 from protocol.units import exact_size
 from protocol.workload import LINUX_WORKLOAD
 
-CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
-NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
-INVALID = HTTPStatus.UNPROCESSABLE_ENTITY
-
 
 class VmHandlers:
     def __init__(self, core: CoreClient) -> None:
         self._core = core
 
+    @route("GET", "/vms", list[responses.Vm], query=VmsQuery, errors=(NOT_FOUND,))
     async def vms(self, call: Call) -> Reply:
+        """List VMs."""
         return await list_vms(self._core, call.query)
 
+    @route("GET", "/vms/{vm}", responses.Vm)
     async def vm(self, call: Call) -> Reply:
-        return self._vm_reply(call.path_params["vm"], HTTPStatus.OK)
+        """Get a VM."""
+        return self._vm_reply(call.path_params["vm"], OK)
 
     def _vm_reply(self, name: str, status: int) -> Reply:
         found = self._core.snapshot.vm(name)
@@ -82,7 +91,9 @@ class VmHandlers:
             return self._core.unknown_vm(name)
         return Reply(status, from_status.vm(found))
 
-    async def create(self, call: Call) -> Reply:
+    @route("POST", "/vms", responses.Vm, CREATED, body=requests.CreateBody)
+    async def create_vm(self, call: Call) -> Reply:
+        """Create a VM and, by default, start it."""
         body: requests.CreateBody = call.body
         if refusal := check_guest(body):
             return refusal
@@ -96,7 +107,7 @@ class VmHandlers:
                 return error(INVALID, "bad-disk-image", refused.message)
         if body.start and (refusal := await self._check_boot_files(body.kernel, body.initrd)):
             return refusal
-        created = await self._core.ask(create_vm_request(body), HTTPStatus.CREATED)
+        created = await self._core.ask(create_vm_request(body), CREATED)
         return self._with_vm(created, body.name)
 
     async def _check_boot_files(self, kernel: str | None, initrd: str | None) -> Reply | None:
@@ -115,7 +126,9 @@ class VmHandlers:
             return error(INVALID, "bad-guest", refused.message)
         return None
 
+    @route("PATCH", "/vms/{vm}", responses.Vm, body=requests.VmSettingsBody)
     async def set_vm(self, call: Call) -> Reply:
+        """Change the settings of a stopped VM."""
         body: requests.VmSettingsBody = call.body
         vm = VmName(call.path_params["vm"])
         request = SetVm(
@@ -126,57 +139,83 @@ class VmHandlers:
             return error(
                 INVALID, "bad-request", f"There is nothing to change: give one of {fields}."
             )
-        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
+        return self._with_vm(await self._core.ask(request, OK), vm)
 
-    async def rename(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/rename", responses.Vm, body=RenameVmBody)
+    async def rename_vm(self, call: Call) -> Reply:
+        """Rename a stopped VM and its group."""
         body: RenameVmBody = call.body
         request = RenameVm(VmName(call.path_params["vm"]), VmName(body.name))
-        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), body.name)
+        return self._with_vm(await self._core.ask(request, OK), body.name)
 
-    async def move(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/move", responses.Vm, body=MoveVmBody)
+    async def move_stopped_vm(self, call: Call) -> Reply:
+        """Move a stopped VM to another node."""
         body: MoveVmBody = call.body
         vm = VmName(call.path_params["vm"])
         request = MoveStoppedVm(vm, NodeName(body.to))
-        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
+        return self._with_vm(await self._core.ask(request, OK), vm)
 
+    @route(
+        "PATCH",
+        "/nodes/{node}/default-paths",
+        DefaultPaths,
+        body=DefaultPathsBody,
+        errors=(NOT_FOUND,),
+    )
     async def set_default_paths(self, call: Call) -> Reply:
+        """Set the folders that New-VM and New-VHD use on a node."""
         body: DefaultPathsBody = call.body
         request = SetDefaultPaths(NodeName(call.path_params["node"]), body.vm_path, body.vhd_path)
-        return await self._core.ask(request, HTTPStatus.OK)
+        return await self._core.ask(request, OK)
 
-    async def make_ha(self, call: Call) -> Reply:
-        return await self._core.ask(SetVmRole(VmName(call.path_params["vm"]), True), HTTPStatus.OK)
+    @route("POST", "/vms/{vm}/make-ha", HighAvailabilityReport)
+    async def make_vm_highly_available(self, call: Call) -> Reply:
+        """Make a VM a cluster group."""
+        return await self._core.ask(SetVmRole(VmName(call.path_params["vm"]), True), OK)
 
-    async def remove_role(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/remove-role", responses.Vm)
+    async def remove_vm_role(self, call: Call) -> Reply:
+        """Delete a VM's cluster group and keep the VM."""
         vm = VmName(call.path_params["vm"])
-        return self._with_vm(await self._core.ask(SetVmRole(vm, False), HTTPStatus.OK), vm)
+        return self._with_vm(await self._core.ask(SetVmRole(vm, False), OK), vm)
 
-    async def start(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/start", responses.Vm, ACCEPTED)
+    async def start_vm(self, call: Call) -> Reply:
+        """Start a VM; returns before it is running."""
         vm = VmName(call.path_params["vm"])
         row = self._core.snapshot.vm(vm)
         files = (row["kernel"], row["initrd"]) if row and row["state"] != "Online" else (None, None)
         if refusal := await self._check_boot_files(*files):
             return refusal
-        return self._with_vm(await self._core.ask(StartVm(vm), HTTPStatus.ACCEPTED), vm)
+        return self._with_vm(await self._core.ask(StartVm(vm), ACCEPTED), vm)
 
-    async def stop(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/stop", responses.Vm, ACCEPTED)
+    async def stop_vm(self, call: Call) -> Reply:
+        """Stop a VM; returns before it has stopped."""
         vm = VmName(call.path_params["vm"])
-        return self._with_vm(await self._core.ask(StopVm(vm), HTTPStatus.ACCEPTED), vm)
+        return self._with_vm(await self._core.ask(StopVm(vm), ACCEPTED), vm)
 
     def _with_vm(self, reply: Reply, vm: str) -> Reply:
         return self._vm_reply(vm, reply.status) if is_success(reply) else reply
 
-    async def delete(self, call: Call) -> Reply:
+    @route("DELETE", "/vms/{vm}", responses.VmNamed, query=DeleteVmQuery)
+    async def delete_vm(self, call: Call) -> Reply:
+        """Delete a stopped VM."""
         query: DeleteVmQuery = call.query
         request = DeleteVm(VmName(call.path_params["vm"]), query.keep_disks)
-        return await self._core.ask(request, HTTPStatus.OK)
+        return await self._core.ask(request, OK)
 
+    @route("GET", "/switches", list[VirtualSwitch])
     async def switches(self, call: Call) -> Reply:
-        return Reply(HTTPStatus.OK, self._core.snapshot.switches())
+        """List virtual switches."""
+        return Reply(OK, self._core.snapshot.switches())
 
     # ---- Virtual disks
 
-    async def add_disk(self, call: Call) -> Reply:
+    @route("POST", "/vms/{vm}/disks", responses.Vm, CREATED, body=AddVmDiskBody)
+    async def add_vm_disk(self, call: Call) -> Reply:
+        """Add a new or detached virtual disk to a stopped VM."""
         body: AddVmDiskBody = call.body
         if (body.size is None) == (body.path is None) or (body.path and body.volume):
             message = (
@@ -187,36 +226,54 @@ class VmHandlers:
         request = AddVmDisk(vm, body.size or 0, body.volume or "", body.path or "")
         return self._with_vm(await self._core.ask(request, CREATED), vm)
 
-    async def remove_disk(self, call: Call) -> Reply:
+    @route("DELETE", "/vms/{vm}/disks/{number}", responses.Vm, query=RemoveVmDiskQuery)
+    async def remove_vm_disk(self, call: Call) -> Reply:
+        """Detach a virtual disk from a stopped VM."""
         query: RemoveVmDiskQuery = call.query
         vm, number = VmName(call.path_params["vm"]), call.path_params["number"]
         if not (number.isascii() and number.isdigit() and len(number) < 10):
             message = f"There is no virtual disk {number[:80]!r}: name it by its number, from 1."
             return error(NOT_FOUND, "unknown-vhd", message)
         request = RemoveVmDisk(vm, int(number), query.delete_file)
-        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
+        return self._with_vm(await self._core.ask(request, OK), vm)
 
+    @route("GET", "/vhds", list[Vhd], query=VhdsQuery, errors=(NOT_FOUND,))
     async def vhds(self, call: Call) -> Reply:
+        """List virtual disks."""
         return await list_vhds(self._core, call.query)
 
+    @route("POST", "/vhds", Vhd, CREATED, body=CreateVhdBody)
     async def create_vhd(self, call: Call) -> Reply:
+        """Create a detached virtual disk."""
         body: CreateVhdBody = call.body
         return await self._core.ask(CreateVhd(body.path, body.size), CREATED)
 
+    @route("DELETE", "/vhds", VhdNamed, query=VhdQuery)
     async def delete_vhd(self, call: Call) -> Reply:
+        """Delete a detached virtual disk."""
         query: VhdQuery = call.query
-        return await self._core.ask(DeleteVhd(query.path), HTTPStatus.OK)
+        return await self._core.ask(DeleteVhd(query.path), OK)
 
     # ---- Storage moves
 
+    @route(
+        "POST",
+        "/vms/{vm}/move-storage",
+        responses.StorageMoveAsked,
+        ACCEPTED,
+        body=requests.MoveStorageBody,
+    )
     async def move_storage(self, call: Call) -> Reply:
+        """Move a VM's files to another volume."""
         vm = VmName(call.path_params["vm"])
         body: requests.MoveStorageBody = call.body
-        return await self._core.ask(MoveVmStorage(vm, body.to), HTTPStatus.ACCEPTED)
+        return await self._core.ask(MoveVmStorage(vm, body.to), ACCEPTED)
 
+    @route("POST", "/vms/{vm}/cancel-storage-move", responses.StorageMoveAsked, ACCEPTED)
     async def cancel_storage_move(self, call: Call) -> Reply:
+        """Cancel a storage move."""
         vm = VmName(call.path_params["vm"])
-        return await self._core.ask(CancelStorageMove(vm), HTTPStatus.ACCEPTED)
+        return await self._core.ask(CancelStorageMove(vm), ACCEPTED)
 
 
 def check_guest(body: CreateBody) -> Reply | None:
@@ -227,7 +284,7 @@ def check_guest(body: CreateBody) -> Reply | None:
             "The fields kernel, initrd, append, disk_image and boot are for Linux guests: set "
             "guest to linux."
         )
-        return error(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-guest", message)
+        return error(INVALID, "bad-guest", message)
     return None
 
 
@@ -280,231 +337,3 @@ def _with_storage(body: CreateBody, spec: VmSpec) -> VmSpec:
     volume = NO_VOLUME if body.volume is None else VolumeName(body.volume)
     disks = tuple(VmDisk(volume, "", size) for size in body.disks)
     return replace(spec, disks=disks, home=volume)
-
-
-def vm_routes(handlers: VmHandlers) -> tuple[Route, ...]:
-    return (
-        *_lifecycle_routes(handlers),
-        *_change_routes(handlers),
-        *_disk_routes(handlers),
-        *_storage_move_routes(handlers),
-    )
-
-
-def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "GET",
-            "/vms",
-            "vms",
-            "List VMs",
-            list[responses.Vm],
-            handlers.vms,
-            query=VmsQuery,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "POST",
-            "/vms",
-            "createVm",
-            "Create a VM and, by default, start it",
-            responses.Vm,
-            handlers.create,
-            CREATED,
-            body=requests.CreateBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "GET",
-            "/vms/{vm}",
-            "vm",
-            "Get a VM",
-            responses.Vm,
-            handlers.vm,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "PATCH",
-            "/vms/{vm}",
-            "setVm",
-            "Change the settings of a stopped VM",
-            responses.Vm,
-            handlers.set_vm,
-            body=requests.VmSettingsBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "DELETE",
-            "/vms/{vm}",
-            "deleteVm",
-            "Delete a stopped VM",
-            responses.VmNamed,
-            handlers.delete,
-            query=DeleteVmQuery,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/start",
-            "startVm",
-            "Start a VM; returns before it is running",
-            responses.Vm,
-            handlers.start,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/stop",
-            "stopVm",
-            "Stop a VM; returns before it has stopped",
-            responses.Vm,
-            handlers.stop,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )
-
-
-def _change_routes(handlers: VmHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "POST",
-            "/vms/{vm}/move",
-            "moveStoppedVm",
-            "Move a stopped VM to another node",
-            responses.Vm,
-            handlers.move,
-            body=MoveVmBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "PATCH",
-            "/nodes/{node}/default-paths",
-            "setDefaultPaths",
-            "Set the folders that New-VM and New-VHD use on a node",
-            DefaultPaths,
-            handlers.set_default_paths,
-            body=DefaultPathsBody,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/rename",
-            "renameVm",
-            "Rename a stopped VM and its group",
-            responses.Vm,
-            handlers.rename,
-            body=RenameVmBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/make-ha",
-            "makeVmHighlyAvailable",
-            "Make a VM a cluster group",
-            HighAvailabilityReport,
-            handlers.make_ha,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/remove-role",
-            "removeVmRole",
-            "Delete a VM's cluster group and keep the VM",
-            responses.Vm,
-            handlers.remove_role,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "GET",
-            "/switches",
-            "switches",
-            "List virtual switches",
-            list[VirtualSwitch],
-            handlers.switches,
-        ),
-    )
-
-
-def _disk_routes(handlers: VmHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "POST",
-            "/vms/{vm}/disks",
-            "addVmDisk",
-            "Add a new or detached virtual disk to a stopped VM",
-            responses.Vm,
-            handlers.add_disk,
-            CREATED,
-            body=AddVmDiskBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "DELETE",
-            "/vms/{vm}/disks/{number}",
-            "removeVmDisk",
-            "Detach a virtual disk from a stopped VM",
-            responses.Vm,
-            handlers.remove_disk,
-            query=RemoveVmDiskQuery,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "GET",
-            "/vhds",
-            "vhds",
-            "List virtual disks",
-            list[Vhd],
-            handlers.vhds,
-            query=VhdsQuery,
-            error_statuses=(NOT_FOUND,),
-        ),
-        Route(
-            "POST",
-            "/vhds",
-            "createVhd",
-            "Create a detached virtual disk",
-            Vhd,
-            handlers.create_vhd,
-            CREATED,
-            body=CreateVhdBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "DELETE",
-            "/vhds",
-            "deleteVhd",
-            "Delete a detached virtual disk",
-            VhdNamed,
-            handlers.delete_vhd,
-            query=VhdQuery,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )
-
-
-def _storage_move_routes(handlers: VmHandlers) -> tuple[Route, ...]:
-    return (
-        Route(
-            "POST",
-            "/vms/{vm}/move-storage",
-            "moveStorage",
-            "Move a VM's files to another volume",
-            responses.StorageMoveAsked,
-            handlers.move_storage,
-            ACCEPTED,
-            body=requests.MoveStorageBody,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-        Route(
-            "POST",
-            "/vms/{vm}/cancel-storage-move",
-            "cancelStorageMove",
-            "Cancel a storage move",
-            responses.StorageMoveAsked,
-            handlers.cancel_storage_move,
-            ACCEPTED,
-            error_statuses=(NOT_FOUND, CONFLICT),
-        ),
-    )

@@ -3,14 +3,13 @@
 import time
 from collections.abc import Iterable
 from dataclasses import asdict
-from http import HTTPStatus
 
 from coordinator.io.api.attempt_query import AttemptFilter, AttemptQuery
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.event_stream import EventStream
 from coordinator.io.api.handlers.migrations import is_number
 from coordinator.io.api.log_query import LogFilter
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import OK, Call, Reply, route
 from coordinator.io.api.schemas.why import Why
 from coordinator.why.attempts import explain_attempt
 from coordinator.why.causes import Answer
@@ -33,7 +32,9 @@ class WhyHandlers:
         self._stream = stream
         self._attempts = attempts
 
-    async def attempt(self, call: Call) -> Reply:
+    @route("GET", "/attempts/{attempt}/why", Why)
+    async def why_attempt(self, call: Call) -> Reply:
+        """Explain a migration's duration, blackout or failure."""
         number = call.path_params["attempt"]
         record = await self._attempts.get(int(number)) if is_number(number) else None
         if record is None:
@@ -45,7 +46,9 @@ class WhyHandlers:
         message, answers = explain_attempt(record, others[::-1], log)
         return _reply(record["vm"], record["attempt"], message, answers)
 
-    async def vm(self, call: Call) -> Reply:
+    @route("GET", "/vms/{vm}/why", Why)
+    async def why_vm(self, call: Call) -> Reply:
+        """Explain a VM's placement, state and last downtime."""
         name, snapshot = call.path_params["vm"], self._core.snapshot
         vm = snapshot.vm(name)
         if vm is None:
@@ -67,28 +70,4 @@ class WhyHandlers:
 def _reply(vm: str, attempt: int | None, message: str, answers: Iterable[Answer]) -> Reply:
     serialized = [asdict(answer) for answer in answers]
     data = {"vm": vm, "attempt": attempt, "sentence": message, "answers": serialized}
-    return Reply(HTTPStatus.OK, data)
-
-
-def why_routes(handlers: WhyHandlers) -> tuple[Route, ...]:
-    not_found = (HTTPStatus.NOT_FOUND,)
-    return (
-        Route(
-            "GET",
-            "/vms/{vm}/why",
-            "whyVm",
-            "Explain a VM's placement, state and last downtime",
-            Why,
-            handlers.vm,
-            error_statuses=not_found,
-        ),
-        Route(
-            "GET",
-            "/attempts/{attempt}/why",
-            "whyAttempt",
-            "Explain a migration's duration, blackout or failure",
-            Why,
-            handlers.attempt,
-            error_statuses=not_found,
-        ),
-    )
+    return Reply(OK, data)
