@@ -3,19 +3,17 @@
 There is no prompt without a terminal or with --json, so scripts must pass the flag.
 """
 
+from cli.command import Prompter
 from cli.errors import UsageError
-from cli.session import CommandRunner, CommonOptions
 
 QUORUM_PHRASE = "no other node runs"
 
 
-def confirm(
-    runner: CommandRunner, call: CommonOptions, yes: bool, consequence: str, name: str
-) -> None:
+def confirm(prompter: Prompter, yes: bool, consequence: str, name: str) -> None:
     """Raise UsageError unless --yes was given or the user types `name`."""
     if yes:
         return
-    answer = runner.prompt(call, f"{consequence} Type {name} to continue:")
+    answer = prompter.prompt(f"{consequence} Type {name} to continue:")
     if answer is None:
         raise UsageError(f"{consequence} Pass --yes to confirm")
     if answer != name:
@@ -34,10 +32,9 @@ UNFENCED_WARNING = (
 
 
 def confirm_phrase(
-    runner: CommandRunner,
-    call: CommonOptions,
+    prompter: Prompter,
     given: str | None,
-    words: str = QUORUM_PHRASE,
+    phrase: str = QUORUM_PHRASE,
     warning: str = SPLIT_BRAIN_WARNING,
 ) -> None:
     """Raise UsageError unless the user confirms with `phrase`, by --confirm or at a prompt.
@@ -45,10 +42,10 @@ def confirm_phrase(
     Case, extra spaces and a final full stop are ignored.
     """
     if given is None:
-        given = runner.prompt(call, f"{warning} {words}\n>")
+        given = prompter.prompt(f"{warning} {phrase}\n>")
         if given is None:
             raise UsageError(
-                f'forcing requires confirmation: pass --confirm "{words}" if that is true'
+                f'forcing requires confirmation: pass --confirm "{phrase}" if that is true'
             )
-    if " ".join(given.lower().split()).rstrip(".") != words:
-        raise UsageError(f'nothing was done: expected the confirmation "{words}", got {given!r}')
+    if " ".join(given.lower().split()).rstrip(".") != phrase:
+        raise UsageError(f'nothing was done: expected the confirmation "{phrase}", got {given!r}')

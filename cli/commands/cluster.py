@@ -5,10 +5,11 @@ from typing import Annotated
 import typer
 
 from cli.cluster_status import get_readable_status
+from cli.command import api_command
 from cli.commands import clusters, service
 from cli.errors import EXIT_OK, UsageError
 from cli.render import cluster as views
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from cli.settings import parse_settings
 
 cluster = typer.Typer(
@@ -32,41 +33,32 @@ def select_properties(rows: list[Data], names: list[str]) -> list[Data]:
 
 
 @cluster.command(epilog=examples("hvlab cluster show", "hvlab cluster show --json"))
-def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
+@api_command
+async def show(session: Session) -> int:
     """Show the cluster and all its properties, with their defaults and ranges."""
-
-    async def command(session: Session) -> int:
-        status = await get_readable_status(session.api)
-        rows = await get_properties(session)
-        facts = {key: status.get(key) for key in ("cluster", "cluster_id", "leader", "term")}
-        data = {**facts, "properties": {row["name"]: row["value"] for row in rows}}
-        session.show(data, lambda: views.cluster(status, rows))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    status = await get_readable_status(session.api)
+    rows = await get_properties(session)
+    facts = {key: status.get(key) for key in ("cluster", "cluster_id", "leader", "term")}
+    data = {**facts, "properties": {row["name"]: row["value"] for row in rows}}
+    session.show(data, lambda: views.cluster(status, rows))
+    return EXIT_OK
 
 
 @cluster.command(
     epilog=examples("hvlab cluster get SameSubnetDelay", "hvlab cluster get AddEvictDelay --json")
 )
-def get(
-    ctx: typer.Context,
+@api_command
+async def get(
+    session: Session,
     names: Annotated[
         list[str],
         typer.Argument(metavar="NAME...", help="Property names, as listed by hvlab cluster show."),
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Print property values. With --json, include each default, range and description."""
-
-    async def command(session: Session) -> int:
-        rows = select_properties(await get_properties(session), names)
-        session.show(rows, lambda: [f"{row['name']}={row['value']}" for row in rows])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    rows = select_properties(await get_properties(session), names)
+    session.show(rows, lambda: [f"{row['name']}={row['value']}" for row in rows])
+    return EXIT_OK
 
 
 @cluster.command(
@@ -76,15 +68,12 @@ def get(
         "hvlab cluster set SameSubnetDelay=500 SameSubnetThreshold=10",
     ),
 )
+@api_command
 def set_properties(
-    ctx: typer.Context,
     words: Annotated[
         list[str], typer.Argument(metavar="NAME=VALUE...", help="Properties and their new values.")
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Set properties atomically: if one value is invalid, nothing changes."""
     body = parse_settings(words)
 
@@ -94,7 +83,7 @@ def set_properties(
         session.show(changed, lambda: [f"{row['name']}={row['value']}" for row in changed])
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

@@ -6,28 +6,25 @@ import typer
 
 from cli import clusters
 from cli.cluster_status import get_summary
+from cli.command import Prompter, api_command
 from cli.confirmation import confirm
 from cli.errors import EXIT_OK
 from cli.render import cluster as views
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 
 
-def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def list_all(session: Session) -> int:
     """List the lab's clusters, and the nodes that are in no cluster."""
-
-    async def command(session: Session) -> int:
-        rows: list[Data] = await session.api.get("/clusters")
-        free = (await get_summary(session.api))["available"]
-        session.show({"clusters": rows, "free": free}, lambda: views.clusters(rows, free))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    rows: list[Data] = await session.api.get("/clusters")
+    free = (await get_summary(session.api))["available"]
+    session.show({"clusters": rows, "free": free}, lambda: views.clusters(rows, free))
+    return EXIT_OK
 
 
-def create(
-    ctx: typer.Context,
+@api_command
+async def create(
+    session: Session,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the new cluster.")],
     nodes: Annotated[
         list[str] | None,
@@ -39,44 +36,35 @@ def create(
         bool,
         typer.Option("--force", help="Proceed even if the nodes failed their last validation."),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Create a cluster from nodes that are in no cluster. A lab can have several."""
 
-    async def command(session: Session) -> int:
-        async def ask(force: bool) -> Session:
-            return await clusters.form(session, name, nodes or (), force)
+    async def ask(force: bool) -> Session:
+        return await clusters.form(session, name, nodes or (), force)
 
-        created = await clusters.with_validation_override(session, ask, force)
-        row = await created.api.get("/cluster")
-        if not as_json and (warning := clusters.validation_warning(row)):
-            session.stderr.print(warning, markup=False, highlight=False, soft_wrap=True)
-        members = ", ".join(node["name"] for node in row["nodes"])
-        session.show(row, lambda: [f"Created cluster {row['name']} with {members}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    created = await clusters.with_validation_override(session, ask, force)
+    row = await created.api.get("/cluster")
+    if not session.options.as_json and (warning := clusters.validation_warning(row)):
+        session.stderr.print(warning, markup=False, highlight=False, soft_wrap=True)
+    members = ", ".join(node["name"] for node in row["nodes"])
+    session.show(row, lambda: [f"Created cluster {row['name']} with {members}."])
+    return EXIT_OK
 
 
+@api_command
 def remove(
-    ctx: typer.Context,
+    prompter: Prompter,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the cluster.")],
     yes: Annotated[
         bool,
         typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Remove a cluster that has no groups, and free its nodes.
 
     Its disks and volumes are removed from the cluster first, along with their contents.
     """
-    call = CommonOptions(as_json, lab, api)
-    confirm(get_runner(ctx), call, yes, f"This permanently removes cluster {name}.", name)
+    confirm(prompter, yes, f"This permanently removes cluster {name}.", name)
 
     async def command(session: Session) -> int:
         data = await clusters.remove(session.for_cluster(name))
@@ -84,7 +72,7 @@ def remove(
         session.show(data, lambda: [f"Removed cluster {data['cluster']}. Free nodes: {free}."])
         return EXIT_OK
 
-    get_runner(ctx).run(call, command)
+    return command
 
 
 def add_to(cluster: typer.Typer) -> None:

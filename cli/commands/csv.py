@@ -4,21 +4,12 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_FAILED, EXIT_OK, CliError, RequestRefused, UsageError
 from cli.paths import path
 from cli.render import storage as views
 from cli.results import watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_owner, wait_for_row
 
 Volume = Annotated[
@@ -69,8 +60,9 @@ async def wait_until_added(session: Session, name: str, disk: str, no_wait: bool
 
 
 @csv.command(epilog=examples("hvlab csv enable"))
-def enable(
-    ctx: typer.Context,
+@api_command
+async def enable(
+    session: Session,
     root: Annotated[
         str | None,
         typer.Option(
@@ -78,24 +70,17 @@ def enable(
             "property."
         ),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Enable Cluster Shared Volumes. This cannot be undone; repeating it is harmless."""
-
-    async def command(session: Session) -> int:
-        body: dict[str, Any] = {"EnableSharedVolumes": "Enabled"}
-        if root is not None:
-            body["SharedVolumesRoot"] = root
-        rows = await session.api.patch("/cluster/properties", body)
-        found = {row["name"]: row["value"] for row in rows}
-        data = {"enabled": True, "root": found["SharedVolumesRoot"]}
-        text = f"Cluster Shared Volumes are enabled, under {data['root']} on every node."
-        session.show(data, lambda: [text])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    body: dict[str, Any] = {"EnableSharedVolumes": "Enabled"}
+    if root is not None:
+        body["SharedVolumesRoot"] = root
+    rows = await session.api.patch("/cluster/properties", body)
+    found = {row["name"]: row["value"] for row in rows}
+    data = {"enabled": True, "root": found["SharedVolumesRoot"]}
+    text = f"Cluster Shared Volumes are enabled, under {data['root']} on every node."
+    session.show(data, lambda: [text])
+    return EXIT_OK
 
 
 async def list_volumes(session: Session) -> int:
@@ -106,106 +91,82 @@ async def list_volumes(session: Session) -> int:
 
 
 @csv.command("list", epilog=examples("hvlab csv list", "hvlab csv list --json"))
-def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def list_all(session: Session) -> int:
     """List the volumes with their owners, free space and VMs."""
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), list_volumes)
+    return await list_volumes(session)
 
 
 @csv.command(epilog=examples("hvlab csv show", "hvlab csv show Volume1 --json"))
-def show(
-    ctx: typer.Context,
+@api_command
+async def show(
+    session: Session,
     name: Annotated[
         str | None,
         typer.Argument(metavar="[VOLUME]", help="Name of the volume. Default: list all volumes."),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List all volumes, or show one and how each node accesses it."""
-
-    async def command(session: Session) -> int:
-        if name is None:
-            return await list_volumes(session)
-        row = await session.api.get(path("volumes", name))
-        session.show(row, lambda: views.volume(row))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    if name is None:
+        return await list_volumes(session)
+    row = await session.api.get(path("volumes", name))
+    session.show(row, lambda: views.volume(row))
+    return EXIT_OK
 
 
 @csv.command(
     epilog=examples('hvlab csv add "Cluster Disk 1"', 'hvlab csv add "Cluster Disk 2" --force')
 )
-def add(
-    ctx: typer.Context,
+@api_command
+async def add(
+    session: Session,
     disk: Annotated[str, typer.Argument(metavar="DISK", help="A disk in Available Storage.")],
     force: Annotated[
         bool,
         typer.Option("--force", help="Format the disk even if it holds data, which is then lost."),
     ] = False,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Turn a disk in Available Storage into a volume that all nodes share."""
-
-    async def command(session: Session) -> int:
-        created = await session.api.post("/volumes", {"disk": disk, "force": force})
-        row = await wait_until_added(session, created["name"], disk, no_wait)
-        session.show(row, lambda: [f"{disk} is now {row['name']}, at {row['path']} on every node."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    created = await session.api.post("/volumes", {"disk": disk, "force": force})
+    row = await wait_until_added(session, created["name"], disk, no_wait)
+    session.show(row, lambda: [f"{disk} is now {row['name']}, at {row['path']} on every node."])
+    return EXIT_OK
 
 
 @csv.command(epilog=examples("hvlab csv remove Volume1"))
-def remove(
-    ctx: typer.Context, name: Volume, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def remove(session: Session, name: Volume) -> int:
     """Return a volume's disk to Available Storage. Refused while VMs have files on it."""
-
-    async def command(session: Session) -> int:
-        await session.api.delete(path("volumes", name))
-        data = {"volume": name, "removed": True}
-        session.show(data, lambda: [f"{name} was returned to Available Storage."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    await session.api.delete(path("volumes", name))
+    data = {"volume": name, "removed": True}
+    session.show(data, lambda: [f"{name} was returned to Available Storage."])
+    return EXIT_OK
 
 
 @csv.command(epilog=examples("hvlab csv move Volume1 --to node2", "hvlab csv move Volume1"))
-def move(
-    ctx: typer.Context,
+@api_command
+async def move(
+    session: Session,
     name: Volume,
     to: Annotated[
         str | None,
         typer.Option(metavar="NODE", help="New owner node. Default: chosen automatically."),
     ] = None,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Move ownership of a volume to another node. Guests keep running."""
-
-    async def command(session: Session) -> int:
-        reply = await session.api.post(path("volumes", name, "move"), {"to": to})
-        row = await wait_until_settled(session, name, no_wait)
-        if not no_wait:
-            check_owner(name, row, reply.get("moving_to") or to)
-        moving = f", and is moving to {row['moving_to']}" if row["moving_to"] else ""
-        session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}{moving}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    reply = await session.api.post(path("volumes", name, "move"), {"to": to})
+    row = await wait_until_settled(session, name, no_wait)
+    if not no_wait:
+        check_owner(name, row, reply.get("moving_to") or to)
+    moving = f", and is moving to {row['moving_to']}" if row["moving_to"] else ""
+    session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}{moving}."])
+    return EXIT_OK
 
 
-def set_mode(ctx: typer.Context, call: CommonOptions, name: str, what: str, on: bool) -> None:
-    """Turn redirected access or maintenance mode on or off."""
+def set_mode(name: str, what: str, on: bool) -> Command:
+    """Return the command that turns redirected access or maintenance mode on or off."""
 
     async def command(session: Session) -> int:
         stops_vms = what == "maintenance" and on
@@ -221,68 +182,45 @@ def set_mode(ctx: typer.Context, call: CommonOptions, name: str, what: str, on: 
                 )
             return await watch.show(row, lambda: views.volume(row))
 
-    get_runner(ctx).run(call, command)
+    return command
 
 
 @csv.command(epilog=examples("hvlab csv redirect Volume1 on", "hvlab csv redirect Volume1 off"))
-def redirect(
-    ctx: typer.Context,
-    name: Volume,
-    state: OnOff,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+def redirect(name: Volume, state: OnOff) -> Command:
     """Turn redirected access on or off. When it is on, all I/O goes through the owner."""
-    set_mode(ctx, CommonOptions(as_json, lab, api), name, "redirect", parse_on_off(state))
+    return set_mode(name, "redirect", parse_on_off(state))
 
 
 @csv.command(
     epilog=examples("hvlab csv maintenance Volume1 on", "hvlab csv maintenance Volume1 off")
 )
-def maintenance(
-    ctx: typer.Context,
-    name: Volume,
-    state: OnOff,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+def maintenance(name: Volume, state: OnOff) -> Command:
     """Turn maintenance mode on or off. VMs with files on the volume are turned off first."""
-    set_mode(ctx, CommonOptions(as_json, lab, api), name, "maintenance", parse_on_off(state))
+    return set_mode(name, "maintenance", parse_on_off(state))
 
 
 @csv.command(epilog=examples("hvlab csv rename Volume1 Data"))
-def rename(
-    ctx: typer.Context,
+@api_command
+async def rename(
+    session: Session,
     name: Volume,
     new_name: Annotated[str, typer.Argument(metavar="NEW", help="New name of the volume.")],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Rename a volume's folder on every node."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.post(path("volumes", name, "rename"), {"name": new_name})
-        session.show(row, lambda: [f"{name} is now at {row['path']}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.post(path("volumes", name, "rename"), {"name": new_name})
+    session.show(row, lambda: [f"{name} is now at {row['path']}."])
+    return EXIT_OK
 
 
 @csv.command(epilog=examples("hvlab csv check Volume1", "hvlab csv check Volume1 --json"))
-def check(
-    ctx: typer.Context, name: Volume, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def check(session: Session, name: Volume) -> int:
     """Check a volume for errors. Exits with 1 if any are found."""
-
-    async def command(session: Session) -> int:
-        data = await session.api.post(path("volumes", name, "check"))
-        session.show(data, lambda: views.check_result(data))
-        return EXIT_OK if data["sound"] else EXIT_FAILED
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    data = await session.api.post(path("volumes", name, "check"))
+    session.show(data, lambda: views.check_result(data))
+    return EXIT_OK if data["sound"] else EXIT_FAILED
 
 
 def add_to(app: typer.Typer) -> None:

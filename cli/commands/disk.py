@@ -5,21 +5,12 @@ from typing import Annotated
 
 import typer
 
+from cli.command import Prompter, api_command
 from cli.confirmation import DISK_PHRASE, UNFENCED_WARNING, confirm, confirm_phrase
 from cli.errors import EXIT_OK, RequestRefused
 from cli.paths import path
 from cli.render import storage as views
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_owner, wait_for_row
 
 Name = Annotated[str, typer.Argument(metavar="DISK", help="Name or ID of the disk.")]
@@ -56,121 +47,88 @@ async def wait_until_removed(session: Session, name: str) -> None:
     "list",
     epilog=examples("hvlab disk list", "hvlab disk list --available", "hvlab disk list --json"),
 )
-def list_all(
-    ctx: typer.Context,
+@api_command
+async def list_all(
+    session: Session,
     available: Annotated[
         bool, typer.Option("--available", help="List only disks that can be added to the cluster.")
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List clustered disks, and other disks that all nodes can see."""
-
-    async def command(session: Session) -> int:
-        found = await session.api.get("/disks")
-        rows = [row for row in found if not (available and row["clustered"])]
-        session.show(rows, lambda: [views.disks(rows)] if rows else ["There are no disks."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    found = await session.api.get("/disks")
+    rows = [row for row in found if not (available and row["clustered"])]
+    session.show(rows, lambda: [views.disks(rows)] if rows else ["There are no disks."])
+    return EXIT_OK
 
 
 @disk.command(epilog=examples('hvlab disk show "Cluster Disk 1"'))
-def show(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def show(session: Session, name: Name) -> int:
     """Show a disk's owner, the nodes that may write to it, and each node's paths."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.get(path("disks", name))
-        session.show(row, lambda: views.disk(row))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.get(path("disks", name))
+    session.show(row, lambda: views.disk(row))
+    return EXIT_OK
 
 
 @disk.command(epilog=examples("hvlab disk add", "hvlab disk add 600140500000000000000001"))
-def add(
-    ctx: typer.Context,
+@api_command
+async def add(
+    session: Session,
     ids: Annotated[
         list[str] | None,
         typer.Argument(metavar="[ID]...", help="Disk IDs. Default: all available disks."),
     ] = None,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Add disks to Available Storage and wait until they are Online. All nodes must see them."""
-
-    async def command(session: Session) -> int:
-        wanted = ids
-        if not wanted:
-            found = await session.api.get("/disks")
-            wanted = [row["id"] for row in found if not row["clustered"]]
-        for one in wanted:
-            await session.api.post("/disks", {"disk": one})
-        rows = [await wait_until_online(session, one, no_wait) for one in wanted]
-        empty_message = "No disks to add: every disk that all nodes see is already in the cluster."
-        session.show(rows, lambda: [views.disks(rows)] if rows else [empty_message])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    wanted = ids
+    if not wanted:
+        found = await session.api.get("/disks")
+        wanted = [row["id"] for row in found if not row["clustered"]]
+    for one in wanted:
+        await session.api.post("/disks", {"disk": one})
+    rows = [await wait_until_online(session, one, no_wait) for one in wanted]
+    empty_message = "No disks to add: every disk that all nodes see is already in the cluster."
+    session.show(rows, lambda: [views.disks(rows)] if rows else [empty_message])
+    return EXIT_OK
 
 
 @disk.command(epilog=examples('hvlab disk remove "Cluster Disk 2"'))
-def remove(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def remove(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Remove a disk in Available Storage from the cluster. Its data is kept."""
-
-    async def command(session: Session) -> int:
-        await session.api.delete(path("disks", name))
-        if not no_wait:
-            await wait_until_removed(session, name)
-        data, verb = {"disk": name, "removed": True}, "is being" if no_wait else "was"
-        session.show(data, lambda: [f"{name} {verb} removed from the cluster."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    await session.api.delete(path("disks", name))
+    if not no_wait:
+        await wait_until_removed(session, name)
+    data, verb = {"disk": name, "removed": True}, "is being" if no_wait else "was"
+    session.show(data, lambda: [f"{name} {verb} removed from the cluster."])
+    return EXIT_OK
 
 
 @disk.command(
     epilog=examples('hvlab disk owner "Cluster Disk 1"', 'hvlab disk owner "Cluster Disk 1" node2')
 )
-def owner(
-    ctx: typer.Context,
+@api_command
+async def owner(
+    session: Session,
     name: Name,
     node: Annotated[
         str | None,
         typer.Argument(metavar="[NODE]", help="New owner node. Default: show the current owner."),
     ] = None,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Show a disk's owner, or move the disk to another node."""
-
-    async def command(session: Session) -> int:
-        if node is not None:
-            await session.api.post(path("disks", name, "owner"), {"to": node})
-            row = await wait_until_online(session, name, no_wait)
-            if not no_wait:
-                check_owner(name, row, node)
-        else:
-            row = await session.api.get(path("disks", name))
-        owner_name = row["owner"] or "no node"
-        session.show(row, lambda: [f"{name}: {row['state']}, owned by {owner_name}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    if node is not None:
+        await session.api.post(path("disks", name, "owner"), {"to": node})
+        row = await wait_until_online(session, name, no_wait)
+        if not no_wait:
+            check_owner(name, row, node)
+    else:
+        row = await session.api.get(path("disks", name))
+    owner_name = row["owner"] or "no node"
+    session.show(row, lambda: [f"{name}: {row['state']}, owned by {owner_name}."])
+    return EXIT_OK
 
 
 @disk.command(
@@ -178,8 +136,9 @@ def owner(
         'hvlab disk force "Cluster Disk 1"', f'hvlab disk force Volume1 --confirm "{DISK_PHRASE}"'
     )
 )
+@api_command
 def force(
-    ctx: typer.Context,
+    prompter: Prompter,
     name: Name,
     oath: Annotated[
         str | None,
@@ -191,28 +150,25 @@ def force(
             "Required in scripts and with --json.",
         ),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Let a disk fail over even though the nodes that left cannot be fenced.
 
     If one of those nodes is still writing, data is destroyed. You must confirm that they are off.
     """
-    options = CommonOptions(as_json, lab, api)
-    confirm_phrase(get_runner(ctx), options, oath, DISK_PHRASE, UNFENCED_WARNING)
+    confirm_phrase(prompter, oath, DISK_PHRASE, UNFENCED_WARNING)
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("disks", name, "force"), {"oath": True})
         session.show(row, lambda: views.disk(row))
         return EXIT_OK
 
-    get_runner(ctx).run(options, command)
+    return command
 
 
 @disk.command(epilog=examples("hvlab disk clear-reservation 3 --yes"))
+@api_command
 def clear_reservation(
-    ctx: typer.Context,
+    prompter: Prompter,
     name: Annotated[str, typer.Argument(metavar="DISK", help="Id or number of the disk.")],
     node: Annotated[
         str | None, typer.Option("--node", metavar="NODE", help="Node that does it. Default: any.")
@@ -221,22 +177,18 @@ def clear_reservation(
         bool,
         typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Remove the persistent reservation and all keys from a disk that is in no cluster."""
-    options = CommonOptions(as_json, lab, api)
     url_path = path("disks", name, "clear-reservation")
     consequence = f"Afterwards any initiator can write to disk {name}."
-    confirm(get_runner(ctx), options, yes, consequence, name)
+    confirm(prompter, yes, consequence, name)
 
     async def command(session: Session) -> int:
         data = await session.api.post(url_path, None if node is None else {"node": node})
         session.show(data, lambda: [f"{data['node']} cleared the reservation of {data['disk']}."])
         return EXIT_OK
 
-    get_runner(ctx).run(options, command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

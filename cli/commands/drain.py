@@ -5,12 +5,13 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK, Inconclusive, RequestRefused
 from cli.paths import path
 from cli.render import forecasts
 from cli.render.progress import MigrationProgress
 from cli.results import MemoryWatch, OperationFailed, watch_memory
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from cli.waiting import Superseded, get_after_request, get_during_outage, wait_for_row
 from protocol.naming import resolve
 from protocol.units import plural
@@ -142,8 +143,8 @@ def _render_drain(data: Data, failure: str) -> list[str]:
     return lines
 
 
+@api_command
 def drain(
-    ctx: typer.Context,
     node: Node,
     estimate: Annotated[
         bool,
@@ -158,10 +159,7 @@ def drain(
     no_wait: Annotated[
         bool, typer.Option("--no-wait", help="Do not wait; hvlab node show has the drain's status.")
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Pause a node, migrate its VMs to other nodes, and wait until it is empty.
 
     Groups with a higher Priority go first. Offline groups and the core groups move too.
@@ -180,11 +178,12 @@ def drain(
         session.show(data, lambda: forecasts.drain(data))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
-def resume(
-    ctx: typer.Context,
+@api_command
+async def resume(
+    session: Session,
     node: Node,
     failback: Annotated[
         Failback,
@@ -193,27 +192,20 @@ def resume(
             help="Return the drained groups: all (Immediate), or those that allow it (Policy).",
         ),
     ] = Failback.NONE,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Resume a paused node, so that it accepts VMs again."""
-
-    async def command(session: Session) -> int:
-        body = None if failback is Failback.NONE else {"failback": failback.value}
-        async with watch_memory(session, failback is not Failback.IMMEDIATE, node=node) as watch:
-            await session.api.post(path("nodes", node, "resume"), body)
-            data, lines = {"node": node, "resumed": True}, [f"{node} accepts VMs again."]
-            if body is not None:
-                data["failback"] = await failback_status(session, node, failback)
-                lines.append(f"Failback: {data['failback']}.")
-            error = None
-            if data.get("failback") == "Failed":
-                message = f"Not all groups could return to {node}: see hvlab events."
-                error = OperationFailed("failback-failed", message)
-            return await watch.show(data, lambda: lines, error)
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    body = None if failback is Failback.NONE else {"failback": failback.value}
+    async with watch_memory(session, failback is not Failback.IMMEDIATE, node=node) as watch:
+        await session.api.post(path("nodes", node, "resume"), body)
+        data, lines = {"node": node, "resumed": True}, [f"{node} accepts VMs again."]
+        if body is not None:
+            data["failback"] = await failback_status(session, node, failback)
+            lines.append(f"Failback: {data['failback']}.")
+        error = None
+        if data.get("failback") == "Failed":
+            message = f"Not all groups could return to {node}: see hvlab events."
+            error = OperationFailed("failback-failed", message)
+        return await watch.show(data, lambda: lines, error)
 
 
 async def failback_status(session: Session, node: str, failback: Failback) -> str:

@@ -4,15 +4,16 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.commands import migrate
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import forecasts
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Session, examples
 
 
+@api_command
 def estimate(
-    ctx: typer.Context,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")],
     to: Annotated[
         str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
@@ -38,10 +39,7 @@ def estimate(
     marking: migrate.DirtyClear = None,
     rate: migrate.Rate = None,
     downtime: migrate.Downtime = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Predict the duration and downtime of a live migration, for each policy.
 
     Samples the guest's memory writes while it keeps running; nothing is moved. A longer --window
@@ -64,7 +62,7 @@ def estimate(
         session.show(data, lambda: forecasts.estimate(data))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

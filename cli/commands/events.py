@@ -7,9 +7,10 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK, UsageError
 from cli.render import tables
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from cli.times import format_clock, parse_time
 from protocol.naming import same_name
 
@@ -91,8 +92,8 @@ async def print_log(session: Session, after: int, follow: bool, only: Filter = A
     return EXIT_OK
 
 
+@api_command
 def events(
-    ctx: typer.Context,
     follow: Annotated[
         bool, typer.Option("--follow", "-f", help="Keep printing new events as they occur.")
     ] = False,
@@ -124,10 +125,7 @@ def events(
     group: Annotated[
         str | None, typer.Option(metavar="GROUP", help="Only events of this group.")
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Print the cluster's event log. With --json, print one object per line."""
     if level is not None and level not in LEVELS:
         raise UsageError(f"invalid level {level!r}: expected one of {', '.join(LEVELS)}")
@@ -144,7 +142,7 @@ def events(
         )
         return await print_log(session, after, follow, only)
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

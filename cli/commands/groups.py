@@ -5,22 +5,13 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
 from cli.results import MemoryWatch, watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.settings import parse_settings
 from cli.waiting import wait_for_group, wait_for_move
 
@@ -51,40 +42,29 @@ group = typer.Typer(
         "hvlab group list", "hvlab group list --state Failed", "hvlab group list --json"
     ),
 )
-def list_all(
-    ctx: typer.Context,
+@api_command
+async def list_all(
+    session: Session,
     pattern: Pattern = None,
     on_node: OnNode = None,
     state: InState = None,
     limit: Limit = None,
     after: After = None,
     core: WithCore = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List the groups of all VMs."""
-
-    async def command(session: Session) -> int:
-        return await Listing("/groups", "groups", cluster.groups).show(
-            session, limit=limit, core=core, name=pattern, node=on_node, state=state, after=after
-        )
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await Listing("/groups", "groups", cluster.groups).show(
+        session, limit=limit, core=core, name=pattern, node=on_node, state=state, after=after
+    )
 
 
 @group.command(epilog=examples("hvlab group show sql01", "hvlab group show sql01 --json"))
-def show(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def show(session: Session, name: Name) -> int:
     """Show one group with its resources and settings."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.get(path("groups", name))
-        session.show(row, lambda: cluster.group(row))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.get(path("groups", name))
+    session.show(row, lambda: cluster.group(row))
+    return EXIT_OK
 
 
 @group.command(
@@ -94,8 +74,8 @@ def show(
         "hvlab group set sql01 PreferredOwners=node1,node2 AutoFailbackType=1",
     ),
 )
+@api_command
 def set_group(
-    ctx: typer.Context,
     name: Name,
     words: Annotated[
         list[str],
@@ -104,10 +84,7 @@ def set_group(
             help="Settings and their new values. Separate list items with commas.",
         ),
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Change a group's settings atomically: if one value is invalid, nothing changes."""
     body = {"settings": parse_settings(words, LIST_SETTINGS)}
 
@@ -116,14 +93,15 @@ def set_group(
         session.show(row, lambda: cluster.group(row))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @group.command(
     epilog=examples("hvlab group move sql01 --to node2", "hvlab group move sql01 --json")
 )
-def move(
-    ctx: typer.Context,
+@api_command
+async def move(
+    session: Session,
     name: Name,
     to: Annotated[
         str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
@@ -137,27 +115,20 @@ def move(
         ),
     ] = None,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Move a group by taking it offline and bringing it online on another node.
 
     If its OfflineAction saves the VM, this is a quick migration. To move a VM while it runs, use
     hvlab migrate.
     """
-
-    async def command(session: Session) -> int:
-        before = await session.api.get(path("groups", name))
-        body = {"to": to, "type": None if move_type is None else move_type.value}
-        given = {key: value for key, value in body.items() if value is not None}
-        async with watch_memory(session, no_wait, group=name) as watch:
-            row = await session.api.post(path("groups", name, "move"), given)
-            if not no_wait:
-                row = await wait_for_move(session, before, row["node"])
-            return await report(watch, row, "was moved")
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    before = await session.api.get(path("groups", name))
+    body = {"to": to, "type": None if move_type is None else move_type.value}
+    given = {key: value for key, value in body.items() if value is not None}
+    async with watch_memory(session, no_wait, group=name) as watch:
+        row = await session.api.post(path("groups", name, "move"), given)
+        if not no_wait:
+            row = await wait_for_move(session, before, row["node"])
+        return await report(watch, row, "was moved")
 
 
 async def report(watch: MemoryWatch, row: Data, done: str) -> int:
@@ -175,37 +146,17 @@ async def start_or_stop(session: Session, name: str, action: str, no_wait: bool)
 
 
 @group.command(epilog=examples("hvlab group start sql01"))
-def start(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def start(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Bring a group's resources online in dependency order."""
-
-    async def command(session: Session) -> int:
-        return await start_or_stop(session, name, "start", no_wait)
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await start_or_stop(session, name, "start", no_wait)
 
 
 @group.command(epilog=examples("hvlab group stop sql01"))
-def stop(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def stop(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Take a group offline. Its OfflineAction decides whether the VM is saved or turned off."""
-
-    async def command(session: Session) -> int:
-        return await start_or_stop(session, name, "stop", no_wait)
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await start_or_stop(session, name, "stop", no_wait)
 
 
 @group.command(
@@ -214,45 +165,32 @@ def stop(
         'hvlab group fail sql01 --resource "Virtual Machine Configuration sql01"',
     )
 )
-def fail(
-    ctx: typer.Context,
+@api_command
+async def fail(
+    session: Session,
     name: Name,
     resource: Annotated[
         str | None,
         typer.Option(metavar="RESOURCE", help="Resource to fail. Default: the group's VM."),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Simulate one failure of a group's resource, to test its restart and failover policy."""
-
-    async def command(session: Session) -> int:
-        chosen = resource or f"Virtual Machine {name}"
-        row = await session.api.post(path("resources", chosen, "fail"))
-        session.show(
-            row,
-            lambda: [
-                f"Simulated a failure of {chosen}. See hvlab events for the cluster's response."
-            ],
-        )
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    chosen = resource or f"Virtual Machine {name}"
+    row = await session.api.post(path("resources", chosen, "fail"))
+    session.show(
+        row,
+        lambda: [f"Simulated a failure of {chosen}. See hvlab events for the cluster's response."],
+    )
+    return EXIT_OK
 
 
 @group.command(epilog=examples("hvlab group refresh sql01"))
-def refresh(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def refresh(session: Session, name: Name) -> int:
     """Check that every possible owner has the VM's switch, volumes and processor features."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.post(path("groups", name, "refresh"))
-        session.show(row, lambda: row["warnings"] or [f"Every possible owner can run {name}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.post(path("groups", name, "refresh"))
+    session.show(row, lambda: row["warnings"] or [f"Every possible owner can run {name}."])
+    return EXIT_OK
 
 
 def add_to(app: typer.Typer) -> None:

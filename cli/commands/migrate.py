@@ -5,12 +5,13 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_FAILED, RequestRefused, UsageError, error_json
 from cli.paths import path
 from cli.render import tables
 from cli.render.progress import MigrationProgress, has_ended
 from cli.results import OperationFailed, show_result
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from cli.waiting import follow
 from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
 from protocol.names import Priority, Verify
@@ -179,8 +180,8 @@ async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress
     return await follow(session, url_path, is_over, f"{url_path}/cancel", f"migration {attempt}")
 
 
+@api_command
 def migrate(
-    ctx: typer.Context,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")],
     to: Annotated[
         str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
@@ -209,10 +210,7 @@ def migrate(
     downtime: Downtime = None,
     queue: Queue = False,
     priority: QueuePriority = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Live-migrate a running VM to another node. Ctrl-C cancels the migration.
 
     Options with no stated default follow the cluster's Migration properties (see hvlab cluster
@@ -233,7 +231,7 @@ def migrate(
     async def command(session: Session) -> int:
         return await run_migration(session, name, body)
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

@@ -5,20 +5,11 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render.tables import table, text
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    Renderables,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Data, Renderables, Session, examples
 from cli.times import format_age
 from protocol.names import Outcome
 from protocol.units import format_duration, format_ms
@@ -62,8 +53,9 @@ async def _read_pages(
     return rows
 
 
-def migrations(
-    ctx: typer.Context,
+@api_command
+async def migrations(
+    session: Session,
     vm: Annotated[
         str | None, typer.Argument(metavar="[VM]", help="Name of a VM. Default: all VMs.")
     ] = None,
@@ -74,27 +66,20 @@ def migrations(
         int | None, typer.Option(metavar="N", min=1, help="Only attempts with a lower number.")
     ] = None,
     outcome: Annotated[Outcome | None, typer.Option(help="Only attempts that ended so.")] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List queued, running and past live migrations, newest first."""
-
-    async def command(session: Session) -> int:
-        only = {"vm": vm, "outcome": outcome and outcome.value}
-        rows = await _read_pages(session, limit, before, only)
-        if vm is not None and not rows:
-            await session.api.get(path("vms", vm))  # refuses an unknown name
-        if not rows:
-            kind = "live" if before is None and outcome is None else "such"
-            session.show(rows, lambda: [f"{vm or 'The cluster'} has had no {kind} migrations."])
-            return EXIT_OK
-        hint = f"--limit lists more, and --before {rows[-1]['attempt']} the next ones"
-        more = [f"These are the newest {limit}: {hint}."] if len(rows) == limit else []
-        session.show(rows, lambda: [*render(rows, session.wall_time()), *more])
+    only = {"vm": vm, "outcome": outcome and outcome.value}
+    rows = await _read_pages(session, limit, before, only)
+    if vm is not None and not rows:
+        await session.api.get(path("vms", vm))  # refuses an unknown name
+    if not rows:
+        kind = "live" if before is None and outcome is None else "such"
+        session.show(rows, lambda: [f"{vm or 'The cluster'} has had no {kind} migrations."])
         return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    hint = f"--limit lists more, and --before {rows[-1]['attempt']} the next ones"
+    more = [f"These are the newest {limit}: {hint}."] if len(rows) == limit else []
+    session.show(rows, lambda: [*render(rows, session.wall_time()), *more])
+    return EXIT_OK
 
 
 def add_to(app: typer.Typer) -> None:

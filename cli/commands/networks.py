@@ -4,10 +4,11 @@ from typing import Annotated, Any
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Session, examples
 from protocol.units import parse_rate
 
 Name = Annotated[str, typer.Argument(metavar="NETWORK", help="Name of the network.")]
@@ -17,31 +18,21 @@ network = typer.Typer(no_args_is_help=True, help="Manage cluster networks.")
 
 
 @network.command("list", epilog=examples("hvlab network list", "hvlab network list --json"))
-def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def list_all(session: Session) -> int:
     """List all networks."""
-
-    async def command(session: Session) -> int:
-        rows = await session.api.get("/networks")
-        session.show(rows, lambda: [cluster.networks(rows)] if rows else ["There are no networks."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    rows = await session.api.get("/networks")
+    session.show(rows, lambda: [cluster.networks(rows)] if rows else ["There are no networks."])
+    return EXIT_OK
 
 
 @network.command(epilog=examples("hvlab network show migration"))
-def show(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def show(session: Session, name: Name) -> int:
     """Show one network and the state of each node's interface on it."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.get(path("networks", name))
-        session.show(row, lambda: cluster.network(row))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.get(path("networks", name))
+    session.show(row, lambda: cluster.network(row))
+    return EXIT_OK
 
 
 def request_body(
@@ -77,8 +68,8 @@ def request_body(
         "hvlab network set migration --rate 118MB/s",
     ),
 )
+@api_command
 def set_network(
-    ctx: typer.Context,
     name: Name,
     role: Annotated[
         int | None, typer.Option(help="Allowed traffic: 0 none, 1 cluster, 3 cluster and clients.")
@@ -99,10 +90,7 @@ def set_network(
             "no limit."
         ),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Change a network's role, metric or migration bandwidth limit."""
     body = request_body(role, metric, auto_metric, rate)
 
@@ -111,7 +99,7 @@ def set_network(
         session.show(row, lambda: cluster.network(row))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @network.command(
@@ -121,8 +109,8 @@ def set_network(
         "hvlab network order --default",
     )
 )
+@api_command
 def order(
-    ctx: typer.Context,
     names: Annotated[
         list[str] | None,
         typer.Argument(
@@ -141,10 +129,7 @@ def order(
             help="Clear the order and exclusions, and choose networks by role and metric.",
         ),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Show or set the order in which live migration tries networks, for all VMs."""
     if default and (names or exclude):
         raise UsageError("--default cannot be combined with network names or --exclude")
@@ -158,7 +143,7 @@ def order(
         session.show(data, lambda: cluster.migration_networks(data))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

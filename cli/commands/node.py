@@ -6,6 +6,7 @@ import typer
 
 from cli import clusters
 from cli.cluster_status import get_summary
+from cli.command import Prompter, api_command
 from cli.commands.drain import Node, drain_node, resume
 from cli.commands.service import IgnorePersistentState, start_body
 from cli.confirmation import confirm
@@ -14,17 +15,7 @@ from cli.listing import After, InState, Limit, Listing, Pattern
 from cli.paths import path
 from cli.render import cluster, quorum
 from cli.results import watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_node
 from protocol.units import parse_rate
 
@@ -40,88 +31,66 @@ node = typer.Typer(
     "list",
     epilog=examples("hvlab node list", "hvlab node list --state Down", "hvlab node list --json"),
 )
-def list_all(
-    ctx: typer.Context,
+@api_command
+async def list_all(
+    session: Session,
     pattern: Pattern = None,
     state: InState = None,
     limit: Limit = None,
     after: After = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List all nodes of the cluster."""
-
-    async def command(session: Session) -> int:
-        return await Listing("/nodes", "nodes", cluster.nodes).show(
-            session, limit=limit, name=pattern, state=state, after=after
-        )
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await Listing("/nodes", "nodes", cluster.nodes).show(
+        session, limit=limit, name=pattern, state=state, after=after
+    )
 
 
 @node.command(epilog=examples("hvlab node show node1"))
-def show(
-    ctx: typer.Context, name: Node, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def show(session: Session, name: Node) -> int:
     """Show a node, its addresses and its routes to other nodes."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.get(path("nodes", name))
-        session.show(row, lambda: cluster.node(row))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.get(path("nodes", name))
+    session.show(row, lambda: cluster.node(row))
+    return EXIT_OK
 
 
 @node.command(epilog=examples("hvlab node join node5"))
-def join(
-    ctx: typer.Context,
+@api_command
+async def join(
+    session: Session,
     name: Node,
     force: Annotated[
         bool, typer.Option("--force", help="Proceed even if the node failed its last validation.")
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Add a node that is in no cluster to this cluster."""
 
-    async def command(session: Session) -> int:
-        async def ask(force: bool) -> Data:
-            return await clusters.join(session, name, force)
+    async def ask(force: bool) -> Data:
+        return await clusters.join(session, name, force)
 
-        await clusters.with_validation_override(session, ask, force)
-        row = await wait_for_node(session, name, ("Up",))
-        session.show(row, lambda: [f"{name} has joined: {row['state']}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    await clusters.with_validation_override(session, ask, force)
+    row = await wait_for_node(session, name, ("Up",))
+    session.show(row, lambda: [f"{name} has joined: {row['state']}."])
+    return EXIT_OK
 
 
 @node.command(epilog=examples("hvlab node pause node1", "hvlab node pause node1 --drain"))
-def pause(
-    ctx: typer.Context,
+@api_command
+async def pause(
+    session: Session,
     name: Node,
     drain: Annotated[
         bool, typer.Option("--drain", help="Also migrate its VMs to other nodes, like hvlab drain.")
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Pause a node, so that it accepts no new VMs."""
-
-    async def command(session: Session) -> int:
-        if drain:
-            return await drain_node(session, name)
-        await session.api.post(path("nodes", name, "pause"), {"drain": False})
-        session.show(
-            {"node": name, "paused": True}, lambda: [f"{name} is paused and accepts no new VMs."]
-        )
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    if drain:
+        return await drain_node(session, name)
+    await session.api.post(path("nodes", name, "pause"), {"drain": False})
+    session.show(
+        {"node": name, "paused": True}, lambda: [f"{name} is paused and accepts no new VMs."]
+    )
+    return EXIT_OK
 
 
 node.command(epilog=examples("hvlab node resume node1"))(resume)
@@ -157,48 +126,33 @@ async def _is_cluster_stopped(session: Session) -> bool:
 
 
 @node.command(epilog=examples("hvlab node stop node1"))
-def stop(
-    ctx: typer.Context,
-    name: Node,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def stop(session: Session, name: Node, no_wait: NoWait = False) -> int:
     """Stop a node's cluster service. Its groups move to other nodes, then it goes Down.
 
     Its vote still counts towards the total, so this is refused if the cluster would lose quorum.
     """
-
-    async def command(session: Session) -> int:
-        return await stop_or_start(session, name, "stop", () if no_wait else ("Down",))
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await stop_or_start(session, name, "stop", () if no_wait else ("Down",))
 
 
 @node.command(epilog=examples("hvlab node start node1"))
-def start(
-    ctx: typer.Context,
+@api_command
+async def start(
+    session: Session,
     name: Node,
     ignore_persistent_state: IgnorePersistentState = False,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Start the cluster service on a stopped node."""
-
-    async def command(session: Session) -> int:
-        states = () if no_wait else ("Up", "Paused")
-        body = start_body(ignore_persistent_state)
-        return await stop_or_start(session, name, "start", states, body)
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    states = () if no_wait else ("Up", "Paused")
+    body = start_body(ignore_persistent_state)
+    return await stop_or_start(session, name, "start", states, body)
 
 
 @node.command(epilog=examples("hvlab node weight node3 0", "hvlab node weight node3 1"))
-def weight(
-    ctx: typer.Context,
+@api_command
+async def weight(
+    session: Session,
     name: Node,
     votes: Annotated[
         int,
@@ -206,32 +160,22 @@ def weight(
             metavar="0|1", min=0, max=1, help="1 to give the node a vote, 0 to remove it."
         ),
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Set whether a node has a quorum vote. It can host groups either way."""
-
-    async def command(session: Session) -> int:
-        data = await session.api.patch(path("nodes", name), {"weight": votes})
-        session.show(data, lambda: quorum.quorum(data))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    data = await session.api.patch(path("nodes", name), {"weight": votes})
+    session.show(data, lambda: quorum.quorum(data))
+    return EXIT_OK
 
 
 @node.command(epilog=examples("hvlab node rate node3 118MB/s", "hvlab node rate node3 0"))
+@api_command
 def rate(
-    ctx: typer.Context,
     name: Node,
     limit: Annotated[
         str,
         typer.Argument(metavar="RATE", help="Bandwidth limit, such as 118MB/s; 0 for no limit."),
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Limit a node's total migration bandwidth, in and out. Applies to new migrations."""
     try:
         body = {"rate": parse_rate(limit)}
@@ -243,27 +187,22 @@ def rate(
         session.show(row, lambda: cluster.node(row))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @node.command(epilog=examples("hvlab node evict node3", "hvlab node evict node3 --yes --json"))
+@api_command
 def evict(
-    ctx: typer.Context,
+    prompter: Prompter,
     name: Node,
     yes: Annotated[
         bool,
         typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Permanently remove a node and its vote from the cluster."""
-    options = CommonOptions(as_json, lab, api)
     url_path = path("nodes", name)
-    confirm(
-        get_runner(ctx), options, yes, f"This permanently removes {name} from the cluster.", name
-    )
+    confirm(prompter, yes, f"This permanently removes {name} from the cluster.", name)
 
     async def command(session: Session) -> int:
         async with watch_memory(session, node=name) as watch:
@@ -271,26 +210,23 @@ def evict(
             result = {"node": name, "evicted": True}
             return await watch.show(result, lambda: [f"{name} was evicted."])
 
-    get_runner(ctx).run(options, command)
+    return command
 
 
 @node.command(epilog=examples("hvlab node clear node3 --yes"))
+@api_command
 def clear(
-    ctx: typer.Context,
+    prompter: Prompter,
     name: Node,
     yes: Annotated[
         bool,
         typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
     ] = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Make a node forget a cluster that this coordinator does not know, so that it can join."""
-    options = CommonOptions(as_json, lab, api)
     url_path = path("nodes", name, "clear")
     consequence = f"This deletes the cluster configuration of {name}."
-    confirm(get_runner(ctx), options, yes, consequence, name)
+    confirm(prompter, yes, consequence, name)
 
     async def command(session: Session) -> int:
         data = await session.api.post(url_path)
@@ -298,7 +234,7 @@ def clear(
         session.show(data, lambda: [f"{name} {result}."])
         return EXIT_OK
 
-    get_runner(ctx).run(options, command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

@@ -4,11 +4,12 @@ from typing import Annotated
 
 import typer
 
+from cli.command import Prompter, api_command
 from cli.commands.service import IgnorePersistentState, start_body
 from cli.confirmation import QUORUM_PHRASE, confirm_phrase
 from cli.errors import EXIT_OK, UsageError
 from cli.render import quorum
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Data, Session, examples
 from protocol.names import QuorumMode
 
 group = typer.Typer(no_args_is_help=True, help="Show, configure or force quorum.")
@@ -46,13 +47,10 @@ def report(session: Session, data: Data) -> int:
 
 
 @group.command(epilog=examples("hvlab quorum show", "hvlab quorum show --json"))
-def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
+@api_command
+async def show(session: Session) -> int:
     """Show the voters, the vote count, and how many more votes can be lost."""
-
-    async def command(session: Session) -> int:
-        return report(session, await session.api.get("/quorum"))
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return report(session, await session.api.get("/quorum"))
 
 
 @group.command(
@@ -64,8 +62,8 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
         "hvlab quorum set NodeAndFileShareMajority --witness /srv/share --witness-name share1",
     ),
 )
+@api_command
 def set_mode(
-    ctx: typer.Context,
     mode: Annotated[
         QuorumMode,
         typer.Argument(
@@ -86,10 +84,7 @@ def set_mode(
     witness_name: Annotated[
         str | None, typer.Option(metavar="WITNESS", help="Display name of the witness.")
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Change the quorum mode and witness.
 
     Nothing is taken offline. The change is refused if the cluster would lose quorum.
@@ -99,7 +94,7 @@ def set_mode(
     async def command(session: Session) -> int:
         return report(session, await session.api.put("/quorum", body))
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @group.command(
@@ -108,8 +103,9 @@ def set_mode(
         f'hvlab quorum force node1 node2 --confirm "{QUORUM_PHRASE}" --json',
     )
 )
+@api_command
 def force(
-    ctx: typer.Context,
+    prompter: Prompter,
     nodes: Annotated[
         list[str], typer.Argument(metavar="NODE...", help="Nodes that are to run the cluster.")
     ],
@@ -124,23 +120,19 @@ def force(
         ),
     ] = None,
     ignore_persistent_state: IgnorePersistentState = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Force the cluster to run on these nodes without a quorum.
 
     Only their votes count until other nodes return. If any other node is still running, VMs can run
     twice, so you must confirm that none is.
     """
-    options = CommonOptions(as_json, lab, api)
-    confirm_phrase(get_runner(ctx), options, oath)
+    confirm_phrase(prompter, oath)
 
     async def command(session: Session) -> int:
         body = {"nodes": nodes, "oath": True, **(start_body(ignore_persistent_state) or {})}
         return report(session, await session.api.post("/quorum/force", body))
 
-    get_runner(ctx).run(options, command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:

@@ -5,23 +5,14 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.commands.groups import WithCore
 from cli.errors import EXIT_OK
 from cli.listing import InState, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
 from cli.results import OperationFailed, watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Command, Data, NoWait, Session, examples
 from cli.settings import parse_settings
 from cli.waiting import check_wish, get_after_request, reason_suffix, wait_for_row
 
@@ -40,8 +31,9 @@ resource = typer.Typer(no_args_is_help=True, help="Manage the resources that mak
         "hvlab resource list", "hvlab resource list --group sql01", "hvlab resource list --json"
     ),
 )
-def list_all(
-    ctx: typer.Context,
+@api_command
+async def list_all(
+    session: Session,
     pattern: Pattern = None,
     on_node: OnNode = None,
     state: InState = None,
@@ -57,41 +49,29 @@ def list_all(
         typer.Option(metavar="GROUP", help="Continue a list that ended with this group."),
     ] = None,
     core: WithCore = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """List the resources of all VMs."""
-
-    async def command(session: Session) -> int:
-        return await Listing(
-            "/resources", "resources", cluster.resources, key=itemgetter("group")
-        ).show(
-            session,
-            limit=limit,
-            core=core,
-            name=pattern,
-            node=on_node,
-            state=state,
-            group=group,
-            after=after,
-        )
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await Listing(
+        "/resources", "resources", cluster.resources, key=itemgetter("group")
+    ).show(
+        session,
+        limit=limit,
+        core=core,
+        name=pattern,
+        node=on_node,
+        state=state,
+        group=group,
+        after=after,
+    )
 
 
 @resource.command(epilog=examples('hvlab resource show "Virtual Machine sql01"'))
-def show(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def show(session: Session, name: Name) -> int:
     """Show one resource with its settings."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.get(path("resources", name))
-        session.show(row, lambda: cluster.resource(row))
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.get(path("resources", name))
+    session.show(row, lambda: cluster.resource(row))
+    return EXIT_OK
 
 
 @resource.command(
@@ -101,8 +81,8 @@ def show(
         'hvlab resource set "Virtual Machine sql01" PossibleOwners=node1,node2',
     ),
 )
+@api_command
 def set_resource(
-    ctx: typer.Context,
     name: Name,
     words: Annotated[
         list[str],
@@ -111,10 +91,7 @@ def set_resource(
             help="Settings and their new values. Separate list items with commas.",
         ),
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Change a resource's settings atomically: if one value is invalid, nothing changes."""
     body = {"settings": parse_settings(words, LIST_SETTINGS)}
 
@@ -123,26 +100,19 @@ def set_resource(
         session.show(row, lambda: cluster.resource(row))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 @resource.command(epilog=examples('hvlab resource fail "Virtual Machine sql01"'))
-def fail(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def fail(session: Session, name: Name) -> int:
     """Simulate one failure of a resource, to test its restart and failover policy."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.post(path("resources", name, "fail"))
-        session.show(
-            row,
-            lambda: [
-                f"Simulated a failure of {name}. See hvlab events for the cluster's response."
-            ],
-        )
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.post(path("resources", name, "fail"))
+    session.show(
+        row,
+        lambda: [f"Simulated a failure of {name}. See hvlab events for the cluster's response."],
+    )
+    return EXIT_OK
 
 
 async def switch(session: Session, name: str, action: str, state: str | None) -> int:
@@ -176,37 +146,17 @@ async def _dependent_vms(session: Session, row: Data) -> list[str]:
 
 
 @resource.command(epilog=examples('hvlab resource start "Cluster Disk 1"'))
-def start(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def start(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Bring a resource online, after the resources that it depends on."""
-
-    async def command(session: Session) -> int:
-        return await switch(session, name, "start", None if no_wait else "Online")
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await switch(session, name, "start", None if no_wait else "Online")
 
 
 @resource.command(epilog=examples('hvlab resource stop "Cluster Disk 1"'))
-def stop(
-    ctx: typer.Context,
-    name: Name,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def stop(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Take a resource offline, after those that depend on it and the VMs that have files on it."""
-
-    async def command(session: Session) -> int:
-        return await switch(session, name, "stop", None if no_wait else "Offline")
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return await switch(session, name, "stop", None if no_wait else "Offline")
 
 
 def add_to(app: typer.Typer) -> None:

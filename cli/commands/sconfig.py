@@ -2,29 +2,25 @@
 
 import typer
 
+from cli.command import api_command
 from cli.commands.drain import Node
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.sconfig import Menu, menu
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import Session, examples
 
 
-def sconfig(
-    ctx: typer.Context, node: Node, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
-) -> None:
+@api_command
+async def sconfig(session: Session, node: Node) -> int:
     """Configure a node's Failover Clustering feature and remote management from a menu.
 
     Scripts can pipe in the answers. With --json, only prints the current configuration.
     """
-
-    async def command(session: Session) -> int:
-        if not as_json:
-            return await Menu(session, node).run()
-        row = await session.api.get(path("nodes", node, "installation"))
-        session.show(row, lambda: [menu(row)])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    if not session.options.as_json:
+        return await Menu(session, node).run()
+    row = await session.api.get(path("nodes", node, "installation"))
+    session.show(row, lambda: [menu(row)])
+    return EXIT_OK
 
 
 def add_to(app: typer.Typer) -> None:

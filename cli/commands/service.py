@@ -4,19 +4,10 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.results import watch_memory
-from cli.session import (
-    ApiUrl,
-    CommonOptions,
-    Data,
-    Json,
-    Lab,
-    NoWait,
-    Session,
-    examples,
-    get_runner,
-)
+from cli.session import Data, NoWait, Session, examples
 from cli.waiting import Superseded, wait_for_row
 
 STOP_TIMEOUT_S = 1200.0
@@ -39,48 +30,31 @@ def _describe(row: Data) -> str:
     return f"Cluster {row['name']} is {row['state']}: {nodes}"
 
 
-def stop(
-    ctx: typer.Context,
-    no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+@api_command
+async def stop(session: Session, no_wait: NoWait = False) -> int:
     """Take all groups and disks offline and stop the cluster service on all nodes.
 
     Each VM is saved or turned off, as its OfflineAction says. The lab keeps running.
     """
-
-    async def command(session: Session) -> int:
-        async with watch_memory(session, no_wait) as watch:
-            row = await session.api.post("/cluster/stop")
-            if not no_wait:
-                row = await wait_for_row(
-                    session, "/cluster", _is_stopped, _describe, STOP_TIMEOUT_S
-                )
-            return await watch.show(row, lambda: [f"{_describe(row)}."])
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    async with watch_memory(session, no_wait) as watch:
+        row = await session.api.post("/cluster/stop")
+        if not no_wait:
+            row = await wait_for_row(session, "/cluster", _is_stopped, _describe, STOP_TIMEOUT_S)
+        return await watch.show(row, lambda: [f"{_describe(row)}."])
 
 
-def start(
-    ctx: typer.Context,
+@api_command
+async def start(
+    session: Session,
     ignore_persistent_state: IgnorePersistentState = False,
     no_wait: NoWait = False,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Start the cluster service on all nodes. The groups that were online come online again."""
-
-    async def command(session: Session) -> int:
-        row = await session.api.post("/cluster/start", start_body(ignore_persistent_state))
-        if not no_wait:
-            row = await wait_for_row(session, "/cluster", _is_up, _describe)
-        session.show(row, lambda: [f"{_describe(row)}."])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    row = await session.api.post("/cluster/start", start_body(ignore_persistent_state))
+    if not no_wait:
+        row = await wait_for_row(session, "/cluster", _is_up, _describe)
+    session.show(row, lambda: [f"{_describe(row)}."])
+    return EXIT_OK
 
 
 def _is_stopped(row: Data) -> bool:

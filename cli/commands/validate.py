@@ -4,9 +4,10 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK, UsageError
 from cli.render import validations
-from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.session import Data, Session, examples
 
 
 async def save_report(session: Session, number: int, file: str) -> None:
@@ -18,8 +19,9 @@ async def save_report(session: Session, number: int, file: str) -> None:
         raise UsageError(f"cannot write {file}: {exc.strerror}") from exc
 
 
-def validate(
-    ctx: typer.Context,
+@api_command
+async def validate(
+    session: Session,
     nodes: Annotated[
         list[str] | None,
         typer.Argument(
@@ -48,37 +50,30 @@ def validate(
         int | None,
         typer.Option(metavar="NUMBER", min=1, help="Show the result of an earlier validation."),
     ] = None,
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> int:
     """Test whether nodes, networks and disks are suitable for a cluster.
 
     Disks in use are skipped. The contents of the other disks are preserved.
     """
-
-    async def command(session: Session) -> int:
-        if tests:
-            known = await session.api.get("/validation-tests")
-            session.show(known, lambda: [validations.catalogue(known)])
-            return EXIT_OK
-        if kept:
-            rows = await session.api.get("/validations")
-            session.show(rows, lambda: [validations.history(rows)])
-            return EXIT_OK
-        if show is None:
-            body = {"nodes": nodes or [], "include": include or [], "ignore": ignore or []}
-            row: Data = await validations.run_validation(session, body)
-        else:
-            row = await session.api.get(f"/validations/{show}")
-        if report is not None:
-            await save_report(session, row["validation"], report)
-        session.show(row, lambda: validations.summary(row))
-        if row.get("inconclusive"):
-            return EXIT_INCONCLUSIVE
-        return EXIT_FAILED if row["result"] in ("ClusterNotApproved", None) else EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    if tests:
+        known = await session.api.get("/validation-tests")
+        session.show(known, lambda: [validations.catalogue(known)])
+        return EXIT_OK
+    if kept:
+        rows = await session.api.get("/validations")
+        session.show(rows, lambda: [validations.history(rows)])
+        return EXIT_OK
+    if show is None:
+        body = {"nodes": nodes or [], "include": include or [], "ignore": ignore or []}
+        row: Data = await validations.run_validation(session, body)
+    else:
+        row = await session.api.get(f"/validations/{show}")
+    if report is not None:
+        await save_report(session, row["validation"], report)
+    session.show(row, lambda: validations.summary(row))
+    if row.get("inconclusive"):
+        return EXIT_INCONCLUSIVE
+    return EXIT_FAILED if row["result"] in ("ClusterNotApproved", None) else EXIT_OK
 
 
 def add_to(app: typer.Typer) -> None:

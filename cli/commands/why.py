@@ -4,21 +4,19 @@ from typing import Annotated
 
 import typer
 
+from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render.why import reasons
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import Command, Session, examples
 
 
+@api_command
 def why(
-    ctx: typer.Context,
     name: Annotated[
         str, typer.Argument(metavar="NAME", help="Name of a VM, or number of a migration attempt.")
     ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
+) -> Command:
     """Explain a slow or failed migration, or a VM's placement and downtime.
 
     For a migration: why it was slow, paused its guest for long, or failed. For a VM: why it is on
@@ -32,7 +30,7 @@ def why(
         session.show(data, lambda: reasons(data))
         return EXIT_OK
 
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+    return command
 
 
 def add_to(app: typer.Typer) -> None:
