@@ -12,7 +12,6 @@ from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.errors import LabError
 from lab.home import Home, LabRecord
 from lab.net.fabric.layout import Fabric, Ports
 from lab.net.fabric.loopback import Loopback
@@ -144,24 +143,6 @@ class Cluster:
             return row if row["ended_at"] is not None else None
 
         return await until(f"attempt {number} did not end", probe, within_s, every_s)
-
-    async def wait_copying(self, number: int, pages: int = 0) -> Data:
-        """Wait until the attempt is copying memory and has sent at least `pages` pages.
-
-        Raises LabError if it ends first.
-        """
-
-        async def probe() -> Data | None:
-            row = await self.attempt(number)
-            if row["outcome"] is not None:
-                raise LabError(
-                    f"attempt {number} ended before the fault could be injected: {row['reason']}"
-                )
-            live = row["live"] or {}
-            is_copying = live.get("step") in ("S5", "S6") and live["pages_sent"] >= pages
-            return row if is_copying else None
-
-        return await until(f"attempt {number} did not start copying", probe)
 
     async def wait_for_node(self, name: str, state: str, within_s: float = TIMEOUT_S) -> Data:
         async def probe() -> Data | None:

@@ -26,9 +26,9 @@ from protocol.scsi.commands import (
     WriteSame,
     WriteVerified,
 )
-from protocol.scsi.errors import IllegalRequest, ReservationConflict
+from protocol.scsi.errors import ReservationConflict
 from protocol.scsi.persistent import OUT_BYTES, OutAction, OutParameters
-from protocol.scsi.sense import Sense
+from protocol.scsi.sense import IllegalRequest, Sense
 from protocol.scsi.status import Status
 from protocol.scsi.unmapping import read_ranges
 from san.attention import UnitAttentions

@@ -18,7 +18,7 @@ from protocol.scsi.commands import (
     TestUnitReady,
     Verify,
 )
-from protocol.scsi.errors import IllegalRequest, ReservationConflict
+from protocol.scsi.errors import ReservationConflict
 from protocol.scsi.persistent import (
     Capabilities,
     FullStatus,
@@ -38,6 +38,7 @@ from protocol.scsi.sense import (
     REGISTRATIONS_PREEMPTED,
     RESERVATIONS_PREEMPTED,
     RESERVATIONS_RELEASED,
+    IllegalRequest,
     Sense,
 )
 from san.nexus import Nexus, parse_nexus

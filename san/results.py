@@ -3,8 +3,7 @@
 from dataclasses import dataclass
 
 from protocol.iscsi.digests import Buffer
-from protocol.scsi.errors import IllegalRequest
-from protocol.scsi.sense import Sense
+from protocol.scsi.sense import IllegalRequest, Sense
 from protocol.scsi.status import Status
 from san.medium import MediumOperation
 

@@ -33,8 +33,7 @@ from protocol.iscsi.responses import (
 from protocol.iscsi.serial import after
 from protocol.scsi.cdbs import read_command
 from protocol.scsi.commands import Command, Write, WriteVerified, data_out_bytes
-from protocol.scsi.errors import IllegalRequest
-from protocol.scsi.sense import SERVICE_CRC_ERROR, fixed
+from protocol.scsi.sense import SERVICE_CRC_ERROR, IllegalRequest, fixed
 from protocol.scsi.status import Status
 from san.actions import Action, Close, Send, SendData
 from san.config import TargetConfig

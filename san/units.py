@@ -39,13 +39,6 @@ class Units:
             for nexus in unit.attentions.known():
                 unit.attentions.add(nexus, sense.UNIT_RESET)
 
-    def on_commands_cleared(self, lun: int, victims: Sequence[Nexus]) -> None:
-        """Notify these nexuses that another one aborted their tasks without a status."""
-        unit = self.units.get(lun)
-        if unit is not None:
-            for victim in victims:
-                unit.attentions.add(victim, sense.COMMANDS_CLEARED)
-
     # ---- commands
 
     def block_bytes(self, lun: int) -> int:

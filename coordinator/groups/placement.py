@@ -40,23 +40,9 @@ def reserved_bytes(state: CoreState) -> dict[NodeName, int]:
     return taken
 
 
-def owned_bytes(state: CoreState) -> dict[NodeName, int]:
-    """Return the memory committed on each node, including migration reservations."""
-    taken = reserved_bytes(state)
-    for node in state.cache.ownership.nodes():
-        owned = state.cache.ownership.owned_by(node).memory_bytes
-        if owned or node in taken:
-            taken[node] = taken.get(node, 0) + owned
-    return taken
-
-
 def free_bytes(state: CoreState, node: NodeName) -> int:
     taken = reserved_bytes(state).get(node, 0) + state.cache.ownership.owned_by(node).memory_bytes
     return node_memory_bytes(state, node) - taken
-
-
-def groups_owned(state: CoreState) -> dict[NodeName, int]:
-    return {node: len(state.cache.ownership.owned_by(node).groups) for node in state.cache.nodes}
 
 
 def accepts_groups(state: CoreState, node: NodeName) -> bool:

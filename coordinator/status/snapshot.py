@@ -322,11 +322,6 @@ class StatusSnapshot:
         return storage.volumes_data(self.state)
 
 
-def build_snapshot(state: CoreState, phase: Phase, active: Active) -> StatusSnapshot:
-    """Build an evaluated snapshot from scratch."""
-    return StatusSnapshot(state, phase, active, VmTable()).evaluate()
-
-
 def _networks(state: CoreState) -> tuple[Data, ...]:
     networks = networks_data(state)
     for network in networks:

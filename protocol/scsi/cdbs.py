@@ -24,9 +24,8 @@ from protocol.scsi.commands import (
     WriteSame,
     WriteVerified,
 )
-from protocol.scsi.errors import IllegalRequest
 from protocol.scsi.persistent import InAction, OutAction
-from protocol.scsi.sense import INVALID_FIELD_IN_CDB, INVALID_OPCODE
+from protocol.scsi.sense import INVALID_FIELD_IN_CDB, INVALID_OPCODE, IllegalRequest
 
 DPO, FUA = 0x10, 0x08
 READ_CAPACITY16 = 0x10

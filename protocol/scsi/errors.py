@@ -1,21 +1,6 @@
 """SCSI errors raised by the target and by the initiator."""
 
-from typing import TYPE_CHECKING
-
 from protocol.errors import ClusterError, ProtocolError
-
-if TYPE_CHECKING:
-    from protocol.scsi.sense import Sense
-
-
-class IllegalRequest(ClusterError):
-    """The command or its parameters are invalid. Nothing was done; `sense` gives the reason."""
-
-    definite = True
-
-    def __init__(self, sense: "Sense", message: str) -> None:
-        super().__init__(message)
-        self.sense = sense
 
 
 class ReservationConflict(ClusterError):

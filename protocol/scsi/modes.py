@@ -3,8 +3,7 @@
 import struct
 
 from protocol.scsi.commands import ModeSense, PageControl
-from protocol.scsi.errors import IllegalRequest
-from protocol.scsi.sense import INVALID_FIELD_IN_CDB, SAVING_NOT_SUPPORTED
+from protocol.scsi.sense import INVALID_FIELD_IN_CDB, SAVING_NOT_SUPPORTED, IllegalRequest
 
 CACHING, CONTROL, ALL_PAGES, ALL_SUBPAGES = 0x08, 0x0A, 0x3F, 0xFF
 WRITE_CACHE = 0x04

@@ -4,8 +4,8 @@ import enum
 import struct
 from dataclasses import dataclass
 
-from protocol.scsi.errors import BadResponse, IllegalRequest
-from protocol.scsi.sense import INVALID_FIELD_IN_PARAMETERS, PARAMETER_LIST_LENGTH
+from protocol.scsi.errors import BadResponse
+from protocol.scsi.sense import INVALID_FIELD_IN_PARAMETERS, PARAMETER_LIST_LENGTH, IllegalRequest
 
 OUT_BYTES = 24
 SPECIFY_PORTS, ALL_PORTS, PERSISTS = 0x08, 0x04, 0x01

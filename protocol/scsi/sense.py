@@ -3,6 +3,7 @@
 import enum
 from dataclasses import dataclass, replace
 
+from protocol.errors import ClusterError
 from protocol.scsi.errors import BadResponse
 
 FIXED_BYTES = 18
@@ -213,3 +214,13 @@ def _key(octet: int) -> SenseKey:
         return SenseKey(octet & 0x0F)
     except ValueError:
         return SenseKey.VENDOR_SPECIFIC
+
+
+class IllegalRequest(ClusterError):
+    """The command or its parameters are invalid. Nothing was done; `sense` gives the reason."""
+
+    definite = True
+
+    def __init__(self, sense: Sense, message: str) -> None:
+        super().__init__(message)
+        self.sense = sense

@@ -2,19 +2,13 @@
 
 import struct
 
-from protocol.scsi.errors import IllegalRequest
-from protocol.scsi.sense import PARAMETER_LIST_LENGTH
+from protocol.scsi.sense import PARAMETER_LIST_LENGTH, IllegalRequest
 
 HEAD_BYTES = 8
 RANGE_BYTES = 16
 
 Ranges = tuple[tuple[int, int], ...]
 """Pairs of first block and block count."""
-
-
-def write_ranges(ranges: Ranges) -> bytes:
-    body = b"".join(struct.pack(">QI4x", lba, blocks) for lba, blocks in ranges)
-    return struct.pack(">HH4x", len(body) + HEAD_BYTES - 2, len(body)) + body
 
 
 def read_ranges(data: bytes) -> Ranges:

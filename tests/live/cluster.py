@@ -4,9 +4,11 @@ import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from lab.cluster import Cluster, make_topology, running_cluster
+from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
+from lab.errors import LabError
 from lab.home import Home
+from lab.polling import until
 
 DELAY_S = 0.25
 THRESHOLD = 5
@@ -41,3 +43,22 @@ async def live_cluster(
             (cluster.lab.state_dir / "logs").rename(saved)
             story[-1] = saved
             raise
+
+
+async def wait_copying(cluster: Cluster, number: int, pages: int = 0) -> Data:
+    """Wait until the attempt is copying memory and has sent at least `pages` pages.
+
+    Raises LabError if it ends first.
+    """
+
+    async def probe() -> Data | None:
+        row = await cluster.attempt(number)
+        if row["outcome"] is not None:
+            raise LabError(
+                f"attempt {number} ended before the fault could be injected: {row['reason']}"
+            )
+        live = row["live"] or {}
+        is_copying = live.get("step") in ("S5", "S6") and live["pages_sent"] >= pages
+        return row if is_copying else None
+
+    return await until(f"attempt {number} did not start copying", probe)

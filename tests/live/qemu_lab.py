@@ -15,6 +15,7 @@ from lab.polling import until
 from lab.process.procfs import Process, command_name, descendants, is_running, send_signal, stat
 from lab.verify.recording import worker_probe
 from protocol.names import Hold
+from tests.live.cluster import wait_copying
 
 VM = "lin"
 WITHIN_S = 180.0
@@ -155,7 +156,7 @@ class LinuxLab(Cluster):
         source = await self.worker_on((await self.vm(VM))["node"])
         other = await self.other_node()
         attempt = await self.begin(rate=CRAWL)
-        await self.wait_copying(attempt)
+        await wait_copying(self, attempt)
         return Underway(attempt, source, await self.worker_on(other))
 
     async def in_pause(self, *, hold_worker=False):

@@ -17,7 +17,7 @@ from lab.home import CoordinatorRecord, LabRecord
 from lab.polling import until
 from lab.process.procfs import is_running
 from lab.verify.recording.worker_probe import running_on
-from tests.live.cluster import live_cluster
+from tests.live.cluster import live_cluster, wait_copying
 from tests.support.needs import needs_program
 
 pytestmark = needs_program("etcd", "etcd-server")
@@ -102,7 +102,7 @@ async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_ob
         await cluster.create("sql01", "256MiB", "node1", "wave:rate=30MB/s")
         assert (await cluster.api.get("/status"))["term"] == woken["term"]
         number = await cluster.migrate("sql01", "node2")
-        await cluster.wait_copying(number)
+        await wait_copying(cluster, number)
         await kill_coordinator(cluster.lab, second.name)
         died_at = moments()
         third = await led_by_another(cluster, second.name)

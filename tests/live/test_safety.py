@@ -19,7 +19,7 @@ from lab.home import LabRecord
 from lab.polling import Poll, until
 from lab.verify.recording.worker_probe import WorkerProbe, running_on, workers
 from protocol.io.clock import boottime
-from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster
+from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster, wait_copying
 
 COORDINATOR_GONE_S = 2.0
 STAND_MAX_S = 1.0
@@ -35,7 +35,7 @@ async def test_guests_run_on_without_a_coordinator_and_the_migration_ends_one_wa
         await cluster.create("sql01", "1GiB", "node1", "wave:rate=60MB/s")
         await cluster.create("web01", "64MiB", "node3", "hotspot:rate=20MB/s")
         number = await cluster.migrate("sql01", "node2", "full")
-        await cluster.wait_copying(number)
+        await wait_copying(cluster, number)
         store = cluster.lab.state_dir / "coordinator" / "coordinator.sqlite"
         with only(cluster.lab, "sql01") as moving, only(cluster.lab, "web01") as other:
             await kill_coordinator(cluster.lab)
@@ -93,7 +93,7 @@ async def test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migra
         await cluster.create("sql01", "512MiB", "node1", BUSY)
         with only(cluster.lab, "sql01") as guest:
             number = await cluster.migrate("sql01", "node2")
-            await cluster.wait_copying(number)
+            await wait_copying(cluster, number)
             watched = Watched(guest)
             await kill_node(cluster.lab, "node2")
 
@@ -120,7 +120,7 @@ async def test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migra
 
 
 async def second_round(cluster: Cluster, number: int) -> bool | None:
-    row = await cluster.wait_copying(number)
+    row = await wait_copying(cluster, number)
     return True if row["live"]["step"] == "S6" else None
 
 

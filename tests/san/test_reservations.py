@@ -21,7 +21,7 @@ from protocol.scsi.commands import (
     Write,
     WriteSame,
 )
-from protocol.scsi.errors import IllegalRequest, ReservationConflict
+from protocol.scsi.errors import ReservationConflict
 from protocol.scsi.persistent import (
     FullStatus,
     InAction,
@@ -31,7 +31,7 @@ from protocol.scsi.persistent import (
     OutParameters,
     Reservation,
 )
-from protocol.scsi.sense import REGISTRATIONS_PREEMPTED, RESERVATIONS_RELEASED
+from protocol.scsi.sense import REGISTRATIONS_PREEMPTED, RESERVATIONS_RELEASED, IllegalRequest
 from san.nexus import Nexus
 from san.reservations import Access, Change, Reservations, access_of
 

@@ -4,8 +4,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from protocol.scsi.errors import IllegalRequest, ReservationConflict
+from protocol.scsi.errors import ReservationConflict
 from protocol.scsi.persistent import Kind, OutAction
+from protocol.scsi.sense import IllegalRequest
 from san.nexus import Nexus
 from san.reservation_record import read_record, write_record
 from san.reservations import Access, Change, Reservations

@@ -13,20 +13,29 @@ def is_module(name):
 
 
 def imported_modules(source, package):
-    """Return the modules that `source` imports, also in functions and for type checking."""
-    found = set()
-    for node in ast.walk(ast.parse(source)):
+    """Map each module that `source` imports to whether it does so only for type checking."""
+    found, nodes = {}, [*ast.walk(ast.parse(source))]
+    for_types = {
+        inner
+        for node in nodes
+        if isinstance(node, ast.If) and getattr(node.test, "id", "") == "TYPE_CHECKING"
+        for inner in node.body
+    }
+    for node in nodes:
+        modules = []
         if isinstance(node, ast.Import):
-            found.update(alias.name for alias in node.names)
+            modules = [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
             base = resolve_name("." * node.level + (node.module or ""), package)
             names = (f"{base}.{alias.name}" for alias in node.names)
-            found.update(name if is_module(name) else base for name in names)
+            modules = [name if is_module(name) else base for name in names]
+        for module in modules:
+            found[module] = found.get(module, True) and node in for_types
     return found
 
 
 def import_graph(*packages):
-    """Return the modules that each module of the packages imports."""
+    """Return `imported_modules` for each module of the packages."""
     graph = {}
     for path in (path for package in packages for path in (ROOT / package).rglob("*.py")):
         module = ".".join(path.relative_to(ROOT).with_suffix("").parts)

@@ -56,10 +56,6 @@ class Task:
         if self.write_buffers:
             self.out_bytes = sum(map(len, self.write_buffers))
 
-    def copy_for_retry(self) -> "Task":
-        """Return a fresh copy of the command for a retry."""
-        return Task(self.lun, self.cdb, self.target, self.write_buffers, self.waiter)
-
     def segments(self, offset: int, length: int, max_bytes: int) -> list[tuple[int, memoryview]]:
         """Split a range of the write data into (offset, view) segments, without copying."""
         segments = []

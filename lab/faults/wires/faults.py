@@ -127,10 +127,6 @@ def remove(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
     return _update_cuts(record, lambda active: tuple(one for one in active if one not in removed))
 
 
-def heal_all(record: LabRecord) -> tuple[Cut, ...]:
-    return _update_cuts(record, lambda _now: ())
-
-
 def _has_rules(record: LabRecord) -> bool:
     """Return whether the fabric can drop packets with kernel rules."""
     return record.fabric == NETNS or record.fabric == COMPOSE

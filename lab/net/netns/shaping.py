@@ -75,11 +75,6 @@ class Shape:
     classes: tuple[ShapedClass, ...]
     matches: tuple[Match, ...]
 
-    @property
-    def default_minor(self) -> int:
-        """The class of unmatched packets."""
-        return self.classes[-1].minor
-
 
 def ports_of(kind: TrafficClass, ports: Ports) -> tuple[int, int]:
     """Return the transport and port that identify a traffic class."""

@@ -7,10 +7,10 @@ from agent.guests import DirtyFlags, Guest, InvalidRegisters, Pages, create_gues
 from agent.guests.checksummed_blocks import ENTRY, parse_block
 from agent.guests.disk_guest import PHASE, DiskCorrupt, Phase
 from agent.guests.disk_queue import RequestRefused
-from agent.guests.ledger import read_entries
 from agent.guests.ledger_log import WINDOW
 from protocol.names import PAGE_BYTES, Workload
 from tests.agent.guests.disk_model import ModelDisk, settled
+from tests.agent.guests.ledger_entries import read_entries
 
 PAGES = 256
 WORK = Workload("ledger", set_bytes=8 * PAGE_BYTES)

@@ -27,8 +27,8 @@ from protocol.errors import ClusterError, NotReady, Refused
 from protocol.names import Incarnation
 from protocol.scsi.cdbs import read_command
 from protocol.scsi.commands import Read, Write
-from protocol.scsi.errors import IllegalRequest
 from protocol.scsi.persistent import Kind
+from protocol.scsi.sense import IllegalRequest
 from protocol.scsi.status import Status
 from san.logical_unit import LogicalUnit, UnitProperties
 from san.medium import AbortTasks, ReadMedium, SaveReservations, WriteMedium

@@ -9,11 +9,9 @@ from coordinator.groups.placement import (
     best_node,
     eligible_nodes,
     free_bytes,
-    groups_owned,
     next_node,
     node_list,
     node_memory_bytes,
-    owned_bytes,
 )
 from coordinator.requests import MigrateVm, PauseNode
 from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_key
@@ -22,6 +20,7 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, Verify, VmName
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import MIB
+from tests.coordinator.groups.node_load import groups_owned, owned_bytes
 from tests.coordinator.stage import Stage
 
 A, B, C = map(NodeName, "abc")

@@ -18,7 +18,6 @@ from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
 from coordinator.store.interface import Store
 from lab import polling
-from lab.verify.simulation.store import InstantStore
 from protocol.errors import PeerUnreachable
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.io.clock import boottime
@@ -64,6 +63,7 @@ from protocol.names import (
     ViewNumber,
     VmName,
 )
+from tests.coordinator.store.instant_store import InstantStore
 
 PATIENCE_S = 10.0
 MANAGEMENT = NetworkName("management")

@@ -8,12 +8,12 @@ import structlog
 
 from coordinator.io.driver import UNSENT_MESSAGES_MAX
 from coordinator.store.interface import Result, Txn
-from lab.verify.simulation.store import InstantStore
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.link import open_link
 from protocol.messages import Ping, Welcome
 from protocol.names import ClusterId, Term
 from tests.coordinator.io.scripted import PATIENCE_S, ScriptedAgent, coordinator
+from tests.coordinator.store.instant_store import InstantStore
 
 
 class Shaky(InstantStore):

@@ -1,10 +1,10 @@
 import pytest
 
-from coordinator.groups.placement import owned_bytes
 from coordinator.migration.orphans import ORPHAN_REASON, cleanup_messages, is_orphan
 from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import AttemptId, Decision, Epoch, Step, Term
 from tests.coordinator.ground import MIB
+from tests.coordinator.groups.node_load import owned_bytes
 from tests.coordinator.stage import LAB, SQL, WEB, A, B, Stage, life
 
 HEAD = (LAB, Term(3), life("b"))

@@ -9,12 +9,13 @@ from coordinator.migration.attempts import Measurements
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.status.attempts import MIGRATION_STATES
-from coordinator.status.snapshot import StatusSnapshot, build_snapshot
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import VmTable
 from protocol.messages import RoundRecord
 from protocol.names import AttemptId, Decision, NetworkName, NodeName, Outcome, Step, VmName
 from tests.coordinator.ground import MIB
 from tests.coordinator.stage import WEB, Stage
+from tests.coordinator.status.snapshots import build_snapshot
 
 # The words of the contract for scripts: stable, in this order where people read them.
 STATUS = ["cluster", "leader", "term", "quorum", "nodes", "networks", "groups", "volumes"]

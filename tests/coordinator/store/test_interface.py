@@ -26,8 +26,8 @@ from coordinator.store.interface import (
     Txn,
 )
 from coordinator.store.io.sqlite import SqliteStore
-from lab.verify.simulation.store import InstantStore
 from protocol.errors import StoreError
+from tests.coordinator.store.instant_store import InstantStore
 
 KEYS = ("attempt/1", "attempt/2", "event/1", "vm/a", "vm/b", "vm/ü", "vmx")
 ALL_KINDS = {Applied, Conflict, StaleTerm}

@@ -14,11 +14,11 @@ from coordinator.io.api.metrics import VM_METRICS, VmSample, collect_metrics
 from coordinator.leadership.leading import Phase
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
-from coordinator.status.snapshot import build_snapshot
 from lab.containers.compose_file import API
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
 from tests.coordinator.stage import Stage
+from tests.coordinator.status.snapshots import build_snapshot
 
 FOLDER = Path(__file__).parents[3] / "compose"
 

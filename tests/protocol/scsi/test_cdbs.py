@@ -28,8 +28,8 @@ from protocol.scsi.commands import (
     WriteVerified,
     data_out_bytes,
 )
-from protocol.scsi.errors import IllegalRequest
 from protocol.scsi.persistent import InAction, OutAction
+from protocol.scsi.sense import IllegalRequest
 
 LONG = st.sampled_from([10, 12, 16])
 FLAG = st.booleans()

@@ -3,8 +3,8 @@
 import pytest
 
 from protocol.scsi.commands import ModeSense, PageControl
-from protocol.scsi.errors import IllegalRequest
 from protocol.scsi.modes import CACHING, WRITE_CACHE, write_modes
+from protocol.scsi.sense import IllegalRequest
 
 
 @pytest.mark.parametrize("form", [6, 10])

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from protocol.scsi.errors import BadResponse, IllegalRequest
+from protocol.scsi.errors import BadResponse
 from protocol.scsi.persistent import (
     Capabilities,
     FullStatus,
@@ -18,6 +18,7 @@ from protocol.scsi.persistent import (
     read_transport_id,
     write_transport_id,
 )
+from protocol.scsi.sense import IllegalRequest
 
 KEY = st.integers(0, (1 << 64) - 1)
 PORT = st.from_regex(r"iqn\.[a-z.\-:0-9]{1,60},i,0x[0-9a-f]{12}", fullmatch=True)

@@ -25,7 +25,6 @@ from agent.events import (
     VmFailed,
 )
 from agent.guests.disk_queue import BUFFERS_PAGE, FIRST_PRIVATE_PAGE, DiskOp
-from agent.guests.ledger import read_entries
 from protocol.names import (
     AttemptId,
     Epoch,
@@ -33,6 +32,7 @@ from protocol.names import (
     Verify,
     VmName,
 )
+from tests.agent.guests.ledger_entries import read_entries
 from tests.agent.io.machine import (
     VM,
     A,

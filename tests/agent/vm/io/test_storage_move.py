@@ -9,10 +9,10 @@ import pytest
 
 from agent.actions import MirrorStorage
 from agent.events import MirrorFailed, MirrorProgressed, MirrorSynced, VmDiskRecovered
-from agent.guests.ledger import read_entries
 from protocol.errors import Refused
 from protocol.names import AttemptId, Epoch, Hold, VmDisk, VmName, VolumeName
 from protocol.vm_files import FILE_IN_THE_WAY
+from tests.agent.guests.ledger_entries import read_entries
 from tests.agent.io.machine import VM, A, E, Machine
 from tests.agent.storage.vdisk.io.volume_model import ModelVhd, ModelVolume
 from tests.agent.vm.io.disk_machines import (

@@ -9,10 +9,10 @@ from coordinator.io.api.log_query import LogFilter, read_newest
 from coordinator.store.interface import Delete, Put, Txn
 from coordinator.store.recent_attempts import RECENT_MAX
 from coordinator.store.rows import ATTEMPTS, COUNTER, EVENTS, CounterRow, attempt_key, event_key
-from lab.verify.simulation.store import InstantStore
 from protocol.errors import StoreError
 from tests.coordinator.history.records import WIRE_BYTES, completed, failed, put, unclosed, write
 from tests.coordinator.io.api.test_log_query import store_of
+from tests.coordinator.store.instant_store import InstantStore
 
 NEWEST = RECENT_MAX + 300
 RECENT = list(range(301, NEWEST + 1))

@@ -10,11 +10,12 @@ from coordinator.io.api.schemas import attempts, responses
 from coordinator.store.interface import Put, Txn
 from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.rows import COUNTER, event_key
-from lab.verify.simulation.store import InstantStore, MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.errors import StoreError
 from protocol.messages import Migrate
 from protocol.names import VmName
 from tests.coordinator.io.scripted import ScriptedAgent, Stream, coordinator
+from tests.coordinator.store.instant_store import InstantStore
 
 
 def line(text: str) -> dict[str, Any]:

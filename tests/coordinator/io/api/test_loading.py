@@ -3,8 +3,8 @@
 import asyncio
 
 from coordinator.io.api.loading import LOAD_TIMEOUT_S
-from lab.verify.simulation.store import InstantStore
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator
+from tests.coordinator.store.instant_store import InstantStore
 
 
 class StalledStore(InstantStore):

@@ -10,11 +10,12 @@ from coordinator.io.api.metrics import VM_METRICS, collect_metrics, vm_sample
 from coordinator.leadership.leading import Phase
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
-from coordinator.status.snapshot import StatusSnapshot, build_snapshot
+from coordinator.status.snapshot import StatusSnapshot
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Decision, Outcome
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator
 from tests.coordinator.stage import WEB, Stage
+from tests.coordinator.status.snapshots import build_snapshot
 
 API = Path(__file__).parents[4] / "docs/reference/api.md"
 ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)

@@ -15,12 +15,13 @@ from coordinator.io.program import serve_http
 from coordinator.multicluster.io.cluster_host import ClusterHost
 from coordinator.multicluster.io.slot import StandaloneDriver
 from lab import polling
-from lab.verify.simulation.store import InstantStore, MemoryStore
+from lab.verify.simulation.store import MemoryStore
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links
 from protocol.messages import Evicted, FromAgent
 from protocol.names import Term, Timing, ViewNumber
 from tests.coordinator.io.scripted import MANAGEMENT, Operator, ScriptedAgent
+from tests.coordinator.store.instant_store import InstantStore
 
 SOON = {"delay_s": 0.05, "threshold": 20}
 Stores = dict[int, MemoryStore]

@@ -4,7 +4,6 @@ from pathlib import Path
 
 from agent.actions import OpenStorage, SendRound
 from agent.events import GuestResumed, PeerMessageReceived, RoundArrived, RoundSent, StorageReady
-from agent.guests.ledger import read_entries
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.migration.postcopy.events import (
     DiscardBitmapReady,
@@ -18,6 +17,7 @@ from agent.migration.postcopy.events import (
 )
 from protocol.messages import MissingPages
 from protocol.names import AttemptId, Epoch, Hold
+from tests.agent.guests.ledger_entries import read_entries
 from tests.agent.io.machine import VM, A, E, Machine, connected
 from tests.agent.vm.io.disk_machines import (
     LEDGER,

@@ -6,8 +6,8 @@ from typing import Any
 
 from coordinator.io.api.event_stream import EventStream
 from coordinator.io.api.handlers.registry import Handlers, routes
-from lab.verify.simulation.store import InstantStore
 from protocol.names import Timing
+from tests.coordinator.store.instant_store import InstantStore
 
 ROOT = Path(__file__).parents[5]
 PAGE = (ROOT / "docs/reference/api.md").read_text()
