@@ -87,19 +87,25 @@ def test_command_reference_is_up_to_date() -> None:
     assert COMMANDS.read_text() == command_reference.page(), "run make docs"
 
 
-def test_command_reference_has_every_spelling_including_hidden_ones(root_command: Any) -> None:
+def test_command_reference_has_every_spelling_but_the_internal_ones(root_command: Any) -> None:
+    internal = ("hvlab complete-line", "hvlab console --listen-fd", "hvlab console --ready-fd")
     sections = re.split(r"^#+ (?=hvlab )", COMMANDS.read_text(), flags=re.MULTILINE)[1:]
 
     def check(name: str, command: Any) -> None:
-        (section,) = [
+        found = [
             text
             for text in sections
             if text.startswith(f"{name}\n") or f"Also accepted as `{name}`" in text
         ]
+        if name in internal:
+            assert not found, name
+            return
+        (section,) = found
         for parameter in command.params:
             for option in (*parameter.opts, *parameter.secondary_opts):
                 if option.startswith("-"):
-                    assert re.search(rf"[` ]{option}[` ]", section), f"{name} {option}"
+                    is_listed = re.search(rf"[` ]{option}[` ]", section) is not None
+                    assert is_listed != (f"{name} {option}" in internal), f"{name} {option}"
         for word, child in getattr(command, "commands", {}).items():
             check(f"{name} {word}", child)
 
@@ -247,9 +253,9 @@ def arguments_of(path: Path, name: str) -> list[list[str]]:
 def test_make_targets_exist(path: Path) -> None:
     targets = re.findall(r"^([a-z-]+):.*##", (ROOT / "Makefile").read_text(), re.MULTILINE)
 
-    unknown = [words for words in arguments_of(path, "make") if words[-1] not in targets]
+    named = {word for words in arguments_of(path, "make") for word in words if "=" not in word}
 
-    assert not unknown
+    assert sorted(named - set(targets)) == []
 
 
 @pytest.mark.parametrize("path", DOCS, ids=relative)
