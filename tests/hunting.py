@@ -1,7 +1,7 @@
 """Search for a run that detects each mutant, without knowing what is broken.
 
 It alternates between scenarios, matrix cells, and plain, storage and rare seeds, and prints one
-Markdown table row per mutant for docs/reference/benchmarks.md.
+Markdown table row per mutant.
 
     python -m tests.hunting             all mutants
     python -m tests.hunting NAME...     only these
