@@ -103,7 +103,6 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "network": row.network,
         "outcome": None if row.outcome is None else row.outcome.value,
         "reason": row.reason,
-        "memory_lost": row.memory_lost,
         "total_s": row.total_s,
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),
@@ -125,4 +124,5 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "because": row.because,
         "steps": dict(row.steps),
         "hresult": None if hresult is None else windows_errors.format_hresult(hresult),
+        "memory_lost": row.memory_lost,
     }
