@@ -129,6 +129,7 @@ class ContentsListed:
     listing: int
     folders: tuple[ListedFolder, ...]
     vhds: tuple[ListedVhd, ...]
+    holders: tuple[Incarnation, ...]
 
 
 @dataclass(frozen=True, slots=True)

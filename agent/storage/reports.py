@@ -76,7 +76,10 @@ def listed(event: ContentsListed) -> list[PendingReport]:
         (event.folders[at : at + LISTED_MAX], event.vhds[at : at + LISTED_MAX]) for at in starts
     ]
     return [
-        PendingReport(messages.VolumeListed, (event.disk, event.listing, number, len(parts), *part))
+        PendingReport(
+            messages.VolumeListed,
+            (event.disk, event.listing, number, len(parts), *part, event.holders),
+        )
         for number, part in enumerate(parts)
     ]
 

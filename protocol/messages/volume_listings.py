@@ -49,7 +49,10 @@ class ListedVhd:
 
 @dataclass(frozen=True, slots=True)
 class VolumeListed:
-    """Part `part`, from 0, of the `parts` of a listing. One that fails is not answered."""
+    """Part `part`, from 0, of the `parts` of a listing. One that fails is not answered.
+
+    `holders` are the incarnations that have files open.
+    """
 
     cluster: ClusterId
     term: Term
@@ -60,3 +63,4 @@ class VolumeListed:
     parts: int
     folders: tuple[ListedFolder, ...]
     vhds: tuple[ListedVhd, ...]
+    holders: tuple[Incarnation, ...]

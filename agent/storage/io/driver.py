@@ -348,8 +348,10 @@ class StorageDriver:
         owner_driver = self._owned_disks.get(action.disk)
         try:
             if owner_driver is not None and owner_driver.service is not None:
-                contents = await list_volume(owner_driver.service.mount)
-                self._feed(events.ContentsListed(action.disk, action.listing, *contents))
+                mount = owner_driver.service.mount
+                contents = await list_volume(mount)
+                holders = tuple(map(Incarnation, sorted(mount.filesystem.holders())))
+                self._feed(events.ContentsListed(action.disk, action.listing, *contents, holders))
         except DiskError:
             pass  # the end of the mount is reported, and the next owner is asked
         finally:

@@ -143,7 +143,7 @@ class VolumeListings:
             return
         if report.part == 0:  # the request may have been repeated
             round_.survey.contents[report.disk] = Contents()
-        round_.survey.contents[report.disk].add(report.folders, report.vhds)
+        round_.survey.contents[report.disk].add(report)
         round_.next_part[report.disk] = report.part + 1
         if report.part + 1 == report.parts:
             del round_.next_part[report.disk]

@@ -1,10 +1,13 @@
 """The plan that applies a survey of the volumes to the database."""
 
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from itertools import islice
 
+from coordinator.storage.disks import fencing
 from coordinator.storage.reconciliation import unowned, vms
 from coordinator.storage.reconciliation.survey import Survey
+from coordinator.store.disk_rows import DiskRow, Registrant, disk_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
 
@@ -28,6 +31,19 @@ class ReconcileVolumes(InternalPlan):
                     is_partial=True,
                 )
         floor = unowned.epoch_floor(core_state, self.survey)
-        if floor > core_state.cache.counter.epoch_floor:
-            return WriteSet(epoch_floor=floor)
-        return WriteSet()
+        return WriteSet(
+            puts=tuple((disk_key(row.id), row.data()) for row in self._unfenced(core_state)),
+            epoch_floor=floor if floor > core_state.cache.counter.epoch_floor else 0,
+        )
+
+    def _unfenced(self, state: CoreState) -> Iterator[DiskRow]:
+        """Yield the disks on which unknown incarnations have files open, with those as registrants.
+
+        They ran only after the backup. As registrants they are fenced, which closes the files.
+        """
+        members = fencing.members(state)
+        for row, contents in unowned.due_volumes(state, self.survey):
+            unknown = [h for h in contents.holders if h not in members and not row.registrant(h)]
+            if unknown:
+                added = (Registrant(incarnation, 1) for incarnation in unknown)
+                yield replace(row, registrants=(*row.registrants, *added))

@@ -1,13 +1,13 @@
 """The listings of several volumes, with the rows as they were before the first was requested."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from coordinator.store.rows import VmRow
 from coordinator.store.vhd_rows import DetachedVhdRow
 from protocol.disks import DiskId
-from protocol.messages import ListedFolder, ListedVhd
-from protocol.names import Epoch, VmName
+from protocol.messages import ListedFolder, ListedVhd, VolumeListed
+from protocol.names import Epoch, Incarnation, VmName
 from protocol.naming import name_key
 
 
@@ -20,11 +20,14 @@ class Contents:
     epochs: dict[str, Epoch] = field(default_factory=dict)
     """The highest epoch at which each VM, named by its folder, has opened a file."""
 
-    def add(self, folders: Iterable[ListedFolder], vhds: Iterable[ListedVhd]) -> None:
-        for folder in folders:
+    holders: tuple[Incarnation, ...] = ()
+
+    def add(self, part: VolumeListed) -> None:
+        self.holders = part.holders
+        for folder in part.folders:
             self.folders[name_key(folder.name)] = folder
             self._note_epoch(folder.name, folder.epoch)
-        for vhd in vhds:
+        for vhd in part.vhds:
             self.vhds[name_key(vhd.path)] = vhd
             for vm, epoch in vhd.epochs:
                 self._note_epoch(vm, epoch)

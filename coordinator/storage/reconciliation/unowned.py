@@ -18,7 +18,7 @@ from protocol.naming import name_key, same_name
 from protocol.vm_files import configuration_path
 
 
-def _due_volumes(state: CoreState, survey: Survey) -> Iterator[tuple[DiskRow, Contents]]:
+def due_volumes(state: CoreState, survey: Survey) -> Iterator[tuple[DiskRow, Contents]]:
     for row in queries.sorted_disks(state):
         if row.id in survey.due and queries.has_files(row):
             yield row, survey.contents[row.id]
@@ -29,7 +29,7 @@ def _due_volumes(state: CoreState, survey: Survey) -> Iterator[tuple[DiskRow, Co
 
 def cancelled_removals(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
     """Yield a change for each pending removal of files that may be newer than the decision."""
-    for row, contents in _due_volumes(state, survey):
+    for row, contents in due_volumes(state, survey):
         for deleted in delete_cleanup.deleted_vms_on(state, row.id):
             if contents.epoch(deleted.name) > deleted.epoch:
                 kept = replace(deleted, files=tuple(d for d in deleted.files if d != row.id))
@@ -72,7 +72,7 @@ def _may_be_newer(state: CoreState, survey: Survey, orphans: OrphanedFilesRow) -
 
 def detached_files(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
     """Yield the changes after which the detached rows are those of the files that no VM has."""
-    for row, contents in _due_volumes(state, survey):
+    for row, contents in due_volumes(state, survey):
         in_database = list(usage.vhds_on(state, row))
         listed = {name_key(vhd.path) for vhd in in_database}
         attached = {name_key(vhd.path) for vhd in in_database if vhd.vm is not None}
@@ -123,7 +123,7 @@ def epoch_floor(state: CoreState, survey: Survey) -> int:
     floor = state.cache.counter.epoch_floor
     unknown = (
         epoch
-        for _, contents in _due_volumes(state, survey)
+        for _, contents in due_volumes(state, survey)
         for folder, epoch in contents.epochs.items()
         if folder not in state.cache.vm_index.by_folder
         and namesakes.highest_epoch(state, VmName(folder)) < epoch <= floor + LEAP_MAX

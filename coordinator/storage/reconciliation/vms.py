@@ -63,7 +63,7 @@ class _Correction:
     def apply(self) -> VmRow:
         """Return the corrected row. The saved state and epoch of a running VM may be changing."""
         is_running = _may_be_running(self._state, self._vm)
-        vm = self._follow_move(self._vm)
+        vm = self._follow_move(self._vm, is_running)
         vm = vm if is_running else self._leave_foreign_folder(vm)
         disks = tuple(self._locate(vm, disk) for disk in vm.spec.disks)
         vm = replace(vm, spec=replace(vm.spec, disks=disks))
@@ -88,7 +88,7 @@ class _Correction:
 
     # ---- the folder
 
-    def _follow_move(self, vm: VmRow) -> VmRow:
+    def _follow_move(self, vm: VmRow, is_running: bool) -> VmRow:
         """Point the VM at a complete copy on another volume, if its own is gone or older."""
         copies = [
             (folder.epoch, row.volume)
@@ -104,6 +104,8 @@ class _Correction:
         is_gone = is_known and (own is None or own.seed not in (None, vm.spec.seed))
         if not is_gone and epoch <= max(vm.epoch, 0 if own is None else own.epoch):
             return vm
+        if is_running and not (is_gone and vm.spec.home):
+            return vm  # its node uses the files that the row names
         self._report(f"its files are on {volume}, not on {vm.spec.home or f'node {vm.owner}'}")
         saved = vm.spec.saved and SavedState(vm.spec.saved.epoch)
         return replace(vm, spec=replace(vm.spec, home=volume, saved=saved))

@@ -62,6 +62,7 @@ class Lun:
     keys: set[RegistrationKey] = field(default_factory=set)
     folders: list[ListedFolder] = field(default_factory=list)
     vhds: list[ListedVhd] = field(default_factory=list)
+    holders: tuple[Incarnation, ...] = ()
 
 
 @dataclass
@@ -160,7 +161,8 @@ class San:
                 agent.say(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason))
             case ListVolume(disk=disk, listing=listing) if disk not in self.unlisted:
                 lun = self.luns[disk]
-                for part in reports.listed(ContentsListed(disk, listing, lun.folders, lun.vhds)):
+                contents = ContentsListed(disk, listing, lun.folders, lun.vhds, lun.holders)
+                for part in reports.listed(contents):
                     agent.say(part.to_message(*head))
             case VolumeLocation(disk=disk):
                 self.volumes[agent.incarnation, disk] = message

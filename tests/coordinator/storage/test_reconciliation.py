@@ -402,3 +402,28 @@ def test_witness_copy_of_the_database_has_the_pending_removals():
     rows = export_rows(cluster.world.core._context.state.cache)
 
     assert rows[f"left/{cluster.one.id}/{SQL}"]["gone_at"] is None
+
+
+def test_running_local_vm_is_not_pointed_at_a_copy_on_a_volume():
+    cluster = Cluster()
+    cluster.ask(CreateVm("web", replace(on_volume(), disks=(), home=""), A, True, local=True))
+    cluster.put(cluster.two, name="web")
+
+    cluster.new_leader(cold=False)
+
+    assert cluster.world.row("vm/web")["spec"]["home"] == ""
+    assert "Volume2/web/disk1.vhd" in cluster.detached
+
+
+def test_unknown_incarnation_with_open_files_is_fenced():
+    cluster = Cluster()
+    cluster.one.holders = ("b-after-the-backup",)
+
+    cluster.new_leader()
+
+    heard = cluster.world[cluster.vm.owner].heard
+    assert any("b-after-the-backup" in fence[2] for fence in cluster.san.fences)
+    assert not cluster.world.core._context.state.cache.disks[cluster.one.id].registrant(
+        "b-after-the-backup"
+    )
+    assert any(isinstance(order, messages.StartVm) for order in heard)
