@@ -9,6 +9,8 @@ RUNTIME := .venv/.installed-runtime
 PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
 LINUX_IMAGE := .venv/bin/python -m linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
+# Two files of live tests run at a time, and the simulations beside them.
+PYTEST := PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder
 
 .PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
 	bench-setup linux-faults model soak clean compose-up compose-demo compose-test compose-down
@@ -43,13 +45,11 @@ demo: $(RUNTIME) ## live-migrate a running VM between two node processes
 demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; needs QEMU
 	@.venv/bin/hvlab demo --linux
 
-test: setup ## run all but the extended tests; as root, install system-packages.txt first
-	@echo "test: running two files of live tests at a time and the simulations beside them"
-	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder \
-		-m "not extended" tests
+test: setup ## run the pure and simulated tests and some live ones; as root, install system-packages.txt first
+	@$(PYTEST) -m "not extended" tests
 
-test-extended: setup ## run the slow test variants that `make test` leaves out
-	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 2 --dist loadfile -m extended tests
+test-extended: setup ## run the other live tests, the slow tests and the seeds
+	@HVLAB_TEST_ALL_SEEDS=1 $(PYTEST) -m extended tests
 
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile -m "not live and not slow" \

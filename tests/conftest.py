@@ -55,11 +55,14 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log) -> scheduling.Schedu
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Live tests take longest, so they start first."""
+    """Mark tests by their files. Live tests take longest, so they start first."""
     items.sort(key=lambda item: "live" not in folders(item))
     for item in items:
         if "live" in folders(item):
             item.add_marker("live")
+        file = item.path.relative_to(item.config.rootpath).as_posix()
+        if scheduling.is_extended(file, item.get_closest_marker("slow") is not None):
+            item.add_marker("extended")
 
 
 def pytest_collection_finish() -> None:

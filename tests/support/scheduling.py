@@ -1,7 +1,8 @@
-"""Spreads test files over xdist workers, so that simulations use the time that live tests wait.
+"""Decides which tests are extended, and spreads test files over xdist workers.
 
-The first two workers run the files that depend on real time, and then help with the rest. Further
-workers run at a low priority, and only files that do not.
+Simulations use the time that live tests wait. The first two workers run the files that depend on
+real time, and then help with the rest. Further workers run at a low priority, and only files
+that do not.
 """
 
 import functools
@@ -12,6 +13,24 @@ from xdist.scheduler import LoadFileScheduling
 
 FOREGROUND_WORKERS = ("gw0", "gw1")
 BACKGROUND_NICENESS = 15
+
+BASIC_LIVE_FILES = {
+    "tests/console/live/test_command.py",
+    "tests/live/model/test_known_steps.py",
+    "tests/live/test_cli.py",
+    "tests/live/test_linux_disk.py",
+    "tests/live/test_migration.py",
+    "tests/live/test_post_copy.py",
+    "tests/live/test_pwsh_node.py",
+    "tests/live/test_san_lab.py",
+    "tests/live/test_winrm.py",
+}
+"""The live tests of `make test`: a file for each way of using hvlab."""
+
+
+def is_extended(file: str, is_slow: bool) -> bool:
+    """Return whether `make test` leaves a test in this file to `make test-extended`."""
+    return file not in BASIC_LIVE_FILES and (is_slow or "live" in Path(file).parts)
 
 
 def lower_priority_of_background_worker(config) -> None:

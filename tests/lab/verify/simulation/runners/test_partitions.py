@@ -15,7 +15,7 @@ from lab.verify.simulation.runners.partitions import (
 from protocol.names import QuorumMode
 from tests.vote_drills import split, voting_lab
 
-EVERY = {3: 2, 4: 4, 5: 16, 7: 20}
+EVERY = {3: 1, 4: 2, 5: 8, 7: 10}
 """By cluster size: only every Nth partition is tested here. `make sim` tests all of them."""
 
 MAJORITY, DISK = QuorumMode.NODE_MAJORITY, QuorumMode.NODE_AND_DISK

@@ -8,7 +8,7 @@ from lab.verify.simulation.runners.storage_seeds import StorageRunner, run_seed
 from lab.verify.simulation.storage import san
 from san.logical_unit import LogicalUnit
 
-SEEDS = range(50)  # `make sim` plays 5,000
+SEEDS = range(100)  # `make sim` plays 5,000
 SEED_OF_THREE_NODES = 1
 
 
