@@ -493,6 +493,7 @@ class AgentCore:
             self.config.processor,
             self._installation(),
             self.config.linux_problem,
+            exports_settings=True,
         )
 
     def _pong(self, seq: int, now: float) -> Pong:

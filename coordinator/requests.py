@@ -1,6 +1,7 @@
 """Operator requests and their responses. The API translates between these and HTTP."""
 
 import enum
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +21,8 @@ from protocol.names import (
     VmSpec,
     Witness,
 )
+from protocol.vm_settings.setting import Value
+from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
 
 
 @dataclass(frozen=True, slots=True)
@@ -428,7 +431,7 @@ class CreateVm:
     disk: str = ""
     clustered: bool = True
     attach: tuple[str, ...] = ()
-    notes: str = ""
+    settings: StoredSettings = DEFAULT_SETTINGS
 
 
 @dataclass(frozen=True, slots=True)
@@ -499,14 +502,10 @@ class CancelTransfer:
 
 @dataclass(frozen=True, slots=True)
 class SetVm:
-    """Change the settings of a VM that are not None. An empty `switch` disconnects it."""
+    """Change the settings of a VM, by their names in the table. An empty switch disconnects it."""
 
     vm: VmName
-    compatible: bool | None = None
-    memory_bytes: int | None = None
-    switch: str | None = None
-    processor_count: int | None = None
-    notes: str | None = None
+    changes: Mapping[str, Value] = field(hash=False)
 
 
 @dataclass(frozen=True, slots=True)

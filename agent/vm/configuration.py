@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+from collections.abc import Iterable
 
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
@@ -45,8 +46,13 @@ def export_disk_path(vm: VmName, number: int) -> str:
     return f"/{vm}/disk{number}.vhd"
 
 
-def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
-    """Serialise the configuration of an export, which `hvlab vm import` reads."""
+def format_export_configuration(
+    vm: VmName, spec: VmSpec, settings: Iterable[tuple[str, bytes]]
+) -> str:
+    """Serialise the configuration of an export, which `hvlab vm import` reads.
+
+    `settings` has the name and JSON value of each stored setting that is not at its default.
+    """
     content: dict[str, object] = {
         "format": EXPORT_FORMAT,
         "name": vm,
@@ -61,6 +67,8 @@ def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
         "saved": None if spec.saved is None else spec.saved.epoch,
         **_guest(spec),
     }
+    if values := {name: json.loads(value) for name, value in settings}:
+        content["settings"] = values
     return json.dumps(content, indent=1)
 
 

@@ -1,6 +1,6 @@
 """Tracks VM exports and imports. Orders are idempotent: a repeat replays the stored result."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from agent.storage.reports import PendingReport
 from agent.vm.export_events import (
@@ -36,9 +36,8 @@ class Transfers:
         if key in self.running:
             return []
         self.running.add(key)
-        return [
-            CopyFiles(*key, order.epoch, order.spec, order.folder, order.is_import, order.target)
-        ]
+        copy = CopyFiles(*key, order.epoch, order.spec, order.folder, order.is_import, order.target)
+        return [replace(copy, settings=order.settings)]
 
     def on_event(self, event: TransferEvent) -> list[PendingReport]:
         if isinstance(event, FileCopyProgress):

@@ -19,6 +19,7 @@ class CopyFiles:
     folder: str
     is_import: bool
     target: VmSpec | None = None
+    settings: tuple[tuple[str, bytes], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

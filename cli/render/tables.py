@@ -21,6 +21,7 @@ from protocol.units import (
     format_size,
     plural,
 )
+from protocol.vm_settings.table import STORED_SETTINGS
 
 Row = Mapping[str, Any]
 
@@ -188,7 +189,11 @@ def vm(row: Row) -> rich.table.Table:
         ),
         *([] if row.get("disks") else [["disks", "-"]]),
         ["switch", text(row.get("switch"))],
-        *([["notes", escape_controls(row["notes"])]] if row.get("notes") else []),
+        *(
+            [setting.label.lower(), escape_controls(str(row[setting.key]))]
+            for setting in STORED_SETTINGS
+            if row.get(setting.key, setting.default) != setting.default
+        ),
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([name, endpoint] for name, endpoint in row.get("ports", {}).items()),
         *([["clients", "proxied"]] if row.get("proxied") else []),

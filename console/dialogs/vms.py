@@ -8,7 +8,7 @@ from nicegui import ui
 from cli.paths import path
 from console.dialogs.general import rename
 from console.frame.dialog import Dialog, button, confirm
-from console.frame.fields import check_field, choice_field, hint, text_field, text_of
+from console.frame.fields import check_field, choice_field, hint, number_of, text_field, text_of
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.frame.widgets import Notice
@@ -18,6 +18,8 @@ from console.model.state import ClusterState, Data
 from console.model.targets import Target
 from protocol.naming import name_key
 from protocol.units import exact_size
+from protocol.vm_settings.setting import Kind, VmSetting, When
+from protocol.vm_settings.table import SETTINGS
 
 MEMORY_PRESETS = ("16MiB", "64MiB", "256MiB", "512MiB", "1GiB")
 WORKLOADS = {
@@ -30,6 +32,11 @@ GUESTS = {"synthetic": "None: a synthetic workload", "linux": "Linux (needs QEMU
 LINUX_FILES = {"kernel": "Kernel", "initrd": "Initramfs", "disk_image": "Disk image"}
 COMPATIBILITY = "Migrate to a physical computer with a different processor version"
 LOCAL = ANY_NODE = NO_SWITCH = ""
+FIRST_PAGES = ("Memory", "Processor", "Hard Drives", "Network Adapter")
+"""The tabs of Settings in Hyper-V's order. Any others that the table names follow them."""
+
+LINE_CHARS_MAX = 256
+"""A text that may be longer gets a field of several lines."""
 
 
 def _unused_name(state: ClusterState) -> str:
@@ -149,51 +156,75 @@ class _DiskList:
         confirm(page, "Remove Disk", f"Remove {disk['path']} from {self._vm}?", "Remove", remove)
 
 
+class _SettingField:
+    """The field for one setting, which is read-only if the VM's state does not allow a change."""
+
+    def __init__(self, setting: VmSetting, row: Data, switches: list[Data], now: When) -> None:
+        self.setting, self._stored = setting, row[setting.key]
+        is_editable = setting.changes >= now
+        self._field: ui.input | ui.textarea | ui.select | ui.checkbox
+        if setting.name == "switch":
+            self._field = _switch_field(switches, self._stored)
+        elif setting.name == "compatible":
+            ui.label("Processor Compatibility").classes("hv-label")
+            self._field = check_field(COMPATIBILITY, self._stored)
+            hint(
+                "The guest gets only the features that all processors of one manufacturer "
+                "have. This does not allow migration between manufacturers."
+            )
+        elif setting.kind is Kind.FLAG:
+            self._field = check_field(setting.label, self._stored)
+            hint(setting.help)
+        elif setting.kind is Kind.MEMORY:
+            self._stored = exact_size(self._stored)
+            presets = MEMORY_PRESETS if is_editable else ()
+            self._field = text_field(setting.label, self._stored, presets=presets)
+        elif setting.kind is Kind.TEXT and setting.maximum > LINE_CHARS_MAX:
+            self._field = ui.textarea(setting.label, value=self._stored)
+            self._field.props("outlined stack-label")
+        else:
+            self._field = text_field(setting.label, str(self._stored), setting.help)
+        self._field.enabled = is_editable
+
+    def change(self) -> Data:
+        """Return the request field, or nothing if the value is kept. Raises UsageError."""
+        field, kind = self._field, self.setting.kind
+        value: object = (field.value or "") if kind is Kind.TEXT else field.value
+        if isinstance(field, ui.input) and kind is not Kind.TEXT:
+            value = number_of(field) if kind is Kind.NUMBER else text_of(field)
+        return {} if value == self._stored else {self.setting.name: value}
+
+
 async def settings(page: Page, vm: str) -> None:
     where = path("vms", vm)
     row, switches = await asyncio.gather(page.api.get(where), page.api.get("/switches"))
     is_stopped = row["wish"] == "off" and not page.read_only
     is_off = is_stopped and not row["saved"]
-    before = {"memory": exact_size(row["memory_bytes"])}
-    before |= {key: row[key] for key in ("compatible", "switch", "notes")}
+    now = When.OFF if is_off else When.OFF_OR_SAVED if is_stopped else When.ALWAYS
+    fields: list[_SettingField] = []
 
     async def submit() -> None:
-        wanted = {
-            "compatible": compatible.value,
-            "memory": text_of(memory),
-            "switch": switch.value,
-            "notes": notes.value or "",
-        }
-        if changes := {key: value for key, value in wanted.items() if value != before[key]}:
+        if changes := {key: value for one in fields for key, value in one.change().items()}:
             await page.api.patch(where, changes)
 
     title, on_ok = f"Settings for {vm}", None if page.read_only else submit
     with Dialog(page, title, on_ok, style="hv-wide") as dialog:
         with ui.tabs().props("dense no-caps align=left") as tabs:
-            labels = ("Memory", "Processor", "Hard Drives", "Network Adapter", "Notes")
-            pages = [ui.tab(label) for label in labels]
+            labels = dict.fromkeys((*FIRST_PAGES, *(one.page for one in SETTINGS.values())))
+            pages = {label: ui.tab(label) for label in labels}
         if not is_off and not page.read_only:
             remedy = "Delete its saved state" if is_stopped else "Turn it off"
             Notice(page).show(Note(MUTED, f"{remedy} to change the hardware of {vm}."))
-        with ui.tab_panels(tabs, value=pages[0], animated=False).classes("hv-short"):
-            with ui.tab_panel(pages[0]):
-                presets = MEMORY_PRESETS if is_off else ()
-                memory = text_field("Memory", before["memory"], presets=presets)
-            with ui.tab_panel(pages[1]):
-                ui.label("Processor Compatibility").classes("hv-label")
-                compatible = check_field(COMPATIBILITY, row["compatible"])
-                hint(
-                    "The guest gets only the features that all processors of one manufacturer "
-                    "have. This does not allow migration between manufacturers."
-                )
-            with ui.tab_panel(pages[2]):
-                _DiskList(dialog, row, is_off)
-            with ui.tab_panel(pages[3]):
-                switch = _switch_field(switches, row["switch"])
-            with ui.tab_panel(pages[4]):
-                notes = ui.textarea("Notes", value=row["notes"]).props("outlined stack-label")
-        memory.enabled = compatible.enabled = is_off
-        switch.enabled = is_stopped
+        with ui.tab_panels(tabs, value=pages["Memory"], animated=False).classes("hv-short"):
+            for label, tab in pages.items():
+                with ui.tab_panel(tab):
+                    if label == "Hard Drives":
+                        _DiskList(dialog, row, is_off)
+                    fields.extend(
+                        _SettingField(setting, row, switches, now)
+                        for setting in SETTINGS.values()
+                        if setting.page == label and setting.key in row
+                    )
 
 
 async def rename_vm(page: Page, vm: str) -> None:

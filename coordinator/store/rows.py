@@ -40,6 +40,7 @@ from protocol.names import (
     VmName,
     VmSpec,
 )
+from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
 
 CLUSTER = "cluster"
 VIEW = "view"
@@ -293,8 +294,7 @@ class VmRow:
     clustered: bool = True
     """Whether it is a cluster group. If not, it runs only on `owner`."""
 
-    notes: str = ""
-    processor_count: int = 1
+    settings: StoredSettings = DEFAULT_SETTINGS
     created_at: float | None = None
     started_at: float | None = None
     """Wall-clock time of its last start. A live migration keeps it. None in older rows."""
@@ -329,8 +329,7 @@ class VmRow:
             "saves": self.saves,
             "transfer": None if self.transfer is None else self.transfer.data(),
             **({} if self.clustered else {"clustered": False}),
-            **({"notes": self.notes} if self.notes else {}),
-            **({"processor_count": self.processor_count} if self.processor_count != 1 else {}),
+            **self.settings.changed(),
             **({} if self.created_at is None else {"created_at": self.created_at}),
             **({} if self.started_at is None else {"started_at": self.started_at}),
         }
@@ -353,8 +352,7 @@ class VmRow:
             saves=data.get("saves"),
             transfer=None if transfer is None else Transfer.read(transfer),
             clustered=data.get("clustered", True),
-            notes=data.get("notes", ""),
-            processor_count=data.get("processor_count", 1),
+            settings=StoredSettings.read(data),
             created_at=data.get("created_at"),
             started_at=data.get("started_at"),
         )

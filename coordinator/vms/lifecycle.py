@@ -84,7 +84,7 @@ def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> 
     # Nodes and volumes reject epochs they have seen, including those of an earlier VM.
     epoch = max(namesakes.highest_epoch(state, name) for name in {body.vm, spec.folder_of(body.vm)})
     row = VmRow(body.vm, spec, node, epoch=epoch, created_at=state.wall)
-    return replace(row, clustered=body.clustered, notes=body.notes)
+    return replace(row, clustered=body.clustered, settings=body.settings)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """Plans that change a VM's settings, name or node while it is off, and a node's default paths."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -21,6 +22,8 @@ from coordinator.vms.group_operations import Relocate
 from coordinator.vms.lifecycle import group_keys
 from protocol.names import NodeName, VmName
 from protocol.units import exact_size, format_size
+from protocol.vm_settings.setting import Kind, Value, VmSetting, When
+from protocol.vm_settings.table import SETTINGS, SPEC_SETTINGS, STORED_SETTINGS, StoredSettings
 from protocol.workload import SERVICE_BYTES_MIN
 
 
@@ -39,34 +42,26 @@ class Reconfigure(RequestPlan):
         vm = core_state.cache.vms.get(body.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, body.vm)
-        spec = replace(
-            vm.spec,
-            **_given(
-                memory_bytes=body.memory_bytes, switch=body.switch, compatible=body.compatible
-            ),
-        )
-        row = replace(
-            vm, spec=spec, **_given(notes=body.notes, processor_count=body.processor_count)
-        )
+        row = _with_changes(vm, body.changes)
         refusal = (
-            self._check_state(core_state, vm, row)
+            self._check_state(core_state, vm)
             or _check_memory(core_state, vm, row)
             or _check_switch(core_state, vm, row)
         )
         if refusal is not None:
             return refusal
-        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", _describe(body))
+        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", _describe(body.changes))
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
-    def _check_state(self, state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
-        changes = (
-            (old.spec.memory_bytes != new.spec.memory_bytes, "its memory", False),
-            (old.processor_count != new.processor_count, "its processors", False),
-            (self.body.compatible is not None, "its processor compatibility", False),
-            (old.spec.switch != new.spec.switch, "its switch", True),
-        )
-        for is_changed, subject, may_be_saved in changes:
-            if is_changed:
+    def _check_state(self, state: CoreState, old: VmRow) -> Declined | None:
+        before = _values(old)
+        for setting in sorted(SETTINGS.values(), key=lambda one: one.changes):
+            if setting.name not in self.body.changes or setting.changes is When.ALWAYS:
+                continue
+            is_same = self.body.changes[setting.name] == before[setting.name]
+            if not is_same or setting.name == "compatible":  # which is refused even if it is kept
+                subject = f"its {setting.label.lower()}"
+                may_be_saved = setting.changes is When.OFF_OR_SAVED
                 found = preconditions.vm_to_change(state, old.name, subject, may_be_saved)
                 return found if isinstance(found, Declined) else None
         return None
@@ -79,15 +74,35 @@ def _given(**settings: Any) -> dict[str, Any]:
     return {name: value for name, value in settings.items() if value is not None}
 
 
-def _describe(body: SetVm) -> str:
-    changes = _given(
-        memory=None if body.memory_bytes is None else exact_size(body.memory_bytes),
-        switch=None if body.switch is None else body.switch or "none",
-        compatible=None if body.compatible is None else "on" if body.compatible else "off",
-        processor_count=body.processor_count,
-        notes=None if body.notes is None else repr(body.notes[:80]),
+def _values(row: VmRow) -> dict[str, Value]:
+    in_spec = {setting.name: getattr(row.spec, setting.key) for setting in SPEC_SETTINGS}
+    return in_spec | row.settings.values()
+
+
+def _with_changes(row: VmRow, changes: Mapping[str, Value]) -> VmRow:
+    values: dict[str, Any] = {**_values(row), **changes}
+    spec = replace(row.spec, **{setting.key: values[setting.name] for setting in SPEC_SETTINGS})
+    return replace(row, spec=spec, settings=StoredSettings.read(values))
+
+
+def _describe(changes: Mapping[str, Value]) -> str:
+    return ", ".join(
+        f"{name} = {_format_value(setting, changes[name])}"
+        for name, setting in SETTINGS.items()
+        if name in changes
     )
-    return ", ".join(f"{name} = {value}" for name, value in changes.items())
+
+
+def _format_value(setting: VmSetting, value: Value) -> str:
+    match setting.kind:
+        case Kind.MEMORY:
+            return exact_size(int(value))
+        case Kind.FLAG:
+            return "on" if value else "off"
+        case Kind.TEXT if setting in STORED_SETTINGS:  # free text, where the others are names
+            return repr(str(value)[:80])
+        case _:
+            return str(value) or "none"
 
 
 def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:

@@ -1,5 +1,8 @@
 """Drives exports and imports: repeats the command until the node reports the result."""
 
+import json
+from dataclasses import replace
+
 from coordinator.connectivity.agents import Agent
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.vm.move_reconciler import on_copy_report
@@ -31,6 +34,10 @@ class TransferReconciler:
             return
         head = self._context.cluster, state.term, agent.incarnation, vm.name, vm.epoch
         command = TransferFiles(*head, transfer.number, vm.spec, transfer.folder, transfer.inwards)
+        if agent.hello.exports_settings and not transfer.inwards:
+            values = vm.settings.exported().items()
+            encoded = tuple((name, json.dumps(value).encode()) for name, value in values)
+            command = replace(command, settings=encoded)
         state.copiers.on_ordered(agent.incarnation, transfer.number, vm.folder, state.now)
         if self._pace.should_send((agent.link, vm.name), command, state.now):
             self._context.send(agent, command)

@@ -13,6 +13,7 @@ import pydantic
 import yaml
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
+from coordinator.io.api.schemas.vm_settings import topology_field, with_settings
 from lab.errors import TopologyError
 from lab.topology.checks import check
 from lab.topology.hosts import Host
@@ -56,6 +57,7 @@ from protocol import names
 from protocol.io.text_file import read_text_file
 from protocol.processors import DEFAULT_PROCESSOR
 from protocol.units import exact_size
+from protocol.vm_settings.table import STORED_SETTINGS
 from protocol.workload import format_workload, parse_workload
 
 _WORKLOAD_SCHEMA = {"type": "string", "examples": ["idle", "hotspot:rate=50MB/s,set=64MiB"]}
@@ -117,6 +119,7 @@ class Node(Installed):
     site: Name | None = Field(default=None, description="Site that it is at. Default: none.")
 
 
+@with_settings(STORED_SETTINGS, topology_field)
 class Vm(Part):
     """A VM that is created once the cluster has formed."""
 

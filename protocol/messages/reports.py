@@ -114,6 +114,9 @@ class Hello:
     linux_problem: str | None = field(default=None, metadata={"optional": True})
     """What the node lacks to run Linux guests; empty if nothing, None if its agent cannot."""
 
+    exports_settings: bool = field(default=False, metadata={"optional": True})
+    """Whether the agent understands the `settings` of `TransferFiles`."""
+
 
 @dataclass(frozen=True, slots=True)
 class PongDelta:

@@ -23,6 +23,8 @@ class TransferFiles:
     folder: str
     is_import: bool
     target: VmSpec | None = field(default=None, metadata={"optional": True})
+    settings: tuple[tuple[str, bytes], ...] = field(default=(), metadata={"optional": True})
+    """Names and JSON values for an export. Sent only if `Hello` has `exports_settings`."""
 
 
 @dataclass(frozen=True, slots=True)

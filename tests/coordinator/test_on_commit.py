@@ -85,7 +85,7 @@ REQUESTS: list[Request] = [
     ExportVm(SQL, "/srv"),
     ImportVm(CreateVm(SQL, spec(), None, False), "/srv/sql01"),
     CancelTransfer(SQL),
-    SetVm(SQL, compatible=True),
+    SetVm(SQL, {"compatible": True}),
     requests.RenameVm(SQL, "web01"),
     requests.MoveStoppedVm(SQL, B),
     requests.SetDefaultPaths(A, "C:"),

@@ -146,9 +146,8 @@ class CopyJob:
             await self._copy_to(disk, exported, path)
         if spec.saved is not None:
             await self._copy_state(self._location(spec), exported)
-        await export_folder.write_text(
-            NO_VOLUME, configuration_path(vm), format_export_configuration(vm, spec)
-        )
+        text = format_export_configuration(vm, spec, self.order.settings)
+        await export_folder.write_text(NO_VOLUME, configuration_path(vm), text)
 
     # ---- import
 

@@ -12,6 +12,7 @@ import typer
 from cli.command import api_command
 from cli.commands.vm import disks as disk_commands
 from cli.commands.vm import roles, save, settings, storage, transfer
+from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
@@ -21,6 +22,7 @@ from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_vm
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
+from protocol.vm_settings.table import STORED_SETTINGS
 from protocol.workload import WORKLOADS, parse_workload
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
@@ -149,6 +151,7 @@ async def report(watch: MemoryWatch, name: str, state: str | None, done: str) ->
     )
 )
 @api_command
+@setting_options(STORED_SETTINGS)
 def create(
     name: Name,
     memory: Annotated[str, typer.Option(help="Memory size, such as 1GiB.")],
@@ -245,6 +248,7 @@ def create(
     ] = False,
     off: Annotated[bool, typer.Option("--off", help="Create the VM without starting it.")] = False,
     no_wait: NoWait = False,
+    **stored_settings: Given,
 ) -> Command:
     """Create a VM, start it, and wait until it is Online.
 
@@ -273,6 +277,7 @@ def create(
         disk_image=None if disk_image is None else str(disk_image),
         boot=None if boot is None else boot.value,
     )
+    body |= parse_settings(stored_settings)
 
     async def command(session: Session) -> int:
         if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):

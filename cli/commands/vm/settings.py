@@ -5,59 +5,36 @@ from typing import Annotated
 import typer
 
 from cli.command import api_command
-from cli.commands.csv import parse_on_off
+from cli.commands.vm.setting_options import Given, parse_settings, setting_options
 from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.render import tables
 from cli.session import Command, Session, examples
-from protocol.names import PAGE_BYTES
-from protocol.units import parse_size
+from protocol.vm_settings.table import SETTINGS
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 
 
 @api_command
+@setting_options(SETTINGS.values())
 def change(
     name: Name,
-    memory: Annotated[str | None, typer.Option(help="Memory size, such as 1GiB.")] = None,
-    switch: Annotated[str | None, typer.Option(help="Virtual switch to connect the VM to.")] = None,
     no_switch: Annotated[
         bool, typer.Option("--no-switch", help="Disconnect the VM from its virtual switch.")
     ] = False,
-    compatible: Annotated[
-        str | None,
-        typer.Option(
-            metavar="on|off",
-            help="Processor compatibility mode: expose only features common to all of the "
-            "vendor's processors.",
-        ),
-    ] = None,
-    notes: Annotated[
-        str | None, typer.Option(help="Any text. Can be set while the VM runs.")
-    ] = None,
+    **settings: Given,
 ) -> Command:
     """Change the settings of a VM that is off.
 
     In compatibility mode, a VM can migrate to any processor from the same vendor. Otherwise it gets
     all features of the node on which it starts, and can migrate only to nodes that have them too.
     """
-    if no_switch and switch is not None:
+    if no_switch and settings["switch"] is not None:
         raise UsageError("--switch cannot be combined with --no-switch")
-    try:
-        memory_bytes = None if memory is None else parse_size(memory, PAGE_BYTES)
-    except ValueError as exc:
-        raise UsageError(str(exc)) from exc
-    settings = {
-        "memory": memory_bytes,
-        "switch": "" if no_switch else switch,
-        "compatible": None if compatible is None else parse_on_off(compatible),
-        "notes": notes,
-    }
-    body = {key: value for key, value in settings.items() if value is not None}
+    body = parse_settings(settings | {"switch": ""} if no_switch else settings)
     if not body:
-        raise UsageError(
-            "nothing to change: pass --memory, --switch, --no-switch, --compatible or --notes"
-        )
+        options = ", ".join(setting.option for setting in SETTINGS.values())
+        raise UsageError(f"nothing to change: pass {options} or --no-switch")
 
     async def command(session: Session) -> int:
         row = await session.api.patch(path("vms", name), body)

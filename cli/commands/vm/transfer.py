@@ -15,6 +15,7 @@ from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.json_text import parse_json
 from protocol.units import exact_size
+from protocol.vm_settings.table import SETTINGS, STORED_SETTINGS
 
 MANIFEST_FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
 NULLABLE_FIELDS = ("switch", "processor", "saved")
@@ -160,6 +161,7 @@ def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
         body = {field: manifest[field] for field in MANIFEST_FIELDS}
         body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
         body["switch"] = manifest["switch"] or None
+        body |= _stored_settings(manifest)
         if guest := manifest.get("guest"):
             options = {key: value for key, value in dict(guest).items() if key != "machine"}
             body |= {"guest": "linux", "workload": None}
@@ -173,6 +175,19 @@ def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
             f"{file} describes VM {manifest['name']!r}: the folder must have the same name"
         )
     return body
+
+
+def _stored_settings(manifest: Data) -> Data:
+    """Return the manifest's settings. Raises ValueError for one that the import would lose."""
+    settings = manifest.get("settings", {})
+    if not isinstance(settings, dict):
+        raise ValueError("'settings' is not an object")
+    for name, value in settings.items():
+        if SETTINGS.get(name) not in STORED_SETTINGS:
+            raise ValueError(f"this version of hvlab has no setting {name!r}")
+        if value is None:
+            raise ValueError(f"it has no value for {name!r}")
+    return settings
 
 
 def _check_complete(manifest: object) -> None:

@@ -37,7 +37,7 @@ def stage_of(*processors: Processor, compatible: bool = False) -> Stage:
         agent = stage.agent(node)
         agent.hello = replace(agent.hello, processor=processor)
     stage.vm(on=False, live=False)
-    stage.write(Reconfigure(ASKER, SetVm(SQL, compatible=compatible)))
+    stage.write(Reconfigure(ASKER, SetVm(SQL, {"compatible": compatible})))
     stage.write(TurnOn(ASKER, SQL))
     assert stage.row().owner == A
     stage.report("a", SQL, int(stage.row().epoch))
@@ -124,13 +124,14 @@ def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None
 def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
     stage = stage_of(NEW, OLD)
 
-    refusal = stage.declined(Reconfigure(ASKER, SetVm(SQL, compatible=True)))
+    refusal = stage.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True})))
     assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
     assert (
-        stage.declined(Reconfigure(ASKER, SetVm(VmName("x"), compatible=True))).code == "unknown-vm"
+        stage.declined(Reconfigure(ASKER, SetVm(VmName("x"), {"compatible": True}))).code
+        == "unknown-vm"
     )
     stage.vm(on=False)
-    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, compatible=True))).code == "vm-on", (
+    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-on", (
         "it still stops"
     )
 

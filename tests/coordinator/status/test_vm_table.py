@@ -16,6 +16,7 @@ from coordinator.vms.groups import vm_state
 from lab.verify.simulation.runners.seeds import LONG_SEED_COUNT, SeedRunner
 from protocol.disks import DiskRole
 from protocol.names import ResourceState
+from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.driver import config
 from tests.coordinator.stage import Stage
 from tests.coordinator.status.large import StagedApi
@@ -48,7 +49,8 @@ def change_something(stage, random):
         case 3 if row:
             field, value = random.choice(
                 (
-                    *(("on", not row.on), ("live", not row.live), ("notes", str(random.random()))),
+                    *(("on", not row.on), ("live", not row.live)),
+                    ("settings", StoredSettings(notes=str(random.random()))),
                     *(("clustered", not row.clustered), ("failed", "it crashed")),
                     ("waiting", "no memory"),
                 )

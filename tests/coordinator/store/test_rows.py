@@ -52,6 +52,7 @@ from protocol.names import (
     Workload,
 )
 from protocol.processors import DEFAULT_PROCESSOR
+from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.migration.told import PREDICTION
 
 NODE = NodeName("a")
@@ -99,8 +100,7 @@ VM = VmRow(
     saves=True,
     transfer=Transfer(2, "/srv", True, NODE, LIFE, 1.5, Outcome.FAILED, "no room", 3.5),
     clustered=False,
-    notes="n",
-    processor_count=2,
+    settings=StoredSettings(notes="n", processor_count=2),
     created_at=0.5,
     started_at=2.5,
 )
@@ -134,6 +134,7 @@ ATTEMPT = AttemptRow(
     because="node a is being drained",
     steps=(("S4", 0.5), ("S5", 0.75)),
     refusal="node-busy",
+    memory_lost="lost",
 )
 QUEUED = QueuedRow(
     AttemptId(4),

@@ -225,7 +225,7 @@ def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
 
     assert stage.declined(Relocate(ASKER, SQL, C)).code == "not-highly-available"
     assert stage.declined(Remove(ASKER, SQL)).code == "vm-saved"
-    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, compatible=True))).code == "vm-saved"
+    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-saved"
     stage.die("a")
     stage.view("bc", number=2)
     assert "node a can run it" in stage.declined(TurnOn(ASKER, SQL)).message

@@ -40,7 +40,11 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
     stage.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(Epoch(1)))).data())
 
     plans: list[Plan] = [
-        *(TurnOn(ASKER, SQL), Remove(ASKER, SQL), Reconfigure(ASKER, SetVm(SQL, compatible=True))),
+        *(
+            TurnOn(ASKER, SQL),
+            Remove(ASKER, SQL),
+            Reconfigure(ASKER, SetVm(SQL, {"compatible": True})),
+        ),
         *(Discard(ASKER, SQL), EXPORT),
     ]
     refused = [stage.declined(plan).code for plan in plans]

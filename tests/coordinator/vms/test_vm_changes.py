@@ -139,8 +139,8 @@ def test_local_vm_gets_neither_role_nor_disk(world):
 @pytest.mark.parametrize(
     "change",
     [
-        SetVm(SQL, memory_bytes=8 * MIB),
-        SetVm(SQL, processor_count=2),
+        SetVm(SQL, {"memory": 8 * MIB}),
+        SetVm(SQL, {"processor_count": 2}),
         RenameVm(SQL, "x"),
         AddVmDisk(SQL, MIB),
         RemoveVmDisk(SQL, 1),
@@ -149,7 +149,7 @@ def test_local_vm_gets_neither_role_nor_disk(world):
 def test_changes_need_a_vm_that_is_off(world, change):
     create(world, start=True)
     assert refuse(world, change).code == "vm-on"
-    accept(world, SetVm(SQL, notes="any time"))
+    accept(world, SetVm(SQL, {"notes": "any time"}))
     accept(world, StopVm(SQL))
     accept(world, change)
 
@@ -157,9 +157,9 @@ def test_changes_need_a_vm_that_is_off(world, change):
 def test_settings_are_applied_together_or_not_at_all(world):
     create(world)
     before = row(world)
-    assert refuse(world, SetVm(SQL, memory_bytes=MIB + 1, notes="x")).code == "bad-memory"
-    assert refuse(world, SetVm(SQL, memory_bytes=1 << 50)).code == "too-large"
-    assert refuse(world, SetVm(SQL, memory_bytes=8 * MIB, switch="nowhere")).code == "no-switch"
+    assert refuse(world, SetVm(SQL, {"memory": MIB + 1, "notes": "x"})).code == "bad-memory"
+    assert refuse(world, SetVm(SQL, {"memory": 1 << 50})).code == "too-large"
+    assert refuse(world, SetVm(SQL, {"memory": 8 * MIB, "switch": "nowhere"})).code == "no-switch"
     assert row(world) == before
 
 
@@ -168,7 +168,7 @@ def test_saved_vm_keeps_its_hardware_but_can_be_renamed(world):
     cache, saved = cache_of(world), replace(row(world).spec, saved=SavedState(1))
     key = f"vm/{SQL}"
     cache.apply(key, cache.revision(key), replace(row(world), spec=saved).data())
-    for change in (SetVm(SQL, memory_bytes=8 * MIB), AddVmDisk(SQL, MIB), RemoveVmDisk(SQL, 1)):
+    for change in (SetVm(SQL, {"memory": 8 * MIB}), AddVmDisk(SQL, MIB), RemoveVmDisk(SQL, 1)):
         assert refuse(world, change).code == "vm-saved"
     accept(world, RenameVm(SQL, "orders"))
     assert row(world, "orders").spec.saved == SavedState(1)

@@ -68,6 +68,7 @@ from protocol.names import (
     VolumeName,
 )
 from protocol.units import exact_size
+from protocol.vm_settings.table import StoredSettings
 from protocol.workload import LINUX_WORKLOAD
 
 
@@ -131,10 +132,8 @@ class VmHandlers:
         """Change the settings of a stopped VM."""
         body: requests.VmSettingsBody = call.body
         vm = VmName(call.path_params["vm"])
-        request = SetVm(
-            vm, body.compatible, body.memory, body.switch, body.processor_count, body.notes
-        )
-        if request == SetVm(vm):
+        request = SetVm(vm, body.model_dump(exclude_none=True))
+        if not request.changes:
             fields = ", ".join(requests.VmSettingsBody.model_fields)
             return error(
                 INVALID, "bad-request", f"There is nothing to change: give one of {fields}."
@@ -326,7 +325,8 @@ def create_vm_request(body: CreateBody) -> CreateVm:
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""
     request = CreateVm(vm, _with_storage(body, spec), node, body.start, body.local, disk)
-    return replace(request, clustered=body.ha, attach=tuple(body.attach), notes=body.notes)
+    settings = StoredSettings.read(dict(body))
+    return replace(request, clustered=body.ha, attach=tuple(body.attach), settings=settings)
 
 
 def _with_storage(body: CreateBody, spec: VmSpec) -> VmSpec:

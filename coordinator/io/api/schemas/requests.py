@@ -5,7 +5,7 @@ A field's description is also used in error messages, after "expected" or "the f
 
 import math
 from datetime import UTC, datetime
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import (
     BaseModel,
@@ -17,6 +17,12 @@ from pydantic import (
     WithJsonSchema,
 )
 
+from coordinator.io.api.schemas.vm_settings import (
+    checked_type,
+    request_description,
+    request_field,
+    with_settings,
+)
 from coordinator.requests import FailbackMode, MoveType
 from protocol.migration_options import Compress, Marking
 from protocol.names import (
@@ -30,6 +36,8 @@ from protocol.names import (
     Workload,
 )
 from protocol.units import SECTOR_BYTES, parse_rate, parse_seconds, parse_size
+from protocol.vm_settings.setting import Kind, VmSetting
+from protocol.vm_settings.table import SETTINGS, STORED_SETTINGS
 from protocol.workload import parse_workload
 
 NAME_CHARS_MAX = 64
@@ -45,7 +53,6 @@ DEFAULT_EVENT_LIMIT = 200
 DEFAULT_ATTEMPT_LIMIT = 100
 PAGE_MAX = 1000
 DISKS_MAX = 16
-NOTES_CHARS_MAX = 4096
 
 
 def _parse_size(value: object) -> object:
@@ -251,11 +258,10 @@ class AllQuery(Query):
     all: bool = Field(False, description="true or false; true includes what is left out by default")
 
 
-Notes = Annotated[str, Field(max_length=NOTES_CHARS_MAX)]
-NOTES_DESCRIPTION = f"any text of at most {NOTES_CHARS_MAX} characters"
 VhdPath = Annotated[str, Field(min_length=1, max_length=PATH_CHARS_MAX)]
 
 
+@with_settings(STORED_SETTINGS, request_field)
 class CreateBody(Body):
     name: Name = Field(
         description="1 to 64 letters, digits, spaces, hyphens, underscores and dots, such as sql01"
@@ -304,7 +310,6 @@ class CreateBody(Body):
     attach: Annotated[list[VhdPath], Field(max_length=DISKS_MAX)] = Field(
         [], description="a list of detached virtual disks, such as [Volume1/data.vhd]"
     )
-    notes: Notes = Field("", description=NOTES_DESCRIPTION)
     guest: Literal["synthetic", "linux"] = Field(
         "synthetic", description="synthetic, which runs the workload, or linux"
     )
@@ -512,22 +517,14 @@ class SettingsBody(Body):
     )
 
 
+def _optional_field(setting: VmSetting) -> tuple[Any, Any]:
+    kind: Any = MemorySize if setting.kind is Kind.MEMORY else checked_type(setting)
+    return kind | None, Field(None, description=request_description(setting))
+
+
+@with_settings(SETTINGS.values(), _optional_field)
 class VmSettingsBody(Body):
-    compatible: bool | None = Field(
-        None,
-        description="true or false; true limits the VM to the features common to a vendor's "
-        "processors",
-    )
-    memory: MemorySize | None = Field(
-        None, description="a multiple of 4096 bytes, such as 1GiB, 512MiB or a number of bytes"
-    )
-    switch: Annotated[str, Field(max_length=NAME_CHARS_MAX)] | None = Field(
-        None, description="the name of a virtual switch, or an empty string for none"
-    )
-    processor_count: int | None = Field(
-        None, ge=1, le=64, description="1 to 64; it is recorded, but a guest has one thread"
-    )
-    notes: Notes | None = Field(None, description=NOTES_DESCRIPTION)
+    """The settings to change. One that is missing or null keeps its value."""
 
 
 class AddDiskBody(Body):

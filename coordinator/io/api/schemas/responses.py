@@ -6,6 +6,7 @@ from pydantic import BaseModel, Field
 
 from coordinator.io.api.schemas.attempts import Attempt
 from coordinator.io.api.schemas.base import Answered
+from coordinator.io.api.schemas.vm_settings import response_field, with_settings
 from protocol.names import (
     GroupState,
     NodeState,
@@ -15,6 +16,7 @@ from protocol.names import (
     WitnessKind,
 )
 from protocol.processors import Maker
+from protocol.vm_settings.table import STORED_SETTINGS
 
 
 class LastValidation(Answered):
@@ -480,6 +482,7 @@ class StorageMoveAsked(Answered):
     move: int
 
 
+@with_settings(STORED_SETTINGS, response_field)
 class Vm(Answered):
     name: str
     guid: str
@@ -506,8 +509,6 @@ class Vm(Answered):
     )
     created_at: float | None = Field(description="null if version 0.1.0 created it")
     uptime_s: float | None = Field(description="null if it is off, or version 0.1.0 started it")
-    notes: str
-    processor_count: int = Field(description="recorded only: a guest has one thread")
     compatible: bool = Field(description="limited to the features common to a vendor's processors")
     processor: Processor | None = Field(
         description="the processor presented to the guest; null if the VM is off"

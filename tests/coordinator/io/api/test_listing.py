@@ -17,6 +17,7 @@ from coordinator.store.rows import vm_key
 from protocol.disks import DiskRole
 from protocol.errors import StoreError
 from protocol.names import VmDisk
+from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.io.scripted import Stream
 from tests.coordinator.status.large import StagedApi
 
@@ -85,7 +86,7 @@ async def test_work_after_a_change_does_not_grow_with_the_cluster(
     for api in sizes:
         await api.read("statusSummary")
         await api.read(operation, path, **query)
-        api.stage.vm("vm0002", notes="changed")
+        api.stage.vm("vm0002", settings=StoredSettings(notes="changed"))
         with Lines().counted() as lines:
             assert (await api.read(operation, path, **query))[0] == status
         work.append(lines.count)

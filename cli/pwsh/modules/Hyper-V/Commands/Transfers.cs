@@ -116,6 +116,9 @@ public sealed class ImportVM : ComputerCmdlet
                 foreach (var (key, value) in guest)
                     if (key != "machine" && value?.ToString() is { Length: > 0 }) body[key] = value.DeepClone();
             }
+            if (export["settings"] is not (null or JsonObject)) throw new JsonException("'settings' is not an object");
+            foreach (var (key, value) in export["settings"] as JsonObject ?? new JsonObject())
+                body.Add(key, value?.DeepClone());
             return body;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException or JsonException or InvalidOperationException or ArgumentException)

@@ -1,0 +1,63 @@
+"""Command line options for the settings in the table of VM settings."""
+
+import inspect
+from collections.abc import Callable, Iterable, Mapping
+from typing import Annotated, Any, TypeVar
+
+import typer
+
+from cli.commands.csv import parse_on_off
+from cli.errors import UsageError
+from protocol.names import PAGE_BYTES
+from protocol.units import parse_size
+from protocol.vm_settings.setting import Kind, Value, VmSetting, When
+from protocol.vm_settings.table import SETTINGS
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
+Given = int | str | None
+"""An option's value as Typer passes it. None if the option is absent."""
+
+
+def setting_options(settings: Iterable[VmSetting]) -> Callable[[_Function], _Function]:
+    """Return a decorator that gives a command an option for each of `settings`.
+
+    The command receives them in its last parameter, `**settings`, which `parse_settings` reads.
+    """
+
+    def extend(function: _Function) -> _Function:
+        *own, _ = inspect.signature(function).parameters.values()
+        vars(function)["__signature__"] = inspect.Signature([*own, *map(_parameter, settings)])
+        return function
+
+    return extend
+
+
+def _parameter(setting: VmSetting) -> inspect.Parameter:
+    remark = " Can be changed while the VM runs." if setting.changes is When.ALWAYS else ""
+    is_number = setting.kind is Kind.NUMBER
+    option = typer.Option(
+        setting.option,
+        help=setting.help + remark,
+        metavar="on|off" if setting.kind is Kind.FLAG else None,
+        min=setting.minimum if is_number else None,
+        max=setting.maximum if is_number else None,
+    )
+    annotation = Annotated[int | None, option] if is_number else Annotated[str | None, option]
+    kind = inspect.Parameter.KEYWORD_ONLY
+    return inspect.Parameter(setting.name, kind, default=None, annotation=annotation)
+
+
+def parse_settings(given: Mapping[str, Given]) -> dict[str, Value]:
+    """Return the request fields for the options that were given. Raises UsageError."""
+    return {
+        name: _parse(SETTINGS[name], value) for name, value in given.items() if value is not None
+    }
+
+
+def _parse(setting: VmSetting, value: int | str) -> Value:
+    if setting.kind is Kind.FLAG:
+        return parse_on_off(str(value))
+    try:
+        return parse_size(str(value), PAGE_BYTES) if setting.kind is Kind.MEMORY else value
+    except ValueError as exc:
+        raise UsageError(str(exc)) from exc

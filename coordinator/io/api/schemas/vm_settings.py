@@ -1,0 +1,62 @@
+"""Adds the settings in the table of VM settings to Pydantic models, as fields."""
+
+from collections.abc import Callable, Iterable
+from typing import Annotated, Any, TypeVar
+
+from pydantic import BaseModel, Field, create_model
+
+from protocol.vm_settings.setting import Kind, VmSetting
+
+_Model = TypeVar("_Model", bound=BaseModel)
+FieldOf = Callable[[VmSetting], tuple[Any, Any]]
+"""Returns the type and the `Field` of a setting."""
+
+_TYPES = {Kind.FLAG: bool, Kind.NUMBER: int, Kind.MEMORY: int, Kind.TEXT: str}
+
+
+def with_settings(
+    settings: Iterable[VmSetting], field_of: FieldOf
+) -> Callable[[type[_Model]], type[_Model]]:
+    """Return a class decorator that appends a field for each of `settings` to a model."""
+
+    def extend(model: type[_Model]) -> type[_Model]:
+        added: dict[str, Any] = {setting.name: field_of(setting) for setting in settings}
+        if taken := added.keys() & model.model_fields.keys():
+            raise TypeError(f"{model.__name__} already has {sorted(taken)}: rename the setting")
+        return create_model(
+            model.__name__,
+            __base__=model,
+            __module__=model.__module__,
+            __doc__=model.__doc__,
+            **added,
+        )
+
+    return extend
+
+
+def checked_type(setting: VmSetting) -> Any:
+    """Return the setting's type, with its limits."""
+    if setting.kind is Kind.NUMBER:
+        return Annotated[int, Field(ge=setting.minimum, le=setting.maximum)]
+    if setting.kind is Kind.TEXT:
+        return Annotated[str, Field(min_length=setting.minimum or None, max_length=setting.maximum)]
+    return _TYPES[setting.kind]
+
+
+def request_description(setting: VmSetting) -> str:
+    """Describe a field of a request, in words that can follow "expected" in an error."""
+    if setting.kind is Kind.MEMORY:
+        return setting.expected
+    return f"{setting.expected}; {setting.help[0].lower()}{setting.help[1:].removesuffix('.')}"
+
+
+def request_field(setting: VmSetting) -> tuple[Any, Any]:
+    return checked_type(setting), Field(setting.default, description=request_description(setting))
+
+
+def response_field(setting: VmSetting) -> tuple[Any, Any]:
+    return _TYPES[setting.kind], Field(description=setting.help)
+
+
+def topology_field(setting: VmSetting) -> tuple[Any, Any]:
+    return checked_type(setting), Field(setting.default, description=setting.help)
