@@ -13,7 +13,7 @@ from coordinator.storage.volumes.settings import FOLDER_NAME, FOLDER_NAME_HINT, 
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import CLUSTER
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
 from protocol.disks import DiskContent, DiskRole, volume_label
 from protocol.names import VolumeName
 
@@ -51,6 +51,12 @@ class AddVolume(RequestPlan):
         assert pending is not None, row.state
         content = content_of(core_state, row)
         formats = self.force or content in (DiskContent.BLANK, DiskContent.WITNESS)
+        if formats and (erased := core_state.cache.detached_index.by_disk[row.id][:PART_ROWS]):
+            log_entries = (
+                entries.vhd_changed(vhd.path, f"erased from {row.name}") for vhd in erased
+            )
+            keys = tuple(vhd.key for vhd in erased)
+            return WriteSet(deletes=keys, log_entries=tuple(log_entries), is_partial=True)
         volume = next_volume_name(core_state)
         row = replace(
             pending,

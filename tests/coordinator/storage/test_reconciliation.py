@@ -427,3 +427,14 @@ def test_unknown_incarnation_with_open_files_is_fenced():
         "b-after-the-backup"
     )
     assert any(isinstance(order, messages.StartVm) for order in heard)
+
+
+@pytest.mark.parametrize(("force", "listed"), [(False, {"Volume2/new.vhd"}), (True, set())])
+def test_format_erases_detached_disks_that_have_no_file_yet(force, listed):
+    cluster = Cluster()
+    cluster.ask(CreateVhd("Volume2/new.vhd", MIB))
+    cluster.ask(RemoveSharedVolume("Volume2"))
+
+    cluster.ask(AddSharedVolume("Cluster Disk 2", force))
+
+    assert cluster.detached == listed
