@@ -67,7 +67,8 @@ class Bad(Cli):
 
     def picture(self) -> dict[str, Any]:
         """Return a snapshot of the state that bad input must not change."""
-        status = {**self.get("/status"), "waiting": None}
+        # Reporting the senders of bad input is the one change that is expected.
+        status = {**self.get("/status"), "waiting": None, "rejected_by_nodes": None}
         steady = ("name", "state", "node", "epoch", "memory_bytes", "workload", "wish", "attempt")
         vms = [{key: vm[key] for key in steady} for vm in self.get("/vms")]
         record = self.record
