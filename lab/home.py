@@ -21,10 +21,12 @@ HOME/failed/NAME/              the logs of the last failed start
 
 import contextlib
 import dataclasses
+import errno
 import fcntl
 import json
 import os
 import shutil
+import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -403,6 +405,7 @@ class Home:
 
     def __init__(self, root: Path) -> None:
         self.root = root.absolute()
+        self._while_starting: dict[str, contextlib.ExitStack] = {}
 
     @classmethod
     def from_env(cls, env: Mapping[str, str]) -> "Home":
@@ -474,7 +477,25 @@ class Home:
                     raise LabRunning(
                         f"lab {name!r} is being started by another command: wait for it to finish"
                     )
+            self._while_starting[name] = stack
+            stack.callback(self._while_starting.pop, name)
             yield folder
+
+    def claim_on_machine(self, name: str, resource: str) -> bool:
+        """Keep the labs of all homes from `resource` while lab `name` is `reserved`.
+
+        Return False if another has claimed it. A claim is an abstract socket, so it ends with the
+        process.
+        """
+        with contextlib.ExitStack() as attempt:
+            claim = attempt.enter_context(socket.socket(socket.AF_UNIX))
+            try:
+                claim.bind(f"\0hvlab/{resource}")
+            except OSError as error:
+                return error.errno != errno.EADDRINUSE
+            if name in self._while_starting:
+                self._while_starting[name].push(attempt.pop_all())
+        return True
 
     @contextlib.contextmanager
     def starting(self, name: str) -> Iterator[Path]:

@@ -127,6 +127,9 @@ class Loopback:
                     home, reservation.read_text(encoding="utf-8"), topology.name
                 ):
                     continue
+                # A lab of another home may have chosen it, and not bound its ports yet.
+                if not home.claim_on_machine(topology.name, f"octet/{octet}"):
+                    continue
                 layout = lay_out(topology, octet, self.ports)
                 if in_use := first_in_use(_sockets(layout)):
                     busy.add(in_use)

@@ -68,6 +68,16 @@ def test_labs_of_one_home_get_different_octets_while_they_start(home: Home) -> N
 
 
 @pytest.mark.live
+def test_octet_of_a_starting_lab_of_another_home_is_skipped(home, tmp_path):
+    demo, other = builtin("demo"), Home(tmp_path / "other")
+    first = take(home, demo)
+
+    with other.starting("demo"):
+        assert other.claim_on_machine("demo", f"octet/{first}")
+        assert take(home, demo) != first
+
+
+@pytest.mark.live
 def test_octet_is_freed_on_release_or_when_its_lab_is_gone(home: Home) -> None:
     demo = builtin("demo")
     marks = home.root / "octets"
