@@ -8,6 +8,9 @@ public sealed class SetVM : VMCmdlet
     [Parameter(HelpMessage = "Its memory.")] public long? MemoryStartupBytes { get; set; }
     [Parameter(HelpMessage = "Its number of processors, which is only recorded.")] public long? ProcessorCount { get; set; }
     [Parameter(HelpMessage = "Any text.")] public string Notes { get; set; }
+    [Parameter(HelpMessage = "hvlab only: settings by their names in the API, such as @{ processor_count = 2 }.")]
+    public System.Collections.IDictionary Setting { get; set; }
+
     [Parameter(HelpMessage = "Its new name."), ValidateNotNullOrEmpty] public string NewVMName { get; set; }
     [Parameter(HelpMessage = "Use static memory, as every VM does.")] public SwitchParameter StaticMemory { get; set; }
     [Parameter(HelpMessage = "Output the VM.")] public SwitchParameter Passthru { get; set; }
@@ -33,7 +36,7 @@ public sealed class SetVM : VMCmdlet
     protected override void Process(VirtualMachine vm)
     {
         if (!ShouldChange(vm)) return;
-        vm.Change(MemoryStartupBytes, ProcessorCount, notes: MyInvocation.BoundParameters.ContainsKey(nameof(Notes)) ? Notes ?? "" : null);
+        vm.Change(MemoryStartupBytes, ProcessorCount, notes: MyInvocation.BoundParameters.ContainsKey(nameof(Notes)) ? Notes ?? "" : null, more: Setting);
         if (NewVMName != null && NewVMName != vm.CurrentName) vm.Api.Post($"/vms/{vm.CurrentName}/rename", new { name = NewVMName });
         WarnOfProcessors(ProcessorCount);
         if (AutomaticStartAction != vm.AutomaticStartAction) Unmodelled.Parameters(this, nameof(AutomaticStartAction));

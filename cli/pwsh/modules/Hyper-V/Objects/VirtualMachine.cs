@@ -30,15 +30,32 @@ public sealed class VirtualMachine : VirtualizationObject
     /// <summary>The name to use in a request. After a rename or deletion, the last known one may be another VM's.</summary>
     internal string CurrentName => Refresh().Str("name");
 
-    /// <summary>Change the settings that are not null.</summary>
-    internal void Change(long? memory = null, long? processors = null, bool? compatible = null, string switchName = null, string notes = null)
+    /// <summary>Change the settings that are not null. <paramref name="more"/> has settings by their names in the API.</summary>
+    internal void Change(long? memory = null, long? processors = null, bool? compatible = null, string switchName = null, string notes = null,
+        System.Collections.IDictionary more = null)
     {
-        if ((memory, processors, compatible, switchName, notes) is (null, null, null, null, null)) return;
+        if ((memory, processors, compatible, switchName, notes, more) is (null, null, null, null, null, null)) return;
         var row = Refresh();
         if (compatible == row.Bool("compatible")) compatible = null;
         // The name of the switch is repeated so that the request is never empty.
-        Api.Patch($"/vms/{row.Str("name")}", new { memory, processor_count = processors, compatible, @switch = switchName ?? row.Str("switch"), notes });
+        var given = new Dictionary<string, object>
+        {
+            ["memory"] = memory, ["processor_count"] = processors, ["compatible"] = compatible,
+            ["switch"] = switchName ?? row.Str("switch"), ["notes"] = notes,
+        };
+        var body = new JsonObject();
+        foreach (var (name, value) in given) if (value != null) body[name] = ToJson(value);
+        foreach (var name in more?.Keys ?? Array.Empty<object>()) body[name.ToString().ToLowerInvariant()] = ToJson(more[name]);
+        Api.Patch($"/vms/{row.Str("name")}", body);
     }
+
+    static JsonNode ToJson(object value) => value switch
+    {
+        PSObject { BaseObject: bool or int or long } wrapped => ToJson(wrapped.BaseObject),
+        bool flag => JsonValue.Create(flag),
+        int or long => JsonValue.Create(Convert.ToInt64(value)),
+        _ => JsonValue.Create(value?.ToString() ?? ""),
+    };
 
     bool HoldsMemory => State is not (VMState.Off or VMState.Saved);
 
