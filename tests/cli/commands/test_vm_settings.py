@@ -1,0 +1,53 @@
+"""The options and output that follow from the table of VM settings."""
+
+import json
+
+import pytest
+
+from cli.errors import EXIT_OK, EXIT_USAGE
+from protocol.vm_settings.table import DEFAULT_SETTINGS, STORED_SETTINGS, StoredSettings
+from tests.cli.calling import call
+from tests.support.vm_settings import SAMPLES, options
+
+VM = {"name": "sql01", "state": "Offline", "node": "node1", "home": "", "folder": "sql01"}
+MANIFEST = {
+    **{"name": "sql01", "memory_bytes": 1 << 20, "workload": "idle", "fill": "zero", "seed": 7},
+    **{"disks": [], "switch": "", "compatible": False, "processor": None, "saved": None},
+}
+
+
+def test_set_requests_every_setting_with_its_type(api):
+    api.say("PATCH /vms/sql01", (200, VM))
+
+    assert call(api.url, "vm", "set", "sql01", *options(SAMPLES)).code == EXIT_OK
+    assert api.bodies("PATCH /vms/sql01") == [SAMPLES]
+
+
+@pytest.mark.parametrize("count", ["0", "65", "many"])
+def test_number_outside_its_range_is_a_usage_error(api, count):
+    assert call(api.url, "vm", "set", "sql01", "--processor-count", count).code == EXIT_USAGE
+
+
+def test_show_lists_a_stored_setting_unless_it_has_its_default(api):
+    answers = (DEFAULT_SETTINGS, StoredSettings.read(SAMPLES))
+    api.say("GET /vms/sql01", *((200, VM | settings.values()) for settings in answers))
+
+    plain, changed = (call(api.url, "vm", "show", "sql01").out for _ in answers)
+
+    for setting in STORED_SETTINGS:
+        assert setting.label.lower() not in plain
+        assert setting.label.lower() in changed
+        assert str(SAMPLES[setting.name]) in changed
+
+
+@pytest.mark.parametrize(
+    ("settings", "named"),
+    [({"colour": "red"}, "'colour'"), ({"memory": 1}, "'memory'"), ({"notes": None}, "'notes'")],
+)
+def test_import_refuses_an_unknown_or_empty_setting(api, tmp_path, settings, named):
+    (tmp_path / "sql01").mkdir()
+    (tmp_path / "sql01/sql01.json").write_text(json.dumps(MANIFEST | {"settings": settings}))
+
+    result = call(api.url, "vm", "import", str(tmp_path / "sql01"))
+
+    assert (result.code, named in result.err) == (EXIT_USAGE, True)

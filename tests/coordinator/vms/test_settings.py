@@ -1,0 +1,61 @@
+"""The coordinator stores, changes and exports each VM setting as the table says."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from coordinator.requests import Accepted, CreateVm, ExportVm, SetVm
+from coordinator.store.rows import VmRow
+from protocol.messages import TransferFiles
+from protocol.vm_settings.setting import When
+from protocol.vm_settings.table import DEFAULT_SETTINGS, STORED_SETTINGS, StoredSettings
+from tests.coordinator.ground import spec
+from tests.coordinator.storage.stories import SQL, A, shared
+from tests.support.vm_settings import SAMPLES
+
+SAMPLE = StoredSettings.read(SAMPLES)
+
+
+def world_with_vm(start, settings=DEFAULT_SETTINGS):
+    world, world.san, _ = shared()
+    request = CreateVm(SQL, spec(), A, start, local=True, settings=settings)
+    assert isinstance(world.ask(request), Accepted)
+    world.after(2)
+    return world
+
+
+def test_no_setting_has_the_key_of_another_field_of_the_row():
+    row = VmRow(SQL, spec(), A, clustered=False, created_at=1.0, started_at=1.0)
+
+    assert row.data().keys() & SAMPLE.values().keys() == set()
+    assert replace(row, settings=SAMPLE).data() == row.data() | SAMPLE.values()
+
+
+@pytest.mark.parametrize("setting", STORED_SETTINGS, ids=lambda one: one.name)
+def test_setting_of_a_running_vm_changes_only_if_the_table_allows_it(setting):
+    world, change = world_with_vm(start=True), {setting.name: SAMPLES[setting.name]}
+    assert isinstance(world.ask(SetVm(SQL, {setting.name: setting.default})), Accepted)
+
+    answer = world.ask(SetVm(SQL, change))
+
+    stored = VmRow.read(world.row(f"vm/{SQL}")).settings.changed()
+    if setting.changes is When.ALWAYS:
+        assert stored == change
+    else:
+        assert (answer.code, stored) == ("vm-on", {})
+
+
+@pytest.mark.parametrize("is_understood", [True, False])
+def test_export_order_has_the_settings_only_if_the_agent_understands_them(is_understood):
+    world = world_with_vm(start=False, settings=SAMPLE)
+    for agent in world.core._context.state.agents:
+        agent.hello = replace(agent.hello, exports_settings=is_understood)
+
+    world.ask(ExportVm(SQL, "/srv/backup"))
+    world.after(2)
+
+    sent = world.sent(TransferFiles)[-1].message.settings
+    assert {name: json.loads(value) for name, value in sent} == (
+        SAMPLE.exported() if is_understood else {}
+    )

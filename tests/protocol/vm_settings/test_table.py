@@ -1,0 +1,52 @@
+"""Rules for the entries of the table of VM settings."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from protocol.schema import BYTES_MAX
+from protocol.vm_settings.setting import Kind
+from protocol.vm_settings.table import DEFAULT_SETTINGS, SETTINGS, STORED_SETTINGS, StoredSettings
+from tests.support.vm_settings import SAMPLES
+
+ROOT = Path(__file__).parents[3]
+each_stored = pytest.mark.parametrize("setting", STORED_SETTINGS, ids=lambda one: one.name)
+
+
+@each_stored
+def test_only_a_value_other_than_the_default_is_stored(setting):
+    given = {setting.name: SAMPLES[setting.name]}
+
+    assert StoredSettings.read({**given, "owner": "node1"}).changed() == given
+    assert StoredSettings.read({setting.name: setting.default}).changed() == {}
+
+
+def test_rows_without_settings_share_one_object():
+    assert StoredSettings.read({}) is DEFAULT_SETTINGS
+
+
+@each_stored
+def test_default_is_within_the_limits_and_the_longest_value_fits_a_message(setting):
+    size = len(setting.default) if setting.kind is Kind.TEXT else setting.default
+    if setting.kind is not Kind.FLAG:
+        assert setting.minimum <= size <= setting.maximum
+        assert setting.minimum < setting.maximum
+    if setting.kind is Kind.TEXT:
+        assert len(json.dumps("\U0001f600" * setting.maximum)) <= BYTES_MAX
+
+
+def test_powershell_has_a_property_for_every_setting():
+    objects = (ROOT / "cli/pwsh/modules/Hyper-V/Objects").glob("*.cs")
+    source = "".join(path.read_text() for path in objects)
+    read = set(re.findall(r'public .* => .*Row\.\w+\("(\w+)"\)', source))
+
+    assert {setting.key for setting in SETTINGS.values()} - read == set()
+
+
+@pytest.mark.parametrize("page", ["reference/api.md", "reference/topology.md"])
+def test_reference_names_every_setting(page):
+    words = set(re.findall(r"\w+", (ROOT / "docs" / page).read_text()))
+
+    assert SETTINGS.keys() - words == set()

@@ -1,0 +1,30 @@
+"""A valid value other than the default for every setting in the table."""
+
+from protocol.vm_settings.setting import Kind
+from protocol.vm_settings.table import SETTINGS
+
+SWITCH = "external"
+
+
+def _sample(setting):
+    match setting.kind:
+        case Kind.FLAG:
+            return not setting.default
+        case Kind.NUMBER:
+            return setting.minimum if setting.default == setting.maximum else setting.maximum
+        case Kind.MEMORY:
+            return 2 << 20
+        case Kind.TEXT:
+            return SWITCH if setting.name == "switch" else f'"é" <{setting.name}>'
+
+
+SAMPLES = {name: _sample(setting) for name, setting in SETTINGS.items()}
+
+
+def options(values):
+    """Return the command line options for these values."""
+    words = []
+    for name, value in values.items():
+        text = ("on" if value else "off") if isinstance(value, bool) else str(value)
+        words += [SETTINGS[name].option, text]
+    return words
