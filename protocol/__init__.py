@@ -2,7 +2,8 @@
 
 Start with names.py (shared types) and messages/ (every message). errors.py classifies errors as
 definite or indefinite. schema.py, codec.py and framing.py serialise messages, and io/link.py
-carries them over TCP. iscsi/ and scsi/ hold the storage protocols.
+carries them over TCP. iscsi/ and scsi/ hold the storage protocols, and vm_settings/ the table of a
+VM's settings.
 
 Every message that carries authority names its term, incarnation, epoch or attempt, so that the
 receiver can reject stale ones. A typical exchange, from joining to a completed live migration:
