@@ -33,6 +33,14 @@ class StoredSettings:
         maximum=64,
     )
     notes: str = stored("", "Notes", "Notes about the VM.", When.ALWAYS, page="Notes", maximum=4096)
+    tags: str = stored(
+        "",
+        "Tags",
+        "Words that classify the VM, such as prod web.",
+        When.ALWAYS,
+        page="Notes",
+        maximum=256,
+    )
 
     def values(self) -> dict[str, Value]:
         return {setting.name: getattr(self, setting.name) for setting in STORED_SETTINGS}

@@ -68,6 +68,7 @@ public sealed class VirtualMachine : VirtualizationObject
     public VMState State => StateOf(Row);
     public bool IsClustered => Row.Bool("clustered");
     public string Notes => Row.Str("notes");
+    public string Tags => Row.Str("tags");
     public long ProcessorCount => Row.Long("processor_count");
     public long MemoryStartup => Row.Long("memory_bytes");
     public long MemoryAssigned => HoldsMemory ? MemoryStartup : 0;
