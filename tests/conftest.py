@@ -16,9 +16,9 @@ import uvloop
 from tests.support import scheduling
 from tests.support.virtual_time import VirtualTimeLoop
 
-STORY = pytest.StashKey[list[Path]]()
+FAILURE_LOGS = pytest.StashKey[list[Path]]()
 FAILED = pytest.StashKey[bool]()
-STORY_LINES = 200
+FAILURE_LOG_LINES = 200
 
 
 def folders(item: pytest.Item) -> set[str]:
@@ -131,19 +131,19 @@ def _no_leak(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 @pytest.fixture
-def story(request: pytest.FixtureRequest) -> list[Path]:
-    """Log files, or folders of them, that the report of a failed test shall show."""
+def failure_logs(request: pytest.FixtureRequest) -> list[Path]:
+    """Append log files or folders to this list to see them in the report of a failed test."""
     paths: list[Path] = []
-    request.node.stash[STORY] = paths
+    request.node.stash[FAILURE_LOGS] = paths
     return paths
 
 
-def told(path: Path) -> Iterator[tuple[str, str]]:
+def log_tails(path: Path) -> Iterator[tuple[str, str]]:
     """Yield each attached log file with its last lines."""
     files = sorted(path.rglob("*.log")) if path.is_dir() else [path]
     for file in files:
         lines = file.read_text(errors="replace").splitlines() if file.exists() else ["(no file)"]
-        yield str(file), "\n".join(lines[-STORY_LINES:])
+        yield str(file), "\n".join(lines[-FAILURE_LOG_LINES:])
 
 
 def fail_skip_in_ci(report: pytest.TestReport | pytest.CollectReport) -> None:
@@ -171,6 +171,6 @@ def pytest_runtest_makereport(
     fail_skip_in_ci(report)
     if report.failed:
         item.stash[FAILED] = True
-        for path in item.stash.get(STORY, []):
-            report.sections.extend(told(path))
+        for path in item.stash.get(FAILURE_LOGS, []):
+            report.sections.extend(log_tails(path))
     return report

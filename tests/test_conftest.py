@@ -40,15 +40,15 @@ async def test_leaves_nothing_on_a_loop():
 LIVE = """
 import asyncio, uvloop
 
-async def test_fails_with_a_story(story, tmp_path):
+async def test_fails_with_logs(failure_logs, tmp_path):
     (tmp_path / "node1.log").write_text("the lease ended")
-    story.append(tmp_path)
+    failure_logs.append(tmp_path)
     assert isinstance(asyncio.get_running_loop(), uvloop.Loop)
     assert False, "on purpose"
 """
 
 
-def outcomes(folder: Path, *words: str) -> tuple[set[tuple[str, str]], str]:
+def outcomes(folder: Path, *args: str) -> tuple[set[tuple[str, str]], str]:
     """Run pytest with our conftest on `folder`.
 
     Return the (outcome, test name) pairs and the report.
@@ -57,7 +57,7 @@ def outcomes(folder: Path, *words: str) -> tuple[set[tuple[str, str]], str]:
     pytest_here = [sys.executable, "-m", "pytest", "-c", str(ROOT / "pyproject.toml")]
     quiet = ["-p", "no:cacheprovider", "-p", "no:hypothesispytest", "-rA"]
     report = subprocess.run(
-        [*pytest_here, f"--rootdir={folder}", *quiet, *words, str(folder)],
+        [*pytest_here, f"--rootdir={folder}", *quiet, *args, str(folder)],
         capture_output=True,
         text=True,
         check=False,
@@ -87,10 +87,10 @@ def test_leaked_task_descriptor_or_process_is_an_error(tmp_path: Path) -> None:
 def test_failed_live_test_report_includes_its_logs(tmp_path: Path) -> None:
     live = tmp_path / "live"
     live.mkdir()
-    (live / "test_story.py").write_text(LIVE)
+    (live / "test_logs.py").write_text(LIVE)
 
     found, report = outcomes(tmp_path, "-m", "live")
 
-    assert found == {("FAILED", "test_fails_with_a_story")}, report
+    assert found == {("FAILED", "test_fails_with_logs")}, report
     assert "node1.log" in report
     assert "the lease ended" in report

@@ -253,16 +253,18 @@ def arguments_of(path: Path, name: str) -> list[list[str]]:
 def test_make_targets_exist(path: Path) -> None:
     targets = re.findall(r"^([a-z-]+):.*##", (ROOT / "Makefile").read_text(), re.MULTILINE)
 
-    named = {word for words in arguments_of(path, "make") for word in words if "=" not in word}
+    named = {
+        word for fragments in arguments_of(path, "make") for word in fragments if "=" not in word
+    }
 
     assert sorted(named - set(targets)) == []
 
 
 @pytest.mark.parametrize("path", DOCS, ids=relative)
 def test_hvlab_commands_and_options_exist(path: Path, root_command: Any) -> None:
-    for words in arguments_of(path, "hvlab"):
+    for args in arguments_of(path, "hvlab"):
         command: Any = root_command
-        rest = words[2:] if words[0] == "--cluster" else list(words)
+        rest = args[2:] if args[0] == "--cluster" else list(args)
         while (
             rest
             and (known := getattr(command, "commands", None))
@@ -270,12 +272,12 @@ def test_hvlab_commands_and_options_exist(path: Path, root_command: Any) -> None
             and not rest[0].startswith("--")  # an option of the command group
         ):
             name = rest.pop(0)
-            assert name in known, f"hvlab {' '.join(words)}"
+            assert name in known, f"hvlab {' '.join(args)}"
             command = known[name]
         options = {name for param in command.params for name in param.opts + param.secondary_opts}
         for word in itertools.takewhile("--".__ne__, rest):  # the rest is another program's
             if word.startswith("--"):
-                assert word in {*options, "--help"}, f"hvlab {' '.join(words)}"
+                assert word in {*options, "--help"}, f"hvlab {' '.join(args)}"
 
 
 def test_exit_codes_match_the_cli() -> None:

@@ -32,9 +32,9 @@ def test_runs(): ...
 """
 
 
-def python(*words, **environment):
+def python(*args, **environment):
     return subprocess.run(
-        [sys.executable, *words],
+        [sys.executable, *args],
         cwd=ROOT,
         env=os.environ | environment,
         capture_output=True,

@@ -9,50 +9,53 @@ from lab.verify.matrix.cells import Cell
 from lab.verify.matrix.moments import Moment
 from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.votes import Violation
-from tests import drills, hunting, mutants, vote_drills
+from tests import directed_scenarios, hunting, mutants, vote_scenarios
 
-Drill = Callable[[], SimCluster]
+Scenario = Callable[[], SimCluster]
 Mutant = Callable[[], AbstractContextManager[None]]
 
-PAIRS: list[tuple[Mutant, Drill]] = [
-    (mutants.drop_a_dirty_page, drills.migration),
-    (mutants.copy_before_protecting, drills.migration),
-    (mutants.resume_the_source_after_the_commit, drills.migration),
-    (mutants.forget_processors, drills.migration_to_an_older_processor),
-    (mutants.keep_the_throttle, drills.throttled_and_cancelled),
-    (mutants.skip_the_epoch_check, drills.stale_start),
-    (mutants.count_the_lease_from_the_answer, drills.delayed_heartbeat_replies),
-    (mutants.let_a_worker_outlive_its_lease, drills.owner_cut_off),
-    (mutants.let_a_restarted_peer_support_at_once, drills.grantor_restarts),
-    (mutants.take_a_lost_state_for_a_first_life, drills.grantor_loses_its_state),
-    (mutants.acknowledge_a_view_before_promises_ran_out, drills.grantor_loses_the_route),
-    (mutants.abort_by_a_read, drills.commit_gets_lost),
-    (mutants.skip_the_term_guard, drills.old_leader_wakes),
-    (mutants.commit_without_comparing_the_view, drills.target_leaves_during_commit),
-    (mutants.admit_two_migrations, drills.two_migrations_of_one_node),
-    (mutants.tell_of_a_death_after_the_end, drills.restart_during_cleanup),
-    (mutants.leave_a_fork_to_itself, drills.stop_during_fork),
-    (mutants.decide_on_after_changed_votes, drills.grantor_dies_as_nodes_join),
-    (mutants.take_a_witness_at_once, vote_drills.holder_on_the_other_side),
-    (mutants.forget_what_the_witness_remembers, vote_drills.holder_of_an_older_view),
-    (mutants.count_the_witness_twice, vote_drills.holder_alone_with_the_coordinator),
-    (mutants.ask_the_new_votes_only, vote_drills.quorum_changes_during_partition),
-    (mutants.forget_longer_promises, drills.leases_are_shortened),
-    (mutants.keep_guests_without_quorum_for_good, vote_drills.grace_period_expires),
+PAIRS: list[tuple[Mutant, Scenario]] = [
+    (mutants.drop_a_dirty_page, directed_scenarios.migration),
+    (mutants.copy_before_protecting, directed_scenarios.migration),
+    (mutants.resume_the_source_after_the_commit, directed_scenarios.migration),
+    (mutants.forget_processors, directed_scenarios.migration_to_an_older_processor),
+    (mutants.keep_the_throttle, directed_scenarios.throttled_and_cancelled),
+    (mutants.skip_the_epoch_check, directed_scenarios.stale_start),
+    (mutants.count_the_lease_from_the_answer, directed_scenarios.delayed_heartbeat_replies),
+    (mutants.let_a_worker_outlive_its_lease, directed_scenarios.owner_cut_off),
+    (mutants.let_a_restarted_peer_support_at_once, directed_scenarios.grantor_restarts),
+    (mutants.take_a_lost_state_for_a_first_life, directed_scenarios.grantor_loses_its_state),
+    (
+        mutants.acknowledge_a_view_before_promises_ran_out,
+        directed_scenarios.grantor_loses_the_route,
+    ),
+    (mutants.abort_by_a_read, directed_scenarios.commit_gets_lost),
+    (mutants.skip_the_term_guard, directed_scenarios.old_leader_wakes),
+    (mutants.commit_without_comparing_the_view, directed_scenarios.target_leaves_during_commit),
+    (mutants.admit_two_migrations, directed_scenarios.two_migrations_of_one_node),
+    (mutants.tell_of_a_death_after_the_end, directed_scenarios.restart_during_cleanup),
+    (mutants.leave_a_fork_to_itself, directed_scenarios.stop_during_fork),
+    (mutants.decide_on_after_changed_votes, directed_scenarios.grantor_dies_as_nodes_join),
+    (mutants.take_a_witness_at_once, vote_scenarios.holder_on_the_other_side),
+    (mutants.forget_what_the_witness_remembers, vote_scenarios.holder_of_an_older_view),
+    (mutants.count_the_witness_twice, vote_scenarios.holder_alone_with_the_coordinator),
+    (mutants.ask_the_new_votes_only, vote_scenarios.quorum_changes_during_partition),
+    (mutants.forget_longer_promises, directed_scenarios.leases_are_shortened),
+    (mutants.keep_guests_without_quorum_for_good, vote_scenarios.grace_period_expires),
 ]
 
 
-@pytest.mark.parametrize(("mutant", "drill"), PAIRS, ids=lambda call: call.__name__)
-def test_scenario_catches_its_mutant(mutant: Mutant, drill: Drill) -> None:
+@pytest.mark.parametrize(("mutant", "scenario"), PAIRS, ids=lambda call: call.__name__)
+def test_scenario_catches_its_mutant(mutant: Mutant, scenario: Scenario) -> None:
     with mutant(), pytest.raises(Violation):
-        drill()
+        scenario()
 
 
 @pytest.mark.parametrize(
-    "drill", dict.fromkeys(drill for _, drill in PAIRS), ids=lambda call: call.__name__
+    "scenario", dict.fromkeys(scenario for _, scenario in PAIRS), ids=lambda call: call.__name__
 )
-def test_scenario_passes_without_its_mutant(drill: Drill) -> None:
-    assert drill().checker.problems() == []
+def test_scenario_passes_without_its_mutant(scenario: Scenario) -> None:
+    assert scenario().checker.problems() == []
 
 
 @pytest.mark.parametrize(
@@ -75,8 +78,8 @@ def test_undirected_search_detects_the_mutant(mutant: Mutant) -> None:
 
 def test_matrix_catches_a_source_that_resumes_after_requesting_commit() -> None:
     moment = Moment("Deciding", "source")
-    story = hunting.cell(Cell(moment, "coordinator: kill-coordinator, 9 s"))
+    case = hunting.cell(Cell(moment, "coordinator: kill-coordinator, 9 s"))
 
-    assert not story.run()
+    assert not case.run()
     with mutants.guess_what_was_decided():
-        assert "has requested the commit" in story.run()
+        assert "has requested the commit" in case.run()

@@ -114,9 +114,9 @@ def fingerprint(seed: int, hash_seed: str) -> str:
 @pytest.mark.slow
 def test_seed_is_deterministic_under_every_python_hash_seed() -> None:
     for seed in (3, LONG_SEED_COUNT + 3):
-        stories = {fingerprint(seed, hash_seed) for hash_seed in ("0", "1", "77")}
+        fingerprints = {fingerprint(seed, hash_seed) for hash_seed in ("0", "1", "77")}
 
-        assert len(stories) == 1
+        assert len(fingerprints) == 1
 
 
 def test_different_seeds_give_different_runs() -> None:

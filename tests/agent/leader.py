@@ -15,7 +15,19 @@ from protocol.messages import (
     Welcome,
 )
 from protocol.names import AttemptId, Epoch, NodeName, Term, Verify, View, ViewNumber, VmName
-from tests.agent.ground import CLUSTER, CSV, LAN, SPEC, TERM, TIMING, VM, agent, life, member, view
+from tests.agent.builders import (
+    CLUSTER,
+    CSV,
+    LAN,
+    SPEC,
+    TERM,
+    TIMING,
+    VM,
+    agent,
+    incarnation_of,
+    member,
+    view,
+)
 
 ABC = view(1, member("a"), member("b"), member("c"))
 A1, E1 = AttemptId(1), Epoch(1)
@@ -23,36 +35,42 @@ A1, E1 = AttemptId(1), Epoch(1)
 
 def welcome(core: AgentCore, now: float = 0.0, term: Term = TERM) -> list[object]:
     core.handle(LinkUp(), now)
-    return [*told(core, Welcome(CLUSTER, term, core.incarnation, TIMING), now)]
+    return [*deliver(core, Welcome(CLUSTER, term, core.incarnation, TIMING), now)]
 
 
-def told(core: AgentCore, message: ToAgent, now: float = 0.0) -> list[object]:
+def deliver(core: AgentCore, message: ToAgent, now: float = 0.0) -> list[object]:
     return [*core.handle(MessageReceived(message), now)]
 
 
-def said(actions: list[object]) -> list[object]:
+def sent_messages(actions: list[object]) -> list[object]:
     return [action.message for action in actions if isinstance(action, SendToCoordinator)]
 
 
-def living(name: str = "a", now_in: View = ABC) -> AgentCore:
+def member_agent(name: str = "a", now_in: View = ABC) -> AgentCore:
     core = agent(name)
     welcome(core)
-    assert any(isinstance(m, ViewAcked) for m in said(propose(core, now_in)))
+    assert any(isinstance(m, ViewAcked) for m in sent_messages(propose(core, now_in)))
     return core
 
 
 def propose(core: AgentCore, proposed: View, now: float = 0.0, term: Term = TERM) -> list[object]:
-    return told(core, ProposeView(CLUSTER, term, proposed), now)
+    return deliver(core, ProposeView(CLUSTER, term, proposed), now)
 
 
 def beat(sender: str, to: str, seq: int = 1, number: int = 1) -> HeartbeatReceived:
     message = Heartbeat(
-        CLUSTER, NodeName(sender), life(sender, number), NodeName(to), seq, True, ViewNumber(1)
+        CLUSTER,
+        NodeName(sender),
+        incarnation_of(sender, number),
+        NodeName(to),
+        seq,
+        True,
+        ViewNumber(1),
     )
     return HeartbeatReceived(LAN, message)
 
 
-def support_in(actions: list[object]) -> float:
+def lease_grant_in(actions: list[object]) -> float:
     (send,) = actions
     assert isinstance(send, SendHeartbeat)
     assert isinstance(send.message, HeartbeatAnswer)
@@ -64,7 +82,7 @@ def start(core: AgentCore, epoch: int = 1) -> StartVm:
 
 
 def running(core: AgentCore) -> AgentCore:
-    told(core, start(core))
+    deliver(core, start(core))
     core.handle(VmCreated(VM), 0.0)
     return core
 

@@ -74,8 +74,28 @@ from protocol.names import (
     Witness,
     WitnessKind,
 )
-from tests.agent.ground import CLUSTER, SPEC, TERM, TIMING, VM, agent, config, life, votes
-from tests.agent.leader import E1, beat, living, migrate, running, said, start, told, welcome
+from tests.agent.builders import (
+    CLUSTER,
+    SPEC,
+    TERM,
+    TIMING,
+    VM,
+    agent,
+    config,
+    incarnation_of,
+    votes,
+)
+from tests.agent.leader import (
+    E1,
+    beat,
+    deliver,
+    member_agent,
+    migrate,
+    running,
+    sent_messages,
+    start,
+    welcome,
+)
 
 # ---- the link
 
@@ -83,7 +103,7 @@ from tests.agent.leader import E1, beat, living, migrate, running, said, start, 
 def test_hello_on_link_up_reports_identity_term_view_and_votes() -> None:
     core = agent("a", record=NodeRecord(CLUSTER, Term(4), ViewNumber(9), votes("ab")))
 
-    (hello,) = said([*core.handle(LinkUp(), 1.0)])
+    (hello,) = sent_messages([*core.handle(LinkUp(), 1.0)])
 
     assert isinstance(hello, Hello)
     assert (hello.node, hello.incarnation, hello.cluster) == ("a", "a#1", CLUSTER)
@@ -92,9 +112,9 @@ def test_hello_on_link_up_reports_identity_term_view_and_votes() -> None:
 
 def test_hello_reports_prevents_quorum() -> None:
     wary = replace(config("a"), prevents_quorum=True)
-    core = AgentCore(wary, NodeRecord(), life("a"), 0.0)
+    core = AgentCore(wary, NodeRecord(), incarnation_of("a"), 0.0)
 
-    (hello,) = said([*core.handle(LinkUp(), 0.0)])
+    (hello,) = sent_messages([*core.handle(LinkUp(), 0.0)])
 
     assert isinstance(hello, Hello)
     assert hello.prevents_quorum
@@ -108,7 +128,7 @@ def test_unclustered_node_joins_cluster_on_welcome() -> None:
 
 
 def test_newer_term_is_persisted_before_other_actions() -> None:
-    core = living()
+    core = member_agent()
 
     actions = welcome(core, term=Term(8))
 
@@ -126,69 +146,69 @@ def test_welcome_with_stale_term_closes_link() -> None:
 
 
 def test_message_with_stale_term_closes_link_and_later_ones_are_ignored() -> None:
-    core = living()
+    core = member_agent()
 
-    _, close = told(core, Ping(CLUSTER, Term(6), 1))
+    _, close = deliver(core, Ping(CLUSTER, Term(6), 1))
     assert isinstance(close, CloseLink)
-    (note,) = told(core, start(core))
+    (note,) = deliver(core, start(core))
     assert isinstance(note, Log), "nothing more is heard on that link"
 
 
 def test_message_from_other_cluster_closes_link() -> None:
-    core = living()
+    core = member_agent()
 
-    _, close = told(core, Welcome(ClusterId("c2"), Term(9), life("a"), TIMING))
+    _, close = deliver(core, Welcome(ClusterId("c2"), Term(9), incarnation_of("a"), TIMING))
     assert close == CloseLink("The coordinator leads cluster c2, but this node belongs to c1.")
 
     welcome(core)
-    _, close = told(core, Ping(ClusterId("c2"), TERM, 1))
+    _, close = deliver(core, Ping(ClusterId("c2"), TERM, 1))
     assert isinstance(close, CloseLink)
 
 
 def test_rejected_hello_closes_link() -> None:
-    actions = told(agent("a"), HelloRejected("Node a is of cluster c2."))
+    actions = deliver(agent("a"), HelloRejected("Node a is of cluster c2."))
 
     assert CloseLink("Node a is of cluster c2.") in actions
 
 
 def test_command_before_welcome_on_new_link_is_ignored() -> None:
-    core = living()
+    core = member_agent()
     core.handle(LinkDown("reset"), 1.0)
     core.handle(LinkUp(), 1.0)
 
-    (note,) = told(core, start(core), 1.0)
+    (note,) = deliver(core, start(core), 1.0)
 
     assert isinstance(note, Log)
     assert core.vms.vms == {}
 
 
 def test_command_for_other_incarnation_is_ignored() -> None:
-    core = living()
+    core = member_agent()
 
-    (note,) = told(core, replace(start(core), incarnation=life("a", 2)))
+    (note,) = deliver(core, replace(start(core), incarnation=incarnation_of("a", 2)))
 
     assert isinstance(note, Log)
     assert core.vms.vms == {}
 
 
 def test_pong_reports_cached_memory_images() -> None:
-    core = running(living())
+    core = running(member_agent())
     images = (CachedImage(VmName("old"), 1 << 20), CachedImage(VmName("new"), 1 << 30))
     core.handle(ImageCacheChanged(images), 0.5)
 
-    (pong,) = said(told(core, Ping(CLUSTER, TERM, 3), 1.0))
+    (pong,) = sent_messages(deliver(core, Ping(CLUSTER, TERM, 3), 1.0))
     assert isinstance(pong, Pong)
     assert pong.cached_images == images
 
 
 def test_pong_reports_view_lease_and_vm_status() -> None:
-    core = running(living())
+    core = running(member_agent())
     core.handle(GuestObserved(VM, True, 5, 1e6), 0.5)
 
-    pong, observe = told(core, Ping(CLUSTER, TERM, 3), 1.0)
+    pong, observe = deliver(core, Ping(CLUSTER, TERM, 3), 1.0)
 
     assert observe == ObserveGuests()
-    (message,) = said([pong])
+    (message,) = sent_messages([pong])
     assert isinstance(message, Pong)
     assert (message.seq, message.view, message.lease_s) == (3, 1, 0.0)
     assert message.routes == ()  # the others have not been missed for long enough
@@ -200,74 +220,76 @@ def test_pong_reports_view_lease_and_vm_status() -> None:
 
 
 def test_start_vm_creates_vm_and_reports_started() -> None:
-    core = living()
+    core = member_agent()
 
-    (create,) = told(core, start(core))
+    (create,) = deliver(core, start(core))
     assert create == CreateVm(VM, E1, SPEC, Hold.NONE)
-    assert said([*core.handle(VmCreated(VM), 0.0)]) == [VmStarted(CLUSTER, TERM, life("a"), VM, E1)]
+    assert sent_messages([*core.handle(VmCreated(VM), 0.0)]) == [
+        VmStarted(CLUSTER, TERM, incarnation_of("a"), VM, E1)
+    ]
 
 
 def test_failed_vm_is_reported_stopped_with_reason() -> None:
-    core = running(living())
+    core = running(member_agent())
 
-    assert said([*core.handle(VmFailed(VM, "Its worker ended."), 0.0)]) == [
-        VmStopped(CLUSTER, TERM, life("a"), VM, E1, "Its worker ended.")
+    assert sent_messages([*core.handle(VmFailed(VM, "Its worker ended."), 0.0)]) == [
+        VmStopped(CLUSTER, TERM, incarnation_of("a"), VM, E1, "Its worker ended.")
     ]
 
 
 def test_stop_is_confirmed_after_vm_is_destroyed() -> None:
-    core = running(living())
+    core = running(member_agent())
 
-    assert told(core, StopVm(CLUSTER, TERM, life("a"), VM, E1)) == [DestroyVm(VM)]
-    assert said([*core.handle(VmDestroyed(VM), 0.0)]) == [
-        VmStopped(CLUSTER, TERM, life("a"), VM, E1)
+    assert deliver(core, StopVm(CLUSTER, TERM, incarnation_of("a"), VM, E1)) == [DestroyVm(VM)]
+    assert sent_messages([*core.handle(VmDestroyed(VM), 0.0)]) == [
+        VmStopped(CLUSTER, TERM, incarnation_of("a"), VM, E1)
     ]
 
 
 def test_stop_during_migration_abandons_attempt() -> None:
-    core = running(living())
-    told(core, migrate(core))
+    core = running(member_agent())
+    deliver(core, migrate(core))
 
-    actions = told(core, StopVm(CLUSTER, TERM, life("a"), VM, E1))
+    actions = deliver(core, StopVm(CLUSTER, TERM, incarnation_of("a"), VM, E1))
 
     assert actions[0] == DestroyVm(VM)
-    (gave_up,) = said(actions)
+    (gave_up,) = sent_messages(actions)
     assert isinstance(gave_up, AttemptAbandoned)
     assert gave_up.reason == "sql01 is being stopped at epoch 1."
 
 
 def test_fail_vm_destroys_vm_and_reports_failure() -> None:
-    core = running(living())
+    core = running(member_agent())
 
-    assert told(core, FailVm(CLUSTER, TERM, life("a"), VM, E1)) == [DestroyVm(VM)]
-    (stopped,) = said([*core.handle(VmDestroyed(VM), 0.0)])
+    assert deliver(core, FailVm(CLUSTER, TERM, incarnation_of("a"), VM, E1)) == [DestroyVm(VM)]
+    (stopped,) = sent_messages([*core.handle(VmDestroyed(VM), 0.0)])
     assert isinstance(stopped, VmStopped)
     assert stopped.reason == "The coordinator marked it as failed."
 
 
 def test_fail_vm_is_ignored_during_migration() -> None:
-    core = running(living())
-    told(core, migrate(core))
+    core = running(member_agent())
+    deliver(core, migrate(core))
 
-    (note,) = told(core, FailVm(CLUSTER, TERM, life("a"), VM, E1))
+    (note,) = deliver(core, FailVm(CLUSTER, TERM, incarnation_of("a"), VM, E1))
     assert isinstance(note, Log)
     assert "it is being migrated" in note.text
 
 
 def test_disk_loss_destroys_vm_and_reports_failure() -> None:
-    core = running(living())
+    core = running(member_agent())
 
     note, destroy = core.handle(VmDiskLost(VM, "The registration was preempted."), 0.0)
     assert isinstance(note, Log)
     assert destroy == DestroyVm(VM)
-    (stopped,) = said([*core.handle(VmDestroyed(VM), 0.0)])
+    (stopped,) = sent_messages([*core.handle(VmDestroyed(VM), 0.0)])
     assert isinstance(stopped, VmStopped)
     assert stopped.reason == "this node lost access to its disk: The registration was preempted."
 
 
 def test_disk_loss_during_migration_pauses_guest_instead_of_destroying_it() -> None:
-    core = running(living())
-    told(core, migrate(core))
+    core = running(member_agent())
+    deliver(core, migrate(core))
 
     actions = core.handle(VmDiskLost(VM, "Epoch 1 is over."), 0.0)
 
@@ -280,7 +302,7 @@ def test_disk_loss_during_migration_pauses_guest_instead_of_destroying_it() -> N
 
 def test_heartbeat_is_handled_within_100_microseconds() -> None:
     """The simulation handles 100 000 of them for a seed; the bound allows for slow machines."""
-    core = living()
+    core = member_agent()
     event = beat("b", "a")
     best = float("inf")
     for _ in range(5):
@@ -299,11 +321,11 @@ ONE, TWO = DiskId("6001"), DiskId("6002")
 
 
 def order(cluster: ClusterId = CLUSTER, term: Term = TERM, number: int = 1) -> Measure:
-    return Measure(cluster, term, life("a", number), 7, CollectInventory())
+    return Measure(cluster, term, incarnation_of("a", number), 7, CollectInventory())
 
 
 def taken(core: AgentCore, asked: Measure) -> RunMeasurement:
-    (action,) = told(core, asked)
+    (action,) = deliver(core, asked)
     assert isinstance(action, RunMeasurement)
     return action
 
@@ -319,32 +341,32 @@ def test_unclustered_node_runs_measurement_without_joining() -> None:
     action = taken(core, order(NONE))
 
     answer = answers.build_reply(action.order, HostInventory(()))
-    assert said([*core.handle(events.QueryAnswered(answer), 1.0)]) == [answer]
+    assert sent_messages([*core.handle(events.QueryAnswered(answer), 1.0)]) == [answer]
     assert answer.request == 7
     assert core.record == NodeRecord()
 
 
 @pytest.mark.parametrize("wrong", [order(ClusterId("c2")), order(term=Term(1))])
 def test_member_rejects_measurement_from_other_cluster_or_stale_term(wrong: Measure) -> None:
-    core = living("a")
+    core = member_agent("a")
 
-    replies = told(core, wrong)
+    replies = deliver(core, wrong)
 
     assert any(isinstance(action, CloseLink) for action in replies)
-    assert isinstance(taken(living("a"), order()), RunMeasurement)
+    assert isinstance(taken(member_agent("a"), order()), RunMeasurement)
 
 
 def test_measurement_for_other_incarnation_is_ignored() -> None:
-    (note,) = told(living("a"), order(number=2))
+    (note,) = deliver(member_agent("a"), order(number=2))
 
     assert isinstance(note, Log)
 
 
 def test_disk_test_is_refused_on_cluster_disk() -> None:
-    core = living("a")
+    core = member_agent("a")
     core.handle(DisksSeen((seen(ONE), seen(TWO))), 1.0)
     use = DiskUse(ONE, DiskName("Cluster Disk 1"), DiskRole.AVAILABLE)
-    told(core, UseDisks(CLUSTER, TERM, life("a"), (use,)))
+    deliver(core, UseDisks(CLUSTER, TERM, incarnation_of("a"), (use,)))
 
     action = taken(core, order())
 
@@ -356,7 +378,7 @@ def test_disk_test_is_refused_on_cluster_disk() -> None:
 
 
 def test_witness_disk_counts_as_in_use_for_validation() -> None:
-    core = living("a")
+    core = member_agent("a")
     witness = Witness("w", WitnessKind.DISK, witness_path(TWO))
     core.record = replace(core.record, votes=VoteConfig(1, (), witness=witness))
 
@@ -370,7 +392,7 @@ OFF = ((Management.MMC, False),)
 
 
 def change(cluster: ClusterId = NONE, clustering: bool | None = False) -> ChangeInstallation:
-    return ChangeInstallation(cluster, TERM, life("a"), 4, clustering, OFF)
+    return ChangeInstallation(cluster, TERM, incarnation_of("a"), 4, clustering, OFF)
 
 
 def test_installation_change_is_persisted_before_reply() -> None:
@@ -378,50 +400,55 @@ def test_installation_change_is_persisted_before_reply() -> None:
     core.handle(events.LinkUp(), 0.0)
     wanted = DEFAULT_INSTALLATION.with_changes(False, dict(OFF))
 
-    persist, tell = told(core, change())
+    persist, tell = deliver(core, change())
 
     assert persist == Persist(NodeRecord(installation=wanted))
-    assert said([tell]) == [InstallationChanged(NONE, TERM, life("a"), 4, wanted)]
+    assert sent_messages([tell]) == [
+        InstallationChanged(NONE, TERM, incarnation_of("a"), 4, wanted)
+    ]
 
 
 def test_unchanged_installation_is_not_persisted_again() -> None:
     core = agent("a")
     core.handle(events.LinkUp(), 0.0)
-    told(core, change())
+    deliver(core, change())
 
-    assert [type(answer) for answer in said(told(core, change()))] == [InstallationChanged]
-    assert not any(isinstance(action, Persist) for action in told(core, change()))
+    assert [type(answer) for answer in sent_messages(deliver(core, change()))] == [
+        InstallationChanged
+    ]
+    assert not any(isinstance(action, Persist) for action in deliver(core, change()))
 
 
 def test_hello_after_restart_reports_persisted_installation() -> None:
     bare = Installation(clustering=False, managed_by=())
     core = agent("a", 2, NodeRecord(installation=bare))
 
-    (hello,) = said([*core.handle(events.LinkUp(), 0.0)])
+    (hello,) = sent_messages([*core.handle(events.LinkUp(), 0.0)])
 
     assert isinstance(hello, Hello)
     assert hello.installation == bare
 
 
 def test_member_ignores_request_to_remove_clustering_feature() -> None:
-    core = living("a")
+    core = member_agent("a")
 
-    (answer,) = said(told(core, change(CLUSTER)))
+    (answer,) = sent_messages(deliver(core, change(CLUSTER)))
 
     assert isinstance(answer, InstallationChanged)
     assert answer.installation == DEFAULT_INSTALLATION.with_changes(None, dict(OFF))
 
 
 @pytest.mark.parametrize(
-    "wrong", [change(ClusterId("c2")), ChangeInstallation(CLUSTER, Term(1), life("a"), 4, False)]
+    "wrong",
+    [change(ClusterId("c2")), ChangeInstallation(CLUSTER, Term(1), incarnation_of("a"), 4, False)],
 )
 def test_member_rejects_installation_change_from_other_cluster_or_stale_term(
     wrong: ChangeInstallation,
 ) -> None:
-    core = living("a")
+    core = member_agent("a")
     before = core.record
 
-    assert said(told(core, wrong)) == []
+    assert sent_messages(deliver(core, wrong)) == []
     assert core.record == before
 
 

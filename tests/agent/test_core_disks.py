@@ -8,13 +8,13 @@ from agent.storage import events
 from protocol import messages
 from protocol.disks import NO_KEY, DiskContent, DiskId, DiskName, DiskRole, DiskUse
 from protocol.names import Epoch, Incarnation, Term
-from tests.agent.leader import living, told, welcome
+from tests.agent.leader import deliver, member_agent, welcome
 
 DISK = DiskId("6001")
 
 
 def with_disk() -> AgentCore:
-    core = living()
+    core = member_agent()
     core.handle(
         events.DisksSeen(
             (
@@ -48,15 +48,15 @@ def test_use_disks_with_wrong_incarnation_or_term_is_ignored() -> None:
     core = with_disk()
     order = use(core)
 
-    assert not registers(told(core, replace(order, incarnation=Incarnation("a-0")), 1.0))
-    assert not registers(told(core, replace(order, term=Term(0)), 1.0))
-    assert not registers(told(living(), replace(order, incarnation=Incarnation("z")), 1.0))
+    assert not registers(deliver(core, replace(order, incarnation=Incarnation("a-0")), 1.0))
+    assert not registers(deliver(core, replace(order, term=Term(0)), 1.0))
+    assert not registers(deliver(member_agent(), replace(order, incarnation=Incarnation("z")), 1.0))
 
 
 def test_valid_use_disks_command_registers_disk() -> None:
     core = with_disk()
 
-    assert registers(told(core, use(core), 1.0))
+    assert registers(deliver(core, use(core), 1.0))
 
 
 def test_disks_are_reported_to_new_leader_and_periodically() -> None:
@@ -70,22 +70,22 @@ def test_disks_are_reported_to_new_leader_and_periodically() -> None:
     spoken = [
         seq
         for seq in range(1, 2 * REPORT_EVERY_PINGS + 1)
-        if reports(told(core, messages.Ping(cluster, newer, seq), 2.0))
+        if reports(deliver(core, messages.Ping(cluster, newer, seq), 2.0))
     ]
 
     assert spoken == [REPORT_EVERY_PINGS, 2 * REPORT_EVERY_PINGS]
 
 
 def test_node_without_storage_sends_no_disk_report() -> None:
-    core = living()
+    core = member_agent()
     cluster = core.record.cluster
     assert cluster is not None
 
-    assert not reports(told(core, messages.Ping(cluster, core.record.highest_term, 5), 1.0))
+    assert not reports(deliver(core, messages.Ping(cluster, core.record.highest_term, 5), 1.0))
 
 
 def test_disk_scan_passes_membership_to_io_layer() -> None:
-    core = living()
+    core = member_agent()
     seen = core.handle(events.DisksSeen(()), 1.0)
 
     members = [action.members for action in seen if isinstance(action, events.SetMembers)]

@@ -3,17 +3,28 @@ from agent.core import AgentCore
 from agent.events import HeartbeatReceived, LinkDown, LinkUp, Tick
 from protocol.messages import Ping, Pong, ViewAcked, Welcome
 from protocol.names import Term, Timing, ViewNumber
-from tests.agent.ground import CLUSTER, OUTLAST, TERM, TIMING, L, agent, life, member, view, votes
+from tests.agent.builders import (
+    CLUSTER,
+    OUTLAST,
+    TERM,
+    TIMING,
+    L,
+    agent,
+    incarnation_of,
+    member,
+    view,
+    votes,
+)
 from tests.agent.leader import (
     ABC,
     beat,
-    living,
+    deliver,
+    lease_grant_in,
+    member_agent,
     propose,
     running,
-    said,
+    sent_messages,
     start,
-    support_in,
-    told,
     welcome,
 )
 
@@ -38,13 +49,13 @@ def test_restarted_agent_grants_and_acks_nothing_until_old_grants_expire() -> No
     welcome(core)
     mine = view(2, member("a", 2), member("b"), member("c"))
 
-    assert said(propose(core, mine)) == []
+    assert sent_messages(propose(core, mine)) == []
     assert core.wake_at() == OUTLAST
-    assert said([*core.handle(Tick(), OUTLAST - 0.001)]) == []
+    assert sent_messages([*core.handle(Tick(), OUTLAST - 0.001)]) == []
     assert core.handle(beat("b", "a"), OUTLAST - 0.001) == []
-    acked = said([*core.handle(Tick(), OUTLAST)])
-    assert acked == [ViewAcked(CLUSTER, TERM, life("a", 2), ViewNumber(2))]
-    assert support_in([*core.handle(beat("b", "a"), OUTLAST)]) == L
+    acked = sent_messages([*core.handle(Tick(), OUTLAST)])
+    assert acked == [ViewAcked(CLUSTER, TERM, incarnation_of("a", 2), ViewNumber(2))]
+    assert lease_grant_in([*core.handle(beat("b", "a"), OUTLAST)]) == L
 
 
 def test_slower_timing_extends_restart_wait() -> None:
@@ -52,49 +63,49 @@ def test_slower_timing_extends_restart_wait() -> None:
     core.handle(LinkUp(), 0.0)
     slower = Timing(delay_s=2.0)
 
-    told(core, Welcome(CLUSTER, TERM, life("a"), slower))
+    deliver(core, Welcome(CLUSTER, TERM, incarnation_of("a"), slower))
     propose(core, view(2, member("a")))
 
     assert core.wake_at() == slower.grant_expiry_s
 
 
 def test_excluded_node_gets_no_grant_and_view_is_acked_after_its_grants_expire() -> None:
-    core = living("b")
-    assert support_in([*core.handle(beat("a", "b"), 2.0)]) == L
+    core = member_agent("b")
+    assert lease_grant_in([*core.handle(beat("a", "b"), 2.0)]) == L
 
     bc = view(2, member("b"), member("c"))
-    assert said(propose(core, bc, 3.0)) == []
-    assert support_in([*core.handle(beat("a", "b", 2), 3.5)]) == 0.0
-    assert support_in([*core.handle(beat("c", "b", 2), 3.5)]) == L
-    assert said([*core.handle(Tick(), 2.0 + OUTLAST - 0.001)]) == []
-    (acked,) = said([*core.handle(Tick(), 2.0 + OUTLAST)])
+    assert sent_messages(propose(core, bc, 3.0)) == []
+    assert lease_grant_in([*core.handle(beat("a", "b", 2), 3.5)]) == 0.0
+    assert lease_grant_in([*core.handle(beat("c", "b", 2), 3.5)]) == L
+    assert sent_messages([*core.handle(Tick(), 2.0 + OUTLAST - 0.001)]) == []
+    (acked,) = sent_messages([*core.handle(Tick(), 2.0 + OUTLAST)])
     assert isinstance(acked, ViewAcked)
     assert core.handle(beat("a", "b", 3), 9.0) == [], "it has no place in the view"
 
 
 def test_a_pending_view_is_acknowledged_only_to_the_leader_who_proposed_it() -> None:
-    core = living("b")
+    core = member_agent("b")
     core.handle(beat("a", "b"), 2.0)
     propose(core, view(2, member("b"), member("c")), 3.0)
 
     core.handle(LinkDown("reset"), 4.0)
     welcome(core, 5.0, Term(8))
 
-    assert said([*core.handle(Tick(), 60.0)]) == []
+    assert sent_messages([*core.handle(Tick(), 60.0)]) == []
     assert core.record.view == 1
 
 
 def test_an_adopted_view_is_acknowledged_again_under_the_term_that_asks() -> None:
-    core = living()
+    core = member_agent()
     welcome(core, term=Term(8))
 
-    assert said(propose(core, ABC, term=Term(8))) == [
-        ViewAcked(CLUSTER, Term(8), life("a"), ViewNumber(1))
+    assert sent_messages(propose(core, ABC, term=Term(8))) == [
+        ViewAcked(CLUSTER, Term(8), incarnation_of("a"), ViewNumber(1))
     ]
 
 
 def test_node_excluded_from_view_drops_lease_and_rejoins() -> None:
-    core = running(living())
+    core = running(member_agent())
 
     stop, _, rejoin = propose(core, view(2, member("b"), member("c")))
 
@@ -127,13 +138,13 @@ def exchange(cores: dict[str, AgentCore], until_s: float) -> dict[str, list[floa
                 leases[name].append(action.end_s)
             if isinstance(action, SendHeartbeat) and action.message.to in cores:
                 to = action.message.to
-                heard = cores[to].handle(HeartbeatReceived(action.network, action.message), now)
-                waiting += [(to, follows) for follows in heard]
+                received = cores[to].handle(HeartbeatReceived(action.network, action.message), now)
+                waiting += [(to, follows) for follows in received]
     return leases
 
 
 def test_connected_quorum_extends_leases_monotonically() -> None:
-    cores = {name: living(name) for name in "ab"}
+    cores = {name: member_agent(name) for name in "ab"}
 
     leases = exchange(cores, until_s=10.0)
 
@@ -143,11 +154,11 @@ def test_connected_quorum_extends_leases_monotonically() -> None:
 
 
 def test_a_node_alone_in_a_cluster_of_three_has_no_lease() -> None:
-    assert exchange({"a": living()}, until_s=10.0) == {"a": []}
+    assert exchange({"a": member_agent()}, until_s=10.0) == {"a": []}
 
 
 def test_a_cluster_of_one_renews_its_lease_by_its_own_vote() -> None:
-    core = living("a", view(1, member("a"), of="a"))
+    core = member_agent("a", view(1, member("a"), of="a"))
 
     (ends,) = exchange({"a": core}, until_s=3.0).values()
 
@@ -155,11 +166,11 @@ def test_a_cluster_of_one_renews_its_lease_by_its_own_vote() -> None:
 
 
 def test_routes_come_up_between_nodes_that_exchange_heartbeats() -> None:
-    cores = {name: living(name) for name in "ab"}
+    cores = {name: member_agent(name) for name in "ab"}
 
     exchange(cores, until_s=3.0)
 
-    (pong,) = said(told(cores["a"], Ping(CLUSTER, TERM, 1), 3.0))
+    (pong,) = sent_messages(deliver(cores["a"], Ping(CLUSTER, TERM, 1), 3.0))
     assert isinstance(pong, Pong)
     assert {route.node for route in pong.routes if route.up} == {"b"}
     assert pong.lease_s > L - 1.0
@@ -169,8 +180,8 @@ def test_routes_come_up_between_nodes_that_exchange_heartbeats() -> None:
 
 
 def test_guests_without_a_lease_are_turned_off_after_the_grace_time() -> None:
-    core = running(living())
-    told(core, Ping(CLUSTER, TERM, 1), 1.0)
+    core = running(member_agent())
+    deliver(core, Ping(CLUSTER, TERM, 1), 1.0)
 
     assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 29.9))
     stop, _, rejoin = core.handle(Tick(), 30.0)
@@ -180,7 +191,7 @@ def test_guests_without_a_lease_are_turned_off_after_the_grace_time() -> None:
 
 
 def test_the_grace_time_begins_when_the_lease_ends() -> None:
-    core = living("a", view(1, member("a"), of="a"))
+    core = member_agent("a", view(1, member("a"), of="a"))
     running(core)
     core.handle(Tick(), 4.0)
 
@@ -190,7 +201,7 @@ def test_the_grace_time_begins_when_the_lease_ends() -> None:
 
 
 def test_node_without_guests_does_not_rejoin_when_quorum_is_missing() -> None:
-    core = living()
+    core = member_agent()
 
     actions = core.handle(Tick(), 500.0)
 
@@ -198,17 +209,17 @@ def test_node_without_guests_does_not_rejoin_when_quorum_is_missing() -> None:
 
 
 def test_guest_started_without_lease_gets_full_grace_period() -> None:
-    core = living()
+    core = member_agent()
     core.handle(Tick(), 100.0)
 
-    told(core, start(core), 100.0)
+    deliver(core, start(core), 100.0)
 
     assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 129.9))
     assert any(isinstance(action, Rejoin) for action in core.handle(Tick(), 130.0))
 
 
 def test_grace_period_restarts_after_agent_was_frozen() -> None:
-    core = running(living())
+    core = running(member_agent())
 
     assert not any(isinstance(action, Rejoin) for action in core.handle(Tick(), 500.0))
     assert any(isinstance(action, Rejoin) for action in core.handle(Tick(), 530.0))

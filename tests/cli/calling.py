@@ -30,7 +30,7 @@ class Said:
         return json.loads(self.out)
 
 
-def call(url: str, *words: str, patience_s: float = 0.0, types: str | None = None) -> Said:
+def call(url: str, *args: str, patience_s: float = 0.0, types: str | None = None) -> Said:
     """`hvlab WORDS` against the API at `url`, on a terminal of 160 columns that is no terminal.
 
     `types` is what the person answers to every question; None: there is nobody to ask.
@@ -48,5 +48,5 @@ def call(url: str, *words: str, patience_s: float = 0.0, types: str | None = Non
         look_every_s=0.001,
         read_answer=lambda question: types,
     )
-    code = invoke(PROGRAM, words, desk, (CliError,))
+    code = invoke(PROGRAM, args, desk, (CliError,))
     return Said(code, out.getvalue(), err.getvalue())

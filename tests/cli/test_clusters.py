@@ -23,10 +23,10 @@ def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
     api.say("POST /clusters", (201, {}))
     api.say("GET /clusters/C2/cluster", (200, cluster()))
 
-    said = call(api.url, "cluster", "create", "C2", "node3")
+    result = call(api.url, "cluster", "create", "C2", "node3")
 
-    assert (said.code, said.out) == (EXIT_OK, "Created cluster C2 with node3.\n")
-    assert "No validation covered all members together when node3 joined" in said.err
+    assert (result.code, result.out) == (EXIT_OK, "Created cluster C2 with node3.\n")
+    assert "No validation covered all members together when node3 joined" in result.err
     assert api.bodies("POST /clusters") == [{"name": "C2", "nodes": ["node3"]}]
 
 
@@ -39,8 +39,8 @@ def test_create_after_failed_validation_requires_force(api: FakeApi) -> None:
     refused = call(api.url, "cluster", "create", "C2", "node3")
     assert (refused.code, refused.err) == (EXIT_FAILED, "hvlab: It has failed (force).\n")
 
-    said = call(api.url, "cluster", "create", "C2", "node3", "--force", "--json")
-    assert said.data["nodes"][0]["validation"] == FAILED_BEFORE
+    result = call(api.url, "cluster", "create", "C2", "node3", "--force", "--json")
+    assert result.data["nodes"][0]["validation"] == FAILED_BEFORE
     assert api.bodies("POST /clusters")[-1]["force"] is True
 
 
@@ -48,9 +48,9 @@ def test_list_shows_validation_results_and_free_nodes(api: FakeApi) -> None:
     api.say("GET /clusters", (200, [cluster("C1", FAILED_BEFORE), cluster()]))
     api.say("GET /status", (200, {"available": ["node9"]}))
 
-    said = call(api.url, "cluster", "list")
+    result = call(api.url, "cluster", "list")
 
-    assert all(word in said.out for word in ("C1", "C2", "ClusterNotApproved: first", "node9"))
+    assert all(word in result.out for word in ("C1", "C2", "ClusterNotApproved: first", "node9"))
 
 
 def test_remove_requires_confirmation(api: FakeApi) -> None:
@@ -61,8 +61,8 @@ def test_remove_requires_confirmation(api: FakeApi) -> None:
     assert call(api.url, "cluster", "remove", "C2").code == EXIT_USAGE
     assert api.asked == []
 
-    said = call(api.url, "cluster", "remove", "C2", types="C2")
-    assert said.out == "Removed cluster C2. Free nodes: node3.\n"
+    result = call(api.url, "cluster", "remove", "C2", types="C2")
+    assert result.out == "Removed cluster C2. Free nodes: node3.\n"
 
 
 def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:

@@ -25,12 +25,12 @@ def installation(**fields: Any) -> dict[str, Any]:
 
 
 def typed(
-    api: FakeApi, monkeypatch: pytest.MonkeyPatch, answers: str, *words: str, **fields: Any
+    api: FakeApi, monkeypatch: pytest.MonkeyPatch, answers: str, *args: str, **fields: Any
 ) -> Said:
     """`printf ANSWERS | hvlab sconfig node1`, of a node that is set up with these `fields`."""
     api.say(f"GET {WHERE}", (200, installation(**fields)))
     monkeypatch.setattr(sys, "stdin", io.StringIO(answers))
-    return call(api.url, "sconfig", "node1", *words)
+    return call(api.url, "sconfig", "node1", *args)
 
 
 def test_feature_is_installed_after_confirmation(
@@ -38,19 +38,19 @@ def test_feature_is_installed_after_confirmation(
 ) -> None:
     api.say(f"PATCH {WHERE}", (200, installation(failover_clustering=True)))
 
-    said = typed(api, monkeypatch, "11\ny\n15\n")
+    result = typed(api, monkeypatch, "11\ny\n15\n")
 
-    assert said.code == EXIT_OK
+    assert result.code == EXIT_OK
     assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": True}]
-    assert "is not installed. Install it? (Y)es or (N)o: y\n" in said.out
-    assert "The Failover Clustering feature is installed on node1.\n" in said.out
-    assert said.out.count("11) Failover Clustering Feature") == 2
+    assert "is not installed. Install it? (Y)es or (N)o: y\n" in result.out
+    assert "The Failover Clustering feature is installed on node1.\n" in result.out
+    assert result.out.count("11) Failover Clustering Feature") == 2
 
 
 def test_declining_changes_nothing(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
-    said = typed(api, monkeypatch, "11\nn\n4\n2\n\n5\n12\n")
+    result = typed(api, monkeypatch, "11\nn\n4\n2\n\n5\n12\n")
 
-    assert said.code == EXIT_OK
+    assert result.code == EXIT_OK
     assert [question for question, _ in api.asked if not question.startswith("GET")] == []
 
 
@@ -60,11 +60,11 @@ def test_remote_management_is_enabled_in_the_submenu(
     on = {"MMC": True, "PowerShell": True, "Server Manager": False}
     api.say(f"PATCH {WHERE}", (200, installation(remote_management=on)))
 
-    said = typed(api, monkeypatch, "4\n2\ny\n4\n5\n15\n")
+    result = typed(api, monkeypatch, "4\n2\ny\n4\n5\n15\n")
 
     assert api.bodies(f"PATCH {WHERE}") == [{"remote_management": {"PowerShell": True}}]
-    assert "PowerShell is now on.\n" in said.out
-    assert "heartbeats      UDP 3343" in said.out
+    assert "PowerShell is now on.\n" in result.out
+    assert "heartbeats      UDP 3343" in result.out
 
 
 def test_refusal_is_printed_and_sets_the_exit_code(
@@ -72,9 +72,9 @@ def test_refusal_is_printed_and_sets_the_exit_code(
 ) -> None:
     api.say(f"PATCH {WHERE}", (409, error("node-in-cluster", "Evict it first.")))
 
-    said = typed(api, monkeypatch, "11\ny\n15\n", failover_clustering=True)
+    result = typed(api, monkeypatch, "11\ny\n15\n", failover_clustering=True)
 
-    assert (said.code, "Evict it first.\n" in said.out) == (EXIT_FAILED, True)
+    assert (result.code, "Evict it first.\n" in result.out) == (EXIT_FAILED, True)
     assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": False}]
 
 
@@ -84,11 +84,11 @@ def test_every_entry_does_something_or_says_why_not(
     further = {4: "5\n", 11: "n\n"}
     numbers = [*range(1, 12), 13, 14, 12]
 
-    said = typed(api, monkeypatch, "".join(f"{one}\n{further.get(one, '')}" for one in numbers))
+    result = typed(api, monkeypatch, "".join(f"{one}\n{further.get(one, '')}" for one in numbers))
 
-    first, *answers = said.out.split("Enter number to select an option: ")
+    first, *answers = result.out.split("Enter number to select an option: ")
     of_main_menu = [one for one in answers if not one.startswith("5\n=")]
-    assert said.code == EXIT_OK
+    assert result.code == EXIT_OK
     assert len(of_main_menu) == len(numbers)
     for number, answer in zip(numbers, of_main_menu, strict=True):
         what = answer.removeprefix(f"{number}\n").partition("=====")[0].strip()
@@ -100,10 +100,10 @@ def test_every_entry_does_something_or_says_why_not(
 def test_invalid_menu_choice_is_reported(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     wrong = ("16", "0", "x", "-1", "²", "007", "9" * 5000)
 
-    said = typed(api, monkeypatch, "\n".join(wrong))
+    result = typed(api, monkeypatch, "\n".join(wrong))
 
-    assert said.out.count(": choose 1 to 15.") == len(wrong)
-    assert said.code == EXIT_USAGE
+    assert result.out.count(": choose 1 to 15.") == len(wrong)
+    assert result.code == EXIT_USAGE
 
 
 def test_json_prints_the_installation_without_a_menu(
@@ -115,9 +115,9 @@ def test_json_prints_the_installation_without_a_menu(
 def test_unknown_node_is_an_error(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     api.say("GET /nodes/node9/installation", (404, error("unknown-node", "No such node.")))
 
-    said = call(api.url, "sconfig", "node9")
+    result = call(api.url, "sconfig", "node9")
 
-    assert (said.code, said.err) == (EXIT_FAILED, "hvlab: No such node.\n")
+    assert (result.code, result.err) == (EXIT_FAILED, "hvlab: No such node.\n")
 
 
 def test_ctrl_c_at_the_prompt_exits_cleanly(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:

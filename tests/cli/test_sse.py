@@ -22,9 +22,9 @@ def test_events_are_the_same_however_the_stream_is_sliced(cuts: set[int]) -> Non
     edges = [0, *sorted(cuts), len(STREAM)]
     reader = EventReader()
 
-    heard = [event for start, end in pairwise(edges) for event in reader.feed(STREAM[start:end])]
+    received = [event for start, end in pairwise(edges) for event in reader.feed(STREAM[start:end])]
 
-    assert heard == HEARD
+    assert received == HEARD
 
 
 def test_incomplete_event_is_not_emitted() -> None:

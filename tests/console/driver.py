@@ -43,10 +43,10 @@ class ConsoleLab(Cli):
     url = ""
     """The console's address with the full token."""
 
-    def call(self, *words: str) -> tuple[int, str, str]:
+    def call(self, *args: str) -> tuple[int, str, str]:
         """Use another thread, because Playwright's event loop occupies this one."""
         with ThreadPoolExecutor(1) as pool:
-            return pool.submit(super().call, *words).result()
+            return pool.submit(super().call, *args).result()
 
     @property
     def read_only_url(self) -> str:

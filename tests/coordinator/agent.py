@@ -59,7 +59,7 @@ from protocol.names import (
     VoteConfig,
     WitnessState,
 )
-from tests.coordinator.ground import MIB, NETWORKS, endpoint
+from tests.coordinator.builders import MIB, NETWORKS, endpoint
 
 
 @dataclass
@@ -89,13 +89,13 @@ SWITCH = (
 
 
 @dataclass
-class Scripted:
-    """An agent that obeys immediately. `life` counts incarnations; `say` sends a message."""
+class FakeAgent:
+    """An agent that obeys immediately. `boot_count` counts incarnations; `send` sends a message."""
 
     name: NodeName
-    say: Callable[[FromAgent], None]
+    send: Callable[[FromAgent], None]
     memory_bytes: int = 1024 * MIB
-    life: int = 1
+    boot_count: int = 1
     cluster: ClusterId | None = None
     term: Term = Term(0)
     view: View | None = None
@@ -103,16 +103,16 @@ class Scripted:
     vms: dict[VmName, Epoch] = field(default_factory=dict)
     sources: dict[int, Migrate] = field(default_factory=dict)
     targets: dict[int, Reserve] = field(default_factory=dict)
-    consented: set[int] = field(default_factory=set)
+    commit_requested: set[int] = field(default_factory=set)
     prepared: set[int] = field(default_factory=set)
-    hears: set[NodeName] = field(default_factory=set)
+    reachable: set[NodeName] = field(default_factory=set)
     broken: set[tuple[NodeName, NetworkName]] = field(default_factory=set)
     """Routes that are down, to nodes that it may hear on other networks."""
 
     lease_s: float = 5.0
     acks: bool = True
     copies: bool = True
-    consents: bool = True
+    requests_commit: bool = True
     reserves: bool = True
     ends: bool = True
     witness: Register | None = None
@@ -125,25 +125,25 @@ class Scripted:
     answers: bool = True
     """Whether it says that it was set up otherwise."""
 
-    heard: list[ToAgent] = field(default_factory=list)
+    received: list[ToAgent] = field(default_factory=list)
     left: bool = False
-    storage: Callable[["Scripted", ToAgent], None] | None = None
+    storage: Callable[["FakeAgent", ToAgent], None] | None = None
     """What it does with orders about disks, in tests that are about them."""
 
     @property
     def incarnation(self) -> Incarnation:
-        return Incarnation(f"{self.name}-{self.life}")
+        return Incarnation(f"{self.name}-{self.boot_count}")
 
     @property
     def known(self) -> ClusterId:
         return self.cluster or ClusterId("")
 
-    def reborn(self) -> None:
-        self.life += 1
+    def restart(self) -> None:
+        self.boot_count += 1
         self.vms.clear()
         self.sources.clear()
         self.targets.clear()
-        self.consented.clear()
+        self.commit_requested.clear()
         self.prepared.clear()
         if self.holds:
             assert self.witness is not None
@@ -179,7 +179,7 @@ class Scripted:
             self.witness.index = max(self.view.votes.index, self.witness.index)
         status = self.status()
         assert status is not None
-        self.say(WitnessChanged(self.known, self.term, self.incarnation, status))
+        self.send(WitnessChanged(self.known, self.term, self.incarnation, status))
         if self.holds and self.view is not None:
             self.shown(self.view)  # it acknowledges again, with the witness
 
@@ -191,19 +191,19 @@ class Scripted:
             head = (self.known, self.term, self.incarnation, order.revision)
             if not at.full:
                 at.copy = tuple(at.coming)
-            self.say(WitnessCopyWritten(*head, at.full))
+            self.send(WitnessCopyWritten(*head, at.full))
 
     def offer(self, order: ReadWitnessCopy) -> None:
         head = (order.cluster, order.term, self.incarnation)
         parts = () if self.witness is None else self.witness.copy
         for part in parts:
-            self.say(
+            self.send(
                 WitnessCopyPart(
                     *head, part.term, part.revision, part.part, part.parts, part.content
                 )
             )
         if not parts:
-            self.say(WitnessCopyPart(*head, Term(0), 0, 0, 0, b"", "the disk has none"))
+            self.send(WitnessCopyPart(*head, Term(0), 0, 0, 0, b"", "the disk has none"))
 
     def hello(self) -> Hello:
         return Hello(
@@ -231,7 +231,7 @@ class Scripted:
     def attempts(self) -> list[AttemptReport]:
         found = []
         for number, order in self.sources.items():
-            done = number in self.consented
+            done = number in self.commit_requested
             step = Step.COMMIT if done else Step.ROUND
             report = AttemptReport(order.attempt, order.vm, order.epoch, True, step, done)
             found.append(report)
@@ -241,8 +241,8 @@ class Scripted:
             found.append(report)
         return found
 
-    def hear(self, message: ToAgent) -> None:
-        self.heard.append(message)
+    def receive(self, message: ToAgent) -> None:
+        self.received.append(message)
         if self.storage is not None:
             self.storage(self, message)
         head = (self.known, self.term, self.incarnation)
@@ -250,16 +250,16 @@ class Scripted:
             case Welcome():
                 self.cluster, self.term = message.cluster, message.term
                 for order in list(self.sources.values()):
-                    if int(order.attempt) in self.consented:
-                        self.consent(order)
+                    if int(order.attempt) in self.commit_requested:
+                        self.request_commit(order)
             case Ping(seq=seq):
                 number = ViewNumber(0) if self.view is None else self.view.number
                 routes = tuple(
                     RouteReport(node, network.name, (node, network.name) not in self.broken)
-                    for node in sorted(self.hears)
+                    for node in sorted(self.reachable)
                     for network in NETWORKS
                 )
-                self.say(
+                self.send(
                     Pong(*head, seq, number, self.lease_s, routes, self.reports(), self.status())
                 )
             case ProposeView(view=view):
@@ -273,34 +273,34 @@ class Scripted:
             case StartVm(vm=vm, epoch=epoch, spec=spec):
                 self.vms[vm] = epoch
                 back = VmStarted if spec.saved is None else VmRestored
-                self.say(back(*head, vm, epoch))
+                self.send(back(*head, vm, epoch))
             case SaveVm(vm=vm, epoch=epoch):
                 self.vms.pop(vm, None)
-                self.say(VmStopped(*head, vm, epoch, saved=True))
+                self.send(VmStopped(*head, vm, epoch, saved=True))
             case FailVm(vm=vm, epoch=epoch):
                 self.vms.pop(vm, None)
-                self.say(VmStopped(*head, vm, epoch, "told to fail"))
+                self.send(VmStopped(*head, vm, epoch, "told to fail"))
             case StopVm(vm=vm, epoch=epoch):
                 if self.vms.get(vm, Epoch(0)) <= epoch:
                     self.vms.pop(vm, None)
-                self.say(VmStopped(*head, vm, epoch))
+                self.send(VmStopped(*head, vm, epoch))
             case Reserve():
                 self.targets[message.attempt] = message
                 if self.reserves:
-                    self.say(Reserved(*head, message.attempt, message.vm, message.epoch))
+                    self.send(Reserved(*head, message.attempt, message.vm, message.epoch))
             case Migrate():
                 self.sources[message.attempt] = message
                 if self.copies:
                     self.copy(message)
-                    if self.consents:
-                        self.consent(message)
+                    if self.requests_commit:
+                        self.request_commit(message)
             case Decided():
                 self.decided(message)
             case ChangeInstallation():
                 self.set_up(message)
             case Evicted():
                 self.forget()
-                self.reborn()
+                self.restart()
 
     def forget(self) -> None:
         """Clear all cluster state, as after an eviction."""
@@ -311,7 +311,7 @@ class Scripted:
         self.installation = self.installation.with_changes(order.clustering, dict(order.management))
         if self.answers:
             head = (self.known, self.term, self.incarnation, order.request)
-            self.say(InstallationChanged(*head, self.installation))
+            self.send(InstallationChanged(*head, self.installation))
 
     def shown(self, view: View) -> None:
         mine = view.incarnation_of(self.name)
@@ -319,11 +319,11 @@ class Scripted:
             self.view, self.highest_view = view, max(view.number, self.highest_view)
             self.votes = view.votes
             acked = ViewAcked(self.known, self.term, self.incarnation, view.number)
-            self.say(acked)
+            self.send(acked)
             if self.holds and self.witness is not None and view.votes.witness is not None:
                 self.witness.view = max(view.number, self.witness.view)
                 self.witness.index = max(view.votes.index, self.witness.index)
-                self.say(replace(acked, with_witness=True))
+                self.send(replace(acked, with_witness=True))
         elif mine != self.incarnation and self.view is not None:
             self.left = True
 
@@ -331,12 +331,12 @@ class Scripted:
         head = (self.known, self.term, self.incarnation)
         network = order.networks[0]
         sent = Progress(*head, order.attempt, Step.ROUND, network, 1000, 500, ROUND)
-        self.say(sent)
+        self.send(sent)
 
-    def consent(self, order: Migrate) -> None:
-        self.consented.add(order.attempt)
+    def request_commit(self, order: Migrate) -> None:
+        self.commit_requested.add(order.attempt)
         head = (self.known, self.term, self.incarnation)
-        self.say(CommitRequest(*head, order.attempt, order.vm, order.epoch))
+        self.send(CommitRequest(*head, order.attempt, order.vm, order.epoch))
 
     def decided(self, decided: Decided) -> None:
         if not self.ends:
@@ -352,8 +352,8 @@ class Scripted:
         elif is_source or committed:
             self.vms[decided.vm] = decided.epoch
         head = (self.known, self.term, self.incarnation, decided.attempt)
-        if is_source and decided.attempt in self.consented:
-            self.say(Ended(*head, True, decided.decision, SWITCH, True, (ROUND,), "small enough"))
+        if is_source and decided.attempt in self.commit_requested:
+            self.send(Ended(*head, True, decided.decision, SWITCH, True, (ROUND,), "small enough"))
         else:
             parts = (BlackoutPart("resume", 0.004),) if committed and not is_source else ()
-            self.say(Ended(*head, is_source, decided.decision, parts))
+            self.send(Ended(*head, is_source, decided.decision, parts))

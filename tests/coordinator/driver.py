@@ -29,12 +29,12 @@ from protocol.names import (
     NodeName,
     VmName,
 )
-from tests.coordinator.agent import Scripted
-from tests.coordinator.ground import TIMING, config, spec
+from tests.coordinator.agent import FakeAgent
+from tests.coordinator.builders import TIMING, config, spec
 
 
 class World:
-    """A core, a store and agents. `spoil` can replace the result of a transaction."""
+    """A core, a store and agents. `intercept_txn` can replace the result of a transaction."""
 
     def __init__(self, names: str = "abc", leader: str = "c1", store: MemoryStore | None = None):
         self.store = store or MemoryStore()
@@ -44,8 +44,8 @@ class World:
         self.answers: dict[int, Response] = {}
         self.actions: list[Action] = []
         self.links: dict[NodeName, LinkId] = {}
-        self.agents: dict[NodeName, Scripted] = {}
-        self.spoil: Callable[[Transact, Callable[[], Result]], Result] | None = None
+        self.agents: dict[NodeName, FakeAgent] = {}
+        self.intercept_txn: Callable[[Transact, Callable[[], Result]], Result] | None = None
         self._next_link = 0
         self._requests = 0
         for name in names:
@@ -53,15 +53,15 @@ class World:
 
     # ---- agents and links
 
-    def add(self, name: NodeName) -> Scripted:
-        def say(message: FromAgent) -> None:
+    def add(self, name: NodeName) -> FakeAgent:
+        def send(message: FromAgent) -> None:
             if name in self.links:
                 self.inbox.append(AgentMessage(self.links[name], message))
 
-        self.agents[name] = Scripted(name, say)
+        self.agents[name] = FakeAgent(name, send)
         return self.agents[name]
 
-    def __getitem__(self, name: str) -> Scripted:
+    def __getitem__(self, name: str) -> FakeAgent:
         return self.agents[NodeName(name)]
 
     def connect(self, *names: str) -> None:
@@ -81,31 +81,31 @@ class World:
     def die(self, *names: str) -> None:
         """Disconnect these nodes and stop their heartbeats to all peers."""
         for agent in self.agents.values():
-            agent.hears -= set(map(NodeName, names))
+            agent.reachable -= set(map(NodeName, names))
         self.disconnect(*names)
 
-    def all_hear_all(self) -> None:
+    def make_all_reachable(self) -> None:
         for name, agent in self.agents.items():
-            agent.hears = {other for other in self.agents if other != name}
+            agent.reachable = {other for other in self.agents if other != name}
 
     # ---- time and events
 
     def begin(self) -> None:
-        self.carry(self.core.begin(self.now))
+        self.execute(self.core.begin(self.now))
         self.drain()
 
     def drain(self) -> None:
         for _ in range(100_000):
             if not self.inbox:
                 return
-            self.carry(self.core.handle(self.inbox.popleft(), self.now))
+            self.execute(self.core.handle(self.inbox.popleft(), self.now))
         raise AssertionError("it never comes to rest")
 
     def after(self, seconds: float) -> None:
         end = self.now + seconds
         while self.core.wake_at() <= end:
             self.now = max(self.now, self.core.wake_at())
-            self.carry(self.core.handle(Tick(), self.now))
+            self.execute(self.core.handle(Tick(), self.now))
             self.drain()
         self.now = end
 
@@ -118,7 +118,7 @@ class World:
         self.drain()
         return self.answers.get(self._requests)
 
-    def carry(self, actions: tuple[Action, ...]) -> None:
+    def execute(self, actions: tuple[Action, ...]) -> None:
         for action in actions:
             self.actions.append(action)
             match action:
@@ -133,7 +133,7 @@ class World:
                 case Send(link, message):
                     for name, at in list(self.links.items()):
                         if at == link:
-                            self.agents[name].hear(message)
+                            self.agents[name].receive(message)
                 case CloseLink(link):
                     for name, at in list(self.links.items()):
                         if at == link:
@@ -147,7 +147,7 @@ class World:
         def honest() -> Result:
             return self.store.apply(action.txn)
 
-        return honest() if self.spoil is None else self.spoil(action, honest)
+        return honest() if self.intercept_txn is None else self.intercept_txn(action, honest)
 
     # ---- looking
 
@@ -185,7 +185,7 @@ def formed(names: str = "abc", **agents: Any) -> World:
     for name, changed in agents.items():
         for key, value in changed.items():
             setattr(world[name], key, value)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     world.ask(FormCluster("test", tuple(map(NodeName, names)), TIMING))
@@ -207,10 +207,10 @@ def another(world: World, leader: str = "c2") -> World:
     for name, agent in world.agents.items():
         copy = replace(agent)
 
-        def say(message: FromAgent, name: NodeName = name) -> None:
+        def send(message: FromAgent, name: NodeName = name) -> None:
             if name in second.links:
                 second.inbox.append(AgentMessage(second.links[name], message))
 
-        copy.say = say
+        copy.send = send
         second.agents[name] = copy
     return second

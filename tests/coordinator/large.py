@@ -7,23 +7,23 @@ from agent.membership.pong_delta import as_delta
 from coordinator.requests import Accepted, AddClusterDisk, AddSharedVolume, CreateVm, SetProperty
 from protocol.messages import Pong
 from protocol.names import NodeName, VmDisk, VmName
+from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import formed
-from tests.coordinator.ground import MIB, spec
+from tests.coordinator.storage.clusters import V1
 from tests.coordinator.storage.san import with_san
-from tests.coordinator.storage.stories import V1
 
 
 def send_deltas(agent):
     """Have a scripted agent reduce its Pongs as a real one does."""
-    say, previous = agent.say, None
+    send, previous = agent.send, None
 
     def say_delta(message):
         nonlocal previous
         if isinstance(message, Pong):
             message, previous = as_delta(message, previous), message
-        say(message)
+        send(message)
 
-    agent.say = say_delta
+    agent.send = say_delta
 
 
 def cluster(nodes, shared=False):

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from coordinator.requests import Accepted, CreateVm, Declined, FormCluster, SetGroup
 from protocol.names import Personality, VmDisk
+from tests.coordinator.builders import TIMING, spec
 from tests.coordinator.driver import World
-from tests.coordinator.ground import TIMING, spec
-from tests.coordinator.storage.stories import V1
+from tests.coordinator.storage.clusters import V1
 
 
 def accepted(world, request, then_s=3):
@@ -24,7 +24,7 @@ def refusal(world, request):
 
 def formed_as(personality: Personality, names="abc", **more):
     world = World(names)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     accepted(world, FormCluster("test", tuple(names), TIMING, personality=personality, **more), 1)

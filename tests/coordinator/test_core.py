@@ -14,8 +14,8 @@ from coordinator.requests import (
 )
 from protocol.messages import AttemptAbandoned, VmStopped
 from protocol.names import AttemptId, Epoch, NodeName, Step, Verify, VmName
+from tests.coordinator.builders import MOVE, SQL, TIMING, A, spec
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import MOVE, SQL, TIMING, A, spec
 
 
 def test_a_vm_is_created_moved_stopped_started_and_deleted() -> None:
@@ -69,7 +69,7 @@ def test_no_failover_before_view_without_owner_is_committed() -> None:
 
 def test_restarted_node_joins_as_new_incarnation_and_old_one_is_barred() -> None:
     world = with_vm(formed())
-    world["a"].reborn()
+    world["a"].restart()
     world.connect("a")
     world.after(2)
 
@@ -78,7 +78,7 @@ def test_restarted_node_joins_as_new_incarnation_and_old_one_is_barred() -> None
     assert row["left"] == ["a-1"]
     assert world.row("vm/sql01")["epoch"] == 2, "its VM was restarted"
 
-    world["a"].life = 1
+    world["a"].boot_count = 1
     world.connect("a")
     world.after(10)
     assert "a-1" not in [member["incarnation"] for member in world.row("view")["members"]]
@@ -91,7 +91,7 @@ def test_join_adds_vote_and_delays_next_view_for_quiet_period() -> None:
     assert [node["name"] for node in world.core.snapshot().available] == ["d"]
 
     answer = world.ask(JoinNode(NodeName("d")))
-    world.all_hear_all()
+    world.make_all_reachable()
 
     assert answer == Accepted({"node": "d"})
     assert world.node("d")["state"] == "Joining", "nobody was seen to hear it yet"
@@ -112,7 +112,7 @@ def test_a_vm_that_fails_is_restarted_then_fails_over_and_at_last_stays_failed()
         agent = world[name]
         epoch = agent.vms.pop(SQL)
         head = (agent.known, agent.term, agent.incarnation)
-        agent.say(VmStopped(*head, SQL, epoch, "its worker ended"))
+        agent.send(VmStopped(*head, SQL, epoch, "its worker ended"))
         world.drain()
         world.after(3)
 
@@ -171,7 +171,7 @@ def test_a_drain_gives_a_vm_up_after_two_tries() -> None:
     for number in (1, 2):
         source = world["a"]
         head = (source.known, source.term, source.incarnation)
-        source.say(
+        source.send(
             AttemptAbandoned(*head, AttemptId(number), SQL, Epoch(number), True, Step.CONNECT, "no")
         )
         world.drain()

@@ -4,8 +4,8 @@ from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
 from coordinator.leadership.candidacy import Candidate
 from coordinator.requests import Declined
 from coordinator.store.interface import Row
+from tests.coordinator.builders import config
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import config
 
 LEADER = Candidate("c1", "http://127.0.0.1:1")
 

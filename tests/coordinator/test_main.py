@@ -33,7 +33,7 @@ def test_a_network_may_have_a_gateway_and_an_automatic_metric(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(
-    ("words", "wrong"),
+    ("args", "wrong"),
     [
         (["--listen", "0.0.0.0:3343"], "wildcard address"),
         (["--listen", "[::]:3343"], "wildcard address"),
@@ -60,16 +60,16 @@ def test_a_network_may_have_a_gateway_and_an_automatic_metric(tmp_path: Path) ->
     ],
 )
 def test_invalid_option_prints_one_line_and_exits_2(
-    words: list[str], wrong: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    args: list[str], wrong: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     state = tmp_path / "state"
 
     with pytest.raises(SystemExit) as ended:
-        main(["--state-dir", str(state), *RIGHT, *words])
+        main(["--state-dir", str(state), *RIGHT, *args])
 
-    said = capsys.readouterr().err
+    stderr = capsys.readouterr().err
     assert ended.value.code == 2
-    assert said.startswith("coordinator: ")
-    assert wrong in said
-    assert said.count("\n") == 1
+    assert stderr.startswith("coordinator: ")
+    assert wrong in stderr
+    assert stderr.count("\n") == 1
     assert not state.exists()

@@ -67,9 +67,9 @@ from coordinator.requests import (
 from protocol.disks import DiskId
 from protocol.messages import VmStopped
 from protocol.names import AttemptId, Epoch, NetworkName, NodeName, QuorumMode, Verify
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import SQL, A, B, C
+from tests.coordinator.plan_harness import SQL, A, B, C
 
 D = NodeName("d")
 REQUESTS: list[Request] = [
@@ -177,7 +177,7 @@ def test_a_refused_request_changes_no_row(body: Request) -> None:
 
 def test_who_asked_for_a_membership_is_told_it_is_unknown_when_the_leader_lets_go() -> None:
     world = World("abc")
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     for name in "abc":
@@ -215,7 +215,7 @@ def test_the_second_answer_to_a_stop_does_not_release_a_vm_that_was_started_sinc
     world.after(1)
 
     late = VmStopped(agent.known, agent.term, agent.incarnation, SQL, Epoch(1))
-    agent.say(late)
+    agent.send(late)
     world.drain()
     world.after(3)
     assert world.running() == {"a": ["sql01"], "b": [], "c": []}

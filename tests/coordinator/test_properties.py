@@ -29,7 +29,7 @@ RANGES = [
 
 def cluster_of(personality: Personality = Personality.R2008) -> World:
     world = World("abc")
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     world.ask(FormCluster("test", tuple(map(NodeName, "abc")), personality=personality))
@@ -112,7 +112,7 @@ def test_new_timing_is_broadcast_and_old_timeout_applies_during_transition() -> 
     world = formed()
     world.after(10)
     world.ask(SetProperty("SameSubnetThreshold", 10))
-    told = [world[name].heard[-1] for name in "abc"]
+    told = [world[name].received[-1] for name in "abc"]
     assert [m.timing for m in told if isinstance(m, Welcome)] == [Timing(threshold=10)] * 3
 
     world.ask(SetProperty("SameSubnetThreshold", 3))
@@ -161,7 +161,7 @@ def test_quiet_period_after_vote_change_uses_longest_past_lease() -> None:
     world.after(21)
     world.add(NodeName("d"))
     world.connect("d")
-    world.all_hear_all()
+    world.make_all_reachable()
     world.ask(JoinNode(NodeName("d")))
     world.die("b")
     world.after(19)

@@ -16,12 +16,12 @@ from coordinator.requests import (
     StopVm,
 )
 from protocol.names import NodeName, Verify, VmName
+from tests.coordinator.builders import MIB, MOVE, SQL, A, B, C, spec
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import MIB, MOVE, SQL, A, B, C, spec
 
 
 @pytest.mark.parametrize(
-    ("body", "status", "words"),
+    ("body", "status", "fragment"),
     [
         (MigrateVm(VmName("nope"), B, "", Verify.OFF), 404, "no VM 'nope'"),
         (MigrateVm(SQL, NodeName("x"), "", Verify.OFF), 404, "no node 'x'"),
@@ -47,7 +47,7 @@ from tests.coordinator.ground import MIB, MOVE, SQL, A, B, C, spec
     ],
 )
 def test_invalid_request_is_declined_and_changes_no_vm_or_view(
-    body: object, status: int, words: str
+    body: object, status: int, fragment: str
 ) -> None:
     world = with_vm(with_vm(formed()), "off", "b", start=False)
     before = {row.key: row for row in world.store.range("vm/") + world.store.range("view")}
@@ -56,7 +56,7 @@ def test_invalid_request_is_declined_and_changes_no_vm_or_view(
 
     assert isinstance(answer, Declined), answer
     assert answer.status == status
-    assert words in answer.message
+    assert fragment in answer.message
     assert answer.message.endswith(".")
     after = {row.key: row for row in world.store.range("vm/") + world.store.range("view")}
     assert before == after

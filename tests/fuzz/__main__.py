@@ -1,8 +1,8 @@
-"""Looks for bytes that a receiver of pages does not survive: `python -m tests.fuzz`.
+"""Fuzzes the page receiver: `python -m tests.fuzz`.
 
-Guided by what they reach in the agent, where atheris is installed; its words are libFuzzer's, like
-`-max_total_time=60`, or a file with bytes to repeat. Elsewhere bytes are drawn blindly, as many as
-the first word says.
+With atheris installed, fuzzing is coverage-guided and the arguments are libFuzzer's, such as
+`-max_total_time=60` or a file to replay. Without it, inputs are random and the first argument is
+their number.
 """
 
 import importlib
@@ -11,10 +11,10 @@ import os
 import sys
 
 
-def main(words: list[str]) -> None:
+def main(args: list[str]) -> None:
     if importlib.util.find_spec("atheris") is None:
         pages = importlib.import_module("tests.fuzz.pages")
-        count = int(words[0]) if words and words[0].isdecimal() else 10_000
+        count = int(args[0]) if args and args[0].isdecimal() else 10_000
         for _ in range(count):
             pages.try_one(os.urandom(512))
         print(f"fuzz: {count} inputs, drawn blindly since atheris is not installed; none was fatal")
@@ -22,7 +22,7 @@ def main(words: list[str]) -> None:
     atheris = importlib.import_module("atheris")
     with atheris.instrument_imports(include=["agent"]):
         pages = importlib.import_module("tests.fuzz.pages")
-    atheris.Setup([sys.argv[0], *words], pages.try_one)
+    atheris.Setup([sys.argv[0], *args], pages.try_one)
     atheris.Fuzz()
 
 

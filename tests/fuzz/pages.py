@@ -1,15 +1,15 @@
-"""From any bytes to what a lying source sends: a stream as it is, or batches nearly right."""
+"""Turns fuzzer input into a page stream: as it is, or as nearly valid batches."""
 
 from agent.migration.stream.batches import Kind
-from tests.fuzz.lies import bomb, header, hear_out
+from tests.fuzz.invalid_streams import bomb, header, receive_invalid
 
 KINDS = (0, *Kind, 7)
 BOMBS = tuple(bomb(size) for size in (4096, 16 * 4096, 17 * 4096, 1 << 24))
 
 
 def batches_from(data: bytes) -> bytes:
-    """A stream of batches that are nearly right: fuzzed bytes choose what is off in each."""
-    said, round_no = b"", 0
+    """Return nearly valid batches. The input chooses what is invalid in each."""
+    stream, round_no = b"", 0
     while len(data) >= 8:
         choice, data = data[:8], data[8:]
         kind = KINDS[choice[0] % len(KINDS)]
@@ -24,14 +24,14 @@ def batches_from(data: bytes) -> bytes:
             data = data[len(payload) :]
         length = len(payload) if twist < 240 else twist << 22
         checksum = 0 if choice[6] < 200 else choice[6]
-        said += header(kind, round_no, runs, length, checksum)
-        said += b"".join((start + 5 * n).to_bytes(4, "little") for n in range(runs % 4))
-        said += count.to_bytes(4, "little") * (runs % 4) + payload
+        stream += header(kind, round_no, runs, length, checksum)
+        stream += b"".join((start + 5 * n).to_bytes(4, "little") for n in range(runs % 4))
+        stream += count.to_bytes(4, "little") * (runs % 4) + payload
         round_no += kind == Kind.END and choice[7] < 250
-    return said
+    return stream
 
 
 def try_one(data: bytes) -> None:
-    """One input: its first bit says whether the rest is the stream or makes one."""
+    """Run one input. Its first bit selects a raw stream or `batches_from`."""
     if data:
-        hear_out(data[1:] if data[0] & 1 else batches_from(data[1:]))
+        receive_invalid(data[1:] if data[0] & 1 else batches_from(data[1:]))

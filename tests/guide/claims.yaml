@@ -34,7 +34,7 @@ Live migration overview:
       - tests/coordinator/test_refusals.py::test_create_and_migrate_are_refused_without_cluster
   - claim: A running VM moves without dropping connections.
     tests:
-      - tests/live/test_proxied.py::test_clients_survive_migrations_and_aborts_and_are_reset_by_failover
+      - tests/live/test_proxied_service.py::test_clients_survive_migrations_and_aborts_and_are_reset_by_failover
       - tests/live/test_service.py::test_connections_survive_migrations_with_exactly_once_delivery
       - tests/live/test_service.py::test_curl_and_redis_cli_keep_their_connections_through_migrations
   - claim: The move causes no noticeable downtime.
@@ -175,7 +175,7 @@ Steps for implementing live migration:
   - claim: The servers are joined into one cluster.
     tests:
       - tests/live/failoverclusters/test_membership.py::test_evicted_node_forms_a_second_cluster
-      - tests/live/test_forming.py::test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms
+      - tests/live/test_cluster_creation.py::test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms
       - tests/console/live/test_guide.py::test_guide_step_can_be_completed_with_the_mouse[create-a-cluster]
 
 Validate the cluster configuration:

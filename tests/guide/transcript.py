@@ -67,9 +67,9 @@ def fits(expected: str, answer: str) -> bool:
     return re.fullmatch(pattern, clean(answer)) is not None
 
 
-def clean(said: str) -> str:
+def clean(printed: str) -> str:
     """Remove empty lines and trailing spaces."""
-    return "".join(f"{line.rstrip()}\n" for line in said.splitlines() if line.strip())
+    return "".join(f"{line.rstrip()}\n" for line in printed.splitlines() if line.strip())
 
 
 def until_prompt(shell: subprocess.Popen[str], typed: str) -> tuple[str, str]:
@@ -109,24 +109,24 @@ class Terminal:
             else:
                 told = [(now, self.answer(now))]
             yield from told
-            if not all(fits(one.answer, said) for one, said in told):
+            if not all(fits(one.answer, printed) for one, printed in told):
                 return
 
     def answer(self, now: Typed) -> str:
         """Run a command and return its output. A trailing `&` starts a background process."""
         if now.line == "wait":
             return "".join(one.communicate(timeout=WITHIN_S)[0] for one in self.behind)
-        _, *words = shlex.split(now.line)
-        if words[-1] == "&":
-            return self.begin(words[:-1])
+        _, *args = shlex.split(now.line)
+        if args[-1] == "&":
+            return self.begin(args[:-1])
         with typing(now.replies):
-            _, out, err = self.cli.call(*words)
+            _, out, err = self.cli.call(*args)
         return err + out
 
-    def begin(self, words: Sequence[str]) -> str:
+    def begin(self, args: Sequence[str]) -> str:
         """Start a background command and return its first line, which shows that it is running."""
         process = subprocess.Popen(
-            self.cli.argv(*words),
+            self.cli.argv(*args),
             cwd=ROOT,
             env=self.cli.env,
             stdout=subprocess.PIPE,

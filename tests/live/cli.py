@@ -36,13 +36,13 @@ class Cli:
         kept |= {key: value for key, value in os.environ.items() if key == "HVLAB_PWSH"}
         self.env = {**kept, "HVLAB_HOME": str(self.home.root)}
 
-    def argv(self, *words: str) -> list[str]:
-        return [sys.executable, "-m", "lab", *words]
+    def argv(self, *args: str) -> list[str]:
+        return [sys.executable, "-m", "lab", *args]
 
-    def run(self, *words: str) -> tuple[int, str, str]:
+    def run(self, *args: str) -> tuple[int, str, str]:
         """Run in a subprocess, so that the test process does not launch lab programs."""
         done = subprocess.run(
-            self.argv(*words),
+            self.argv(*args),
             cwd=ROOT,
             env=self.env,
             capture_output=True,
@@ -52,7 +52,7 @@ class Cli:
         )
         return done.returncode, done.stdout, done.stderr
 
-    def call(self, *words: str) -> tuple[int, str, str]:
+    def call(self, *args: str) -> tuple[int, str, str]:
         """Run in this process, which avoids the startup cost of a subprocess."""
         out, err = io.StringIO(), io.StringIO()
         before = dict(os.environ)
@@ -60,14 +60,14 @@ class Cli:
         os.environ.update(self.env)
         try:
             with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-                code = invoke(program, words, LiveRunner(find_api, timeout_s=0.2), KNOWN)
+                code = invoke(program, args, LiveRunner(find_api, timeout_s=0.2), KNOWN)
         finally:
             os.environ.clear()
             os.environ.update(before)
         return code, out.getvalue(), err.getvalue()
 
-    def data(self, *words: str, code: int = EXIT_OK, apart: bool = False) -> Any:
+    def data(self, *args: str, code: int = EXIT_OK, apart: bool = False) -> Any:
         """Return the command's JSON output; it must exit with `code`."""
-        ended, out, err = (self.run if apart else self.call)(*words, "--json")
-        assert ended == code, (words, out, err)
+        ended, out, err = (self.run if apart else self.call)(*args, "--json")
+        assert ended == code, (args, out, err)
         return json.loads(out)

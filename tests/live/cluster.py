@@ -1,4 +1,4 @@
-"""A small real cluster for live tests: short clocks, ports of the kernel's choice."""
+"""A small real cluster for live tests, with short timeouts and ephemeral ports."""
 
 import contextlib
 from collections.abc import AsyncIterator
@@ -21,16 +21,16 @@ FAILOVER_S = 20.0
 async def live_cluster(
     nodes: int,
     tmp_path: Path,
-    story: list[Path],
+    failure_logs: list[Path],
     programs: Programs | None = None,
     more: str = "",
     *,
     memory: str = "4GiB",
     kept: str = "",
 ) -> AsyncIterator[Cluster]:
-    """`more` are further lines of the topology."""
+    """Run a cluster. `more` is appended to its topology."""
     home = Home(tmp_path / "home")
-    story.append(home.folder("test") / "logs")
+    failure_logs.append(home.folder("test") / "logs")
     topology = make_topology(
         nodes, memory=memory, delay="250ms", threshold=THRESHOLD, kept=kept, more=more
     )
@@ -41,7 +41,7 @@ async def live_cluster(
             # The lab's folder goes with the lab; its logs are what a failure has to tell.
             saved = tmp_path / "logs"
             (cluster.lab.state_dir / "logs").rename(saved)
-            story[-1] = saved
+            failure_logs[-1] = saved
             raise
 
 

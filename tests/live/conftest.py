@@ -9,7 +9,7 @@ from cli.errors import EXIT_OK
 from lab.home import Home
 from lab.net.netns import records
 from lab.process.fork_server import use_fork_server
-from tests.live.bad_lab import TOPOLOGY, Bad
+from tests.live.bad_input_lab import TOPOLOGY, BadInputLab
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -20,9 +20,9 @@ def _fork_server() -> Iterator[None]:
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BadInputLab]:
     """A lab with one running VM and one stopped VM; node3 is paused."""
-    lab = Bad(tmp_path_factory.mktemp("bad"), TOPOLOGY)
+    lab = BadInputLab(tmp_path_factory.mktemp("bad"), TOPOLOGY)
     try:
         code, _, err = lab.run("up", str(lab.topology))
         assert code == EXIT_OK, err
@@ -37,7 +37,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
 
 
 @pytest.fixture
-def unhurt(lab: Bad) -> Iterator[Bad]:
+def unchanged_lab(lab: BadInputLab) -> Iterator[BadInputLab]:
     """Check that the test leaves the cluster, VMs, processes and folders unchanged."""
     before = lab.steady()
     yield lab

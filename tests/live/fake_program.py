@@ -1,8 +1,8 @@
-"""A program as the launcher knows it, without a cluster in it: `fake_program.py ROLE OPTIONS`.
+"""A stand-in for the programs that the launcher starts: `fake_program.py ROLE OPTIONS`.
 
-What an agent does wrong is in its node's name: silent-1 is never ready, broken-1 ends at once,
-stubborn-1 ignores SIGTERM, rude-1 says something else. Every agent has a child and a grandchild,
-as agents have a warm parent and workers. SIGUSR1 makes a program print a line.
+The node's name selects a misbehaviour: silent-1 is never ready, broken-1 exits at once,
+stubborn-1 ignores SIGTERM, and rude-1 prints an unexpected line. Every agent has a child and a
+grandchild, like a real agent's fork server and workers. SIGUSR1 makes a program print a line.
 """
 
 import argparse

@@ -75,8 +75,9 @@ class Frozen:
         assert is_running(worker.process), "nobody has ended it"
 
     async def look_again(self, _: Cluster) -> None:
-        """When all that it might do is done. The memory of a worker that is gone stays readable,
-        but for the pages that its agent gave back: they hold nothing any more.
+        """Take the second sample, once the worker has had time to act.
+
+        A dead worker's memory stays readable, except for pages that its agent has released.
         """
         assert self._worker is not None
         self.steps_made = self._worker.steps - self._steps

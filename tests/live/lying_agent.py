@@ -14,7 +14,7 @@ from agent.migration.io.source import OutgoingMigration, Source
 from agent.migration.stream.batches import HEADER_BYTES, Kind, encode
 from protocol.messages import OpenStorage
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, VmName
-from tests.fuzz.lies import bomb
+from tests.fuzz.invalid_streams import bomb
 
 
 def forged(lie: str, attempt: AttemptId) -> bytes:

@@ -24,10 +24,10 @@ HOST = "127.77.3.1"
 
 
 async def test_idle_agent_and_fork_server_stay_within_the_memory_limit(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     """PSS per agent is highest when few agents share the libraries."""
-    async with live_cluster(1, tmp_path, story) as cluster:
+    async with live_cluster(1, tmp_path, failure_logs) as cluster:
         node = cluster.lab.nodes[0].process
         warm = descendants(node)
         assert len(warm) == 1
@@ -35,10 +35,10 @@ async def test_idle_agent_and_fork_server_stay_within_the_memory_limit(
 
 
 async def test_sixteen_agents_and_coordinator_start_and_stop_within_cpu_budget(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     home = Home(tmp_path / "home")
-    story.append(home.folder("test") / "logs")
+    failure_logs.append(home.folder("test") / "logs")
     before_s = processor_s()
     record = await start_lab(make_topology(16, memory="64MiB"), home, ANY_PORT, Programs())
     agents_s = sum(sum(psutil.Process(node.pid).cpu_times()[:2]) for node in record.nodes)
@@ -52,20 +52,20 @@ def processor_s() -> float:
     return used.ru_utime + used.ru_stime
 
 
-async def refused(*words: str) -> tuple[int | None, str]:
+async def refused(*args: str) -> tuple[int | None, str]:
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",
         "agent",
-        *words,
+        *args,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
     )
-    _, said = await process.communicate()
-    return process.returncode, said.decode().strip().splitlines()[-1]
+    _, stderr = await process.communicate()
+    return process.returncode, stderr.decode().strip().splitlines()[-1]
 
 
-def words(state: Path, **changed: str) -> list[str]:
+def args(state: Path, **changed: str) -> list[str]:
     """Return valid agent arguments with some overridden."""
     options = {
         "node": "node1",
@@ -97,12 +97,12 @@ async def test_port_in_use_gives_a_one_line_error(
             taken.listen()
         port = str(taken.getsockname()[1])
 
-        status, said = await refused(*words(tmp_path, **{option: port}))
+        status, stderr = await refused(*args(tmp_path, **{option: port}))
 
     assert status == 1
-    assert said.startswith(f"agent node1: {says} {HOST}")
-    assert f"port {port}: Address already in use" in said
-    assert option.replace("_", "-") in said
+    assert stderr.startswith(f"agent node1: {says} {HOST}")
+    assert f"port {port}: Address already in use" in stderr
+    assert option.replace("_", "-") in stderr
 
 
 @pytest.mark.parametrize(
@@ -120,6 +120,6 @@ async def test_port_in_use_gives_a_one_line_error(
 async def test_invalid_start_gives_a_one_line_error(
     tmp_path: Path, changed: dict[str, str], status: int, says: str
 ) -> None:
-    ended, said = await refused(*words(tmp_path, **changed))
+    ended, stderr = await refused(*args(tmp_path, **changed))
     assert ended == status
-    assert says in said
+    assert says in stderr

@@ -61,9 +61,9 @@ async def goes_on(cluster: Cluster, name: str, node: str) -> None:
 
 
 async def test_target_out_of_memory_refuses_before_transfer_and_guest_keeps_running(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs) as cluster:
         await cluster.create("sql01", str(VM_BYTES), "node1", "uniform:rate=20MB/s,set=16MiB")
         target = cluster.lab.node("node2").process
         before = resident(target)
@@ -83,27 +83,27 @@ async def test_target_out_of_memory_refuses_before_transfer_and_guest_keeps_runn
 
 
 async def test_forged_migration_data_fails_the_attempt_and_spares_guest_and_target(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story, LYING) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, LYING) as cluster:
         target = cluster.lab.node("node2").process
-        for lie, sentence in LIES.items():
+        for lie, message in LIES.items():
             await cluster.create(lie, "32MiB", "node1", "uniform:rate=1MB/s,set=1MiB")
             before = resident(target)
 
             record = await ended(cluster, lie, "node2")
 
             assert record["outcome"] == "failed", lie
-            assert sentence in record["reason"]
+            assert message in record["reason"]
             await goes_on(cluster, lie, "node1")
             assert resident(target)["RssShmem"] - before["RssShmem"] < MIB, lie
             assert (await ended(cluster, lie, "node2", verify="full"))["verified"], lie
 
 
 async def test_high_compression_level_uses_little_more_memory_than_the_lowest(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs) as cluster:
         most_bytes = {}
         for level in (1, 12):
             vm = f"text{level}"
@@ -117,10 +117,10 @@ async def test_high_compression_level_uses_little_more_memory_than_the_lowest(
 
 
 async def test_cached_memory_images_are_shown_and_evicted_for_a_new_vm(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     """A cached image uses 96 of the node's 128 MiB; a 64 MiB VM is still admitted."""
-    async with live_cluster(2, tmp_path, story, memory="128MiB", kept="128MiB") as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, memory="128MiB", kept="128MiB") as cluster:
         await cluster.create("sql01", "96MiB", "node1")
         assert (await ended(cluster, "sql01", "node2"))["outcome"] == "completed"
 

@@ -79,9 +79,9 @@ async def check_power_commands(inventory, folder):
 @pytest.mark.parametrize("connection", ["winrm", pytest.param("psrp", marks=pytest.mark.extended)])
 @pytest.mark.parametrize("_round", range(ROUNDS))
 async def test_play_restarts_a_node_and_its_guest_never_stops(
-    lab, checked, connection, _round, tmp_path, story
+    lab, checked, connection, _round, tmp_path, failure_logs
 ):
-    story.append(lab.logs)
+    failure_logs.append(lab.logs)
     inventory = lab.inventory(connection)
     if connection not in checked:
         await check_power_commands(inventory, tmp_path)

@@ -14,7 +14,7 @@ from cli.errors import EXIT_FAILED
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, encode, encode_frame
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
-from tests.live.bad_lab import ANSWERED_WITHIN_S, Bad, short
+from tests.live.bad_input_lab import ANSWERED_WITHIN_S, BadInputLab, short
 from tests.live.cli import ROOT, WITHIN_S
 
 GROWN_BYTES_MAX = 32 * 2**20
@@ -91,15 +91,15 @@ VM = {"name": "a", "memory": "1MiB"}
     ids=short,
 )
 def test_invalid_request_gets_a_4xx_with_a_one_line_message(
-    unhurt: Bad, method: str, path: str, body: Any, status: int, says: str
+    unchanged_lab: BadInputLab, method: str, path: str, body: Any, status: int, says: str
 ) -> None:
-    answered, data = unhurt.ask(method, path, body)
+    answered, data = unchanged_lab.ask(method, path, body)
 
-    sentence = data["error"]["message"]
-    assert answered == status, sentence
-    assert says in sentence
-    assert len(sentence) < 400
-    assert "\n" not in sentence
+    message = data["error"]["message"]
+    assert answered == status, message
+    assert says in message
+    assert len(message) < 400
+    assert "\n" not in message
 
 
 @pytest.mark.parametrize(
@@ -113,16 +113,16 @@ def test_invalid_request_gets_a_4xx_with_a_one_line_message(
     ids=short,
 )
 def test_request_from_a_foreign_web_page_is_rejected(
-    unhurt: Bad, headers: dict[str, str], status: int, says: str
+    unchanged_lab: BadInputLab, headers: dict[str, str], status: int, says: str
 ) -> None:
-    answered, data = unhurt.ask("POST", "/vms", VM, **headers)
+    answered, data = unchanged_lab.ask("POST", "/vms", VM, **headers)
 
     assert answered == status
     assert says in data["error"]["message"]
 
 
-def test_non_http_bytes_get_a_400_or_a_closed_connection(unhurt: Bad) -> None:
-    where = urlsplit(unhurt.record.api)
+def test_non_http_bytes_get_a_400_or_a_closed_connection(unchanged_lab: BadInputLab) -> None:
+    where = urlsplit(unchanged_lab.record.api)
     for noise in (b"GET /" + b"x" * 9000 + b" HTTP/1.1\r\n\r\n", b"\x16\x03\x01\x02\0\r\n\r\n"):
         with socket.create_connection((where.hostname, where.port), ANSWERED_WITHIN_S) as link:
             link.sendall(noise)
@@ -153,13 +153,13 @@ def hung_up(where: tuple[str, int], *pieces: bytes) -> bool:
 
 
 @pytest.mark.parametrize("size", [2**32 - 1, FRAME_BYTES_MAX + 1])
-def test_oversized_frame_closes_only_its_connection(unhurt: Bad, size: int) -> None:
-    record = unhurt.record
+def test_oversized_frame_closes_only_its_connection(unchanged_lab: BadInputLab, size: int) -> None:
+    record = unchanged_lab.record
     programs = {"coordinator": record.coordinators[0].pid, "node1": record.node("node1").pid}
     before = {name: resident_bytes(pid) for name, pid in programs.items()}
     body = b"\xee" * 2**20
 
-    for where in (unhurt.control(), (unhurt.address("node1"), 6600)):
+    for where in (unchanged_lab.control(), (unchanged_lab.address("node1"), 6600)):
         assert hung_up(where, LENGTH.pack(size), *([body] * 16))
 
     for name, pid in programs.items():
@@ -178,23 +178,23 @@ def test_oversized_frame_closes_only_its_connection(unhurt: Bad, size: int) -> N
     ],
     ids=["version", "short", "msgpack", "noise", "empty", "http"],
 )
-def test_garbage_closes_only_its_connection(unhurt: Bad, noise: bytes) -> None:
-    for where in (unhurt.control(), (unhurt.address("node1"), 6600)):
+def test_garbage_closes_only_its_connection(unchanged_lab: BadInputLab, noise: bytes) -> None:
+    for where in (unchanged_lab.control(), (unchanged_lab.address("node1"), 6600)):
         assert hung_up(where, noise)
 
 
-def test_garbage_on_the_heartbeat_port_is_ignored(unhurt: Bad) -> None:
-    pid = unhurt.record.node("node1").pid
+def test_garbage_on_the_heartbeat_port_is_ignored(unchanged_lab: BadInputLab) -> None:
+    pid = unchanged_lab.record.node("node1").pid
     before = resident_bytes(pid)
-    newest = unhurt.get("/log")[-1]["index"]
+    newest = unchanged_lab.get("/log")[-1]["index"]
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as noise:
         for size in (0, 1, 2, 5, 100, 1472, 9000, 60_000):
             for _ in range(50):
-                noise.sendto(os.urandom(size), (unhurt.address("node1"), 3343))
-        noise.sendto(encode(PING), (unhurt.address("node1"), 3343))
+                noise.sendto(os.urandom(size), (unchanged_lab.address("node1"), 3343))
+        noise.sendto(encode(PING), (unchanged_lab.address("node1"), 3343))
 
     assert resident_bytes(pid) - before < GROWN_BYTES_MAX
-    assert [row["text"] for row in unhurt.get(f"/log?after={newest}")] == []
+    assert [row["text"] for row in unchanged_lab.get(f"/log?after={newest}")] == []
 
 
 # ---- seconds of what may be there once
@@ -218,38 +218,46 @@ def with_options(argv: tuple[str, ...], **options: str) -> list[str]:
     return words
 
 
-def test_a_second_coordinator_on_the_same_store_is_refused(unhurt: Bad) -> None:
-    first = unhurt.record.coordinators[0]
+def test_a_second_coordinator_on_the_same_store_is_refused(unchanged_lab: BadInputLab) -> None:
+    first = unchanged_lab.record.coordinators[0]
 
-    said = refused(list(first.argv))
+    stderr = refused(list(first.argv))
 
-    assert said.startswith("coordinator: the store ")
-    assert f"is locked by the coordinator with pid {first.pid}: stop that one" in said
+    assert stderr.startswith("coordinator: the store ")
+    assert f"is locked by the coordinator with pid {first.pid}: stop that one" in stderr
 
 
-def test_a_coordinator_whose_ports_are_in_use_is_refused(unhurt: Bad, tmp_path: Path) -> None:
-    first = unhurt.record.coordinators[0]
-    host, port = unhurt.control()
+def test_a_coordinator_whose_ports_are_in_use_is_refused(
+    unchanged_lab: BadInputLab, tmp_path: Path
+) -> None:
+    first = unchanged_lab.record.coordinators[0]
+    host, port = unchanged_lab.control()
 
-    said = refused(with_options(first.argv, state_dir=str(tmp_path / "new")))
-    assert f"{host} port {port}" in said or f"{host}:{port}" in said
-    assert "in use" in said
+    stderr = refused(with_options(first.argv, state_dir=str(tmp_path / "new")))
+    assert f"{host} port {port}" in stderr or f"{host}:{port}" in stderr
+    assert "in use" in stderr
 
     free = [sys.executable, "-m", "coordinator", "--listen", "127.0.0.1:0"]
-    api = urlsplit(unhurt.record.api).netloc
-    said = refused([*free, "--state-dir", str(tmp_path / "other"), "--api", api])
-    assert "port 8480 for the API" in said
-    assert "in use" in said
+    api = urlsplit(unchanged_lab.record.api).netloc
+    stderr = refused([*free, "--state-dir", str(tmp_path / "other"), "--api", api])
+    assert "port 8480 for the API" in stderr
+    assert "in use" in stderr
 
 
-def test_a_second_agent_of_the_same_node_is_refused(unhurt: Bad, tmp_path: Path) -> None:
-    first = unhurt.record.node("node2")
+def test_a_second_agent_of_the_same_node_is_refused(
+    unchanged_lab: BadInputLab, tmp_path: Path
+) -> None:
+    first = unchanged_lab.record.node("node2")
 
-    said = refused(list(first.argv))
-    assert f"is in use by the agent with pid {first.pid}; give each node a separate folder" in said
+    stderr = refused(list(first.argv))
+    assert (
+        f"is in use by the agent with pid {first.pid}; give each node a separate folder" in stderr
+    )
 
-    said = refused(with_options(first.argv, state_dir=str(tmp_path / "new")))
-    assert "UDP port 3343: Address already in use; free the port or choose another" in said
+    stderr = refused(with_options(first.argv, state_dir=str(tmp_path / "new")))
+    assert "UDP port 3343: Address already in use; free the port or choose another" in stderr
 
-    said = refused(with_options(first.argv, state_dir=str(tmp_path / "other"), heartbeat_port="0"))
-    assert "TCP port 6600: Address already in use; stop the program that uses it" in said
+    stderr = refused(
+        with_options(first.argv, state_dir=str(tmp_path / "other"), heartbeat_port="0")
+    )
+    assert "TCP port 6600: Address already in use; stop the program that uses it" in stderr

@@ -8,7 +8,7 @@ import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from lab.process.procfs import machine_memory_bytes
-from tests.live.bad_lab import MACHINE_BYTES, Bad, one_sentence, short
+from tests.live.bad_input_lab import MACHINE_BYTES, BadInputLab, one_line_error, short
 
 # ---- topologies
 
@@ -64,17 +64,17 @@ HEAD = f"name: wrong\n{LAN}"
     ids=short,
 )
 def test_invalid_topology_names_its_line_and_starts_nothing(
-    unhurt: Bad, tmp_path: Path, text: str, says: str
+    unchanged_lab: BadInputLab, tmp_path: Path, text: str, says: str
 ) -> None:
     path = tmp_path / "wrong.yaml"
     path.write_text(text)
 
-    code, out, err = unhurt.call("up", str(path))
+    code, out, err = unchanged_lab.call("up", str(path))
 
     assert (code, out) == (EXIT_USAGE, "")
-    assert one_sentence(err).startswith(f"hvlab: {path}, line ")
+    assert one_line_error(err).startswith(f"hvlab: {path}, line ")
     assert says in err
-    assert not (unhurt.home.root / "failed").exists()
+    assert not (unchanged_lab.home.root / "failed").exists()
 
 
 @pytest.mark.parametrize(
@@ -95,15 +95,15 @@ def test_invalid_topology_names_its_line_and_starts_nothing(
     ids=short,
 )
 def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
-    unhurt: Bad, tmp_path: Path, nodes: str, vms: str, says: str
+    unchanged_lab: BadInputLab, tmp_path: Path, nodes: str, vms: str, says: str
 ) -> None:
     path = tmp_path / "large.yaml"
     path.write_text(f"{HEAD}nodes:\n  node1: {{memory: {nodes}}}\n{vms}")
 
-    code, out, err = unhurt.call("up", str(path))
+    code, out, err = unchanged_lab.call("up", str(path))
 
     assert (code, out) == (EXIT_FAILED, "")
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
     assert f"but this machine has {machine_memory_bytes() // 2**20}MiB: " in err
 
 
@@ -111,7 +111,7 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "says"),
+    ("fragments", "code", "says"),
     [
         (
             ["up", "{topology}"],
@@ -163,21 +163,21 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
     ids=short,
 )
 def test_invalid_lab_commands_give_a_one_line_error(
-    unhurt: Bad, words: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, fragments: list[str], code: int, says: str
 ) -> None:
-    words = [word.format(topology=unhurt.topology) for word in words]
+    fragments = [word.format(topology=unchanged_lab.topology) for word in fragments]
 
-    ended, out, err = unhurt.call(*words)
+    ended, out, err = unchanged_lab.call(*fragments)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
 # ---- VMs and migrations
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "says"),
+    ("args", "code", "says"),
     [
         (
             ["sql01", "--memory", "16MiB"],
@@ -252,16 +252,18 @@ def test_invalid_lab_commands_give_a_one_line_error(
     ids=short,
 )
 def test_invalid_vm_create_leaves_no_vm(
-    unhurt: Bad, words: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
 ) -> None:
-    ended, out, err = unhurt.call("vm", "create", *words)
+    ended, out, err = unchanged_lab.call("vm", "create", *args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
-def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unhurt: Bad) -> None:
-    code, out, err = unhurt.call(
+def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(
+    unchanged_lab: BadInputLab,
+) -> None:
+    code, out, err = unchanged_lab.call(
         "vm",
         "create",
         "huge",
@@ -275,13 +277,13 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unh
     )
     assert code == EXIT_FAILED, (out, err)
     assert "more memory than this machine has free" in json.loads(out)["error"]["message"]
-    assert unhurt.get("/vms/huge")["state"] == "Failed"
-    unhurt.data("vm", "stop", "huge")
-    unhurt.data("vm", "delete", "huge")
+    assert unchanged_lab.get("/vms/huge")["state"] == "Failed"
+    unchanged_lab.data("vm", "stop", "huge")
+    unchanged_lab.data("vm", "delete", "huge")
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "says"),
+    ("args", "code", "says"),
     [
         (["sql01", "--to", "node1"], EXIT_FAILED, "is already on node node1: choose another node"),
         (["sql01", "--to", "node9"], EXIT_FAILED, "There is no node 'node9': specify a node"),
@@ -296,27 +298,29 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unh
     ids=short,
 )
 def test_invalid_migration_is_refused_and_the_guest_stays(
-    unhurt: Bad, words: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
 ) -> None:
-    ended, out, err = unhurt.call("migrate", *words)
+    ended, out, err = unchanged_lab.call("migrate", *args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
 @pytest.mark.parametrize(
     "name", ["sql01#", "sql01?x=1", "../vms/sql01", "off01/../sql01", "x" * 99]
 )
-def test_vm_name_with_path_syntax_resolves_to_no_other_vm(unhurt: Bad, name: str) -> None:
-    for words in (["vm", "stop"], ["vm", "delete"], ["vm", "show"], ["migrate"]):
-        code, out, err = unhurt.call(*words, name)
+def test_vm_name_with_path_syntax_resolves_to_no_other_vm(
+    unchanged_lab: BadInputLab, name: str
+) -> None:
+    for args in (["vm", "stop"], ["vm", "delete"], ["vm", "show"], ["migrate"]):
+        code, out, err = unchanged_lab.call(*args, name)
 
         assert (code, out) == (EXIT_USAGE if len(name) > 64 else EXIT_FAILED, "")
-        assert re.search("There is no VM|invalid name", one_sentence(err))
+        assert re.search("There is no VM|invalid name", one_line_error(err))
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (["vm", "show", "nope"], "There is no VM 'nope': check the name"),
         (["vm", "start", "nope"], "There is no VM 'nope'"),
@@ -329,18 +333,20 @@ def test_vm_name_with_path_syntax_resolves_to_no_other_vm(unhurt: Bad, name: str
     ],
     ids=short,
 )
-def test_operation_in_the_wrong_state_is_refused(unhurt: Bad, words: list[str], says: str) -> None:
-    code, out, err = unhurt.call(*words)
+def test_operation_in_the_wrong_state_is_refused(
+    unchanged_lab: BadInputLab, args: list[str], says: str
+) -> None:
+    code, out, err = unchanged_lab.call(*args)
 
     assert (code, out) == (EXIT_FAILED, ""), err
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
 # ---- the cluster itself
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "says"),
+    ("args", "code", "says"),
     [
         (
             ["cluster", "set", "SameSubnetDelay=249"],
@@ -413,40 +419,40 @@ def test_operation_in_the_wrong_state_is_refused(unhurt: Bad, words: list[str], 
     ids=short,
 )
 def test_invalid_cluster_commands_change_nothing(
-    unhurt: Bad, words: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
 ) -> None:
-    ended, out, err = unhurt.call(*words)
+    ended, out, err = unchanged_lab.call(*args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
 # ---- last, since they hurt
 
 
-def test_a_migration_to_a_node_that_is_down_is_refused(lab: Bad) -> None:
+def test_a_migration_to_a_node_that_is_down_is_refused(lab: BadInputLab) -> None:
     assert lab.call("fault", "kill", "node4")[0] == EXIT_OK
     lab.until_node("node4", "Down")
     before = lab.steady()
 
     code, out, err = lab.call("migrate", "sql01", "--to", "node4")
     assert (code, out) == (EXIT_FAILED, ""), err
-    assert "node4 is Down and accepts no VMs: wait until it is Up" in one_sentence(err)
+    assert "node4 is Down and accepts no VMs: wait until it is Up" in one_line_error(err)
     code, out, err = lab.call("fault", "kill", "node4")
     assert (code, out) == (EXIT_FAILED, ""), err
-    assert "node4 is not running: there is nothing to kill" in one_sentence(err)
+    assert "node4 is not running: there is nothing to kill" in one_line_error(err)
     assert lab.settled(before) == before
 
 
-def test_commands_exit_with_code_3_without_a_coordinator(lab: Bad) -> None:
+def test_commands_exit_with_code_3_without_a_coordinator(lab: BadInputLab) -> None:
     assert lab.call("fault", "kill", "coordinator")[0] == EXIT_OK
 
-    for words in (
+    for args in (
         ["status"],
         ["vm", "list"],
         ["vm", "create", "a", "--memory", "1MiB"],
         ["migrate", "sql01", "--to", "node2"],
     ):
-        code, out, err = lab.call(*words)
+        code, out, err = lab.call(*args)
         assert (code, out) == (EXIT_NO_API, "")
-        assert f"cannot reach the API at {lab.record.api}" in one_sentence(err)
+        assert f"cannot reach the API at {lab.record.api}" in one_line_error(err)

@@ -14,7 +14,7 @@ from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.journal import RECORD, SLOT, Frame, decode_frame
 from agent.storage.csvfs.layout import SUPERBLOCK_LOCATIONS, read_superblock
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.live.bad_lab import Bad, one_sentence, short
+from tests.live.bad_input_lab import BadInputLab, one_line_error, short
 from tests.live.cli import ROOT, WITHIN_S
 
 pytestmark = pytest.mark.live
@@ -44,7 +44,7 @@ SOON_S = 10.0
 LONG = "x" * 65
 
 
-class Stored(Bad):
+class Stored(BadInputLab):
     """The lab, and the files of its SAN."""
 
     def lun(self, name: str) -> Path:
@@ -89,9 +89,9 @@ class Stored(Bad):
                 return False
         return True
 
-    def happened(self, number: int, words: str) -> bool:
+    def happened(self, number: int, fragment: str) -> bool:
         code, out, _ = self.call("events", "--id", str(number), "--json")
-        return code == EXIT_OK and words in out
+        return code == EXIT_OK and fragment in out
 
     def move(self, volume: str) -> None:
         """Move the volume off its owner as soon as another node can own it."""
@@ -124,7 +124,7 @@ ON1 = (*LEDGER, "--volume", "Volume1")
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "says"),
+    ("args", "code", "says"),
     [
         (
             ["disk", "show", "nope"],
@@ -226,16 +226,16 @@ ON1 = (*LEDGER, "--volume", "Volume1")
     ids=short,
 )
 def test_invalid_disk_and_volume_commands_change_nothing(
-    unhurt: Bad, words: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
 ) -> None:
-    ended, out, err = unhurt.call(*words)
+    ended, out, err = unchanged_lab.call(*args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
-def test_csv_enable_is_idempotent(unhurt: Bad) -> None:
-    assert unhurt.data("csv", "enable") == {"enabled": True, "root": "ClusterStorage"}
+def test_csv_enable_is_idempotent(unchanged_lab: BadInputLab) -> None:
+    assert unchanged_lab.data("csv", "enable") == {"enabled": True, "root": "ClusterStorage"}
 
 
 @pytest.mark.parametrize(
@@ -249,18 +249,20 @@ def test_csv_enable_is_idempotent(unhurt: Bad) -> None:
     ],
     ids=short,
 )
-def test_invalid_san_starts_no_lab(unhurt: Bad, tmp_path: Path, lun: str, says: str) -> None:
+def test_invalid_san_starts_no_lab(
+    unchanged_lab: BadInputLab, tmp_path: Path, lun: str, says: str
+) -> None:
     path = tmp_path / "wrong.yaml"
     path.write_text(f"name: wrong\n{NETWORKS}nodes: {{node1: {{}}}}\nsan: {{luns: [{lun}]}}\n")
 
-    code, out, err = unhurt.call("up", str(path))
+    code, out, err = unchanged_lab.call("up", str(path))
 
     assert (code, out) == (EXIT_USAGE, "")
-    assert says in one_sentence(err)
+    assert says in one_line_error(err)
 
 
 def test_lun_creation_failure_gives_the_reason_and_leaves_no_lab(
-    unhurt: Bad, tmp_path: Path
+    unchanged_lab: BadInputLab, tmp_path: Path
 ) -> None:
     path = tmp_path / "wrong.yaml"
     luns = "[{name: a, size: 32MiB}]"
@@ -268,9 +270,9 @@ def test_lun_creation_failure_gives_the_reason_and_leaves_no_lab(
 
     # A host whose files may not be so large, as where its disk is full.
     done = subprocess.run(
-        ["prlimit", f"--fsize={1 << 20}", *unhurt.argv("up", str(path))],
+        ["prlimit", f"--fsize={1 << 20}", *unchanged_lab.argv("up", str(path))],
         cwd=ROOT,
-        env=unhurt.env,
+        env=unchanged_lab.env,
         capture_output=True,
         text=True,
         timeout=WITHIN_S,
@@ -278,11 +280,13 @@ def test_lun_creation_failure_gives_the_reason_and_leaves_no_lab(
     )
 
     assert (done.returncode, done.stdout) == (EXIT_FAILED, "")
-    begun, said = done.stderr.splitlines()
+    begun, stderr = done.stderr.splitlines()
     assert begun == "wrong: starting a SAN, a coordinator and 1 node"
-    kept = unhurt.home.root / "failed" / "wrong"
-    assert one_sentence(f"{said}\n").startswith("hvlab: san exited before it was ready: san san: ")
-    assert f"a.img cannot be sized to {32 << 20} bytes: File too large. (logs: {kept})" in said
+    kept = unchanged_lab.home.root / "failed" / "wrong"
+    assert one_line_error(f"{stderr}\n").startswith(
+        "hvlab: san exited before it was ready: san san: "
+    )
+    assert f"a.img cannot be sized to {32 << 20} bytes: File too large. (logs: {kept})" in stderr
     assert [log.name for log in kept.iterdir()] == ["san.log"]
 
 
@@ -296,7 +300,7 @@ def test_disk_with_foreign_data_is_formatted_only_with_force(lab: Stored) -> Non
         code, out, err = lab.call("csv", "add", "Cluster Disk 5")
 
         assert (code, out) == (EXIT_FAILED, "")
-        assert says in one_sentence(err)
+        assert says in one_line_error(err)
         assert hashlib.sha256(lab.lun("foreign").read_bytes()).digest() == held
         assert lab.until("/disks/Cluster%20Disk%205", state="Online")["role"] == "Available Storage"
 
@@ -335,7 +339,7 @@ def test_a_node_without_a_path_is_not_made_the_owner(lab: Stored) -> None:
             assert time.monotonic() < give_up_at, nodes
         code, out, err = lab.call("csv", "move", "Volume1", "--to", other)
         assert (code, out) == (EXIT_FAILED, "")
-        assert f"Node {other} cannot own Cluster Disk 1 now" in one_sentence(err)
+        assert f"Node {other} cannot own Cluster Disk 1 now" in one_line_error(err)
         assert lab.goes_on()
     finally:
         lab.data("fault", "heal", "san", "--node", other)
@@ -412,4 +416,4 @@ def test_vms_stay_online_and_api_responds_while_the_san_is_down(lab: Stored) -> 
     assert lab.call("disk", "list")[0] == EXIT_OK
     code, _, err = lab.call("fault", "cut", "san", "--node", "node1")
     assert code == EXIT_FAILED
-    assert "cannot connect to the SAN" in one_sentence(err)
+    assert "cannot connect to the SAN" in one_line_error(err)

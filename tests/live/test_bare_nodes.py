@@ -15,11 +15,11 @@ WHERE = "/nodes/node1/installation"
 
 
 async def test_bare_node_can_join_only_after_setup_which_survives_a_restart(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     name = f"lab-{secrets.token_hex(4)}"
     async with running_cluster(make_topology(2, name=name).with_bare_nodes(), home) as lab:
-        story.append(lab.lab.state_dir / "logs")
+        failure_logs.append(lab.lab.state_dir / "logs")
         both = {"name": "C1", "nodes": ["node1", "node2"]}
 
         with pytest.raises(RequestRefused, match="not installed on node node1"):

@@ -27,9 +27,9 @@ def test_terminating_a_benchmark_stops_its_lab(tmp_path: Path) -> None:
         (lab,) = Home(home).labs()
         assert any(is_running(process) for process in lab.processes)
         measuring.send_signal(signal.SIGTERM)
-        said = measuring.stderr.read()
+        stderr = measuring.stderr.read()
         assert measuring.wait(WITHIN_S) == EXIT_FAILED
 
-    assert "hvlab: interrupted before completion" in said
+    assert "hvlab: interrupted before completion" in stderr
     assert not any(is_running(process) for process in lab.processes)
     assert not home.exists()

@@ -43,8 +43,8 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
 
 
 def test_without_a_lab_every_command_says_so_with_exit_code_3(idle: Cli) -> None:
-    for words in (["status"], ["vm", "list"], ["down"], ["logs"], ["fault", "kill", "node1"]):
-        code, out, err = idle.call(*words)
+    for args in (["status"], ["vm", "list"], ["down"], ["logs"], ["fault", "kill", "node1"]):
+        code, out, err = idle.call(*args)
         assert (code, out, err) == (
             EXIT_NO_API,
             "",
@@ -168,9 +168,9 @@ def test_an_interrupted_start_leaves_no_process(tmp_path: Path) -> None:
         assert "forming" in next(line for line in starting.stderr if "forming" in line)
         (lab,) = cli.home.labs()
         starting.send_signal(signal.SIGINT)
-        said = starting.stderr.read()
+        stderr = starting.stderr.read()
         assert starting.wait(WITHIN_S) == EXIT_FAILED
 
-    assert "hvlab: interrupted before completion" in said
+    assert "hvlab: interrupted before completion" in stderr
     assert not any(is_running(process) for process in lab.processes)
     assert cli.home.labs() == ()

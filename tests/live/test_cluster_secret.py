@@ -40,8 +40,8 @@ def until(find):
     return found
 
 
-def lines_with(path, *words):
-    return [line for line in path.read_text().splitlines() if all(one in line for one in words)]
+def lines_with(path, *fragments):
+    return [line for line in path.read_text().splitlines() if all(one in line for one in fragments)]
 
 
 def agent_argv(cli, name, folder, *options):

@@ -14,10 +14,10 @@ SOON = {"delay_s": 0.25, "threshold": THRESHOLD}
 
 
 async def test_a_node_goes_to_another_cluster_while_vms_run_in_both(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     home = Home(tmp_path / "home")
-    story.append(home.folder("test") / "logs")
+    failure_logs.append(home.folder("test") / "logs")
     topology = make_topology(4, memory="64MiB", threshold=THRESHOLD)
     async with running_cluster(topology, home, spares=["node3", "node4"]) as first:
         api = first.api

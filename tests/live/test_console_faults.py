@@ -54,8 +54,8 @@ async def test_each_fault_is_listed_until_it_is_healed(tmp_path):
         assert [cut.slowdown for cut in records.cuts(cluster.lab.state_dir)] == ["delay"]
 
 
-async def test_a_lab_without_a_relay_says_why_it_has_no_network_faults(tmp_path, story):
-    async with live_cluster(1, tmp_path, story) as cluster:
+async def test_a_lab_without_a_relay_says_why_it_has_no_network_faults(tmp_path, failure_logs):
+    async with live_cluster(1, tmp_path, failure_logs) as cluster:
         backend = LabFaults(cluster.lab)
         isolate = offer(backend, Target(TargetKind.NODE, "node1"), "isolate")
 

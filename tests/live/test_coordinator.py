@@ -13,7 +13,7 @@ from typing import Any
 
 import aiohttp
 
-from tests.coordinator.io.scripted import PATIENCE_S, Operator, ScriptedAgent
+from tests.coordinator.io.scripted import WAIT_TIMEOUT_S, Operator, ScriptedAgent
 
 ROOT = Path(__file__).parent.parent.parent
 HOST = "127.83.7.1"
@@ -23,12 +23,12 @@ NETWORK = 'management={"subnet": "127.0.0.0/8", "role": 3, "metric": 1000}'
 @dataclass
 class Running:
     process: asyncio.subprocess.Process
-    said: dict[str, Any]
+    ready: dict[str, Any]
     operator: Operator
 
     @property
     def control(self) -> tuple[str, int]:
-        host, _, port = self.said["control"][0].rpartition(":")
+        host, _, port = self.ready["control"][0].rpartition(":")
         return host, int(port)
 
 
@@ -79,9 +79,9 @@ async def running(state: Path, listen: str = f"{HOST}:0") -> AsyncIterator[Runni
 
 async def refusal(*args: str) -> tuple[int | None, str]:
     process = await begin(*args)
-    async with asyncio.timeout(PATIENCE_S):
-        _, said = await process.communicate()
-    return process.returncode, said.decode()
+    async with asyncio.timeout(WAIT_TIMEOUT_S):
+        _, stderr = await process.communicate()
+    return process.returncode, stderr.decode()
 
 
 async def test_a_cluster_of_one_runs_a_vm_and_its_coordinator_ends_cleanly(tmp_path: Path) -> None:
@@ -91,9 +91,9 @@ async def test_a_cluster_of_one_runs_a_vm_and_its_coordinator_ends_cleanly(tmp_p
         assert (status, vm["node"]) == (201, "node1")
         await it.operator.until("/vms/sql01", state="Online")
         assert (tmp_path / "state").stat().st_mode & 0o777 == 0o700
-        assert it.said["pid"] == it.process.pid
+        assert it.ready["pid"] == it.process.pid
         it.process.send_signal(signal.SIGTERM)
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             _, log = await it.process.communicate()
 
     assert it.process.returncode == 0, log.decode()
@@ -125,18 +125,18 @@ async def test_killed_coordinator_recovers_all_acknowledged_changes(
 
 async def test_a_second_coordinator_on_the_same_store_is_refused(tmp_path: Path) -> None:
     async with running(tmp_path) as it:
-        code, said = await refusal(*options(tmp_path))
+        code, stderr = await refusal(*options(tmp_path))
         pid = it.process.pid
 
     assert code == 1
-    assert said.startswith(f"coordinator: the store {tmp_path}/coordinator.sqlite is locked")
-    assert f"pid {pid}" in said
-    assert said.count("\n") == 1
+    assert stderr.startswith(f"coordinator: the store {tmp_path}/coordinator.sqlite is locked")
+    assert f"pid {pid}" in stderr
+    assert stderr.count("\n") == 1
 
 
 async def test_a_port_in_use_is_named_and_nothing_is_left_running(tmp_path: Path) -> None:
     async with running(tmp_path / "one") as it:
-        control, api = it.said["control"][0], it.said["api"].removeprefix("http://")
+        control, api = it.ready["control"][0], it.ready["api"].removeprefix("http://")
         taken = [
             await refusal(*options(tmp_path / "two", listen=control)),
             await refusal(*options(tmp_path / "two", api=api)),
@@ -150,17 +150,17 @@ async def test_a_port_in_use_is_named_and_nothing_is_left_running(tmp_path: Path
 
 
 async def test_invalid_option_gives_a_one_line_error_without_a_traceback(tmp_path: Path) -> None:
-    code, said = await refusal(*options(tmp_path / "state", listen="0.0.0.0:3343"))
+    code, stderr = await refusal(*options(tmp_path / "state", listen="0.0.0.0:3343"))
 
     assert code == 2
-    assert said.startswith("coordinator: ")
-    assert said.count("\n") == 1
+    assert stderr.startswith("coordinator: ")
+    assert stderr.count("\n") == 1
 
 
 async def test_a_state_folder_that_others_may_write_to_is_refused(tmp_path: Path) -> None:
     tmp_path.chmod(0o777)  # noqa: ASYNC240 - one call on a local folder
 
-    code, said = await refusal(*options(tmp_path))
+    code, stderr = await refusal(*options(tmp_path))
 
     assert code == 1
-    assert "other users can write" in said
+    assert "other users can write" in stderr

@@ -56,9 +56,9 @@ async def put_quorum(cluster: Cluster, **body: object) -> None:
 
 
 async def test_disk_witness_fails_over_to_the_survivor_and_survives_a_san_restart(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story, more=MORE) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, more=MORE) as cluster:
         witness = await held(cluster)
         assert witness["path"].startswith("lun:")
         row = await disk(cluster, "Witness")
@@ -87,9 +87,9 @@ async def test_disk_witness_fails_over_to_the_survivor_and_survives_a_san_restar
 
 
 async def test_disk_becomes_the_witness_and_is_later_reusable_as_a_volume(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story, more=MORE) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, more=MORE) as cluster:
         await held(cluster)
         storage = await disk(cluster, "Available Storage")
 

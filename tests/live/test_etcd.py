@@ -79,9 +79,9 @@ async def refused_everywhere(cluster: Cluster, old_term: int) -> None:
 
 
 async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_obeyed_again(
-    tmp_path: Path, story: list[Path], record_property: Callable[[str, object], None]
+    tmp_path: Path, failure_logs: list[Path], record_property: Callable[[str, object], None]
 ) -> None:
-    async with live_cluster(3, tmp_path, story, more=SEVERAL) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs, more=SEVERAL) as cluster:
         first = await wait_for_leader(cluster.lab)
         begun = await status_at(first)
         await cluster.create("web01", "16MiB", "node3")

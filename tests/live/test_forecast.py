@@ -31,15 +31,17 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
 
 
 def test_estimate_reports_dirty_rate_and_transfer_bounds(cli: Cli) -> None:
-    told = cli.data("estimate", "sql01", "--to", "node2", "--rate", "118MB/s", "--policy", "2008r2")
+    prediction = cli.data(
+        "estimate", "sql01", "--to", "node2", "--rate", "118MB/s", "--policy", "2008r2"
+    )
 
-    assert (told["source"], told["target"]) == ("node1", "node2")
-    tenth = min(told["curve"], key=lambda point: abs(point["seconds"] - 0.1))
+    assert (prediction["source"], prediction["target"]) == ("node1", "node2")
+    tenth = min(prediction["curve"], key=lambda point: abs(point["seconds"] - 0.1))
     # 20 MB/s, less where the machine is busy with other things.
     assert 0.2 * MB < tenth["bytes"] < 4 * MB
-    sizes = [point["bytes"] for point in told["curve"]]
+    sizes = [point["bytes"] for point in prediction["curve"]]
     assert sizes[-1] > sizes[0]
-    (policy,) = told["policies"]
+    (policy,) = prediction["policies"]
     assert MEMORY <= policy["wire_bytes"]["likely"] < 2 * MEMORY
     assert policy["total_s"]["likely"] > MEMORY / (125 * MB)
     for name in ("rounds", "wire_bytes", "total_s", "blackout_s"):
@@ -48,33 +50,33 @@ def test_estimate_reports_dirty_rate_and_transfer_bounds(cli: Cli) -> None:
 
 
 def test_wave_guest_is_sampled_cheaply_for_all_policies(cli: Cli) -> None:
-    told = cli.data("estimate", "wave01", "--window", "300ms")
+    prediction = cli.data("estimate", "wave01", "--window", "300ms")
 
-    assert len(told["policies"]) > 1
-    assert told["cost_s"] < 1.0
+    assert len(prediction["policies"]) > 1
+    assert prediction["cost_s"] < 1.0
 
 
 def test_migration_record_has_predicted_and_actual_values(cli: Cli) -> None:
     record = cli.data("migrate", "sql01", "--to", "node2", "--rate", "118MB/s", "--verify", "full")
 
     assert record["verified"] is True, "whoever watched took no page from the migration"
-    told, explained = record["predicted"], record["explained"]
-    assert told["policy"] == "2008r2"
-    assert record["wire_bytes"] <= told["bounds"]["wire_bytes"][2]
-    assert told["wire_bytes"] == pytest.approx(record["wire_bytes"], rel=0.4)
+    prediction, explained = record["predicted"], record["explained"]
+    assert prediction["policy"] == "2008r2"
+    assert record["wire_bytes"] <= prediction["bounds"]["wire_bytes"][2]
+    assert prediction["wire_bytes"] == pytest.approx(record["wire_bytes"], rel=0.4)
     assert explained["sentence"]
     assert explained["goodput_ratio"] > 0.2
 
 
 def test_drain_result_includes_its_forecast(cli: Cli) -> None:
-    told = cli.data("drain", "node2", "--estimate")
-    assert sorted(told["order"]) == ["sql01", "wave01"]
-    assert told["total_s"]["likely"] > 0
+    prediction = cli.data("drain", "node2", "--estimate")
+    assert sorted(prediction["order"]) == ["sql01", "wave01"]
+    assert prediction["total_s"]["likely"] > 0
 
     drained = cli.data("drain", "node2")
 
     assert sorted(drained["moved"]) == ["sql01", "wave01"]
-    assert drained["predicted"]["order"] == told["order"]
+    assert drained["predicted"]["order"] == prediction["order"]
     assert drained["took_s"] > 0
     cli.data("resume", "node2")
 

@@ -13,10 +13,10 @@ from tests.live.cluster import live_cluster
 OLD_RECORDS = 1100
 
 
-async def test_aged_lab_migrates_lists_every_record_and_rotates_its_logs(tmp_path, story):
+async def test_aged_lab_migrates_lists_every_record_and_rotates_its_logs(tmp_path, failure_logs):
     programs = Programs(coordinator=(*Programs().coordinator, "--log-size", "1KiB"))
     cli = Cli(tmp_path, "")
-    async with live_cluster(2, tmp_path, story, programs) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, programs) as cluster:
         await cluster.create(history.VM, "1MiB", "node1")
         await history.migrate(cluster)
         await history.restart(cluster, OLD_RECORDS)

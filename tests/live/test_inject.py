@@ -19,10 +19,10 @@ STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stal
 
 
 async def test_named_faults_take_effect_and_heal_without_node_removal(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     home = Home(tmp_path / "home")
-    story.append(home.folder("test") / "logs")
+    failure_logs.append(home.folder("test") / "logs")
     async with running_cluster(make_topology(2, clock="1.0", threshold=8), home) as cluster:
         await cluster.create("sql01", "16MiB", "node2", "wave:rate=1MB/s")
         with pytest.raises(LabError, match="no migration is in progress"):

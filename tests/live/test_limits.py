@@ -20,9 +20,9 @@ def round_0_bytes_per_s(record: Data) -> float:
 
 
 async def test_migration_rate_is_the_lowest_of_its_limits(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         await cluster.create("sql01", "48MiB", "node1")
 
         async def moved(to: str, **fields: object) -> Data:
@@ -48,9 +48,9 @@ async def test_migration_rate_is_the_lowest_of_its_limits(
 
 
 async def test_two_migrations_run_concurrently_and_a_third_is_queued(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story, more=TWO_AT_ONCE) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs, more=TWO_AT_ONCE) as cluster:
         for name in ("vm1", "vm2", "vm3"):
             await cluster.create(name, "48MiB", "node1")
         await cluster.api.put("/nodes/node1/migration-rate", {"rate": "50MB/s"})
@@ -80,9 +80,9 @@ async def test_two_migrations_run_concurrently_and_a_third_is_queued(
 
 
 async def test_migrations_up_to_the_per_node_limit_all_run_concurrently(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story, more=SIXTEEN_AT_ONCE) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, more=SIXTEEN_AT_ONCE) as cluster:
         names = [f"vm{number}" for number in range(1, 17)]
         for name in names:
             await cluster.create(name, "8MiB", "node1")

@@ -72,11 +72,11 @@ class GuestLab(ConsoleLab):
         return self.in_client_namespace(lambda: socket.create_connection((host, port), WITHIN_S))
 
     @contextlib.contextmanager
-    def session(self, *words):
+    def session(self, *args):
         """Run a command on a pseudo-terminal."""
         ours, theirs = pty.openpty()
         streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
-        with subprocess.Popen(self.argv(*words), cwd=ROOT, env=self.env, **streams) as process:
+        with subprocess.Popen(self.argv(*args), cwd=ROOT, env=self.env, **streams) as process:
             try:
                 yield Session(process, ours)
             finally:

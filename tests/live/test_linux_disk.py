@@ -45,8 +45,8 @@ def linux_lab():
 
 
 @pytest.fixture
-def lab(linux_lab, story):
-    story.append(linux_lab.logs)
+def lab(linux_lab, failure_logs):
+    failure_logs.append(linux_lab.logs)
     return linux_lab
 
 
@@ -61,8 +61,8 @@ async def running(*argv, **streams):
         await process.wait()
 
 
-def hvlab(lab, *words):
-    return (sys.executable, "-m", "lab", *words[:2], "--name", lab.name, *words[2:])
+def hvlab(lab, *args):
+    return (sys.executable, "-m", "lab", *args[:2], "--name", lab.name, *args[2:])
 
 
 async def redis_counter(address, name):

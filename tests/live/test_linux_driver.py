@@ -93,8 +93,8 @@ def session(tmp_path_factory):
 
 
 @pytest.fixture
-async def lab(session, story):
-    story.append(session.state_dir / "logs")
+async def lab(session, failure_logs):
+    failure_logs.append(session.state_dir / "logs")
     async with LinuxLab(session.state_dir) as lab:
         yield lab
 

@@ -48,9 +48,9 @@ def fault(session):
 
 
 @pytest.fixture
-async def lab(session, story):
+async def lab(session, failure_logs):
     state_dir = session[0].home.folder("refusals")
-    story.append(state_dir / "logs")
+    failure_logs.append(state_dir / "logs")
     async with LinuxLab(state_dir) as lab:
         yield lab
 

@@ -27,8 +27,8 @@ def test_pre_copy_works_and_post_copy_falls_back(tmp_path):
     env = {**cli.env, "HOME": str(tmp_path), VARIABLE: str(require_image().folder)}
     is_permitted = Path("/proc/sys/vm/unprivileged_userfaultfd").read_text().strip() == "1"
 
-    def hvlab(*words):
-        argv = [*prefix, *cli.argv(*words, "--json")]
+    def hvlab(*args):
+        argv = [*prefix, *cli.argv(*args, "--json")]
         done = subprocess.run(
             argv, cwd=ROOT, env=env, capture_output=True, text=True, timeout=WITHIN_S, check=False
         )

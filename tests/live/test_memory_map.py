@@ -9,8 +9,8 @@ MEMORY_BYTES = 16 << 20
 
 
 @needs_kernel_tracking
-async def test_memory_map_shows_dirty_pages_and_the_migration_stays_intact(tmp_path, story):
-    async with live_cluster(2, tmp_path, story) as cluster:
+async def test_memory_map_shows_dirty_pages_and_the_migration_stays_intact(tmp_path, failure_logs):
+    async with live_cluster(2, tmp_path, failure_logs) as cluster:
         await cluster.create("sql01", "16MiB", "node1", "uniform:rate=8MB/s")
         body = {"policy": "post-copy:rounds=2", "downtime": "1ms", "rate": "8MB/s"}
         asked = await cluster.api.post("/vms/sql01/migrate", {**body, "verify": "full"})

@@ -14,9 +14,9 @@ TRIES = 4
 
 
 async def test_busy_guest_migrates_intact_and_keeps_running(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "256MiB", "node1", WAVE)
 
         record = await cluster.wait_ended(await cluster.migrate("sql01", "node2", "full"))
@@ -52,9 +52,9 @@ async def test_busy_guest_migrates_intact_and_keeps_running(
 
 
 async def test_target_that_cannot_persist_the_config_fails_before_any_page_is_sent(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "16MiB", "node1", WAVE)
         (cluster.lab.state_dir / "nodes" / "node2" / "vms").write_text("not a folder")
 
@@ -80,9 +80,9 @@ def descriptors(lab: LabRecord) -> list[int]:
 
 
 async def test_a_tracker_that_drops_a_dirty_page_is_caught_and_the_guest_stays(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story, DROPPING) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs, DROPPING) as cluster:
         await cluster.create("sql01", "64MiB", "node1", WAVE)
 
         here, there = "node1", "node2"

@@ -44,11 +44,11 @@ def seen(home: Home, lab: str) -> tuple[set[str], set[str]]:
 
 
 async def test_migration_uses_next_network_after_a_cut_and_teardown_leaves_nothing(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     topology = make_topology(4, name=f"lab-{secrets.token_hex(4)}")
     async with running_cluster(topology, home, fabric=NetnsFabric()) as cluster:
-        story.append(cluster.lab.state_dir / "logs")
+        failure_logs.append(cluster.lab.state_dir / "logs")
         spaces, links = seen(home, topology.name)
         assert len(spaces) == 4 + 1 + 1  # nodes, coordinator, switch
         assert len(links) == 1
@@ -88,9 +88,9 @@ with home.starting(topology.name):
 """
 
 
-def killed(script: str, *words: str) -> None:
+def killed(script: str, *args: str) -> None:
     """A process that kills itself in the middle of its work."""
-    argv = [sys.executable, "-c", script, *words]
+    argv = [sys.executable, "-c", script, *args]
     ended = subprocess.run(argv, check=False, capture_output=True, timeout=60, cwd=ROOT)
     assert ended.returncode == -signal.SIGKILL, ended.stderr
 

@@ -18,7 +18,7 @@ from tests.live.wires import connected, needs_rights, wires
 
 pytestmark = [needs_rights, pytest.mark.slow]
 
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 PIECE_BYTES = 200_000
 
 
@@ -57,7 +57,7 @@ def queues(lab: LabRecord) -> Any:
 
 def until(seconds: Callable[[], float], below: float) -> None:
     """Retry a measurement: a busy host is sometimes slow, a delayed link is never fast."""
-    give_up_at = time.monotonic() + PATIENCE_S
+    give_up_at = time.monotonic() + WAIT_TIMEOUT_S
     while seconds() >= below:
         assert time.monotonic() < give_up_at, f"it never took less than {below} s"
 

@@ -74,7 +74,7 @@ def heartbeat_s(home: Home, words: str) -> float:
 
 
 @pytest.mark.parametrize(
-    ("words", "arrives"),
+    ("fields", "arrives"),
     [
         ({"way": "out"}, {"there": False, "back": True}),
         ({"way": "in"}, {"there": True, "back": False}),
@@ -85,13 +85,13 @@ def heartbeat_s(home: Home, words: str) -> float:
     ],
 )
 def test_cut_blocks_only_the_named_traffic(
-    home: Home, words: dict[str, str], arrives: dict[str, bool]
+    home: Home, fields: dict[str, str], arrives: dict[str, bool]
 ) -> None:
     topology = wires()
     with made(topology, home) as layout:
         made_of = records.find_by_lab(home, topology.name)
         assert made_of is not None
-        cut = Cut.from_dict({"host": "n1", "network": "wire", **words})
+        cut = Cut.from_dict({"host": "n1", "network": "wire", **fields})
         port = DEFAULT_PORTS.heartbeat
         with (
             socket_in(layout, "n1", port, socket.SOCK_DGRAM) as one,

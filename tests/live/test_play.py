@@ -29,9 +29,9 @@ def test_interrupting_a_scenario_leaves_nothing_behind(fabric: str, tmp_path: Pa
     """Interrupt during a fault, with processes, networks and rules still in place."""
     cli, script = Cli(tmp_path, ""), tmp_path / "script"
     script.write_text(SCRIPT)
-    words = ("play", str(script), "--fabric", fabric, "--junit", str(tmp_path / "verdicts.xml"))
+    args = ("play", str(script), "--fabric", fabric, "--junit", str(tmp_path / "verdicts.xml"))
     with subprocess.Popen(
-        cli.argv(*words), cwd=ROOT, env=cli.env, stderr=subprocess.PIPE, text=True
+        cli.argv(*args), cwd=ROOT, env=cli.env, stderr=subprocess.PIPE, text=True
     ) as playing:
         assert playing.stderr is not None
         assert "cut-off" in next(line for line in playing.stderr if "# cut-off" in line)
@@ -40,10 +40,10 @@ def test_interrupting_a_scenario_leaves_nothing_behind(fabric: str, tmp_path: Pa
         networks = records.find_by_lab(cli.home, lab.name)
         assert (networks is None) is (fabric == "loopback")
         playing.send_signal(signal.SIGINT)
-        said = playing.stderr.read()
+        stderr = playing.stderr.read()
         assert playing.wait(WITHIN_S) == EXIT_FAILED
 
-    assert "hvlab: interrupted before completion" in said
+    assert "hvlab: interrupted before completion" in stderr
     assert not any(is_running(process) for process in lab.processes)
     if networks is not None:  # the rules of a cut were in the switch's namespace
         assert not any(map(networks.names.owns, list_namespaces()))

@@ -52,9 +52,9 @@ async def slowed(cluster: Cluster, number: int) -> Data:
 
 
 async def test_auto_converge_completes_and_removes_the_throttle(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "32MiB", "node1", GUEST)
         await works(cluster, "node1")
 
@@ -68,11 +68,11 @@ async def test_auto_converge_completes_and_removes_the_throttle(
 
 
 async def test_cancelling_under_a_custom_policy_removes_the_throttle(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     path = tmp_path / "endless.py"
     path.write_text(ENDLESS)
-    async with live_cluster(2, tmp_path, story, more=f"policies: [{path}]") as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, more=f"policies: [{path}]") as cluster:
         await cluster.create("sql01", "32MiB", "node1", GUEST)
         await works(cluster, "node1")
         number = await ordered(cluster, "node2", "lab.endless")

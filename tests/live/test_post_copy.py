@@ -39,9 +39,9 @@ async def pulling(cluster: Cluster, number: int) -> Data:
 
 
 async def test_guest_resumed_before_its_pages_arrive_sees_correct_memory(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "128MiB", "node1", WAVE)
 
         record = await cluster.wait_ended(await asked(cluster, "sql01", "node2"))
@@ -63,9 +63,9 @@ async def test_guest_resumed_before_its_pages_arrive_sees_correct_memory(
 
 
 async def test_missed_dirty_page_is_detected_before_the_commit(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(2, tmp_path, story, FORGETFUL) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, FORGETFUL) as cluster:
         before = await cluster.create("sql01", "32MiB", "node1", WAVE)
         number = await asked(cluster, "sql01", "node2", verify="full", rate="100MB/s")
 
@@ -78,9 +78,9 @@ async def test_missed_dirty_page_is_detected_before_the_commit(
 
 @pytest.mark.parametrize(("verify", "verified"), [("off", None), ("full", True)])
 async def test_post_copy_resumes_over_the_next_network_after_a_cut(
-    tmp_path: Path, story: list[Path], verify: str, verified: bool | None
+    tmp_path: Path, failure_logs: list[Path], verify: str, verified: bool | None
 ) -> None:
-    async with live_cluster(2, tmp_path, story, CUTTING) as cluster:
+    async with live_cluster(2, tmp_path, failure_logs, CUTTING) as cluster:
         before = await cluster.create("sql01", "64MiB", "node1", WAVE)
         number = await asked(cluster, "sql01", "node2", verify=verify, rate="50MB/s")
 
@@ -100,16 +100,16 @@ async def test_post_copy_resumes_over_the_next_network_after_a_cut(
 
 
 async def test_vm_in_post_copy_refuses_operations_and_restarts_if_source_is_lost(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "32MiB", "node1", WAVE)
         number = await asked(cluster, "sql01", "node2", rate="1MB/s")
         record = await pulling(cluster, number)
         assert record["decision"] == "committed"
-        for deed, body in (("migrate", {"to": "node3"}), ("stop", {})):
+        for operation, body in (("migrate", {"to": "node3"}), ("stop", {})):
             with pytest.raises(RequestRefused, match="sql01 is in migration attempt 1"):
-                await cluster.api.post(f"/vms/sql01/{deed}", body)
+                await cluster.api.post(f"/vms/sql01/{operation}", body)
 
         await kill_node(cluster.lab, "node1")
 
@@ -125,9 +125,9 @@ async def test_vm_in_post_copy_refuses_operations_and_restarts_if_source_is_lost
 
 
 async def test_target_loss_during_post_copy_restarts_the_vm_and_frees_both_nodes(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "32MiB", "node1", WAVE)
         number = await asked(cluster, "sql01", "node2", rate="1MB/s")
         await pulling(cluster, number)

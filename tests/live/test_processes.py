@@ -55,9 +55,9 @@ def home(tmp_path: Path) -> Home:
 
 
 @pytest.fixture
-async def lab(home: Home, story: list[Path]) -> AsyncIterator[LabRecord]:
+async def lab(home: Home, failure_logs: list[Path]) -> AsyncIterator[LabRecord]:
     record = await start(home, "node1", "node2")
-    story.append(record.state_dir / "logs")
+    failure_logs.append(record.state_dir / "logs")
     yield record
     if record.state_dir.exists():
         await stop_lab(home.lab("lab"), timeout_s=1.0)

@@ -37,11 +37,11 @@ def told_by(address: str) -> dict[str, Any]:
 
 
 async def test_guest_keeps_its_cpu_features_and_migrates_only_to_compatible_nodes(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     topology = parse_topology(MIXED.format(name=f"lab-{secrets.token_hex(4)}"))
     async with running_cluster(topology, home) as cluster:
-        story.append(cluster.lab.state_dir / "logs")
+        failure_logs.append(cluster.lab.state_dir / "logs")
         wanted = {"memory": "16MiB", "node": "node1", "workload": "service", "switch": "external"}
         await cluster.api.post("/vms", {"name": "web", **wanted})
         address = (await cluster.wait_online("web"))["address"]

@@ -36,8 +36,8 @@ class UnprivilegedLab(Cli):
         self.env |= {"HVLAB_PWSH": str(find_pwsh()), "PYTHONDONTWRITEBYTECODE": "1"}
         self.env |= {"XDG_DATA_HOME": str(folder / "data")}
 
-    def argv(self, *words):
-        return [*self.prefix, *super().argv(*words)]
+    def argv(self, *args):
+        return [*self.prefix, *super().argv(*args)]
 
 
 @pytest.fixture(scope="module")

@@ -29,10 +29,10 @@ def nodes_of(record: Record) -> set[str]:
 
 
 async def test_recorded_migration_and_failover_pass_the_checker(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     file = tmp_path / "run.jsonl"
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         await cluster.create("vm1", "16MiB", "node1", "uniform:rate=4MB/s")
         recorder = await asyncio.create_subprocess_exec(
             sys.executable,

@@ -14,7 +14,7 @@ from tests.live.cli import Cli
 pytestmark = pytest.mark.slow
 
 RATE_BYTES_PER_S = 25_000_000
-PATIENCE_S = 30.0
+WAIT_TIMEOUT_S = 30.0
 MEMORY_BYTES = 32 << 20
 TOPOLOGY = """\
 name: slow-wire
@@ -42,7 +42,7 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
 
 def until_state(cli: Cli, network: str, *, up: bool) -> None:
     """Wait until the network's state has propagated to the coordinator."""
-    give_up_at = time.monotonic() + PATIENCE_S
+    give_up_at = time.monotonic() + WAIT_TIMEOUT_S
     while (cli.data("network", "show", network)["state"] == "Up") != up:
         assert time.monotonic() < give_up_at, f"{network} does not change"
 

@@ -29,9 +29,9 @@ BUSY = "sweep:rate=4GB/s"
 
 
 async def test_guests_run_on_without_a_coordinator_and_the_migration_ends_one_way(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         await cluster.create("sql01", "1GiB", "node1", "wave:rate=60MB/s")
         await cluster.create("web01", "64MiB", "node3", "hotspot:rate=20MB/s")
         number = await cluster.migrate("sql01", "node2", "full")
@@ -58,9 +58,9 @@ async def test_guests_run_on_without_a_coordinator_and_the_migration_ends_one_wa
 
 
 async def test_guests_of_a_frozen_agent_stop_by_themselves_before_they_start_elsewhere(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(3, tmp_path, story) as cluster:
+    async with live_cluster(3, tmp_path, failure_logs) as cluster:
         before = await cluster.create("sql01", "64MiB", "node1", "wave:rate=60MB/s")
         was = (await cluster.node("node1"))["incarnation"]
         with only(cluster.lab, "sql01") as frozen:
@@ -87,9 +87,9 @@ async def test_guests_of_a_frozen_agent_stop_by_themselves_before_they_start_els
 
 
 async def test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migration(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    async with live_cluster(4, tmp_path, story) as cluster:
+    async with live_cluster(4, tmp_path, failure_logs) as cluster:
         await cluster.create("sql01", "512MiB", "node1", BUSY)
         with only(cluster.lab, "sql01") as guest:
             number = await cluster.migrate("sql01", "node2")

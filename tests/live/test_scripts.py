@@ -46,17 +46,17 @@ ON_NETNS = (
 
 @pytest.mark.parametrize("name", ON_LOOPBACK)
 async def test_live_run_reaches_the_same_state_as_the_simulation(
-    name: str, tmp_path: Path, story: list[Path]
+    name: str, tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    check(await play(name, ANY_PORT, tmp_path, story))
+    check(await play(name, ANY_PORT, tmp_path, failure_logs))
 
 
 @needs_rights
 @pytest.mark.parametrize("name", ON_NETNS)
 async def test_netns_run_reaches_the_same_state_as_the_simulation(
-    name: str, tmp_path: Path, story: list[Path]
+    name: str, tmp_path: Path, failure_logs: list[Path]
 ) -> None:
-    check(await play(name, NetnsFabric(), tmp_path, story))
+    check(await play(name, NetnsFabric(), tmp_path, failure_logs))
 
 
 def check(seen: LabState) -> None:
@@ -65,24 +65,24 @@ def check(seen: LabState) -> None:
 
 
 async def test_guest_makes_no_progress_after_its_frozen_agents_lease_expires(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     with Frozen("node1", "sql01") as guest:
         name = "a-frozen-agent-loses-its-guests-before-they-start-elsewhere"
         looks: dict[str, Checkpoint] = {"thaw node1": guest.look, AT_END: guest.look_again}
-        await play(name, ANY_PORT, tmp_path, story, looks)
+        await play(name, ANY_PORT, tmp_path, failure_logs, looks)
 
         assert (guest.outlets, guest.files_changed) == ([], [])
         assert (guest.steps_made, guest.pages_changed) == (0, 0)
 
 
 async def test_guest_frozen_past_its_lease_finishes_at_most_one_batch(
-    tmp_path: Path, story: list[Path]
+    tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     with Frozen("node1", "sql01") as guest:
         name = "a-frozen-node-wakes-without-a-step"
         looks: dict[str, Checkpoint] = {"thaw node1": guest.wake, AT_END: guest.look_again}
-        await play(name, ANY_PORT, tmp_path, story, looks)
+        await play(name, ANY_PORT, tmp_path, failure_logs, looks)
 
         assert (guest.outlets, guest.files_changed) == ([], [])
         assert 0 <= guest.steps_made <= MAX_STEP_PAGES

@@ -60,11 +60,11 @@ async def clients_of(cluster: Cluster, count: int) -> Sequence[Client]:
 
 
 async def test_connections_survive_migrations_with_exactly_once_delivery(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     topology = switched()
     async with running_cluster(topology, home, fabric=NetnsFabric()) as cluster:
-        story.append(cluster.lab.state_dir / "logs")
+        failure_logs.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         work = run_clients(cluster.lab, cluster.lab.api, "web", 20, 6.0)
         asking = asyncio.create_task(work)
@@ -139,13 +139,13 @@ async def asked_by(home: Home, number: str, *argv: str) -> AsyncIterator[Program
     not (shutil.which("curl") and shutil.which("redis-cli")), reason="curl or redis-cli is missing"
 )
 async def test_curl_and_redis_cli_keep_their_connections_through_migrations(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     """Each answer to curl tells how many requests came over this connection."""
     get = ("curl", "--silent", "--no-buffer", "--rate", "50/s", "http://{}/?[1-100000]")
     count = ("redis-cli", "-h", "{}", "-r", "-1", "-i", "0.02", "incr", "asked")
     async with running_cluster(switched(), home, fabric=NetnsFabric()) as cluster:
-        story.append(cluster.lab.state_dir / "logs")
+        failure_logs.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         async with (
             asked_by(home, r'"requests": (\d+)', *get) as curl,
@@ -163,12 +163,12 @@ async def test_curl_and_redis_cli_keep_their_connections_through_migrations(
 
 
 async def test_abort_after_the_pause_keeps_connections_on_the_source(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     """The target lacks the connection-state page, which is detected in the blackout."""
     topology = switched()
     async with running_cluster(topology, home, DROPPING, NetnsFabric()) as cluster:
-        story.append(cluster.lab.state_dir / "logs")
+        failure_logs.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         clients = await clients_of(cluster, 5)
         enough = threading.Event()
@@ -183,11 +183,11 @@ async def test_abort_after_the_pause_keeps_connections_on_the_source(
 
 
 async def test_failover_moves_the_address_and_resets_existing_connections(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     topology = switched()
     async with running_cluster(topology, home, fabric=NetnsFabric()) as cluster:
-        story.append(cluster.lab.state_dir / "logs")
+        failure_logs.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         clients = await clients_of(cluster, 3)
         asking = asyncio.create_task(asyncio.to_thread(run_load, clients, 8.0))

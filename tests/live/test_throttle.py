@@ -13,7 +13,7 @@ from agent.vm.io.worker_handle import VmWorker
 from protocol.names import Fill, Hold, VmSpec, Workload
 from tests.live.test_worker import (
     MEMORY_BYTES,
-    PATIENCE_S,
+    WAIT_TIMEOUT_S,
     Node,
     a_node,
     now_s,
@@ -74,7 +74,7 @@ async def test_throttled_guest_keeps_its_heartbeat_and_running_state(node: Node)
     worker.set_throttle(0.99)
 
     beats: set[int] = set()
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(WAIT_TIMEOUT_S):
         while len(beats) < 20:
             beats.add(worker.beat_ns)
             assert worker.state is WorkerState.RUNNING

@@ -80,14 +80,14 @@ class Site:
         )
         return process
 
-    async def logged(self, name, *words):
-        """Wait for a line with all `words` in a program's log, and return all such lines."""
+    async def logged(self, name, *fragments):
+        """Wait for a line with all `fragments` in a program's log, and return all such lines."""
 
         async def find():
             lines = self.log(name).split("\n")[:-1]
-            return [line for line in lines if all(word in line for word in words)] or None
+            return [line for line in lines if all(word in line for word in fragments)] or None
 
-        return await until(f"{name} did not log {words}", find, WITHIN_S)
+        return await until(f"{name} did not log {fragments}", find, WITHIN_S)
 
     async def api_of(self, name, event="ready"):
         return json.loads((await self.logged(name, f'"event": "{event}"'))[0])["api"]

@@ -54,12 +54,12 @@ TRIED = (
 
 
 async def test_nodes_are_validated_before_and_after_they_are_a_cluster(
-    home: Home, story: list[Path]
+    home: Home, failure_logs: list[Path]
 ) -> None:
     topology = parse_topology(TOPOLOGY.format(name=f"lab-{secrets.token_hex(4)}"))
     lab = await start_lab(topology, home, ANY_PORT, Programs())
     try:
-        story.append(lab.state_dir / "logs")
+        failure_logs.append(lab.state_dir / "logs")
         images = sorted((lab.state_dir).rglob("data*.img"))
         before = [await asyncio.to_thread(image.read_bytes) for image in images]
         api = Client(await leading_api(lab), timeout_s=10.0)

@@ -21,8 +21,8 @@ from lab.winrm.io.service import SHELLS_MAX
 from lab.winrm.requests import ENVELOPE_BYTES_MAX, POWERSHELL_URI
 from tests.lab.winrm.envelopes import create, envelope
 from tests.live.winrm_clients import (
-    PATIENCE_S,
     POWER_COMMANDS,
+    WAIT_TIMEOUT_S,
     assert_shadowed,
     endpoint_processes,
     invoke,
@@ -58,14 +58,14 @@ def pool(lab):
 
 
 @pytest.fixture
-def node2(lab, story):
-    story.append(lab.logs)
+def node2(lab, failure_logs):
+    failure_logs.append(lab.logs)
     return lab.endpoint("NODE2")
 
 
 def post(endpoint, body, **options):
     options = {"auth": endpoint.auth, "headers": SOAP, **options}
-    return requests.post(endpoint.url, body, timeout=PATIENCE_S, **options)
+    return requests.post(endpoint.url, body, timeout=WAIT_TIMEOUT_S, **options)
 
 
 async def test_pywinrm_lists_nodes_and_migrates_a_vm(lab, node2):
@@ -223,7 +223,7 @@ async def test_endpoint_obeys_the_remote_management_setting(lab, node2):
         url = f"{lab.api}/api/v1/nodes/node2/installation"
         with requests.Session() as direct:
             direct.trust_env = False
-            direct.patch(url, json=body, timeout=PATIENCE_S).raise_for_status()
+            direct.patch(url, json=body, timeout=WAIT_TIMEOUT_S).raise_for_status()
 
     with pywinrm(node2) as session:
         shell = session.protocol.open_shell()
@@ -268,7 +268,7 @@ async def test_lab_returns_more_events_than_fit_on_a_page(lab):
         direct.trust_env = False
         for verb in ("pause", "resume") * 110:
             url = f"{lab.api}/api/v1/nodes/node1/{verb}"
-            direct.post(url, json={}, timeout=PATIENCE_S).raise_for_status()
+            direct.post(url, json={}, timeout=WAIT_TIMEOUT_S).raise_for_status()
 
     events = await lab.events()
 

@@ -23,7 +23,7 @@ from protocol.names import Epoch, Fill, Hold, VmSpec, Workload
 from tests.support.needs import needs_kernel_tracking
 
 MEMORY_BYTES = 16 << 20
-PATIENCE_S = 10.0
+WAIT_TIMEOUT_S = 10.0
 BEST_TRACKER = KERNEL if probe_kernel() is None else MAP
 TRACKERS = [
     pytest.param(KERNEL, marks=needs_kernel_tracking),
@@ -90,7 +90,7 @@ async def node() -> AsyncIterator[Node]:
 
 
 async def soon(what: Awaitable[None]) -> None:
-    await asyncio.wait_for(what, PATIENCE_S)
+    await asyncio.wait_for(what, WAIT_TIMEOUT_S)
 
 
 async def boundaries(worker: VmWorker, count: int = 1) -> None:
@@ -101,14 +101,14 @@ async def boundaries(worker: VmWorker, count: int = 1) -> None:
 
 
 async def until(worker: VmWorker, happened: Callable[[], bool]) -> None:
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(WAIT_TIMEOUT_S):
         while not happened():
             await boundaries(worker)
 
 
 def stand_still_until(happened: Callable[[], bool]) -> None:
     """Block the event loop until the condition holds, as if the agent were frozen."""
-    give_up_s = now_s() + PATIENCE_S
+    give_up_s = now_s() + WAIT_TIMEOUT_S
     while not happened():
         assert now_s() < give_up_s, "nothing happened"
         os.sched_yield()
@@ -130,7 +130,7 @@ async def until_gone(*pids: int) -> None:
         gone = asyncio.Event()
         loop.add_reader(process, gone.set)
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WAIT_TIMEOUT_S):
                 await gone.wait()
         finally:
             loop.remove_reader(process)

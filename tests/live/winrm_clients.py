@@ -12,7 +12,7 @@ from pypsrp.wsman import WSMan
 from hvlab import Lab
 from lab.home import Home
 
-PATIENCE_S = 60
+WAIT_TIMEOUT_S = 60
 
 POWER_COMMANDS = r"""
 'Restart-Computer', 'Stop-Computer', 'shutdown', 'C:\Windows\System32\shutdown.exe' | % {
@@ -66,7 +66,11 @@ def is_alive(process):
 
 @contextlib.contextmanager
 def pywinrm(endpoint, transport="ntlm", *, auth=None, **options):
-    options = {"operation_timeout_sec": PATIENCE_S, "read_timeout_sec": PATIENCE_S + 10, **options}
+    options = {
+        "operation_timeout_sec": WAIT_TIMEOUT_S,
+        "read_timeout_sec": WAIT_TIMEOUT_S + 10,
+        **options,
+    }
     options |= {"transport": transport, "proxy": None, "ca_trust_path": None}
     session = winrm.Session(endpoint.url, auth or endpoint.auth, **options)
     try:
@@ -76,7 +80,7 @@ def pywinrm(endpoint, transport="ntlm", *, auth=None, **options):
 
 
 def wsman(endpoint, auth="ntlm", **options):
-    options = {"operation_timeout": PATIENCE_S, "read_timeout": PATIENCE_S + 10, **options}
+    options = {"operation_timeout": WAIT_TIMEOUT_S, "read_timeout": WAIT_TIMEOUT_S + 10, **options}
     return WSMan(
         endpoint.host,
         port=endpoint.port,

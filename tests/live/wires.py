@@ -19,7 +19,7 @@ needs_rights = pytest.mark.skipif(
     bool(missing_capabilities()),
     reason=f"network namespaces need {' and '.join(missing_capabilities())}",
 )
-PATIENCE_S = 5.0
+WAIT_TIMEOUT_S = 5.0
 WIRES = """
 name: {name}
 networks:
@@ -45,7 +45,7 @@ def made(topology: Topology, home: Home) -> Iterator[Layout]:
 def socket_in(layout: Layout, node: str, port: int, kind: socket.SocketKind) -> socket.socket:
     """A socket of that node's namespace, bound to its address; it works from any thread."""
     sock = run_in_namespace(layout.namespaces[node], lambda: socket.socket(socket.AF_INET, kind))
-    sock.settimeout(PATIENCE_S)
+    sock.settimeout(WAIT_TIMEOUT_S)
     sock.bind((layout.nodes[node]["wire"], port))
     return sock
 

@@ -33,7 +33,7 @@ from protocol.errors import (
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
 from protocol.schema import NUMBER_MAX
-from tests.protocol.building import values
+from tests.protocol.strategies import values
 
 PING = Ping(ClusterId("lab"), Term(3), 17)
 
@@ -161,7 +161,7 @@ def test_every_field_type_round_trips(tree: Tree) -> None:
 
 
 @pytest.mark.parametrize(
-    ("changed", "sentence"),
+    ("changed", "error_text"),
     [
         ({"count": True}, r"Tree\.count: expected an int, got bool"),
         ({"count": 1.0}, r"Tree\.count: expected an int, got float"),
@@ -192,8 +192,8 @@ def test_every_field_type_round_trips(tree: Tree) -> None:
         ({"rest": ["Leaf"]}, "1 field of Leaf"),
     ],
 )
-def test_error_names_field_of_wrong_type(changed: dict[str, Any], sentence: str) -> None:
-    with pytest.raises(BadFrame, match=sentence):
+def test_error_names_field_of_wrong_type(changed: dict[str, Any], error_text: str) -> None:
+    with pytest.raises(BadFrame, match=error_text):
         TREES.decode(tree_with(**changed))
 
 

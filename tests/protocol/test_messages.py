@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from protocol.codec import MESSAGES, decode, encode, encode_frame
 from protocol.framing import FrameReader
 from protocol.messages import Message
-from tests.protocol.building import values
+from tests.protocol.strategies import values
 
 each_kind = pytest.mark.parametrize("kind", MESSAGES.kinds, ids=lambda kind: str(kind.__name__))
 

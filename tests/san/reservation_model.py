@@ -9,13 +9,13 @@ PREEMPTED, RELEASED, UNREGISTERED = "2a03", "2a04", "2a05"
 
 @dataclass
 class Model:
-    """`rows` are [nexus, key] in the order of registration; `holders` lists who holds."""
+    """`rows` are [nexus, key] in registration order. `holders` are the reservation holders."""
 
     rows: list[list[object]] = field(default_factory=list)
     kind: int = 0
     holder: object = None
     generation: int = 0
-    told: list[tuple[object, str]] = field(default_factory=list)
+    attentions: list[tuple[object, str]] = field(default_factory=list)
     aborted: list[object] = field(default_factory=list)
 
     def key_of(self, nexus: object) -> object:
@@ -32,8 +32,8 @@ class Model:
     def registered(self) -> list[object]:
         return [row[0] for row in self.rows]
 
-    def tell(self, nexuses: list[object], what: str, but: object = None) -> None:
-        self.told += [(nexus, what) for nexus in nexuses if nexus != but]
+    def notify(self, nexuses: list[object], what: str, but: object = None) -> None:
+        self.attentions += [(nexus, what) for nexus in nexuses if nexus != but]
 
     def drop(self, nexus: object) -> None:
         """Remove a registration; removing the last holder releases the reservation."""
@@ -43,10 +43,10 @@ class Model:
             return
         kind, self.kind, self.holder = self.kind, 0, None
         if kind not in (WE, EA):
-            self.tell(self.registered(), RELEASED)
+            self.notify(self.registered(), RELEASED)
 
     def register(self, nexus: object, key: int, new: int, ignores: bool) -> str:
-        self.told, self.aborted = [], []
+        self.attentions, self.aborted = [], []
         mine = self.key_of(nexus)
         if not ignores and key != (mine or 0):
             return "conflict"
@@ -64,7 +64,7 @@ class Model:
         return "good"
 
     def reserve(self, nexus: object, key: int, kind: int) -> str:
-        self.told, self.aborted = [], []
+        self.attentions, self.aborted = [], []
         if self.key_of(nexus) != key:
             return "conflict"
         if self.kind:
@@ -74,7 +74,7 @@ class Model:
         return "good"
 
     def release(self, nexus: object, key: int, kind: int) -> str:
-        self.told, self.aborted = [], []
+        self.attentions, self.aborted = [], []
         if self.key_of(nexus) != key:
             return "conflict"
         if nexus not in self.holders():
@@ -82,21 +82,21 @@ class Model:
         if kind != self.kind:
             return "2604"
         if kind not in (WE, EA):
-            self.tell(self.registered(), RELEASED, but=nexus)
+            self.notify(self.registered(), RELEASED, but=nexus)
         self.kind, self.holder = 0, None
         return "good"
 
     def clear(self, nexus: object, key: int) -> str:
-        self.told, self.aborted = [], []
+        self.attentions, self.aborted = [], []
         if self.key_of(nexus) != key:
             return "conflict"
-        self.tell(self.registered(), PREEMPTED, but=nexus)
+        self.notify(self.registered(), PREEMPTED, but=nexus)
         self.rows, self.kind, self.holder = [], 0, None
         self.generation += 1
         return "good"
 
     def preempt(self, nexus: object, key: int, victim: int, kind: int, aborts: bool) -> str:
-        self.told, self.aborted = [], []
+        self.attentions, self.aborted = [], []
         if self.key_of(nexus) != key:
             return "conflict"
         if self.kind in (WEAR, EAAR):
@@ -112,14 +112,14 @@ class Model:
             removed = [one for one in matching if one != nexus]
             self.rows = [row for row in self.rows if row[0] not in removed]
             if kind != self.kind:
-                self.tell(self.registered(), RELEASED, but=nexus)
+                self.notify(self.registered(), RELEASED, but=nexus)
             self.kind = kind
             self.holder = nexus if kind not in (WEAR, EAAR) else None
         else:
             removed = matching
             for one in removed:
                 self.drop(one)
-        self.tell(removed, UNREGISTERED, but=nexus)
+        self.notify(removed, UNREGISTERED, but=nexus)
         if aborts:
             own = [nexus] if aims_at_holder and victim and nexus in matching else []
             self.aborted = removed + own

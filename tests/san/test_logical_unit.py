@@ -86,7 +86,7 @@ def said(outcome: CommandResult | Work) -> bytes:
     return bytes(answer.data)
 
 
-def deeds(outcome: CommandResult | Work) -> tuple[object, ...]:
+def operations(outcome: CommandResult | Work) -> tuple[object, ...]:
     assert isinstance(outcome, Work)
     assert outcome.answer.status is Status.GOOD
     return outcome.operations
@@ -97,23 +97,25 @@ def deeds(outcome: CommandResult | Work) -> tuple[object, ...]:
 
 def test_reads_and_writes_are_work_for_the_medium(unit: LogicalUnit) -> None:
     data = (BLOCK, BLOCK)
-    assert deeds(unit.execute(A, Read(5, 2))) == (ReadMedium(5, 2),)
-    assert deeds(unit.execute(A, Write(5, 2, True), data)) == (WriteMedium(5, 2, data, True, 0),)
-    assert deeds(unit.execute(A, SynchronizeCache())) == (FlushMedium(),)
-    assert deeds(unit.execute(A, Verify(5, 2))) == (CompareMedium(5, 2, ()),)
+    assert operations(unit.execute(A, Read(5, 2))) == (ReadMedium(5, 2),)
+    assert operations(unit.execute(A, Write(5, 2, True), data)) == (
+        WriteMedium(5, 2, data, True, 0),
+    )
+    assert operations(unit.execute(A, SynchronizeCache())) == (FlushMedium(),)
+    assert operations(unit.execute(A, Verify(5, 2))) == (CompareMedium(5, 2, ()),)
 
 
 def test_a_write_names_the_key_of_its_writer(unit: LogicalUnit) -> None:
     register(unit, A, 0xABC)
 
-    (write,) = deeds(unit.execute(A, Write(0, 1), (BLOCK,)))
+    (write,) = operations(unit.execute(A, Write(0, 1), (BLOCK,)))
 
     assert isinstance(write, WriteMedium)
     assert write.key == 0xABC
 
 
 def test_a_verified_write_is_read_back(unit: LogicalUnit) -> None:
-    write, compare = deeds(unit.execute(A, WriteVerified(0, 1), (BLOCK,)))
+    write, compare = operations(unit.execute(A, WriteVerified(0, 1), (BLOCK,)))
 
     assert isinstance(write, WriteMedium)
     assert write.fua
@@ -123,15 +125,15 @@ def test_a_verified_write_is_read_back(unit: LogicalUnit) -> None:
 def test_blocks_are_filled_or_given_back(unit: LogicalUnit) -> None:
     ones = b"\1" * 512
 
-    assert deeds(unit.execute(A, WriteSame(3, 4), (ones,))) == (FillMedium(3, 4, ones, 0),)
+    assert operations(unit.execute(A, WriteSame(3, 4), (ones,))) == (FillMedium(3, 4, ones, 0),)
     given_back = (UnmapMedium(((3, BLOCKS - 3),), 0),)
-    assert deeds(unit.execute(A, WriteSame(3, 0, unmap=True), (BLOCK,))) == given_back
+    assert operations(unit.execute(A, WriteSame(3, 0, unmap=True), (BLOCK,))) == given_back
     # Given back it would read as zeros, and not as what was sent.
     kept = WriteSame(3, 4, unmap=True)
-    assert deeds(unit.execute(A, kept, (ones,))) == (FillMedium(3, 4, ones, 0),)
+    assert operations(unit.execute(A, kept, (ones,))) == (FillMedium(3, 4, ones, 0),)
     ranges = ((1, 2), (5, 6))
     listed = write_ranges((*ranges, (9, 0)))
-    assert deeds(unit.execute(A, Unmap(len(listed)), (listed,))) == (UnmapMedium(ranges, 0),)
+    assert operations(unit.execute(A, Unmap(len(listed)), (listed,))) == (UnmapMedium(ranges, 0),)
 
 
 @pytest.mark.parametrize(
@@ -250,7 +252,7 @@ def test_a_fence_is_answered_after_the_tasks_have_ended_and_the_record_is_safe(
     register(unit, A, 1)
     register(unit, B, 2)
 
-    abort, wait, save = deeds(reserve(unit, A, OutAction.PREEMPT_AND_ABORT, 1, 2))
+    abort, wait, save = operations(reserve(unit, A, OutAction.PREEMPT_AND_ABORT, 1, 2))
 
     assert abort == AbortTasks((B,))
     assert wait == AwaitAborted()
@@ -260,7 +262,7 @@ def test_a_fence_is_answered_after_the_tasks_have_ended_and_the_record_is_safe(
 
 
 def test_a_registration_is_durable_before_it_is_answered(unit: LogicalUnit) -> None:
-    save = deeds(reserve(unit, A, OutAction.REGISTER, 0, 7))[-1]
+    save = operations(reserve(unit, A, OutAction.REGISTER, 0, 7))[-1]
 
     assert isinstance(save, SaveReservations)
     assert save.record.registrations == ((A, 7),)
@@ -273,7 +275,7 @@ def test_keys_are_shown_only_when_they_are_durable_and_the_aborted_have_ended(
 
     outcome = unit.execute(B, PersistentReserveIn(InAction.READ_KEYS))
 
-    wait, save = deeds(outcome)
+    wait, save = operations(outcome)
     assert wait == AwaitAborted()
     assert isinstance(save, SaveReservations)
     assert Keys.read(said(outcome)).keys == (1,)
@@ -289,7 +291,7 @@ def test_a_fence_of_a_key_that_is_gone_waits_for_its_tasks_too(unit: LogicalUnit
 
 def test_reservations_outlive_the_program(unit: LogicalUnit) -> None:
     register(unit, A, 1)
-    save = deeds(reserve(unit, A, OutAction.RESERVE, 1))[-1]
+    save = operations(reserve(unit, A, OutAction.RESERVE, 1))[-1]
     assert isinstance(save, SaveReservations)
 
     again = LogicalUnit(UnitProperties(NAA, BLOCKS), save.record)
@@ -318,7 +320,7 @@ def test_an_attention_is_told_once_before_anything_else(unit: LogicalUnit) -> No
 
     assert said(unit.execute(A, Inquiry()))
     assert refused_with(unit.execute(A, Read(0, 1))) == 0x2900
-    assert deeds(unit.execute(A, Read(0, 1)))
+    assert operations(unit.execute(A, Read(0, 1)))
 
 
 def test_request_sense_takes_the_attention_as_data(unit: LogicalUnit) -> None:

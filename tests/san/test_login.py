@@ -11,7 +11,7 @@ from protocol.iscsi.responses import LoginResponse, LoginStatus
 from protocol.iscsi.text import read_text, unique_pairs, write_text
 from san.config import ChapConfig, TargetConfig
 from san.login import Login, LoginStep
-from tests.protocol.iscsi.building import LOGINS
+from tests.protocol.iscsi.strategies import LOGINS
 
 NODE = Credentials("node1", b"a secret of node1")
 SAN = Credentials("san", b"a secret of the san")
@@ -22,7 +22,7 @@ Pairs = list[tuple[str, str]]
 
 
 def request(csg: int, nsg: int, pairs: Pairs, transit: bool = True, **more: object) -> LoginRequest:
-    words: dict[str, object] = {"isid": bytes(6), "tsih": 0, "data": write_text(pairs), **more}
+    fields: dict[str, object] = {"isid": bytes(6), "tsih": 0, "data": write_text(pairs), **more}
     return LoginRequest(
         task_tag=1,
         cid=0,
@@ -31,7 +31,7 @@ def request(csg: int, nsg: int, pairs: Pairs, transit: bool = True, **more: obje
         csg=csg,
         nsg=nsg,
         transit=transit,
-        **words,  # type: ignore[arg-type]
+        **fields,  # type: ignore[arg-type]
     )
 
 

@@ -1,14 +1,14 @@
-"""An event loop whose clock jumps over waiting, so that an hour of timers takes no time."""
+"""An event loop with a virtual clock, so that an hour of timers takes no real time."""
 
 import asyncio
 import selectors
 
 
 class JumpingSelector(selectors.DefaultSelector):
-    """Never sleeps: when no file is ready it moves the clock on by what it would have slept.
+    """When no file is ready, advances the clock by the timeout instead of sleeping.
 
-    It cannot see work in threads or in other processes: a timer fires before they answer,
-    unless `patience_s` is long enough for them.
+    It cannot see work in threads or other processes: a timer fires before they answer, unless
+    `patience_s` is long enough for them.
     """
 
     def __init__(self, patience_s: float = 0.0) -> None:

@@ -36,7 +36,7 @@ def sample(rate_bytes_per_s: float, **fields: float) -> Sample:
     return Sample(windows(guest, (*SAMPLED_S, 3.0, 10.0, 30.0)), PAGES, **fields)
 
 
-def foretold(
+def predicted_by(
     rate_bytes_per_s: float,
     policy: str = "downtime",
     ways: PathEstimate | None = None,
@@ -65,33 +65,42 @@ TABLE = {
 def test_prediction_matches_reference_table_for_4_gib_vm(rate_mb_per_s: int) -> None:
     rounds, total_s, blackout_s = TABLE[rate_mb_per_s]
 
-    told = foretold(rate_mb_per_s * MB)
+    prediction = predicted_by(rate_mb_per_s * MB)
 
-    assert told.rounds.likely - 1 == pytest.approx(rounds, abs=1)
-    assert told.total_s.likely == pytest.approx(total_s, rel=0.03)
-    assert told.blackout_s.likely == pytest.approx(blackout_s, rel=0.15, abs=0.02)
+    assert prediction.rounds.likely - 1 == pytest.approx(rounds, abs=1)
+    assert prediction.total_s.likely == pytest.approx(total_s, rel=0.03)
+    assert prediction.blackout_s.likely == pytest.approx(blackout_s, rel=0.15, abs=0.02)
 
 
 @pytest.mark.parametrize("policy", sorted(BUILT_IN.known))
 @pytest.mark.parametrize("rate_mb_per_s", [1, 60, 200])
 def test_every_figure_lies_within_its_bounds(policy: str, rate_mb_per_s: int) -> None:
-    told = foretold(rate_mb_per_s * MB, policy, way(Spread(117 * MB, 90 * MB, 120 * MB)))
+    prediction = predicted_by(rate_mb_per_s * MB, policy, way(Spread(117 * MB, 90 * MB, 120 * MB)))
 
-    for figure in (told.rounds, told.wire_bytes, told.total_s, told.blackout_s):
+    for figure in (
+        prediction.rounds,
+        prediction.wire_bytes,
+        prediction.total_s,
+        prediction.blackout_s,
+    ):
         assert figure.least <= figure.likely <= figure.most <= figure.limit
 
 
 def test_worst_case_limits_follow_from_policy_round_limit() -> None:
-    told = foretold(200 * MB, "2008r2")
+    prediction = predicted_by(200 * MB, "2008r2")
 
-    assert told.rounds.limit == 11
-    assert told.wire_bytes.limit == 11 * PAGES * PAGE_BYTES
-    assert told.total_s.likely <= told.total_s.limit < 11.1 * PAGES * PAGE_BYTES / (117 * MB)
+    assert prediction.rounds.limit == 11
+    assert prediction.wire_bytes.limit == 11 * PAGES * PAGE_BYTES
+    assert (
+        prediction.total_s.likely
+        <= prediction.total_s.limit
+        < 11.1 * PAGES * PAGE_BYTES / (117 * MB)
+    )
 
 
 def test_peek_marking_reduces_predicted_bytes_and_blackout() -> None:
     at_start, left = (
-        foretold(200 * MB, marking=marking) for marking in (Marking.ROUND, Marking.PEEK)
+        predicted_by(200 * MB, marking=marking) for marking in (Marking.ROUND, Marking.PEEK)
     )
 
     assert left.wire_bytes.likely < at_start.wire_bytes.likely
@@ -99,17 +108,17 @@ def test_peek_marking_reduces_predicted_bytes_and_blackout() -> None:
 
 
 def test_auto_converge_is_predicted_to_converge_where_downtime_policy_does_not() -> None:
-    assert not foretold(200 * MB, "downtime").ends_by_itself
-    throttled = foretold(200 * MB, "auto-converge")
+    assert not predicted_by(200 * MB, "downtime").ends_by_itself
+    throttled = predicted_by(200 * MB, "auto-converge")
     assert throttled.ends_by_itself
     assert throttled.blackout_s.likely < 0.35
 
 
 def test_postcopy_remaining_pages_do_not_count_as_blackout() -> None:
-    told = foretold(200 * MB, "post-copy")
+    prediction = predicted_by(200 * MB, "post-copy")
 
-    assert told.blackout_s.likely == pytest.approx(0.02)
-    assert told.wire_bytes.likely > PAGES * PAGE_BYTES
+    assert prediction.blackout_s.likely == pytest.approx(0.02)
+    assert prediction.wire_bytes.likely > PAGES * PAGE_BYTES
 
 
 def test_zero_pages_and_compression_reduce_predicted_time() -> None:
@@ -137,12 +146,12 @@ def by_2008r2(
 def test_pages_cached_on_target_reduce_predicted_bytes_and_time() -> None:
     known = with_savings(kept_share=Spread(0.9, 0.0, 0.95))
 
-    plain, told = by_2008r2(way()), by_2008r2(known)
+    plain, prediction = by_2008r2(way()), by_2008r2(known)
 
-    assert told.wire_bytes.likely == pytest.approx(0.1 * plain.wire_bytes.likely, rel=0.05)
-    assert told.total_s.likely == pytest.approx(0.1 * plain.total_s.likely, rel=0.05)
-    assert told.wire_bytes.most >= plain.wire_bytes.likely, "the image may be gone by then"
-    assert told.wire_bytes.least < 0.06 * plain.wire_bytes.likely
+    assert prediction.wire_bytes.likely == pytest.approx(0.1 * plain.wire_bytes.likely, rel=0.05)
+    assert prediction.total_s.likely == pytest.approx(0.1 * plain.total_s.likely, rel=0.05)
+    assert prediction.wire_bytes.most >= plain.wire_bytes.likely, "the image may be gone by then"
+    assert prediction.wire_bytes.least < 0.06 * plain.wire_bytes.likely
 
 
 def test_deltas_shrink_every_round_but_the_first() -> None:
@@ -151,31 +160,31 @@ def test_deltas_shrink_every_round_but_the_first() -> None:
         MigrationOptions(marking=Marking.ROUND),
     )
 
-    plain, told = by_2008r2(way(), 200, travel), by_2008r2(known, 200, travel)
+    plain, prediction = by_2008r2(way(), 200, travel), by_2008r2(known, 200, travel)
 
     first = PAGES * PAGE_BYTES
-    later = told.wire_bytes.likely - first
+    later = prediction.wire_bytes.likely - first
     assert 0 < later < 0.12 * (plain.wire_bytes.likely - first)
-    assert told.blackout_s.likely < 0.5 * plain.blackout_s.likely
-    assert told.wire_bytes.most >= plain.wire_bytes.likely
+    assert prediction.blackout_s.likely < 0.5 * plain.blackout_s.likely
+    assert prediction.wire_bytes.most >= plain.wire_bytes.likely
 
 
 def test_historical_compression_ratio_overrides_sampled_ratio() -> None:
     known = with_savings(packed_share=Spread(0.25, 0.2, 0.3))
 
-    told = by_2008r2(known, travel=MigrationOptions(compress=Compress.ZSTD))
+    prediction = by_2008r2(known, travel=MigrationOptions(compress=Compress.ZSTD))
 
-    assert told.wire_bytes.likely == pytest.approx(0.25 * PAGES * PAGE_BYTES, rel=0.05)
-    assert told.wire_bytes.least < 0.21 * PAGES * PAGE_BYTES
-    assert told.wire_bytes.most > 0.3 * PAGES * PAGE_BYTES
+    assert prediction.wire_bytes.likely == pytest.approx(0.25 * PAGES * PAGE_BYTES, rel=0.05)
+    assert prediction.wire_bytes.least < 0.21 * PAGES * PAGE_BYTES
+    assert prediction.wire_bytes.most > 0.3 * PAGES * PAGE_BYTES
 
 
 def test_cached_pages_still_cost_per_page_time() -> None:
     look_s = Spread(1e-5, 1e-5, 1e-5)
 
-    told = by_2008r2(with_savings(kept_share=Spread(1.0, 1.0, 1.0), page_s=look_s))
+    prediction = by_2008r2(with_savings(kept_share=Spread(1.0, 1.0, 1.0), page_s=look_s))
 
-    assert told.total_s.likely == pytest.approx(PAGES * 1e-5, rel=0.1)
+    assert prediction.total_s.likely == pytest.approx(PAGES * 1e-5, rel=0.1)
 
 
 def test_bounds_hold_with_savings_too() -> None:
@@ -184,8 +193,13 @@ def test_bounds_hold_with_savings_too() -> None:
         kept_share=Spread(0.5, 0.0, 1.0), delta_share=Spread(0.5, 0.02, 1.0), page_s=look_s
     )
     for policy in sorted(BUILT_IN.known):
-        told = foretold(200 * MB, policy, known)
-        for figure in (told.rounds, told.wire_bytes, told.total_s, told.blackout_s):
+        prediction = predicted_by(200 * MB, policy, known)
+        for figure in (
+            prediction.rounds,
+            prediction.wire_bytes,
+            prediction.total_s,
+            prediction.blackout_s,
+        ):
             assert figure.least <= figure.likely <= figure.most <= figure.limit
 
 
@@ -193,17 +207,17 @@ def test_slow_compression_limits_predicted_throughput() -> None:
     seen = Seen((), PAGES, MigrationOptions(compress=Compress.ZSTD))
     slow = sample(MB, packed_share=0.5, packed_bytes_per_s=20.0 * MB)
 
-    told = predict(slow, way(), "2008r2", BUILT_IN.find("2008r2"), seen)
+    prediction = predict(slow, way(), "2008r2", BUILT_IN.find("2008r2"), seen)
 
-    assert told.total_s.likely == pytest.approx(PAGES * PAGE_BYTES / (20 * MB), rel=0.05)
+    assert prediction.total_s.likely == pytest.approx(PAGES * PAGE_BYTES / (20 * MB), rel=0.05)
 
 
 def test_rate_limit_caps_predicted_throughput() -> None:
     seen = Seen((), PAGES, MigrationOptions(rate_bytes_per_s=50 * MB))
 
-    told = predict(sample(MB), way(), "2008r2", BUILT_IN.find("2008r2"), seen)
+    prediction = predict(sample(MB), way(), "2008r2", BUILT_IN.find("2008r2"), seen)
 
-    assert told.total_s.likely == pytest.approx(PAGES * PAGE_BYTES / (50 * MB), rel=0.05)
+    assert prediction.total_s.likely == pytest.approx(PAGES * PAGE_BYTES / (50 * MB), rel=0.05)
 
 
 class Broken(Policy):

@@ -24,11 +24,11 @@ GUESTS = {
 }
 
 
-def foretold(guest: Guest, marking: Marking, rounds: int) -> list[tuple[int, int]]:
+def predict(guest: Guest, marking: Marking, rounds: int) -> list[tuple[int, int]]:
     seen = windows(guest, (*SAMPLED_S, 3.0))
     dirt = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, marking), WorkingSetCurve.fit(seen, MEMORY_PAGES))
-    told = [dirt.run_round(number, SPEED, Another("again")) for number in range(rounds)]
-    return [(record.pages, record.dirty_pages_at_end) for record in told]
+    prediction = [dirt.run_round(number, SPEED, Another("again")) for number in range(rounds)]
+    return [(record.pages, record.dirty_pages_at_end) for record in prediction]
 
 
 @pytest.mark.parametrize("marking", Marking)
@@ -38,21 +38,21 @@ def test_modelled_rounds_match_page_level_simulation(name: str, marking: Marking
     runs = [passes(guest, MEMORY_PAGES, 1 / PAGES_PER_S, marking, 6, seed) for seed in range(3)]
     real = np.mean([[(sent, dirty) for sent, _, dirty in run] for run in runs], axis=0)
 
-    told = np.array(foretold(guest, marking, 6), float)
+    prediction = np.array(predict(guest, marking, 6), float)
 
     # The corner of a sweep's curve lies between two windows; and it is not written at random, which
     # matters most where marks go with the sending.
     corner = {Marking.ROUND: 0.2, Marking.PEEK: 0.3, Marking.SENT: 0.5}
     near = corner[marking] if name == "sweep" else 0.13
-    assert told[:, 0] == pytest.approx(real[:, 0], rel=near, abs=70)
-    assert told[:, 1] == pytest.approx(real[:, 1], rel=near, abs=70)
+    assert prediction[:, 0] == pytest.approx(real[:, 0], rel=near, abs=70)
+    assert prediction[:, 1] == pytest.approx(real[:, 1], rel=near, abs=70)
 
 
 def plateau(ratio: float, marking: Marking) -> float:
     """Dirty fraction of a random working set at steady state, for `ratio` = D / R."""
     set_pages = 4000
     guest = Random(((set_pages, ratio * PAGES_PER_S),))
-    return foretold(guest, marking, 60)[-1][1] / set_pages
+    return predict(guest, marking, 60)[-1][1] / set_pages
 
 
 ROUND_START = {1.2: 0.314, 1.5: 0.583, 2.0: 0.797, 3.0: 0.940, 5.0: 0.993}

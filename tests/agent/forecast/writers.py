@@ -66,7 +66,7 @@ def passes(
     rounds: int,
     seed: int = 1,
 ) -> list[tuple[int, float, int]]:
-    """Pages sent, seconds, and pages dirty at the end of each pass, page by page."""
+    """Return the pages sent, the seconds, and the pages left dirty for each round."""
     chance = np.random.default_rng(seed)
     place = chance.permutation(memory_pages)  # where the guest's pages lie is nobody's matter
     dirty = np.ones(memory_pages, bool)

@@ -11,7 +11,7 @@ SECTOR_BYTES = 512
 
 
 class ModelDisk:
-    """`content` is what a read finds; `_unsafe` the writes that a crash may undo."""
+    """`content` is what a read returns. `_unsafe` holds the writes that a crash may undo."""
 
     def __init__(self, size_bytes: int, seed: int = 0) -> None:
         self.content = bytearray(size_bytes)

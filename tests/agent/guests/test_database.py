@@ -45,7 +45,7 @@ def test_a_database_reads_what_it_wrote() -> None:
 
 
 @given(
-    lives=st.lists(
+    boots=st.lists(
         st.lists(st.tuples(st.integers(0, 9), st.integers(0, 9)), max_size=60),
         min_size=1,
         max_size=4,
@@ -54,16 +54,16 @@ def test_a_database_reads_what_it_wrote() -> None:
 )
 @settings(max_examples=40, deadline=None)
 def test_no_acknowledged_write_is_lost_wherever_the_database_crashes(
-    lives: list[list[tuple[int, int]]], seed: int
+    boots: list[list[tuple[int, int]]], seed: int
 ) -> None:
     disk = ModelDisk(DISK_BYTES, seed)
     acked: dict[int, int] = {}
-    for life in lives:
+    for boot in boots:
         guest, memory = booted(disk)
         expected = memory.reshape(-1)[130 * 512 :]
         for page, version in acked.items():
             assert int(expected[page]) >= version
-        for budget, served in life:
+        for budget, served in boot:
             memory[:] = memory.copy()
             guest = create_guest(WORK, memory, None, DISK_BYTES)
             guest.step(budget)

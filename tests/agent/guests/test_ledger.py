@@ -126,7 +126,7 @@ def test_a_ledger_can_be_stopped_and_moved_after_any_step(
 
 
 @given(
-    lives=st.lists(
+    boots=st.lists(
         st.lists(st.tuples(st.integers(0, 9), st.integers(0, 9)), max_size=40),
         min_size=1,
         max_size=6,
@@ -136,19 +136,19 @@ def test_a_ledger_can_be_stopped_and_moved_after_any_step(
 )
 @settings(max_examples=150, deadline=None)
 def test_no_acknowledged_entry_is_lost_wherever_the_ledger_crashes(
-    lives: list[list[tuple[int, int]]], entry: int, seed: int
+    boots: list[list[tuple[int, int]]], entry: int, seed: int
 ) -> None:
     work = Workload("ledger", set_bytes=8 * PAGE_BYTES, block_bytes=entry)
     disk = ModelDisk(PLACES * entry, seed)
     told: dict[int, int] = {}
-    for life in lives:
+    for boot in boots:
         guest, memory = booted(disk, work)
         acked = max(told, default=0)
         assert guest.steps >= acked, "what was acknowledged is found again"
         disks = on_disk(disk, entry)
         for sequence in range(max(1, acked - PLACES + WINDOW + 1), acked + 1):
             assert disks[sequence] == told[sequence]
-        for budget, served in life:
+        for budget, served in boot:
             guest.step(budget)
             disk.serve(memory, served)
         guest.step(0)

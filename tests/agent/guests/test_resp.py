@@ -12,8 +12,10 @@ WORD = st.sampled_from([b"GET", b"a", b"b", b"1", b"\r\n", b""]) | st.binary(max
 NUMBERS = st.integers(-(2**63) - 9, -(2**63) + 9) | st.integers(2**63 - 9, 2**63 + 9)
 
 
-def packed(*words: bytes) -> bytes:
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(one), one) for one in words)
+def packed(*fragments: bytes) -> bytes:
+    return b"*%d\r\n" % len(fragments) + b"".join(
+        b"$%d\r\n%s\r\n" % (len(one), one) for one in fragments
+    )
 
 
 def known(pages: int = 1) -> RequestContext:

@@ -21,32 +21,32 @@ class Room:
     """A fake network for the guest: queued client input and recorded replies."""
 
     def __init__(self) -> None:
-        self.said: dict[int, deque[bytes]] = {}
-        self.told: dict[int, bytes] = {}
+        self.inbound: dict[int, deque[bytes]] = {}
+        self.outbound: dict[int, bytes] = {}
         self.ports: dict[int, int] = {}
         self.letters: deque[tuple[bytes, Peer]] = deque()
         self.answers: list[tuple[bytes, Peer]] = []
         self.is_full = False
 
-    def speak(self, slot: int, *words: bytes) -> None:
-        self.said.setdefault(slot, deque()).extend(words)
-        self.told.setdefault(slot, b"")
+    def speak(self, slot: int, *fragment: bytes) -> None:
+        self.inbound.setdefault(slot, deque()).extend(fragment)
+        self.outbound.setdefault(slot, b"")
 
     def readable_slots(self) -> Iterator[int]:
-        yield from [slot for slot, words in self.said.items() if words]
+        yield from [slot for slot, fragment in self.inbound.items() if fragment]
 
     def port(self, slot: int) -> int:
         return self.ports.get(slot, ECHO_PORT)
 
     def recv(self, slot: int, max_bytes: int) -> bytes | None:
-        return self.said[slot].popleft()
+        return self.inbound[slot].popleft()
 
     def send(self, slot: int, data: bytes) -> bool:
-        self.told[slot] += data
+        self.outbound[slot] += data
         return not self.is_full
 
     def close_slot(self, slot: int) -> None:
-        del self.said[slot]
+        del self.inbound[slot]
 
     def recv_datagram(self) -> tuple[bytes, Peer] | None:
         return self.letters.popleft() if self.letters else None
@@ -66,8 +66,8 @@ def booted(memory: Pages, room: Room) -> Service:
     return guest
 
 
-def answer(lines: int, heard: bytes) -> bytes:
-    return b"%d %d %08x\n" % (lines, len(heard), zlib.crc32(heard))
+def answer(lines: int, received: bytes) -> bytes:
+    return b"%d %d %08x\n" % (lines, len(received), zlib.crc32(received))
 
 
 def test_each_line_is_answered_with_running_totals(memory: Pages) -> None:
@@ -76,7 +76,7 @@ def test_each_line_is_answered_with_running_totals(memory: Pages) -> None:
     room.speak(3, b"one\ntw", b"o\r\n")
     assert guest.step(10) == 1
     assert guest.step(10) == 1
-    assert room.told[3] == answer(1, b"one\n") + answer(2, b"one\ntwo\r\n")
+    assert room.outbound[3] == answer(1, b"one\n") + answer(2, b"one\ntwo\r\n")
     assert guest.steps == 2
 
 
@@ -88,7 +88,7 @@ def test_service_resumes_partial_line_from_copied_memory(memory: Pages) -> None:
     after = Service(WORK, memory.copy(), room)
     room.speak(0, b"ne\n")
     after.step(10)
-    assert room.told[0].endswith(answer(2, b"here\nhalf a line\n"))
+    assert room.outbound[0].endswith(answer(2, b"here\nhalf a line\n"))
     assert after.steps == 2
 
 
@@ -101,9 +101,9 @@ def test_request_split_by_migration_is_processed_exactly_once(memory: Pages, cut
     guest.step(10)
     room.speak(9, data[cut:])
     Service(WORK, memory.copy(), room).step(10)
-    *_, last = room.told[9].split(b"\r\n\r\n")
+    *_, last = room.outbound[9].split(b"\r\n\r\n")
     seen = json.loads(last)
-    assert room.told[9].count(b"200 OK") == 2
+    assert room.outbound[9].count(b"200 OK") == 2
     assert (seen["requests"], seen["bytes"]) == (2, len(data))
     assert seen["crc32"] == f"{zlib.crc32(data):08x}"
 
@@ -114,11 +114,11 @@ def test_malformed_http_closes_connection_and_discards_its_input(memory: Pages) 
     room.ports[9] = HTTP_PORT
     room.speak(9, b"hello\r\n\r\nhello", b"never heard")
     guest.step(1)
-    assert b"400 Bad Request" in room.told[9]
-    assert 9 not in room.said
+    assert b"400 Bad Request" in room.outbound[9]
+    assert 9 not in room.inbound
     room.speak(9, GET)
     guest.step(1)
-    assert b'"requests": 1' in room.told[9]
+    assert b'"requests": 1' in room.outbound[9]
 
 
 def test_keys_are_shared_between_clients_and_survive_memory_copy(memory: Pages) -> None:
@@ -130,9 +130,9 @@ def test_keys_are_shared_between_clients_and_survive_memory_copy(memory: Pages) 
     room.speak(1, b"o\r\n")
     room.speak(2, b"GET count\r\n")
     after = Service(WORK, memory.copy(), room)
-    while any(room.said.values()):
+    while any(room.inbound.values()):
         after.step(1)
-    assert room.told == {1: b"+OK\r\n:1\r\n$2\r\nme\r\n", 2: b"$1\r\n1\r\n"}
+    assert room.outbound == {1: b"+OK\r\n:1\r\n$2\r\nme\r\n", 2: b"$1\r\n1\r\n"}
 
 
 def test_datagram_is_echoed_with_counter_except_to_echo_port(
@@ -153,11 +153,11 @@ def test_reused_connection_slot_starts_with_fresh_totals(memory: Pages) -> None:
     room.speak(5, b"old\n", b"")
     guest.step(1)
     guest.step(1)
-    assert 5 not in room.said
-    room.told[5] = b""
+    assert 5 not in room.inbound
+    room.outbound[5] = b""
     room.speak(5, b"new\n")
     guest.step(1)
-    assert room.told[5] == answer(1, b"new\n")
+    assert room.outbound[5] == answer(1, b"new\n")
 
 
 def test_client_with_full_send_buffer_is_disconnected(memory: Pages) -> None:
@@ -166,7 +166,7 @@ def test_client_with_full_send_buffer_is_disconnected(memory: Pages) -> None:
     room.is_full = True
     room.speak(1, b"a\n")
     guest.step(1)
-    assert 1 not in room.said
+    assert 1 not in room.inbound
 
 
 def test_a_page_that_the_guest_writes_is_marked(memory: Pages) -> None:

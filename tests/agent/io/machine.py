@@ -38,11 +38,11 @@ from protocol.names import (
 )
 from tests.support.needs import skip_without
 
-Heard = TypeVar("Heard")
+EventT = TypeVar("EventT")
 
 Orders = tuple[Reserve, Connect]
 
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 CLUSTER = ClusterId("c")
 VM = VmName("sql01")
 A = AttemptId(7)
@@ -109,10 +109,10 @@ class Machine:
         if not job.cancelled() and (failure := job.exception()) is not None:
             self.failures.append(failure)
 
-    async def heard(self, kind: type[Heard]) -> Heard:
+    async def wait_for(self, kind: type[EventT]) -> EventT:
         """Wait for the next event of this type, leaving other events queued."""
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WAIT_TIMEOUT_S):
                 while True:
                     for event in self.events:
                         if isinstance(event, kind):
@@ -123,7 +123,7 @@ class Machine:
         except TimeoutError:
             raise AssertionError(f"no {kind.__name__} came, but {self.events}") from None
 
-    def forget(self, kind: type[Heard]) -> None:
+    def forget(self, kind: type[EventT]) -> None:
         """Discard queued events of this type."""
         self.events[:] = [event for event in self.events if not isinstance(event, kind)]
 
@@ -161,7 +161,7 @@ async def machines(tmp_path: Path) -> AsyncIterator[tuple[Machine, Machine]]:
 
 async def with_guest(machine: Machine, spec: VmSpec = WAVE, vm: VmName = VM) -> None:
     machine.vms.create(vm, E, spec, Hold.NONE)
-    await machine.heard(VmCreated)
+    await machine.wait_for(VmCreated)
 
 
 def reserve_order(spec: VmSpec = WAVE, attempt: AttemptId = A, epoch: Epoch = E) -> Reserve:
@@ -198,7 +198,7 @@ async def connected(
     if is_encrypted:
         reserve, connect = encrypted(reserve, connect, here, there)
     there.target.reserve(reserve)
-    await there.heard(ReserveDone)
+    await there.wait_for(ReserveDone)
     here.source.connect(connect)
-    await there.heard(SourceConnected)
-    assert (await here.heard(Connected)).network == LAN
+    await there.wait_for(SourceConnected)
+    assert (await here.wait_for(Connected)).network == LAN

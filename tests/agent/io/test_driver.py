@@ -55,7 +55,7 @@ from protocol.names import (
 )
 from tests.agent.io.machine import TRACKER, spec_of
 
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 HOST, THERE = "127.88.7.1", "127.88.7.250"
 LAN = NetworkName("lan")
 CLUSTER, TERM, NODE, VM = ClusterId("c"), Term(1), NodeName("node1"), VmName("sql01")
@@ -64,11 +64,11 @@ VOTES = VoteConfig(1, ((NODE, 1),))
 TIMING = Timing(0.05, 4)
 BUSY = spec_of(16 << 20, Workload("wave", 20_000_000))
 LARGE = spec_of(1 << 30, Workload("wave"))
-Said = TypeVar("Said")
+MessageT = TypeVar("MessageT")
 
 
 class Coordinator:
-    """A scripted coordinator. `life` is the incarnation of the latest Hello."""
+    """A scripted coordinator. `incarnation` is the incarnation of the latest Hello."""
 
     def __init__(self) -> None:
         self.links: asyncio.Queue[Link] = asyncio.Queue()
@@ -80,42 +80,42 @@ class Coordinator:
         await asyncio.Event().wait()
 
     @property
-    def life(self) -> Incarnation:
+    def incarnation(self) -> Incarnation:
         return self.hello.incarnation
 
     async def meet(self) -> Hello:
         """Accept the next link and return its Hello."""
-        self.link = await asyncio.wait_for(self.links.get(), PATIENCE_S)
-        self.hello = await self.said(Hello)
+        self.link = await asyncio.wait_for(self.links.get(), WAIT_TIMEOUT_S)
+        self.hello = await self.wait_for(Hello)
         return self.hello
 
-    async def say(self, *messages: ToAgent) -> None:
+    async def send(self, *messages: ToAgent) -> None:
         for message in messages:
             await self.link.send(message)
 
-    async def said(self, kind: type[Said]) -> Said:
-        async with asyncio.timeout(PATIENCE_S):
+    async def wait_for(self, kind: type[MessageT]) -> MessageT:
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while not isinstance(message := await self.link.receive(), kind):
                 pass
             return message
 
     async def lead(self, number: int = 1, votes: VoteConfig = VOTES) -> None:
         """Welcome the agent and install a view in which it is the only member."""
-        await self.say(Welcome(CLUSTER, TERM, self.life, TIMING))
-        me = Member(NODE, self.life, self.hello.endpoint)
-        await self.say(ProposeView(CLUSTER, TERM, View(ViewNumber(number), (me,), votes)))
-        assert (await self.said(ViewAcked)).view == number
+        await self.send(Welcome(CLUSTER, TERM, self.incarnation, TIMING))
+        me = Member(NODE, self.incarnation, self.hello.endpoint)
+        await self.send(ProposeView(CLUSTER, TERM, View(ViewNumber(number), (me,), votes)))
+        assert (await self.wait_for(ViewAcked)).view == number
 
     async def pong(self, fits: Callable[[Pong], bool]) -> Pong:
         """Ping until a Pong satisfies `fits`."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while True:
-                await self.say(Ping(CLUSTER, TERM, 1))
-                if fits(pong := await self.said(Pong)):
+                await self.send(Ping(CLUSTER, TERM, 1))
+                if fits(pong := await self.wait_for(Pong)):
                     return pong
 
     def start(self, epoch: int = 1, spec: VmSpec = BUSY) -> StartVm:
-        return StartVm(CLUSTER, TERM, self.life, VM, Epoch(epoch), spec)
+        return StartVm(CLUSTER, TERM, self.incarnation, VM, Epoch(epoch), spec)
 
     def leave_out(self, number: int) -> ProposeView:
         return ProposeView(CLUSTER, TERM, View(ViewNumber(number), (OTHER,), VOTES))
@@ -145,7 +145,7 @@ class Agent:
 
     async def no_worker_left(self) -> None:
         """Wait until no worker is left; one cancelled while forking exits a bit later."""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while self.workers:  # noqa: ASYNC110 - a process that ends sets no event
                 await asyncio.sleep(0)
 
@@ -155,7 +155,7 @@ class Agent:
 
     async def ended(self) -> None:
         try:
-            await asyncio.wait_for(self.running, PATIENCE_S)
+            await asyncio.wait_for(self.running, WAIT_TIMEOUT_S)
         finally:
             await self.no_worker_left()
             self.warm.close()
@@ -178,17 +178,17 @@ async def led(tmp_path: Path) -> AsyncIterator[tuple[Agent, Coordinator]]:
 
 async def test_a_vm_runs_is_reported_and_is_stopped(tmp_path: Path) -> None:
     async with led(tmp_path) as (agent, coordinator):
-        await coordinator.say(coordinator.start())
-        assert (await coordinator.said(VmStarted)).epoch == 1
+        await coordinator.send(coordinator.start())
+        assert (await coordinator.wait_for(VmStarted)).epoch == 1
         assert agent.workers == 1
         while True:
-            await coordinator.say(Ping(CLUSTER, TERM, 1))
-            (report,) = (await coordinator.said(Pong)).vms
+            await coordinator.send(Ping(CLUSTER, TERM, 1))
+            (report,) = (await coordinator.wait_for(Pong)).vms
             if report.running and report.steps > 0 and report.dirty_bytes_per_s > 0:
                 break
 
-        await coordinator.say(StopVm(CLUSTER, TERM, coordinator.life, VM, Epoch(1)))
-        assert (await coordinator.said(VmStopped)).epoch == 1
+        await coordinator.send(StopVm(CLUSTER, TERM, coordinator.incarnation, VM, Epoch(1)))
+        assert (await coordinator.wait_for(VmStopped)).epoch == 1
         assert agent.workers == 0
 
 
@@ -205,9 +205,9 @@ async def test_disk_only_quorum_runs_guest_only_while_node_holds_disk(
         try:
             await coordinator.meet()
             await coordinator.lead(1, votes)
-            assert (await coordinator.said(ViewAcked)).with_witness
-            await coordinator.say(coordinator.start())
-            await coordinator.said(VmStarted)
+            assert (await coordinator.wait_for(ViewAcked)).with_witness
+            await coordinator.send(coordinator.start())
+            await coordinator.wait_for(VmStarted)
             pong = await coordinator.pong(lambda pong: pong.vms[0].running)
             assert pong.witness == WitnessStatus(1, WitnessState.HELD, 1, ViewNumber(1))
 
@@ -222,8 +222,8 @@ async def test_disk_only_quorum_runs_guest_only_while_node_holds_disk(
 
 async def test_agent_shutdown_stops_its_vms(tmp_path: Path) -> None:
     async with led(tmp_path) as (agent, coordinator):
-        await coordinator.say(coordinator.start())
-        await coordinator.said(VmStarted)
+        await coordinator.send(coordinator.start())
+        await coordinator.wait_for(VmStarted)
         assert agent.workers == 1
     assert agent.running.done()
 
@@ -233,11 +233,11 @@ async def test_exclusion_from_view_stops_vms_and_starts_empty_incarnation(
     tmp_path: Path, spec: VmSpec
 ) -> None:
     async with led(tmp_path) as (agent, coordinator):
-        first = coordinator.life
-        await coordinator.say(coordinator.start(1, spec))
+        first = coordinator.incarnation
+        await coordinator.send(coordinator.start(1, spec))
         if spec is BUSY:
-            await coordinator.said(VmStarted)
-        await coordinator.say(coordinator.leave_out(2))
+            await coordinator.wait_for(VmStarted)
+        await coordinator.send(coordinator.leave_out(2))
 
         hello = await coordinator.meet()
 
@@ -246,17 +246,17 @@ async def test_exclusion_from_view_stops_vms_and_starts_empty_incarnation(
         assert (hello.cluster, hello.highest_term) == (CLUSTER, TERM)
         await agent.no_worker_left()
         await coordinator.lead(3)
-        await coordinator.say(coordinator.start(2))
-        assert (await coordinator.said(VmStarted)).epoch == 2
+        await coordinator.send(coordinator.start(2))
+        assert (await coordinator.wait_for(VmStarted)).epoch == 2
         assert agent.workers == 1
 
 
 async def test_stop_during_rejoin_ends_agent_without_reconnecting(tmp_path: Path) -> None:
     async with led(tmp_path) as (agent, coordinator):
-        await coordinator.say(coordinator.start(1, LARGE), coordinator.leave_out(2))
+        await coordinator.send(coordinator.start(1, LARGE), coordinator.leave_out(2))
         await asyncio.sleep(0)
         agent.stop.set()
-        await asyncio.wait_for(agent.running, PATIENCE_S)
+        await asyncio.wait_for(agent.running, WAIT_TIMEOUT_S)
         await agent.no_worker_left()
         assert coordinator.links.empty()
 
@@ -279,7 +279,7 @@ async def test_assertion_failure_ends_agent_and_its_guests(tmp_path: Path) -> No
         await agent.begin()
         await coordinator.meet()
         await coordinator.lead()
-        await coordinator.say(coordinator.start())
+        await coordinator.send(coordinator.start())
 
         with pytest.raises(AssertionError, match="a promise was broken"):
             await agent.ended()
@@ -295,6 +295,6 @@ async def test_agent_exits_when_fork_server_dies(tmp_path: Path) -> None:
         os.kill(agent.warm.pid, signal.SIGKILL)
 
         with pytest.raises(NotReady, match="can no longer run VMs"):
-            await asyncio.wait_for(agent.running, PATIENCE_S)
+            await asyncio.wait_for(agent.running, WAIT_TIMEOUT_S)
         agent.warm.close()
         agent.state.close()

@@ -13,13 +13,24 @@ from protocol.names import (
     Witness,
     WitnessKind,
 )
-from tests.agent.ground import CLUSTER, CSV, LAN, OUTLAST, TIMING, L, life, member, view, votes
+from tests.agent.builders import (
+    CLUSTER,
+    CSV,
+    LAN,
+    OUTLAST,
+    TIMING,
+    L,
+    incarnation_of,
+    member,
+    view,
+    votes,
+)
 
 ABC = view(1, member("a"), member("b"), member("c"))
 
 
 def beats(name: str = "a", members: str = "abc") -> Heartbeats:
-    mine = Heartbeats(NodeName(name), life(name), (LAN, CSV))
+    mine = Heartbeats(NodeName(name), incarnation_of(name), (LAN, CSV))
     now_in = view(1, *(member(other) for other in members), of=members)
     mine.adopt_view(now_in, CLUSTER, TIMING, 0.0)
     return mine
@@ -29,7 +40,13 @@ def from_b(
     seq: int = 1, hears: bool = True, number: int = 1, cluster: ClusterId = CLUSTER
 ) -> Heartbeat:
     return Heartbeat(
-        cluster, NodeName("b"), life("b", number), NodeName("a"), seq, hears, ViewNumber(1)
+        cluster,
+        NodeName("b"),
+        incarnation_of("b", number),
+        NodeName("a"),
+        seq,
+        hears,
+        ViewNumber(1),
     )
 
 
@@ -39,7 +56,7 @@ def answer_to(send: SendHeartbeat, support_s: float = L) -> HeartbeatAnswer:
     return HeartbeatAnswer(
         CLUSTER,
         beat.to,
-        life(beat.to),
+        incarnation_of(beat.to),
         beat.sender,
         beat.incarnation,
         beat.seq,
@@ -95,7 +112,7 @@ def test_missed_heartbeats_are_not_replayed_after_freeze() -> None:
 
 
 def test_nothing_is_sent_before_a_view_is_adopted() -> None:
-    mine = Heartbeats(NodeName("a"), life("a"), (LAN,))
+    mine = Heartbeats(NodeName("a"), incarnation_of("a"), (LAN,))
 
     assert mine.next_send_s == float("inf")
     assert mine.send_due(99.0) == []
@@ -113,7 +130,7 @@ def test_lease_is_counted_from_heartbeat_send_time() -> None:
 
 
 def test_witness_vote_counts_until_latest_relayed_expiry_capped_at_grant() -> None:
-    mine = Heartbeats(NodeName("a"), life("a"), (LAN, CSV))
+    mine = Heartbeats(NodeName("a"), incarnation_of("a"), (LAN, CSV))
     shared = VoteConfig(
         1, votes("abc").votes, witness=Witness("w", WitnessKind.SHARE, "/w"), witness_votes=1
     )
@@ -166,8 +183,8 @@ def test_mismatched_or_grantless_answers_give_no_lease() -> None:
     good = answer_to(sends(mine, until=0.3)[1][1])
     bad = [
         dataclasses.replace(good, cluster=ClusterId("other")),
-        dataclasses.replace(good, incarnation=life("b", 2)),
-        dataclasses.replace(good, to_incarnation=life("a", 2)),
+        dataclasses.replace(good, incarnation=incarnation_of("b", 2)),
+        dataclasses.replace(good, to_incarnation=incarnation_of("a", 2)),
         dataclasses.replace(good, votes_index=2),
         dataclasses.replace(good, seq=999),
         dataclasses.replace(good, grant_s=0.0),
@@ -309,11 +326,11 @@ def test_lease_expires_before_grant_under_worst_case_clock_drift() -> None:
 
 def test_shorter_grant_does_not_shorten_earlier_grant() -> None:
     promises = LeaseGrants()
-    promises.grant(life("a"), 9.0)
-    promises.grant(life("a"), 8.0)
+    promises.grant(incarnation_of("a"), 9.0)
+    promises.grant(incarnation_of("a"), 8.0)
 
     assert promises.last_expiry(keep=()) == 9.0
-    assert promises.last_expiry(keep={life("a")}) == float("-inf")
+    assert promises.last_expiry(keep={incarnation_of("a")}) == float("-inf")
     promises.drop_expired(9.0)
     assert promises.last_expiry(keep=()) == float("-inf")
 
@@ -379,7 +396,7 @@ MANY = "abcdefghij"
 
 
 def many_peers(threshold):
-    mine = Heartbeats(NodeName("a"), life("a"), (LAN, CSV))
+    mine = Heartbeats(NodeName("a"), incarnation_of("a"), (LAN, CSV))
     members = view(1, *(member(name) for name in MANY), of=MANY)
     mine.adopt_view(members, CLUSTER, dataclasses.replace(TIMING, threshold=threshold), 0.0)
     return mine

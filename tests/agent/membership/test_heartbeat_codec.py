@@ -8,7 +8,7 @@ from agent.membership.heartbeat_codec import DatagramEncoder, decode_datagram
 from protocol.codec import decode, encode
 from protocol.errors import ProtocolError
 from protocol.messages import Echo, Heartbeat, HeartbeatAnswer
-from tests.protocol.building import values
+from tests.protocol.strategies import values
 
 MESSAGES = st.one_of(values(Heartbeat), values(HeartbeatAnswer), values(Echo))
 ODD_VALUES = (None, True, -1, 7, 2**53 + 1, 2**63, 1.5, float("nan"), float("inf"), "x", b"x", [])

@@ -8,31 +8,39 @@ from agent.core import AgentCore
 from agent.events import LinkUp, MessageReceived, Tick
 from protocol.messages import Evicted, Hello, Welcome
 from protocol.names import ClusterId, Term, Timing
-from tests.agent.ground import CLUSTER, TERM, TIMING, agent, config, life
-from tests.agent.leader import ABC, beat, living, running, said, support_in, told
+from tests.agent.builders import CLUSTER, TERM, TIMING, agent, config, incarnation_of
+from tests.agent.leader import (
+    ABC,
+    beat,
+    deliver,
+    lease_grant_in,
+    member_agent,
+    running,
+    sent_messages,
+)
 
 OTHER = ClusterId("c2")
 ANOTHER_TERM = Term(1)
 
 
 def test_member_joins_other_cluster_only_after_eviction() -> None:
-    core = running(living("a", ABC))
-    promised = support_in([*core.handle(beat("b", "a"), 2.0)])
+    core = running(member_agent("a", ABC))
+    promised = lease_grant_in([*core.handle(beat("b", "a"), 2.0)])
     assert promised == TIMING.grant_s
 
     core.handle(LinkUp(), 3.0)
-    out = told(core, Welcome(OTHER, ANOTHER_TERM, life("a"), TIMING), 3.0)
+    out = deliver(core, Welcome(OTHER, ANOTHER_TERM, incarnation_of("a"), TIMING), 3.0)
 
     assert any(isinstance(action, CloseLink) for action in out)
     assert not any(isinstance(action, SetLease | Rejoin) for action in out), "its guests run on"
     assert core.record.cluster == CLUSTER
 
-    told(core, Evicted(CLUSTER, TERM, life("a")), 4.0)
+    deliver(core, Evicted(CLUSTER, TERM, incarnation_of("a")), 4.0)
     next_life = agent("a", 2, core.record)
-    (hello,) = said([*next_life.handle(LinkUp(), 0.0)])
+    (hello,) = sent_messages([*next_life.handle(LinkUp(), 0.0)])
     assert isinstance(hello, Hello)
     assert (hello.cluster, hello.highest_term, hello.view, hello.vms) == (None, 0, 0, ())
-    told(next_life, Welcome(OTHER, ANOTHER_TERM, life("a", 2), TIMING), 0.0)
+    deliver(next_life, Welcome(OTHER, ANOTHER_TERM, incarnation_of("a", 2), TIMING), 0.0)
     assert next_life.record.cluster == OTHER, "a term of one cluster says nothing in another"
 
 
@@ -54,9 +62,11 @@ def test_node_changing_clusters_grants_nothing_until_earlier_grants_expire(
     """The node joins each cluster, uses its timing for a while and is then evicted."""
     now, promised_until_s, record = 0.0, 0.0, NodeRecord()
     for number, (cluster, delay_s, stays_s) in enumerate(stays, start=1):
-        core = AgentCore(config("a"), record, life("a", number), now)
+        core = AgentCore(config("a"), record, incarnation_of("a", number), now)
         timing = Timing(delay_s=delay_s)
-        core.handle(MessageReceived(Welcome(cluster, TERM, life("a", number), timing)), now)
+        core.handle(
+            MessageReceived(Welcome(cluster, TERM, incarnation_of("a", number), timing)), now
+        )
         may_promise_s = core.views.waits_until_s
         assert may_promise_s >= promised_until_s
 
@@ -64,6 +74,6 @@ def test_node_changing_clusters_grants_nothing_until_earlier_grants_expire(
         core.handle(Tick(), now)
         if now >= may_promise_s:
             promised_until_s = now + timing.grant_expiry_s
-        core.handle(MessageReceived(Evicted(cluster, TERM, life("a", number))), now)
+        core.handle(MessageReceived(Evicted(cluster, TERM, incarnation_of("a", number))), now)
         record = core.record
         assert record.cluster is None

@@ -6,8 +6,8 @@ from agent.events import Tick
 from agent.membership.restart_wait import RestartWait, evicted_record, is_brand_new, restart_wait_s
 from protocol.messages import Welcome
 from protocol.names import Term, Timing
-from tests.agent.ground import CLUSTER, TERM, TIMING, agent, life
-from tests.agent.leader import beat, living, support_in, told, welcome
+from tests.agent.builders import CLUSTER, TERM, TIMING, agent, incarnation_of
+from tests.agent.leader import beat, deliver, lease_grant_in, member_agent, welcome
 
 FAST, SLOW = Timing(delay_s=0.5), Timing(delay_s=2.0)
 KNOWN = NodeRecord(CLUSTER, Term(1), timing=SLOW)
@@ -83,20 +83,20 @@ def test_restart_wait_always_covers_outstanding_grants(
 
 
 def test_running_agent_grants_by_new_timing_and_persists_old_wait() -> None:
-    core = living("b")
-    assert support_in([*core.handle(beat("a", "b"), 2.0)]) == TIMING.grant_s
+    core = member_agent("b")
+    assert lease_grant_in([*core.handle(beat("a", "b"), 2.0)]) == TIMING.grant_s
 
-    told(core, Welcome(CLUSTER, TERM, life("b"), FAST), 3.0)
+    deliver(core, Welcome(CLUSTER, TERM, incarnation_of("b"), FAST), 3.0)
 
-    assert support_in([*core.handle(beat("a", "b", 2), 3.0)]) == FAST.grant_s
+    assert lease_grant_in([*core.handle(beat("a", "b", 2), 3.0)]) == FAST.grant_s
     assert core.record.outlast_s == TIMING.grant_expiry_s
     core.handle(Tick(), 3.0 + TIMING.grant_expiry_s)
     assert core.record.outlast_s == 0.0
 
 
 def test_restart_soon_after_timing_change_waits_for_longer_grants() -> None:
-    core = living("b")
-    told(core, Welcome(CLUSTER, TERM, life("b"), FAST), 3.0)
+    core = member_agent("b")
+    deliver(core, Welcome(CLUSTER, TERM, incarnation_of("b"), FAST), 3.0)
 
     again = agent("b", 2, core.record)
     welcome(again)
@@ -108,15 +108,15 @@ def test_slower_timing_does_not_reopen_finished_restart_wait() -> None:
     core = agent("b", record=NodeRecord(CLUSTER, TERM, timing=TIMING))
     welcome(core)
 
-    told(core, Welcome(CLUSTER, TERM, life("b"), SLOW), 6.0)
+    deliver(core, Welcome(CLUSTER, TERM, incarnation_of("b"), SLOW), 6.0)
 
-    assert core.views.may_grant(life("a"), 6.0)
+    assert core.views.may_grant(incarnation_of("a"), 6.0)
 
 
 def test_node_with_lost_state_waits_by_cluster_timing_despite_late_welcome() -> None:
     core = agent("b", 2)
 
-    told(core, Welcome(CLUSTER, TERM, life("b", 2), SLOW), 8.0)
+    deliver(core, Welcome(CLUSTER, TERM, incarnation_of("b", 2), SLOW), 8.0)
 
     assert core.views.waits_until_s == SLOW.grant_expiry_s
-    assert not core.views.may_grant(life("a"), 8.0)
+    assert not core.views.may_grant(incarnation_of("a"), 8.0)

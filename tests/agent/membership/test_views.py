@@ -1,13 +1,13 @@
 from agent.membership.heartbeat import LeaseGrants
 from agent.membership.views import Verdict, Views
 from protocol.names import NodeName, Term, ViewNumber
-from tests.agent.ground import life, member, view
+from tests.agent.builders import incarnation_of, member, view
 
 T = Term(1)
 
 
 def views(acked: int = 0, waits_until_s: float = 5.0) -> Views:
-    return Views(NodeName("b"), life("b"), ViewNumber(acked), waits_until_s)
+    return Views(NodeName("b"), incarnation_of("b"), ViewNumber(acked), waits_until_s)
 
 
 def living_by_abc() -> tuple[Views, LeaseGrants]:
@@ -26,8 +26,8 @@ def test_a_new_incarnation_acknowledges_nothing_before_its_start_wait_is_over() 
 
     assert here.propose(T, view(4, member("b")), LeaseGrants(), False) is Verdict.PENDING
     assert here.ready_s == 5.0
-    assert not here.may_grant(life("b"), 4.999), "nor does it support anybody"
-    assert here.may_grant(life("b"), 5.0)
+    assert not here.may_grant(incarnation_of("b"), 4.999), "nor does it support anybody"
+    assert here.may_grant(incarnation_of("b"), 5.0)
     assert here.adopt_if_ready(4.999) is None
     assert here.adopt_if_ready(5.0) is not None
 
@@ -38,7 +38,7 @@ def test_new_node_skips_restart_wait_in_new_cluster() -> None:
     here.propose(T, ABC, LeaseGrants(), brand_new=True)
 
     assert here.adopt_if_ready(0.0) == ABC
-    assert here.may_grant(life("a"), 0.0)
+    assert here.may_grant(incarnation_of("a"), 0.0)
 
 
 def test_new_node_waits_when_joining_existing_cluster() -> None:
@@ -51,8 +51,8 @@ def test_new_node_waits_when_joining_existing_cluster() -> None:
 
 def test_view_is_adopted_only_after_grants_to_excluded_nodes_expire() -> None:
     here, promises = living_by_abc()
-    promises.grant(life("a"), 9.0)
-    promises.grant(life("c"), 99.0)
+    promises.grant(incarnation_of("a"), 9.0)
+    promises.grant(incarnation_of("c"), 99.0)
 
     here.propose(T, BC, promises, False)
 
@@ -62,28 +62,28 @@ def test_view_is_adopted_only_after_grants_to_excluded_nodes_expire() -> None:
 
 def test_pending_view_stops_grants_to_excluded_nodes() -> None:
     here, promises = living_by_abc()
-    promises.grant(life("a"), 9.0)
+    promises.grant(incarnation_of("a"), 9.0)
 
     here.propose(T, BC, promises, False)
 
-    assert not here.may_grant(life("a"), 1.0)
-    assert here.may_grant(life("c"), 1.0)
+    assert not here.may_grant(incarnation_of("a"), 1.0)
+    assert here.may_grant(incarnation_of("c"), 1.0)
 
 
 def test_view_with_new_incarnation_of_member_excludes_old_one() -> None:
     here, promises = living_by_abc()
-    promises.grant(life("a"), 9.0)
+    promises.grant(incarnation_of("a"), 9.0)
 
     here.propose(T, view(2, member("a", 2), member("b"), member("c")), promises, False)
 
-    assert not here.may_grant(life("a"), 1.0)
+    assert not here.may_grant(incarnation_of("a"), 1.0)
     assert here.ready_s == 9.0
 
 
 def test_newer_proposal_replaces_pending_view_and_still_waits_for_grants() -> None:
     here, promises = living_by_abc()
-    promises.grant(life("a"), 9.0)
-    promises.grant(life("c"), 7.0)
+    promises.grant(incarnation_of("a"), 9.0)
+    promises.grant(incarnation_of("c"), 7.0)
 
     here.propose(T, BC, promises, False)
     newer = view(3, member("b"))
@@ -125,10 +125,10 @@ def test_node_in_pending_view_is_left_out_by_newer_view_without_it() -> None:
 
 def test_dropped_proposal_is_never_adopted_and_grants_resume() -> None:
     here, promises = living_by_abc()
-    promises.grant(life("a"), 9.0)
+    promises.grant(incarnation_of("a"), 9.0)
     here.propose(T, BC, promises, False)
 
     here.drop_pending()
 
     assert here.adopt_if_ready(99.0) is None
-    assert here.may_grant(life("a"), 1.0), "nothing was acknowledged"
+    assert here.may_grant(incarnation_of("a"), 1.0), "nothing was acknowledged"

@@ -11,7 +11,18 @@ from agent.core import AgentCore
 from protocol import messages
 from protocol.messages import Decided, Ended, RoundRecord
 from protocol.names import AttemptId, Decision, Epoch, Hold, Verify, VmName
-from tests.agent.ground import CLUSTER, LAN, SPEC, TERM, TIMING, VM, agent, life, member, view
+from tests.agent.builders import (
+    CLUSTER,
+    LAN,
+    SPEC,
+    TERM,
+    TIMING,
+    VM,
+    agent,
+    incarnation_of,
+    member,
+    view,
+)
 
 A, E1, E2 = AttemptId(1), Epoch(1), Epoch(2)
 AB = view(1, member("a"), member("b"), of="ab")
@@ -42,15 +53,15 @@ class World:
     connected: bool = False
     decided: Decision = Decision.OPEN
     ended: dict[str, Ended] = field(default_factory=dict)
-    told: set[str] = field(default_factory=set)
+    notified: set[str] = field(default_factory=set)
     parts: list[str] = field(default_factory=list)
 
     def play(self) -> None:
         for name in (SOURCE, TARGET):
             self.cores[name] = agent(name)
             self.welcome(name)
-            self.tell(name, messages.ProposeView(CLUSTER, TERM, AB))
-        self.tell(SOURCE, messages.StartVm(CLUSTER, TERM, life(SOURCE), VM, E1, SPEC))
+            self.deliver(name, messages.ProposeView(CLUSTER, TERM, AB))
+        self.deliver(SOURCE, messages.StartVm(CLUSTER, TERM, incarnation_of(SOURCE), VM, E1, SPEC))
         self.run()
         assert self.running() == [SOURCE]
         self.is_armed = True
@@ -113,7 +124,7 @@ class World:
                 if self.words == self.unheard_at:
                     self.lose_link(name)
                 else:
-                    self.hear(name, message)
+                    self.receive(name, message)
 
     def happen(self, name: str, event: events.Event) -> None:
         self.inbox.append((name, event))
@@ -149,12 +160,12 @@ class World:
 
     # ---- the coordinator
 
-    def tell(self, name: str, message: messages.ToAgent) -> None:
-        self.told.add(type(message).__name__)
+    def deliver(self, name: str, message: messages.ToAgent) -> None:
+        self.notified.add(type(message).__name__)
         self.happen(name, events.MessageReceived(message))
 
     def welcome(self, name: str) -> None:
-        self.tell(name, messages.Welcome(CLUSTER, TERM, life(name), TIMING))
+        self.deliver(name, messages.Welcome(CLUSTER, TERM, incarnation_of(name), TIMING))
 
     def lose_link(self, name: str) -> None:
         self.happen(name, events.LinkDown("reset"))
@@ -164,7 +175,7 @@ class World:
         order = messages.Reserve(
             CLUSTER,
             TERM,
-            life(TARGET),
+            incarnation_of(TARGET),
             A,
             VM,
             E1,
@@ -173,13 +184,13 @@ class World:
             "token",
             Verify.FULL,
         )
-        self.tell(TARGET, order)
+        self.deliver(TARGET, order)
 
     def order_migrate(self) -> None:
         order = messages.Migrate(
             CLUSTER,
             TERM,
-            life(SOURCE),
+            incarnation_of(SOURCE),
             A,
             VM,
             E1,
@@ -189,19 +200,19 @@ class World:
             Verify.FULL,
             "2008r2",
         )
-        self.tell(SOURCE, order)
+        self.deliver(SOURCE, order)
 
-    def hear(self, name: str, message: messages.FromAgent) -> None:
+    def receive(self, name: str, message: messages.FromAgent) -> None:
         match message:
             case messages.Hello(attempts=reports):
                 self.welcome(name)
                 if self.decided is not Decision.OPEN:
                     return
-                if name == SOURCE and "Migrate" in self.told and not reports:
+                if name == SOURCE and "Migrate" in self.notified and not reports:
                     self.order_migrate()
                 elif name == TARGET and not reports:
                     self.order_reserve()
-            case messages.Reserved() if "Migrate" not in self.told:
+            case messages.Reserved() if "Migrate" not in self.notified:
                 self.order_migrate()
             case messages.CommitRequest():
                 self.decide(self.decision)
@@ -220,7 +231,10 @@ class World:
                 self.tell_decision(name)
 
     def tell_decision(self, name: str) -> None:
-        self.tell(name, Decided(CLUSTER, TERM, life(name), A, VM, E2, self.decided, "as it came"))
+        self.deliver(
+            name,
+            Decided(CLUSTER, TERM, incarnation_of(name), A, VM, E2, self.decided, "as it came"),
+        )
 
     # ---- the end
 
@@ -317,13 +331,20 @@ def test_a_node_that_never_heard_of_the_attempt_confirms_its_abort() -> None:
     world.play()
     fresh = World(Decision.ABORTED, cores=world.cores, guests=world.guests)
     again = Decided(
-        CLUSTER, TERM, life(SOURCE), AttemptId(2), VM, Epoch(3), Decision.ABORTED, "no answer"
+        CLUSTER,
+        TERM,
+        incarnation_of(SOURCE),
+        AttemptId(2),
+        VM,
+        Epoch(3),
+        Decision.ABORTED,
+        "no answer",
     )
 
     (hold, tell) = fresh.cores[SOURCE].handle(events.MessageReceived(again), 2.0)
 
     assert hold == actions.SetHolds(VM, Epoch(3), Hold.NONE)
     assert isinstance(tell, actions.SendToCoordinator)
-    said = world.ended[SOURCE]
-    head = (said.cluster, said.term, said.incarnation, AttemptId(2))
+    report = world.ended[SOURCE]
+    head = (report.cluster, report.term, report.incarnation, AttemptId(2))
     assert tell.message == messages.Ended(*head, True, Decision.ABORTED, ()), "nothing to recount"

@@ -12,29 +12,29 @@ from agent.migration.memory_map import may_map
 from protocol.messages import MemoryMap
 from protocol.messages.memory_maps import map_query
 from protocol.names import AttemptId, Epoch
-from tests.agent.ground import CLUSTER, TERM, VM, life
-from tests.agent.leader import living, migrate, running, said, told
+from tests.agent.builders import CLUSTER, TERM, VM, incarnation_of
+from tests.agent.leader import deliver, member_agent, migrate, running, sent_messages
 from tests.agent.migration.test_source import STATES
 
-QUERY = map_query(CLUSTER, TERM, life("a"), 1, VM, Epoch(1))
-NO_MAP = MemoryMap(CLUSTER, TERM, life("a"), QUERY.request, None)
+QUERY = map_query(CLUSTER, TERM, incarnation_of("a"), 1, VM, Epoch(1))
+NO_MAP = MemoryMap(CLUSTER, TERM, incarnation_of("a"), QUERY.request, None)
 
 
 def copying():
-    core = running(living())
+    core = running(member_agent())
     order = migrate(core)
-    told(core, order)
+    deliver(core, order)
     core.handle(Connected(order.attempt, order.networks[0]), 0.0)
     return core, order
 
 
 def test_a_vm_that_is_not_migrating_has_no_map():
-    assert said(told(running(living()), QUERY)) == [NO_MAP]
+    assert sent_messages(deliver(running(member_agent()), QUERY)) == [NO_MAP]
 
 
 def test_the_source_maps_while_it_copies():
     core, order = copying()
-    assert told(core, QUERY) == [MapMemory(order.attempt, QUERY)]
+    assert deliver(core, QUERY) == [MapMemory(order.attempt, QUERY)]
 
 
 PAUSED = (*get_args(BlackoutState), source_states.ReadyToCommit)

@@ -65,7 +65,7 @@ from agent.policies import BUILT_IN, Another, Decision, Policy, PostCopy, Seen
 from protocol.messages import Progress, RoundEnded, RoundReceived, RoundRecord
 from protocol.migration_options import MigrationOptions
 from protocol.names import Hold, Step
-from tests.agent.ground import CSV, LAN, VM, here
+from tests.agent.builders import CSV, LAN, VM, here
 from tests.agent.migration.test_source import (
     ABORTED,
     BEFORE_CONSENT,
@@ -326,10 +326,10 @@ def likely(state: State, chance: int, left: int) -> object:
     match state:
         case Connecting():
             return Connected(A, CSV)
-        case Copying(trip):
-            return RoundSent(A, a_round(len(trip.rounds), left))
-        case AwaitingRoundAck(trip):
-            return PeerMessageReceived(A, RoundReceived(A, len(trip.rounds) - 1, PAGES))
+        case Copying(progress):
+            return RoundSent(A, a_round(len(progress.rounds), left))
+        case AwaitingRoundAck(progress):
+            return PeerMessageReceived(A, RoundReceived(A, len(progress.rounds) - 1, PAGES))
         case ReadyToPause():
             return LeaderConnected()
         case Pausing():
@@ -388,11 +388,11 @@ class ThinksAgain(Policy):
 
 
 def test_policy_constructor_failure_mid_attempt_aborts_attempt() -> None:
-    shelf = BUILT_IN.joined([ThinksAgain], {})
+    registry = BUILT_IN.joined([ThinksAgain], {})
     order = replace(ORDER, policy="lab.thinks-again")
-    assert shelf.why_not("lab.thinks-again") is None
+    assert registry.why_not("lab.thinks-again") is None
 
-    after, _ = step(Connecting(), Connected(A, CSV), order, at(policies=shelf), 1.0)
+    after, _ = step(Connecting(), Connected(A, CSV), order, at(policies=registry), 1.0)
 
     assert isinstance(after, AbortedLocally)
     assert after.report.reason.endswith("': not twice.")
@@ -430,7 +430,7 @@ def test_unthrottled_states_report_zero_throttle() -> None:
 
 BROKE = ConnectionBroken(A, "it was reset")
 ASKED = Another("Slow.", 3e6, 0.5)
-TRIP = PrecopyProgress(CSV, (MUCH,), decision=ASKED, throttle=0.5)
+PROGRESS = PrecopyProgress(CSV, (MUCH,), decision=ASKED, throttle=0.5)
 
 
 def of(kind: type, actions: tuple[Action, ...]) -> list[Action]:
@@ -439,7 +439,11 @@ def of(kind: type, actions: tuple[Action, ...]) -> list[Action]:
 
 @pytest.mark.parametrize(
     ("state", "number"),
-    [(Copying(TRIP), 1), (AwaitingRoundAck(TRIP, 1.0), 0), (ReadyToPause(TRIP, 1.0), 1)],
+    [
+        (Copying(PROGRESS), 1),
+        (AwaitingRoundAck(PROGRESS, 1.0), 0),
+        (ReadyToPause(PROGRESS, 1.0), 1),
+    ],
     ids=["on its way", "sent", "enough"],
 )
 def test_connection_break_before_pause_reconnects_and_resumes_round(
@@ -462,7 +466,7 @@ def test_connection_break_before_pause_reconnects_and_resumes_round(
 
 
 def test_throttle_is_released_while_reconnecting_and_restored_afterwards() -> None:
-    state, actions = step(Copying(TRIP), BROKE, ORDER, here(), 2.0)
+    state, actions = step(Copying(PROGRESS), BROKE, ORDER, here(), 2.0)
     assert of(SetThrottle, actions) == [SetThrottle(VM, 0.0)]
 
     _, actions = step(state, Reconnected(A, LAN), ORDER, here(), 3.0)
@@ -505,19 +509,19 @@ def test_reconnect_timeout_aborts_attempt() -> None:
 
 @pytest.mark.parametrize("end", [ABORTED, VmLost("it ended"), PeerLost(A, "turned away")], ids=str)
 def test_abort_vm_loss_or_peer_loss_ends_attempt_while_reconnecting(end: object) -> None:
-    after, actions = step(Reconnecting(TRIP, 2.0), end, ORDER, here(), 3.0)  # type: ignore[arg-type]
+    after, actions = step(Reconnecting(PROGRESS, 2.0), end, ORDER, here(), 3.0)  # type: ignore[arg-type]
 
     assert isinstance(after, AbortedLocally | Done)
     assert of(CloseAttempt, actions) == [CloseAttempt(A)]
 
 
 def test_leader_connect_while_reconnecting_changes_nothing() -> None:
-    state = Reconnecting(TRIP, 2.0)
+    state = Reconnecting(PROGRESS, 2.0)
     assert step(state, LeaderConnected(), ORDER, here(), 3.0) == (state, ())
 
 
 def test_attempt_aborts_after_too_many_reconnects_in_one_round() -> None:
-    state: State = Copying(TRIP)
+    state: State = Copying(PROGRESS)
     for _ in range(RESUMES_MAX):
         state, _ = step(state, BROKE, ORDER, here(), 2.0)
         state, _ = step(state, Reconnected(A, LAN), ORDER, here(), 2.0)
@@ -528,7 +532,7 @@ def test_attempt_aborts_after_too_many_reconnects_in_one_round() -> None:
 
 
 def test_connection_break_after_pause_aborts_attempt() -> None:
-    after, _ = step(SendingLastPages(Switchover(TRIP, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
+    after, _ = step(SendingLastPages(Switchover(PROGRESS, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
 
     assert isinstance(after, AbortedLocally)
 

@@ -97,21 +97,33 @@ from protocol.messages import (
     StorageOpened,
 )
 from protocol.names import AttemptId, Decision, Epoch, Hold, Step, Verify
-from tests.agent.ground import CLUSTER, CSV, LAN, SPEC, TERM, VM, here, life, member
-from tests.agent.machines import declared, meet_all
+from tests.agent.builders import CLUSTER, CSV, LAN, SPEC, TERM, VM, here, incarnation_of, member
+from tests.agent.transitions import declared, explore_transitions
 
 A, E = AttemptId(3), Epoch(4)
 ORDER = Migrate(
-    CLUSTER, TERM, life("a"), A, VM, E, member("b"), (CSV, LAN), "token", Verify.FULL, "2008r2"
+    CLUSTER,
+    TERM,
+    incarnation_of("a"),
+    A,
+    VM,
+    E,
+    member("b"),
+    (CSV, LAN),
+    "token",
+    Verify.FULL,
+    "2008r2",
 )
 ENOUGH = RoundRecord(0, 64, 0, 64 * 4096, 0.1, dirty_pages_at_end=3)
 MUCH = replace(ENOUGH, dirty_pages_at_end=60)
 LAST = RoundRecord(1, 3, 0, 3 * 4096, 0.001, 0)
 TRIP = PrecopyProgress(CSV, (ENOUGH,), stop_reason="small enough")
 SWITCH = Switchover(TRIP, requested_s=1.0, part_s=1.0, steps=9, digest=b"d")
-ABORTED = Decided(CLUSTER, TERM, life("a"), A, VM, Epoch(5), Decision.ABORTED, "the target died")
+ABORTED = Decided(
+    CLUSTER, TERM, incarnation_of("a"), A, VM, Epoch(5), Decision.ABORTED, "the target died"
+)
 COMMITTED = replace(ABORTED, decision=Decision.COMMITTED, reason="")
-ENDED = Ended(CLUSTER, TERM, life("a"), A, True, Decision.ABORTED, ())
+ENDED = Ended(CLUSTER, TERM, incarnation_of("a"), A, True, Decision.ABORTED, ())
 TOLD = build_gave_up(ORDER, here(), Step.ROUND, "the target was lost")
 ENDED_WELL = replace(ENDED, decision=Decision.COMMITTED)
 BLIND = replace(ORDER, verify=Verify.OFF)
@@ -251,7 +263,7 @@ def test_all_state_event_pairs_match_declared_transitions() -> None:
 
     moves, refused = set(), set()
     for order in (ORDER, replace(BLIND, policy="post-copy")):
-        made, no = meet_all(
+        made, no = explore_transitions(
             STATES,
             EVENTS,
             heres,
@@ -261,8 +273,8 @@ def test_all_state_event_pairs_match_declared_transitions() -> None:
         refused |= no
 
     assert refused == REFUSED
-    said = {type(message).__name__ for message in SAID} - {"RoundReceived", "Abandoned"}
-    assert moves == declared(TRANSITIONS, said) | OUT_OF_TURN
+    report = {type(message).__name__ for message in SAID} - {"RoundReceived", "Abandoned"}
+    assert moves == declared(TRANSITIONS, report) | OUT_OF_TURN
     assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
     assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
 
@@ -278,7 +290,9 @@ OUT_OF_TURN = {
         "Reconnecting",
         "PreparingPostcopy",
     )
-} | {("PreparingPostcopy", said, "AbortedLocally") for said in ("DiscardReply", "StorageOpened")}
+} | {
+    ("PreparingPostcopy", report, "AbortedLocally") for report in ("DiscardReply", "StorageOpened")
+}
 """A round that nobody sent, and answers that nobody asked for. In the later states the round is
 that of the last pages, and in time.
 """
@@ -359,10 +373,10 @@ def test_successful_migration_from_connect_to_done() -> None:
     state, actions = step(
         state, PeerMessageReceived(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0
     )
-    _, told, hold = actions
-    assert isinstance(told, SendToCoordinator)
-    assert isinstance(told.message, Progress)
-    assert told.message.reason == "The remaining 3 pages can be sent within 38.0 ms."
+    _, notification, hold = actions
+    assert isinstance(notification, SendToCoordinator)
+    assert isinstance(notification.message, Progress)
+    assert notification.message.reason == "The remaining 3 pages can be sent within 38.0 ms."
     assert hold == SetHolds(VM, E, Hold.ATTEMPT)
 
     paused = here(holds=Hold.ATTEMPT)
@@ -378,10 +392,10 @@ def test_successful_migration_from_connect_to_done() -> None:
     )
     assert actions[-1] == SendToPeer(A, OpenStorage(A, E))
     state, actions = step(state, PeerMessageReceived(A, StorageOpened(A)), ORDER, paused, 1.031)
-    said, noted = actions
+    report, noted = actions
     assert noted == Log("info", commit_request_log_text(A), VM)
-    assert isinstance(said, SendToCoordinator)
-    assert isinstance(said.message, CommitRequest)
+    assert isinstance(report, SendToCoordinator)
+    assert isinstance(report.message, CommitRequest)
 
     state, actions = step(state, COMMITTED, ORDER, paused, 1.041)
     assert actions == (CloseAttempt(A), DestroyVm(VM, moved=True))
@@ -391,7 +405,7 @@ def test_successful_migration_from_connect_to_done() -> None:
     ended = last.message
     assert isinstance(ended, Ended)
     assert (ended.verified, ended.rounds) == (True, (ENOUGH, LAST))
-    assert ended.stop_reason == told.message.reason
+    assert ended.stop_reason == notification.message.reason
     assert {part.name: round(part.seconds, 6) for part in ended.parts} == {
         "pause": 0.002,
         "last pages": 0.008,
@@ -452,9 +466,9 @@ def test_only_decision_ends_attempt_after_commit_request() -> None:
 def test_commit_request_is_resent_when_leader_connects() -> None:
     _, actions = step(AwaitingDecision(SWITCH), LeaderConnected(), ORDER, here(), 2.0)
 
-    (said,) = actions
-    assert isinstance(said, SendToCoordinator)
-    assert isinstance(said.message, CommitRequest)
+    (report,) = actions
+    assert isinstance(report, SendToCoordinator)
+    assert isinstance(report.message, CommitRequest)
 
 
 def test_abort_after_commit_request_resumes_guest_on_source() -> None:

@@ -85,11 +85,13 @@ from protocol.messages import (
     StorageOpened,
 )
 from protocol.names import AttemptId, Decision, Epoch, Hold, Step, Verify
-from tests.agent.ground import CLUSTER, SPEC, TERM, VM, here, life, member
-from tests.agent.machines import declared, meet_all
+from tests.agent.builders import CLUSTER, SPEC, TERM, VM, here, incarnation_of, member
+from tests.agent.transitions import declared, explore_transitions
 
 A, E = AttemptId(3), Epoch(4)
-ORDER = Reserve(CLUSTER, TERM, life("b"), A, VM, E, SPEC, member("a"), "token", Verify.FULL)
+ORDER = Reserve(
+    CLUSTER, TERM, incarnation_of("b"), A, VM, E, SPEC, member("a"), "token", Verify.FULL
+)
 BLIND = replace(ORDER, verify=Verify.OFF)
 DEVICE = DeviceState(A, VM, E, 1, 77, b"d")
 UNCOMPARED = DeviceState(A, VM, E, 1, 77, b"", with_storage=True)
@@ -101,9 +103,11 @@ PULLS = [
     FetchProgress(60, has_left=True),
     FetchProgress(60, is_done=True),
 ]
-ABORTED = Decided(CLUSTER, TERM, life("b"), A, VM, Epoch(5), Decision.ABORTED, "cancelled")
+ABORTED = Decided(
+    CLUSTER, TERM, incarnation_of("b"), A, VM, Epoch(5), Decision.ABORTED, "cancelled"
+)
 COMMITTED = replace(ABORTED, decision=Decision.COMMITTED, reason="")
-ENDED = Ended(CLUSTER, TERM, life("a"), A, False, Decision.ABORTED, ())
+ENDED = Ended(CLUSTER, TERM, incarnation_of("a"), A, False, Decision.ABORTED, ())
 CAME = replace(ENDED, decision=Decision.COMMITTED)
 TOLD = build_gave_up(ORDER, here(), Step.ROUND, "the source was lost")
 
@@ -223,7 +227,7 @@ REFUSED = {
 def test_all_state_event_pairs_match_declared_transitions() -> None:
     moves, refused = set(), set()
     for order in (ORDER, BLIND):
-        made, no = meet_all(
+        made, no = explore_transitions(
             STATES,
             EVENTS,
             [here(), here(linked=False), here(holds=Hold.ATTEMPT), here(limits=HASTY)],
@@ -233,8 +237,8 @@ def test_all_state_event_pairs_match_declared_transitions() -> None:
         refused |= no
 
     assert refused == REFUSED
-    said = {"DeviceState", "OpenStorage", "StorageOpened", *IN_ROUNDS}
-    assert moves == declared(TRANSITIONS, said) - IN_TURN | TWICE
+    report = {"DeviceState", "OpenStorage", "StorageOpened", *IN_ROUNDS}
+    assert moves == declared(TRANSITIONS, report) - IN_TURN | TWICE
     assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
     assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
 
@@ -243,7 +247,7 @@ HASTY = Limits(resume_grace_s=0.0)
 """A node that never lets a source in again."""
 
 IN_ROUNDS = ("MissingPages", "DiscardRequest", "StopDecided")
-IN_TURN = {("Receiving", said, "AbortedLocally") for said in IN_ROUNDS}
+IN_TURN = {("Receiving", report, "AbortedLocally") for report in IN_ROUNDS}
 """Told while pages come, it changes no state."""
 
 TWICE = {("Received", "DeviceState", "AbortedLocally")}
@@ -269,12 +273,12 @@ def test_successful_migration_from_reserve_to_done() -> None:
     state, actions = begin(ORDER, here())
     (reserve,) = actions
     assert isinstance(reserve, agent.actions.Reserve)
-    assert reserve.source_incarnation == life("a")
+    assert reserve.source_incarnation == incarnation_of("a")
 
     state, actions = step(state, ReserveDone(A), ORDER, here(), 1.0)
-    (told,) = actions
-    assert isinstance(told, SendToCoordinator)
-    assert isinstance(told.message, Reserved)
+    (notification,) = actions
+    assert isinstance(notification, SendToCoordinator)
+    assert isinstance(notification.message, Reserved)
     state, _ = step(state, SourceConnected(A), ORDER, here(), 1.0)
     state, actions = step(state, RoundArrived(A, 0, 64), ORDER, here(), 1.0)
     assert actions == (SendToPeer(A, RoundReceived(A, 0, 64)),)
@@ -434,6 +438,6 @@ def test_disk_open_failure_aborts_and_sends_reason_to_source() -> None:
 def test_reservation_is_resent_when_leader_connects() -> None:
     _, actions = step(Listening(1.0), LeaderConnected(), ORDER, here(), 2.0)
 
-    (told,) = actions
-    assert isinstance(told, SendToCoordinator)
-    assert isinstance(told.message, Reserved)
+    (notification,) = actions
+    assert isinstance(notification, SendToCoordinator)
+    assert isinstance(notification.message, Reserved)

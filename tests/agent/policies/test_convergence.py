@@ -11,7 +11,7 @@ from agent.policies.clark import Clark
 from agent.policies.ramp import Ramp
 from protocol.migration_options import Marking, MigrationOptions
 from protocol.names import PAGE_BYTES
-from tests.agent.policies.dirtying import Guest, Trip, migrate
+from tests.agent.policies.migration_model import Guest, ModelResult, migrate
 
 R = 118e6
 """A wire of 1 Gbit/s, in bytes of pages."""
@@ -47,9 +47,9 @@ def plateau(ratio: float, marking: Marking) -> float:
     return 1 + lambert(-ratio * math.exp(-ratio)) / ratio
 
 
-def ended(trip: Trip, kind: type) -> Trip:
-    assert isinstance(trip.end, kind), trip.end
-    return trip
+def ended(result: ModelResult, kind: type) -> ModelResult:
+    assert isinstance(result.end, kind), result.end
+    return result
 
 
 # ---- the geometric series
@@ -59,38 +59,38 @@ def ended(trip: Trip, kind: type) -> Trip:
 @pytest.mark.parametrize("target_s", [0.05, 0.3])
 def test_rounds_shrink_by_the_ratio_until_the_target_is_met(ratio: float, target_s: float) -> None:
     guest = spread(ratio)
-    trip = ended(migrate(Downtime(), guest, R, travel=ROUND, pause_max_s=target_s), Stop)
+    result = ended(migrate(Downtime(), guest, R, travel=ROUND, pause_max_s=target_s), Stop)
 
     threshold = R * target_s
     # Pages that are hit twice make the first rounds a little smaller than the series.
     sizes = [float(M * PAGE_BYTES)]
     while sizes[-1] > threshold or len(sizes) == 1:
         sizes.append(M * PAGE_BYTES * (1 - math.exp(-ratio * sizes[-1] / (M * PAGE_BYTES))))
-    assert len(trip.rounds) == len(sizes) - 1
-    assert trip.downtime_s == pytest.approx(sizes[-1] / R, rel=0.05)
-    assert trip.total_s == pytest.approx(sum(sizes) / R, rel=0.02)
-    assert trip.downtime_s <= target_s
+    assert len(result.rounds) == len(sizes) - 1
+    assert result.downtime_s == pytest.approx(sizes[-1] / R, rel=0.05)
+    assert result.total_s == pytest.approx(sum(sizes) / R, rel=0.02)
+    assert result.downtime_s <= target_s
 
 
 @pytest.mark.parametrize("ratio", [0.05, 0.1])
 def test_geometric_series_predicts_rounds_at_low_dirty_rate(ratio: float) -> None:
-    trip = ended(migrate(Downtime(), spread(ratio), R, travel=ROUND), Stop)
+    result = ended(migrate(Downtime(), spread(ratio), R, travel=ROUND), Stop)
 
     size, threshold = M * PAGE_BYTES, R * 0.05
     rounds = math.ceil(math.log(threshold / size) / math.log(ratio))
     total_s = size / R * (1 - ratio ** (rounds + 1)) / (1 - ratio)
-    assert len(trip.rounds) == rounds
-    assert trip.total_s == pytest.approx(total_s, rel=0.01)
+    assert len(result.rounds) == rounds
+    assert result.total_s == pytest.approx(total_s, rel=0.01)
 
 
 @pytest.mark.parametrize("ratio", [0.1, 0.5, 0.9, 1.5, 3.0])
 def test_2008_r2_keeps_the_bounds_that_its_ten_rounds_imply(ratio: float) -> None:
-    trip = ended(migrate(Windows2008R2(), hot(ratio), R, travel=ROUND), Stop)
+    result = ended(migrate(Windows2008R2(), hot(ratio), R, travel=ROUND), Stop)
 
     all_s = M * PAGE_BYTES / R
-    assert len(trip.rounds) <= 10
-    assert all_s <= trip.total_s <= 11 * all_s
-    assert trip.downtime_s <= all_s
+    assert len(result.rounds) <= 10
+    assert all_s <= result.total_s <= 11 * all_s
+    assert result.downtime_s <= all_s
 
 
 # ---- the plateau
@@ -102,10 +102,10 @@ def test_dirty_set_settles_at_predicted_plateau_when_guest_outruns_link(
     ratio: float, travel: MigrationOptions
 ) -> None:
     policy, guest = Downtime(), hot(ratio)
-    trip = migrate(policy, guest, R, travel=travel, pause_max_s=0.001, bound_rounds=80)
-    ended(trip, Stop)
+    result = migrate(policy, guest, R, travel=travel, pause_max_s=0.001, bound_rounds=80)
+    ended(result, Stop)
 
-    settled = [record.dirty_pages_at_end for record in trip.rounds[40:]]
+    settled = [record.dirty_pages_at_end for record in result.rounds[40:]]
     expected = plateau(ratio, travel.marking) * 64e6 / PAGE_BYTES
     near = 0.06 if ratio >= 1.2 else 0.15  # there it is small, and chance is not
     assert sum(settled) / len(settled) == pytest.approx(expected, rel=near)
@@ -129,10 +129,10 @@ def test_2008_r2_runs_all_ten_rounds_without_convergence() -> None:
 
 
 def test_downtime_target_below_plateau_stops_at_hard_round_limit() -> None:
-    trip = ended(migrate(Downtime(), hot(2.0), R, travel=ROUND), Stop)
+    result = ended(migrate(Downtime(), hot(2.0), R, travel=ROUND), Stop)
 
-    assert len(trip.rounds) == 200
-    assert "hard limit of 200 rounds" in str(trip.end)
+    assert len(result.rounds) == 200
+    assert "hard limit of 200 rounds" in str(result.end)
 
 
 # ---- what brings a fast guest across
@@ -142,48 +142,48 @@ def test_downtime_target_below_plateau_stops_at_hard_round_limit() -> None:
 def test_auto_converge_converges_without_excess_throttling(
     ratio: float,
 ) -> None:
-    trip = ended(migrate(AutoConverge(), hot(ratio), R, travel=ROUND), Stop)
+    result = ended(migrate(AutoConverge(), hot(ratio), R, travel=ROUND), Stop)
 
-    most = max(asked.throttle for asked in trip.asked)
+    most = max(asked.throttle for asked in result.asked)
     # It must pass 1 - 1/ratio, where rounds begin to shrink, and rests at the latest one step
     # after each round leaves less than half of what it sent.
     assert most > 1 - 1 / ratio
     assert most <= min(0.99, 1 - 1 / (2 * ratio) + 0.2)
-    assert trip.downtime_s <= 0.05
-    assert "can be sent within 50.0 ms" in str(trip.end)
+    assert result.downtime_s <= 0.05
+    assert "can be sent within 50.0 ms" in str(result.end)
 
 
 def test_auto_converge_does_not_throttle_converging_guest() -> None:
-    trip = migrate(AutoConverge(), hot(0.4), R, travel=ROUND)
+    result = migrate(AutoConverge(), hot(0.4), R, travel=ROUND)
 
-    assert {asked.throttle for asked in trip.asked} == {0.0}
+    assert {asked.throttle for asked in result.asked} == {0.0}
 
 
 @pytest.mark.parametrize("ratio", [1.05, 1.2, 1.5, 2.0])
 def test_the_ramp_ends_at_the_first_step_that_is_not_below_the_plateau(ratio: float) -> None:
     start_s = 0.1
-    trip = ended(migrate(Ramp(), hot(ratio), R, travel=ROUND, pause_max_s=start_s), Stop)
+    result = ended(migrate(Ramp(), hot(ratio), R, travel=ROUND, pause_max_s=start_s), Stop)
 
     needed = plateau(ratio, Marking.ROUND) * 64e6 / R / start_s
-    steps = Ramp().step(Seen(trip.rounds, M))
+    steps = Ramp().step(Seen(result.rounds, M))
     # Near a ratio of 1 rounds take long to settle, and the ramp need not wait for it.
     assert math.ceil(needed) <= steps <= math.ceil(needed) + (ratio < 1.5)
-    assert needed * start_s * 0.95 <= trip.downtime_s <= steps * start_s
+    assert needed * start_s * 0.95 <= result.downtime_s <= steps * start_s
 
 
 def test_ramp_meets_initial_downtime_target_for_converging_guest() -> None:
-    trip = ended(migrate(Ramp(), hot(0.5), R, travel=ROUND), Stop)
+    result = ended(migrate(Ramp(), hot(0.5), R, travel=ROUND), Stop)
 
-    assert trip.downtime_s <= 0.05
+    assert result.downtime_s <= 0.05
 
 
 @pytest.mark.parametrize("ratio", [0.01, 0.2, 0.6, 1.0, 3.0])
 def test_clark_ends_whatever_the_guest_does(ratio: float) -> None:
-    trip = ended(migrate(Clark(), hot(ratio), R, travel=ROUND), Stop)
+    result = ended(migrate(Clark(), hot(ratio), R, travel=ROUND), Stop)
 
-    assert len(trip.rounds) <= 30
+    assert len(result.rounds) <= 30
     high, delta = Clark().high_bytes_per_s, Clark().delta_bytes_per_s
-    for before, asked in zip(trip.rounds, trip.asked[1:], strict=False):
+    for before, asked in zip(result.rounds, result.asked[1:], strict=False):
         wrote = before.dirty_pages_at_end * PAGE_BYTES / before.seconds
         assert asked.rate_bytes_per_s == pytest.approx(max(wrote + delta, Clark().low_bytes_per_s))
         assert asked.rate_bytes_per_s <= high
@@ -192,27 +192,27 @@ def test_clark_ends_whatever_the_guest_does(ratio: float) -> None:
 def test_clark_uses_low_rate_and_leaves_few_pages_for_slow_writer() -> None:
     calm = Guest(M, M, 1e6)
 
-    trip = ended(migrate(Clark(), calm, R, travel=ROUND), Stop)
+    result = ended(migrate(Clark(), calm, R, travel=ROUND), Stop)
 
-    assert max(asked.rate_bytes_per_s for asked in trip.asked) <= 12.5e6
-    assert trip.left_pages <= 64
-    assert trip.rounds[0].seconds == pytest.approx(M * PAGE_BYTES / 12.5e6)
+    assert max(asked.rate_bytes_per_s for asked in result.asked) <= 12.5e6
+    assert result.left_pages <= 64
+    assert result.rounds[0].seconds == pytest.approx(M * PAGE_BYTES / 12.5e6)
 
 
 def test_post_copy_leaves_what_was_written_in_its_rounds() -> None:
-    trip = ended(migrate(PostCopyAfter(), hot(2.0), R, travel=ROUND), PostCopy)
+    result = ended(migrate(PostCopyAfter(), hot(2.0), R, travel=ROUND), PostCopy)
 
-    (first,) = trip.rounds
+    (first,) = result.rounds
     set_pages = 64e6 / PAGE_BYTES
     expected = set_pages * (1 - math.exp(-2.0 * R * first.seconds / 64e6))
-    assert trip.left_pages == pytest.approx(expected, rel=0.01)
+    assert result.left_pages == pytest.approx(expected, rel=0.01)
 
 
 def test_every_builtin_policy_terminates_without_failure() -> None:
     for policy in (Windows2008R2(), Downtime(), Clark(), AutoConverge(), Ramp(), PostCopyAfter()):
         for ratio in (0.0, 0.7, 4.0):
-            trip = migrate(policy, hot(ratio, 16e6), R, travel=ROUND, bound_rounds=30)
-            assert not isinstance(trip.end, Failed | Another)
+            result = migrate(policy, hot(ratio, 16e6), R, travel=ROUND, bound_rounds=30)
+            assert not isinstance(result.end, Failed | Another)
 
 
 WORKED_OUT = {
@@ -234,9 +234,9 @@ def test_4_gib_vm_on_gigabit_link_matches_reference_table(dirty: int) -> None:
     wire = 117e6
     guest = Guest(1 << 20, int(200e6 / PAGE_BYTES), dirty * 1e6)
 
-    trip = migrate(Downtime(), guest, wire, travel=ROUND, pause_max_s=0.3, bound_rounds=30)
+    result = migrate(Downtime(), guest, wire, travel=ROUND, pause_max_s=0.3, bound_rounds=30)
 
     rounds, total_s, downtime_s = WORKED_OUT[dirty]
-    assert len(trip.rounds) == rounds
-    assert trip.total_s + RESUME_S == pytest.approx(total_s, rel=0.01)
-    assert trip.downtime_s + RESUME_S == pytest.approx(downtime_s, rel=0.05)
+    assert len(result.rounds) == rounds
+    assert result.total_s + RESUME_S == pytest.approx(total_s, rel=0.01)
+    assert result.downtime_s + RESUME_S == pytest.approx(downtime_s, rel=0.05)

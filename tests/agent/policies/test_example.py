@@ -7,7 +7,7 @@ import pytest
 
 from agent.policies import PolicyRegistry, Stop
 from agent.policies.io.loader import load_policies
-from tests.agent.policies.dirtying import Guest, migrate
+from tests.agent.policies.migration_model import Guest, migrate
 
 DOCUMENT = Path(__file__).parents[3] / "docs/how-to/write-a-policy.md"
 

@@ -38,7 +38,7 @@ def test_parameters_are_parsed_from_policy_name() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "sentence"),
+    ("text", "message"),
     [
         (
             "never",
@@ -56,19 +56,19 @@ def test_parameters_are_parsed_from_policy_name() -> None:
         ("lab.broken", "'lab.broken' cannot be used: it has no end"),
     ],
 )
-def test_invalid_policy_spec_is_refused_with_reason(text: str, sentence: str) -> None:
-    shelf = BUILT_IN.joined([Odd], {"lab.broken": "it has no end"})
+def test_invalid_policy_spec_is_refused_with_reason(text: str, message: str) -> None:
+    registry = BUILT_IN.joined([Odd], {"lab.broken": "it has no end"})
 
-    why = shelf.why_not(text)
+    why = registry.why_not(text)
 
     assert why is not None
-    assert sentence in why
+    assert message in why
     with pytest.raises(Refused):
-        shelf.find(text)
+        registry.find(text)
 
 
 def test_plugins_are_registered_alongside_builtin_policies() -> None:
-    shelf = BUILT_IN.joined([Odd], {})
+    registry = BUILT_IN.joined([Odd], {})
 
-    assert shelf.find("lab.odd:share=0.25") == Odd(0.25)
-    assert shelf.why_not("ramp") is None
+    assert registry.find("lab.odd:share=0.25") == Odd(0.25)
+    assert registry.why_not("ramp") is None

@@ -73,7 +73,7 @@ def seen(key: RegistrationKey = NO_KEY, registrations: int = 0) -> events.DisksS
 
 
 def reports(outcome: Outcome, kind: type[StorageReport]) -> list[StorageReport]:
-    made = [said.to_message(*HEAD) for said in outcome if isinstance(said, PendingReport)]
+    made = [message.to_message(*HEAD) for message in outcome if isinstance(message, PendingReport)]
     return [report for report in made if isinstance(report, kind)]
 
 
@@ -103,9 +103,11 @@ def granted() -> Storage:
 def owner(epoch: int = 5) -> Storage:
     storage = granted()
     assert storage.on_order(own(epoch)) == [events.AcquireDisk(CLUSTER, DISK, Epoch(epoch), VOLUME)]
-    (said,) = reports(storage.on_event(events.DiskAcquired(DISK, Epoch(epoch))), messages.DiskOwned)
-    assert isinstance(said, messages.DiskOwned)
-    assert not said.reason
+    (message,) = reports(
+        storage.on_event(events.DiskAcquired(DISK, Epoch(epoch))), messages.DiskOwned
+    )
+    assert isinstance(message, messages.DiskOwned)
+    assert not message.reason
     return storage
 
 
@@ -121,10 +123,10 @@ def test_disk_omitted_from_use_disks_is_no_longer_used() -> None:
 
 
 def test_own_disk_is_refused_without_grant() -> None:
-    (said,) = reports(used().on_order(own(1)), messages.DiskOwned)
+    (message,) = reports(used().on_order(own(1)), messages.DiskOwned)
 
-    assert isinstance(said, messages.DiskOwned)
-    assert said.reason
+    assert isinstance(message, messages.DiskOwned)
+    assert message.reason
 
 
 def test_duplicate_grant_is_ignored() -> None:
@@ -135,10 +137,10 @@ def test_duplicate_grant_is_ignored() -> None:
 def test_repeated_own_disk_is_reported_again_without_reacquiring() -> None:
     storage = owner()
 
-    (said,) = storage.on_order(own(5))
+    (message,) = storage.on_order(own(5))
 
-    assert isinstance(said, PendingReport)
-    assert isinstance(said.to_message(*HEAD), messages.DiskOwned)
+    assert isinstance(message, PendingReport)
+    assert isinstance(message.to_message(*HEAD), messages.DiskOwned)
 
 
 def test_release_is_reported_on_completion_and_blocks_older_epochs() -> None:
@@ -206,9 +208,9 @@ def test_a_lost_disk_is_refused_until_the_leader_orders_the_next_key() -> None:
     assert lost.key == KEYS[0]
     assert reports(storage.on_welcome(), messages.DiskLost) == [lost]
     assert storage.on_order(messages.GrantDisk(*HEAD, DISK, 9)) == []
-    (said,) = reports(storage.on_order(own(9)), messages.DiskOwned)
-    assert isinstance(said, messages.DiskOwned)
-    assert said.reason == "preempted"
+    (message,) = reports(storage.on_order(own(9)), messages.DiskOwned)
+    assert isinstance(message, messages.DiskOwned)
+    assert message.reason == "preempted"
     assert storage.on_order(use(DISK)) == [events.UseDisk(DISK, KEYS[1])]
     assert not storage.disks[DISK].granted
 
@@ -244,15 +246,17 @@ def test_volume_location_with_stale_epoch_is_ignored() -> None:
 
 def test_a_fence_is_carried_out_and_answered() -> None:
     storage = granted()
-    lives = (FenceTarget(Incarnation("b-1")),)
-    assert storage.on_order(messages.FenceDisk(*HEAD, DISK, lives)) == [
-        events.FenceIncarnations(CLUSTER, DISK, lives)
+    incarnations = (FenceTarget(Incarnation("b-1")),)
+    assert storage.on_order(messages.FenceDisk(*HEAD, DISK, incarnations)) == [
+        events.FenceIncarnations(CLUSTER, DISK, incarnations)
     ]
 
-    (done,) = reports(storage.on_event(events.IncarnationsFenced(DISK, lives)), messages.DiskFenced)
+    (done,) = reports(
+        storage.on_event(events.IncarnationsFenced(DISK, incarnations)), messages.DiskFenced
+    )
 
     assert isinstance(done, messages.DiskFenced)
-    assert done.targets == lives
+    assert done.targets == incarnations
 
 
 def test_disk_report_lists_keys_grants_and_volume_status() -> None:
@@ -322,8 +326,8 @@ def test_no_pair_of_inputs_reacquires_a_released_epoch(first: object, second: ob
     for one in (first, second, own(5)):
         is_event = isinstance(one, events.DiskEvent)
         out = storage.on_event(one) if is_event else storage.on_order(one)  # type: ignore[arg-type]
-        for said in reports(out, messages.DiskReleased):
-            assert isinstance(said, messages.DiskReleased)
-            over = max(over, said.epoch)
+        for message in reports(out, messages.DiskReleased):
+            assert isinstance(message, messages.DiskReleased)
+            over = max(over, message.epoch)
         taken = [action for action in out if isinstance(action, events.AcquireDisk)]
         assert all(action.epoch > over for action in taken)

@@ -3,9 +3,9 @@ from agent.vm.export import ENDED_MAX, Transfers
 from agent.vm.export_events import CopyFiles, FileCopyProgress, FilesCopied, StopCopying
 from protocol.messages import CancelTransfer, TransferEnded, TransferFiles, TransferProgress
 from protocol.names import Epoch
-from tests.agent.ground import CLUSTER, SPEC, TERM, VM, life
+from tests.agent.builders import CLUSTER, SPEC, TERM, VM, incarnation_of
 
-HEAD = CLUSTER, TERM, life("a"), VM
+HEAD = CLUSTER, TERM, incarnation_of("a"), VM
 OUT = TransferFiles(*HEAD, Epoch(3), 1, SPEC, "/srv/backup", is_import=False)
 COPY = CopyFiles(VM, 1, Epoch(3), SPEC, "/srv/backup", is_import=False)
 

@@ -2,7 +2,7 @@ from agent.actions import CreateVm, DestroyVm, SetHolds
 from agent.events import GuestObserved, GuestPaused, GuestResumed
 from agent.vm.registry import Phase, Started, Stopped, VmRegistry
 from protocol.names import Epoch, Hold
-from tests.agent.ground import SPEC, VM
+from tests.agent.builders import SPEC, VM
 
 E1, E2, E3 = Epoch(1), Epoch(2), Epoch(3)
 
@@ -27,15 +27,15 @@ def test_failed_vm_is_not_restarted_at_same_epoch() -> None:
     vms = running()
 
     assert vms.on_failed(VM, "its worker ended") == [Stopped(VM, E1, "its worker ended")]
-    (said,) = vms.start(VM, E1, SPEC)
-    assert isinstance(said, Stopped)
+    (message,) = vms.start(VM, E1, SPEC)
+    assert isinstance(message, Stopped)
     assert vms.start(VM, E2, SPEC) == [CreateVm(VM, E2, SPEC, Hold.NONE)]
 
 
 def test_start_at_stale_epoch_is_refused_with_reason() -> None:
-    (said,) = running(E3).start(VM, E2, SPEC)
+    (message,) = running(E3).start(VM, E2, SPEC)
 
-    assert said == Stopped(VM, E2, "Epoch 2 of sql01 is stale: the newest is 3.")
+    assert message == Stopped(VM, E2, "Epoch 2 of sql01 is stale: the newest is 3.")
 
 
 def test_failed_start_is_reported_with_reason() -> None:

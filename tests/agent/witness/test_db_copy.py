@@ -21,9 +21,9 @@ from agent.witness.db_copy_record import CopyVersion, DatabaseCopy
 from protocol.chunks import PART_BYTES, split_content
 from protocol.messages import ReadWitnessCopy, WitnessCopyPart, WitnessCopyWritten, WriteWitnessCopy
 from protocol.names import ClusterId, Term, View, ViewNumber, Witness, WitnessKind
-from tests.agent.ground import CLUSTER, TERM, member
-from tests.agent.leader import living, said, told
-from tests.agent.witness.witness_bench import SHARE, votes
+from tests.agent.builders import CLUSTER, TERM, member
+from tests.agent.leader import deliver, member_agent, sent_messages
+from tests.agent.witness.voter_harness import SHARE, votes
 
 DISK = Witness("w", WitnessKind.DISK, "/w")
 
@@ -31,7 +31,7 @@ DISK = Witness("w", WitnessKind.DISK, "/w")
 def holder(witness: Witness = DISK) -> AgentCore:
     """Node a, which holds the witness."""
     now_in = View(ViewNumber(1), (member("a"), member("b")), votes(witness=witness))
-    core = living("a", now_in)
+    core = member_agent("a", now_in)
     core.handle(Tick(), 1.0)
     core.handle(WitnessRead(0, None, 1.0), 1.0)
     core.witness_voter.request_acquire(now_in.votes, CLUSTER, 1.0)
@@ -54,7 +54,7 @@ def orders(
 
 
 def keep(core: AgentCore, content: bytes, revision: int = 5, now: float = 1.0) -> list[object]:
-    return [done for order in orders(core, content, revision) for done in told(core, order, now)]
+    return [done for order in orders(core, content, revision) for done in deliver(core, order, now)]
 
 
 def one_store(actions: Iterable[object]) -> StoreDbCopy:
@@ -71,7 +71,7 @@ def test_complete_copy_is_stored_with_leader_term_and_acknowledged() -> None:
 
     assert store.copy == DatabaseCopy(CopyVersion(CLUSTER, TERM, 5), LONG)
     assert store.witness == DISK
-    assert said([*core.handle(DbCopyStored(store), 2.0)]) == [
+    assert sent_messages([*core.handle(DbCopyStored(store), 2.0)]) == [
         WitnessCopyWritten(CLUSTER, TERM, core.incarnation, 5)
     ]
 
@@ -83,7 +83,9 @@ def test_store_failure_is_reported_with_reason() -> None:
     note, tell = core.handle(DbCopyFailed(store, "it is full"), 2.0)
 
     assert isinstance(note, Log)
-    assert said([tell]) == [WitnessCopyWritten(CLUSTER, TERM, core.incarnation, 5, "it is full")]
+    assert sent_messages([tell]) == [
+        WitnessCopyWritten(CLUSTER, TERM, core.incarnation, 5, "it is full")
+    ]
 
 
 @pytest.mark.parametrize("gone", range(4))
@@ -91,7 +93,7 @@ def test_a_copy_with_a_part_missing_is_not_kept(gone: int) -> None:
     core = holder()
     parts = orders(core, b"x" * (3 * PART_BYTES + 1))
 
-    out = [done for part in parts if part.part != gone for done in told(core, part)]
+    out = [done for part in parts if part.part != gone for done in deliver(core, part)]
 
     assert not any(isinstance(action, StoreDbCopy) for action in out)
 
@@ -100,19 +102,19 @@ def test_a_part_that_comes_twice_ends_the_copy_and_the_next_one_is_kept() -> Non
     core = holder()
     first, second, third = orders(core, b"x" * (2 * PART_BYTES + 1))
 
-    assert [*told(core, first), *told(core, second), *told(core, second)] == []
-    assert told(core, third) == []
-    assert [*told(core, first), *told(core, first), *told(core, second)] == []
-    one_store(told(core, third))
+    assert [*deliver(core, first), *deliver(core, second), *deliver(core, second)] == []
+    assert deliver(core, third) == []
+    assert [*deliver(core, first), *deliver(core, first), *deliver(core, second)] == []
+    one_store(deliver(core, third))
 
 
 def test_parts_from_before_a_broken_link_are_forgotten() -> None:
     core = holder()
     first, second = orders(core, b"x" * (PART_BYTES + 1))
-    told(core, first)
+    deliver(core, first)
     core.handle(LinkDown("cut"), 1.0)
 
-    assert told(core, second) == [core_note(told(core, second))]
+    assert deliver(core, second) == [core_note(deliver(core, second))]
 
 
 def core_note(actions: list[object]) -> Log:
@@ -123,17 +125,17 @@ def core_note(actions: list[object]) -> Log:
 
 
 def test_non_holder_refuses_copy_once() -> None:
-    core = living("a")
+    core = member_agent("a")
     parts = orders(core, b"x" * (PART_BYTES + 1))
 
-    (kept,) = said([done for part in parts for done in told(core, part)])
+    (kept,) = sent_messages([done for part in parts for done in deliver(core, part)])
 
     assert isinstance(kept, WitnessCopyWritten)
     assert "does not hold" in kept.reason
 
 
 def test_file_share_witness_refuses_copy() -> None:
-    (kept,) = said(keep(holder(SHARE), b"x"))
+    (kept,) = sent_messages(keep(holder(SHARE), b"x"))
 
     assert isinstance(kept, WitnessCopyWritten)
     assert kept.reason
@@ -142,16 +144,16 @@ def test_file_share_witness_refuses_copy() -> None:
 def test_a_holder_whose_hold_ran_out_between_the_parts_keeps_nothing() -> None:
     core = holder()
     first, second = orders(core, b"x" * (PART_BYTES + 1))
-    told(core, first, 1.0)
+    deliver(core, first, 1.0)
 
-    assert not any(isinstance(done, StoreDbCopy) for done in told(core, second, 60.0))
+    assert not any(isinstance(done, StoreDbCopy) for done in deliver(core, second, 60.0))
 
 
 def test_an_older_leaders_copy_is_refused() -> None:
     core = holder()
     (order,) = orders(core, b"x", term=Term(int(TERM) - 1))
 
-    assert not any(isinstance(done, StoreDbCopy) for done in told(core, order))
+    assert not any(isinstance(done, StoreDbCopy) for done in deliver(core, order))
 
 
 def test_copies_are_written_one_at_a_time_skipping_to_newest() -> None:
@@ -179,7 +181,7 @@ def test_a_write_whose_answer_is_lost_does_not_block_the_next_for_ever() -> None
 
 
 def test_a_negative_revision_is_refused() -> None:
-    (kept,) = said(keep(holder(), b"x", revision=-1))
+    (kept,) = sent_messages(keep(holder(), b"x", revision=-1))
 
     assert isinstance(kept, WitnessCopyWritten)
     assert kept.reason
@@ -189,7 +191,7 @@ def test_a_negative_revision_is_refused() -> None:
 
 
 def want(core: AgentCore, cluster: ClusterId = CLUSTER, term: Term = TERM) -> list[object]:
-    return told(core, ReadWitnessCopy(cluster, term, core.incarnation), 1.0)
+    return deliver(core, ReadWitnessCopy(cluster, term, core.incarnation), 1.0)
 
 
 def fetching(core: AgentCore) -> FetchDbCopy:
@@ -205,7 +207,7 @@ def test_copy_is_returned_in_parts_for_any_term(term: Term) -> None:
     assert isinstance(fetch, FetchDbCopy)
     copy = DatabaseCopy(CopyVersion(CLUSTER, Term(3), 9), LONG)
 
-    offers = said([*core.handle(DbCopyFetched(fetch, copy), 2.0)])
+    offers = sent_messages([*core.handle(DbCopyFetched(fetch, copy), 2.0)])
 
     assert all(isinstance(offer, WitnessCopyPart) for offer in offers)
     assert b"".join(offer.content for offer in offers if isinstance(offer, WitnessCopyPart)) == LONG
@@ -221,7 +223,7 @@ def test_a_disk_without_a_copy_of_this_cluster_offers_none(found: DatabaseCopy |
     core = holder()
     fetch = fetching(core)
 
-    (offer,) = said([*core.handle(DbCopyFetched(fetch, found), 2.0)])
+    (offer,) = sent_messages([*core.handle(DbCopyFetched(fetch, found), 2.0)])
 
     assert isinstance(offer, WitnessCopyPart)
     assert offer.parts == 0
@@ -232,14 +234,14 @@ def test_fetch_failure_is_reported_with_reason() -> None:
     core = holder()
     fetch = fetching(core)
 
-    (offer,) = said([*core.handle(DbCopyFailed(fetch, "it is away"), 2.0)])
+    (offer,) = sent_messages([*core.handle(DbCopyFailed(fetch, "it is away"), 2.0)])
 
     assert isinstance(offer, WitnessCopyPart)
     assert (offer.parts, offer.reason) == (0, "it is away")
 
 
 def test_node_without_disk_witness_offers_no_copy() -> None:
-    (offer,) = said(want(living("a")))
+    (offer,) = sent_messages(want(member_agent("a")))
 
     assert isinstance(offer, WitnessCopyPart)
     assert offer.parts == 0

@@ -76,16 +76,16 @@ class Disk:
         if isinstance(outcome, CommandResult):
             return _told(outcome)
         if isinstance(command, Write):
-            (deed,) = outcome.operations
-            assert isinstance(deed, WriteMedium)
-            self.under_way[nexus] = deed
+            (operation,) = outcome.operations
+            assert isinstance(operation, WriteMedium)
+            self.under_way[nexus] = operation
             return None
         return self._carried_out(outcome, command)
 
     def _carried_out(self, work: Work, command: object) -> Response:
         data: bytes | bytearray = bytes(work.answer.data)
-        for deed in work.operations:
-            match deed:
+        for operation in work.operations:
+            match operation:
                 case ReadMedium(lba, blocks):
                     assert isinstance(command, Read)
                     data = self.bytes[lba * BLOCK : (lba + blocks) * BLOCK]
@@ -109,16 +109,16 @@ class Disk:
 
     def _end(self, nexus: Nexus) -> None:
         """Done, not done, or torn."""
-        deed = self.under_way.pop(nexus, None)
+        operation = self.under_way.pop(nexus, None)
         self.aborted.discard(nexus)
-        if deed is not None and self.chance.random() < 0.7:
-            self._write(deed, self.chance.random() < 0.3)
+        if operation is not None and self.chance.random() < 0.7:
+            self._write(operation, self.chance.random() < 0.3)
 
-    def _write(self, deed: WriteMedium, torn: bool = False) -> None:
-        content = b"".join(bytes(buffer) for buffer in deed.buffers)
+    def _write(self, operation: WriteMedium, torn: bool = False) -> None:
+        content = b"".join(bytes(buffer) for buffer in operation.buffers)
         if torn:
             content = content[: BLOCK * self.chance.randrange(len(content) // BLOCK)]
-        self.bytes[deed.lba * BLOCK : deed.lba * BLOCK + len(content)] = content
+        self.bytes[operation.lba * BLOCK : operation.lba * BLOCK + len(content)] = content
 
 
 def _told(answer: CommandResult) -> Response:
@@ -137,7 +137,7 @@ class Node:
     disk: Disk
     register: WitnessRegister = field(init=False)
     nexus: Nexus = field(init=False)
-    life: int = 0
+    boot_count: int = 0
     talk: Exchange[object] | None = None
     ask: Command | None = None
     writes: tuple[int, WitnessRecord] | None = None
@@ -150,8 +150,8 @@ class Node:
 
     def live(self) -> None:
         """Another life of the node, over the same nexus."""
-        self.life += 1
-        self.register = WitnessRegister(Incarnation(f"{self.name}#{self.life}"), BLOCK)
+        self.boot_count += 1
+        self.register = WitnessRegister(Incarnation(f"{self.name}#{self.boot_count}"), BLOCK)
         self.cut()
 
     def cut(self) -> None:
@@ -167,7 +167,7 @@ class Node:
         self.talk, self.ask = talk, next(talk)
 
 
-class Story:
+class RegisterModel:
     """What was written, by its own account, must be what everybody reads ever after."""
 
     def __init__(self, chance: Random, nodes: int) -> None:
@@ -199,7 +199,7 @@ class Story:
         self.tokens += 1
         if self.chance.random() < 0.8:
             node.version = self.seen
-        fresh = record(f"{node.name}#{node.life}", self.tokens)
+        fresh = record(f"{node.name}#{node.boot_count}", self.tokens)
         node.writes = (node.version, fresh)
         node.begin(node.register.write_if(node.version, fresh))
 
@@ -245,13 +245,13 @@ class Story:
 @settings(max_examples=25, deadline=None)
 @given(st.integers(0, 2**32 - 1), st.integers(2, 4))
 def test_nobody_writes_a_version_that_another_has_written(seed: int, nodes: int) -> None:
-    story = Story(Random(seed), nodes)
+    model = RegisterModel(Random(seed), nodes)
     for _ in range(700):
         try:
-            story.step()
+            model.step()
         except NotReady:
             break  # the very first write was torn: nothing was ever written
-    assert all(record not in story.void for record in story.done.values())
+    assert all(record not in model.void for record in model.done.values())
 
 
 def drive(disk: Disk, nexus: Nexus, talk: Exchange[object]) -> object:

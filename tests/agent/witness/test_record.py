@@ -7,8 +7,8 @@ from protocol.names import (
     Timing,
     VoteConfig,
 )
-from tests.agent.ground import L
-from tests.agent.witness.witness_bench import SHARE, A, B, C, D, votes
+from tests.agent.builders import L
+from tests.agent.witness.voter_harness import SHARE, A, B, C, D, votes
 
 
 def test_the_witness_decides_only_where_its_vote_makes_the_quorum() -> None:

@@ -42,7 +42,7 @@ from protocol.names import (
     WitnessKind,
     WitnessState,
 )
-from tests.agent.ground import CLUSTER, TERM, TIMING, L, agent, member
+from tests.agent.builders import CLUSTER, TERM, TIMING, L, agent, member
 from tests.agent.leader import beat
 
 DISK = Witness("Cluster Disk 1", WitnessKind.DISK, "/d")
@@ -64,22 +64,22 @@ class Lab:
         self.version = 0
         self.record: WitnessRecord | None = None
         self.lease: dict[str, float] = dict.fromkeys(names, 0.0)
-        self.said: list[tuple[str, FromAgent]] = []
+        self.sent: list[tuple[str, FromAgent]] = []
         for name, core in self.cores.items():
             self.do(name, core.handle(LinkUp(), 0.0))
-            self.tell(name, Welcome(CLUSTER, TERM, core.incarnation, TIMING))
+            self.deliver(name, Welcome(CLUSTER, TERM, core.incarnation, TIMING))
         self.lives_by(View(ViewNumber(1), tuple(member(name) for name in names), self.votes))
         self.ask(names[-1])
 
     def ask(self, name: str) -> None:
-        self.tell(name, Arbitrate(CLUSTER, TERM, self.cores[name].incarnation, self.votes))
+        self.deliver(name, Arbitrate(CLUSTER, TERM, self.cores[name].incarnation, self.votes))
 
     def lives_by(self, view: View, only: str = "abcd") -> None:
         for name in self.cores:
             if name in only:
-                self.tell(name, ProposeView(CLUSTER, TERM, view))
+                self.deliver(name, ProposeView(CLUSTER, TERM, view))
 
-    def tell(self, name: str, message: ToAgent) -> None:
+    def deliver(self, name: str, message: ToAgent) -> None:
         self.do(name, self.cores[name].handle(MessageReceived(message), self.now))
 
     def do(self, name: str, actions: list[Action]) -> None:
@@ -89,12 +89,12 @@ class Lab:
                 case SetLease(end_s):
                     self.lease[name] = end_s
                 case SendToCoordinator(message):
-                    self.said.append((name, message))
+                    self.sent.append((name, message))
                 case SendHeartbeat(network, _, _, message):
                     to = message.to
                     if to in self.cores and any({name, to} <= group for group in self.groups):
-                        heard = HeartbeatReceived(network, message)
-                        self.do(to, self.cores[to].handle(heard, self.now))
+                        received = HeartbeatReceived(network, message)
+                        self.do(to, self.cores[to].handle(received, self.now))
                 case ReadWitness() | WriteWitness() if name not in self.reaches:
                     failed = WitnessFailed("away", action.started_at)
                     self.do(name, core.handle(failed, self.now))
@@ -120,7 +120,7 @@ class Lab:
                 self.now = max(self.now, self.ping_s)
                 self.ping_s += 1.0
                 for known in list(self.cores):
-                    self.tell(known, Ping(CLUSTER, TERM, 1))
+                    self.deliver(known, Ping(CLUSTER, TERM, 1))
                 continue
             self.now = max(self.now, core.wake_at())
             self.do(name, core.handle(Tick(), self.now))
@@ -142,7 +142,7 @@ class Lab:
         return self.lease[name] > self.now
 
     def told_by(self, name: str, kind: type) -> list[FromAgent]:
-        return [message for who, message in self.said if who == name and isinstance(message, kind)]
+        return [message for who, message in self.sent if who == name and isinstance(message, kind)]
 
     @property
     def holder(self) -> str:
@@ -218,7 +218,7 @@ def test_disk_only_quorum_needs_only_the_witness_holder() -> None:
 
 def last_changes(lab: Lab) -> list[WitnessChanged]:
     last: dict[str, WitnessChanged] = {}
-    for name, message in lab.said:
+    for name, message in lab.sent:
         if isinstance(message, WitnessChanged):
             last[name] = message
     return list(last.values())
@@ -229,7 +229,7 @@ def test_faster_timing_does_not_let_contender_overlap_previous_holder() -> None:
     slow, fast = Timing(delay_s=2.0, threshold=10), Timing(delay_s=0.5)
     for timing, until_s in ((slow, 60.0), (fast, 62.0)):
         for name, core in lab.cores.items():
-            lab.tell(name, Welcome(CLUSTER, TERM, core.incarnation, timing))
+            lab.deliver(name, Welcome(CLUSTER, TERM, core.incarnation, timing))
         lab.run(until_s)
     first = lab.holder
     lab.cut({"a"}, {"b"})
@@ -262,7 +262,7 @@ def test_a_view_is_acknowledged_and_then_again_with_the_witness() -> None:
     lab = Lab("ab")
     lab.run(20.0)
     holder = lab.holder
-    lab.said.clear()
+    lab.sent.clear()
 
     lab.lives_by(View(ViewNumber(2), (member("a"), member("b")), lab.votes))
     lab.run(20.1)
@@ -279,7 +279,7 @@ def test_a_view_is_acknowledged_and_then_again_with_the_witness() -> None:
 
 
 def acked(lab: Lab, name: str) -> list[ViewAcked]:
-    return [message for who, message in lab.said if who == name and isinstance(message, ViewAcked)]
+    return [message for who, message in lab.sent if who == name and isinstance(message, ViewAcked)]
 
 
 def test_witness_vote_is_relayed_only_for_remaining_hold_time() -> None:
@@ -300,10 +300,10 @@ def test_witness_vote_is_relayed_only_for_remaining_hold_time() -> None:
 
 def hears(lab: Lab, core: AgentCore) -> list[HeartbeatAnswer]:
     sender = "b" if core.config.node == "a" else "a"
-    heard = core.handle(beat(sender, core.config.node, 99), lab.now)
+    received = core.handle(beat(sender, core.config.node, 99), lab.now)
     return [
         action.message
-        for action in heard
+        for action in received
         if isinstance(action, SendHeartbeat) and isinstance(action.message, HeartbeatAnswer)
     ]
 
@@ -312,12 +312,12 @@ def test_hello_and_pong_report_witness_status() -> None:
     lab = Lab("ab")
     lab.run(5.0)
     holder = lab.cores[lab.holder]
-    lab.said.clear()
+    lab.sent.clear()
 
-    lab.tell(lab.holder, Ping(CLUSTER, TERM, 1))
+    lab.deliver(lab.holder, Ping(CLUSTER, TERM, 1))
     lab.do(lab.holder, holder.handle(LinkUp(), 5.0))
 
-    pong, hello = (message for _, message in lab.said)
+    pong, hello = (message for _, message in lab.sent)
     assert isinstance(pong, Pong)
     assert isinstance(hello, Hello)
     for told in (pong.witness, hello.witness):
@@ -331,12 +331,12 @@ def test_restarted_node_reads_witness_of_persisted_vote_config() -> None:
     again = agent("a", 2, lab.cores["a"].record)
     lab.cores["a"] = again
     lab.now = 20.0
-    lab.said.clear()
+    lab.sent.clear()
 
     lab.do("a", again.handle(LinkUp(), 20.0))
     lab.do("a", again.handle(Tick(), 20.0))
 
-    hello, changed = (message for _, message in lab.said)
+    hello, changed = (message for _, message in lab.sent)
     assert isinstance(hello, Hello)
     assert hello.witness is not None
     assert hello.witness.state is WitnessState.UNKNOWN

@@ -11,13 +11,13 @@ from protocol.names import (
     WitnessKind,
     WitnessState,
 )
-from tests.agent.ground import CLUSTER, life
-from tests.agent.witness.witness_bench import (
+from tests.agent.builders import CLUSTER, incarnation_of
+from tests.agent.witness.voter_harness import (
     SHARE,
     USABLE,
-    Bench,
-    around,
+    VoterHarness,
     bench,
+    lease_snapshot,
     record,
     view,
     votes,
@@ -30,12 +30,12 @@ def test_renewal_is_periodic_and_counted_from_write_start() -> None:
     it = bench()
     it.takes()
 
-    near = around(lease_end_s=200.0)
-    deed = it.one(101.0, near)
-    assert isinstance(deed, WriteWitness)
-    it.it.on_written(WitnessWritten(deed.version, True, deed.started_at), 101.9)
+    near = lease_snapshot(lease_end_s=200.0)
+    operation = it.one(101.0, near)
+    assert isinstance(operation, WriteWitness)
+    it.it.on_written(WitnessWritten(operation.version, True, operation.started_at), 101.9)
 
-    assert deed.version == 1
+    assert operation.version == 1
     assert it.it.usable_until_s == 101.0 + USABLE
     assert it.it.next_s == 102.0
 
@@ -43,14 +43,14 @@ def test_renewal_is_periodic_and_counted_from_write_start() -> None:
 def test_failed_renewal_keeps_previous_expiry() -> None:
     it = bench()
     it.takes()
-    deed = it.one(101.0)
-    assert isinstance(deed, WriteWitness)
+    operation = it.one(101.0)
+    assert isinstance(operation, WriteWitness)
 
-    it.it.on_failed(WitnessFailed("away", deed.started_at), 101.0)
+    it.it.on_failed(WitnessFailed("away", operation.started_at), 101.0)
 
     assert it.it.usable_until_s == 100.0 + USABLE
     assert it.state() is WitnessState.HELD
-    it.reads(2, deed.record)
+    it.reads(2, operation.record)
     assert it.it.usable_until_s == 100.0 + USABLE, "done or not, nobody said so in time"
     assert it.writes().version == 2
     it.now = 300.0
@@ -63,7 +63,7 @@ def test_holder_stops_using_vote_when_renewal_conflicts() -> None:
 
     it.writes(ok=False)
     assert it.it.usable_until_s == NEVER
-    it.reads(9, record(life("b")))
+    it.reads(9, record(incarnation_of("b")))
 
     assert it.state() is WitnessState.OTHER
     assert it.it.usable_until_s == NEVER
@@ -105,7 +105,7 @@ def test_node_with_older_view_than_witness_does_not_contend() -> None:
 def test_a_disk_witness_keeps_the_configuration_and_a_share_only_its_index() -> None:
     disk = Witness("d", WitnessKind.DISK, "/d")
     config = votes(4, disk)
-    it = Bench(view(2, config))
+    it = VoterHarness(view(2, config))
     it.reads(0, None)
     assert it.writes().record.copy == config
 
@@ -119,7 +119,7 @@ def test_a_disk_witness_keeps_the_configuration_and_a_share_only_its_index() -> 
 def test_holder_without_lease_releases_witness_after_its_grants_expire() -> None:
     it = bench()
     it.takes()
-    spent = around(spent_until_s=108.0)
+    spent = lease_snapshot(spent_until_s=108.0)
     while it.now < 104.0:
         it.writes(spent)
 
@@ -128,25 +128,25 @@ def test_holder_without_lease_releases_witness_after_its_grants_expire() -> None
     assert it.it.next_s <= 108.0
     while it.it.next_s < 108.0:
         assert it.due(it.it.next_s, spent) == []
-    deed = it.one(108.0, spent)
+    operation = it.one(108.0, spent)
 
-    assert isinstance(deed, WriteWitness)
-    assert deed.record.holder == NO_HOLDER
-    it.it.on_failed(WitnessFailed("it hangs", deed.started_at), 109.0)
-    assert isinstance(it.one(it.it.next_s, around(lease_end_s=900.0)), ReadWitness)
+    assert isinstance(operation, WriteWitness)
+    assert operation.record.holder == NO_HOLDER
+    it.it.on_failed(WitnessFailed("it hangs", operation.started_at), 109.0)
+    assert isinstance(it.one(it.it.next_s, lease_snapshot(lease_end_s=900.0)), ReadWitness)
     assert it.it.usable_until_s == NEVER, "it may be another's by now, whatever comes back"
 
 
 def test_regained_lease_cancels_release() -> None:
     it = bench()
     it.takes()
-    spent = around(spent_until_s=110.0)
+    spent = lease_snapshot(spent_until_s=110.0)
     while it.now < 104.0:
         it.writes(spent)
     assert it.due(105.0, spent) == []
     assert it.it.usable_until_s == NEVER
 
-    it.writes(around(lease_end_s=120.0))
+    it.writes(lease_snapshot(lease_end_s=120.0))
 
     assert it.it.usable_until_s == it.now + USABLE
 
@@ -159,9 +159,9 @@ def test_removed_witness_records_new_view_and_is_released() -> None:
     it.it.adopt_view(without, CLUSTER, 100.5)
     assert it.it.usable_until_s == NEVER
     assert not it.it.has_acknowledged(without)
-    near = around(lease_end_s=200.0, spent_until_s=104.0)
+    near = lease_snapshot(lease_end_s=200.0, spent_until_s=104.0)
     told = it.writes(near)
-    assert (told.record.view, told.record.index, told.record.holder) == (2, 2, life("a"))
+    assert (told.record.view, told.record.index, told.record.holder) == (2, 2, incarnation_of("a"))
     assert it.it.has_acknowledged(without), "the votes before may need its word"
 
     while it.it.next_s < 104.0:
@@ -179,7 +179,7 @@ def test_replacement_witness_must_itself_acknowledge_view() -> None:
     changed = view(2, votes(2, other))
 
     it.it.adopt_view(changed, CLUSTER, 100.5)
-    near = around(spent_until_s=102.0)
+    near = lease_snapshot(spent_until_s=102.0)
     assert it.writes(near).witness == SHARE
     assert not it.it.has_acknowledged(changed)
     assert it.it.status(101.0) == WitnessStatus(2, WitnessState.HELD, 2, changed.number, True)
@@ -197,11 +197,11 @@ def test_faster_timing_keeps_hold_covering_earlier_grants_and_limits_use() -> No
     it.takes()
     it.it.timing = fast
 
-    deed = it.one(101.0, around(lease_end_s=200.0, spent_until_s=105.5))
-    assert isinstance(deed, WriteWitness)
-    assert deed.record.hold_s == 4.5
-    may_be_seen_s = deed.started_at + usable_s(4.5, fast.drift_rate)
+    operation = it.one(101.0, lease_snapshot(lease_end_s=200.0, spent_until_s=105.5))
+    assert isinstance(operation, WriteWitness)
+    assert operation.record.hold_s == 4.5
+    may_be_seen_s = operation.started_at + usable_s(4.5, fast.drift_rate)
     assert it.it.usable_until_s == may_be_seen_s, "its answer may be lost, and it be there"
 
-    it.it.on_failed(WitnessFailed("lost", deed.started_at), 101.5)
+    it.it.on_failed(WitnessFailed("lost", operation.started_at), 101.5)
     assert it.it.usable_until_s == may_be_seen_s

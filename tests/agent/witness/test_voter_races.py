@@ -24,7 +24,7 @@ from protocol.names import (
     Witness,
     WitnessKind,
 )
-from tests.agent.ground import CLUSTER, life, member
+from tests.agent.builders import CLUSTER, incarnation_of, member
 
 DRIFT = 0.05
 TIMING = Timing(drift_rate=DRIFT)
@@ -84,9 +84,9 @@ class Racer:
         self.name = name
         self.rate = race.random.uniform(1 - DRIFT, 1 + DRIFT)
         self.offset_s = race.random.uniform(0.0, 1e6)
-        self.carrier = WitnessVoter(name, life(name), CLUSTER, VOTES, TIMING)
+        self.voter = WitnessVoter(name, incarnation_of(name), CLUSTER, VOTES, TIMING)
         self.view = View(ViewNumber(1), MEMBERS, VOTES)
-        self.carrier.adopt_view(self.view, CLUSTER, self.now)
+        self.voter.adopt_view(self.view, CLUSTER, self.now)
         self.frozen_until_s = 0.0
         self.spent_s = NEVER
         self.lease_end_s = 0.0
@@ -108,22 +108,22 @@ class Racer:
             self.view = View(
                 ViewNumber(newer + race.random.randint(0, 1)), MEMBERS, self.view.votes
             )
-            self.carrier.adopt_view(self.view, CLUSTER, self.now)
+            self.voter.adopt_view(self.view, CLUSTER, self.now)
         if race.random.random() < 0.05:
             self.lease_end_s = self.now + race.random.choice([0.0, 5.0])
         if race.random.random() < 0.01:
-            self.carrier.request_acquire(VOTES, CLUSTER, self.now)
+            self.voter.request_acquire(VOTES, CLUSTER, self.now)
         helped = race.random.random() < 0.2
         supporters = frozenset(NAMES) if helped else frozenset({self.name})
         near = LeaseSnapshot(self.lease_end_s, supporters, False, (), self.spent_s)
-        for deed in self.carrier.poll(self.now, near):
-            race.after(race.latency_s(), lambda deed=deed: self.arrives(deed))  # type: ignore[misc]
-            race.after(ANSWER_MAX_S, lambda deed=deed: self.gives_up(deed))  # type: ignore[misc]
+        for operation in self.voter.poll(self.now, near):
+            race.after(race.latency_s(), lambda operation=operation: self.arrives(operation))  # type: ignore[misc]
+            race.after(ANSWER_MAX_S, lambda operation=operation: self.gives_up(operation))  # type: ignore[misc]
         self.use()
 
     def use(self) -> None:
         """Record the longest interval for which the vote could be granted or counted."""
-        usable_s = self.carrier.usable_until_s
+        usable_s = self.voter.usable_until_s
         left_s = min(TIMING.grant_s, usable_s - self.now)
         if left_s <= 0.0:
             return
@@ -133,42 +133,42 @@ class Racer:
         self.race.uses.append(Use(self.name, self.view.number, true_s, max(slow, own)))
         self.spent_s = max(self.spent_s, self.now + TIMING.grant_expiry_s)
 
-    def arrives(self, deed: WitnessOperation) -> None:
+    def arrives(self, operation: WitnessOperation) -> None:
         """Execute the operation at the witness; the reply may be delayed or lost."""
         race = self.race
         answer: WitnessRead | WitnessWritten
-        match deed:
+        match operation:
             case ReadWitness():
-                answer = WitnessRead(race.version, race.record, deed.started_at)
+                answer = WitnessRead(race.version, race.record, operation.started_at)
             case WriteWitness(_, version, record):
                 done = race.version == version
                 if done:
                     race.takes += record.holder not in (NO_HOLDER, self.holder())
                     race.version, race.record = version + 1, record
-                answer = WitnessWritten(version, done, deed.started_at)
+                answer = WitnessWritten(version, done, operation.started_at)
         if race.random.random() < 0.9:
-            race.after(race.latency_s(), lambda: self.hears(answer))
+            race.after(race.latency_s(), lambda: self.on_answer(answer))
 
     def holder(self) -> str:
         return "" if self.race.record is None else self.race.record.holder
 
-    def hears(self, answer: WitnessRead | WitnessWritten) -> None:
+    def on_answer(self, answer: WitnessRead | WitnessWritten) -> None:
         race = self.race
         if race.true_s < self.frozen_until_s:
-            race.after(self.frozen_until_s - race.true_s, lambda: self.hears(answer))
+            race.after(self.frozen_until_s - race.true_s, lambda: self.on_answer(answer))
             return
-        did = self.carrier.has_acknowledged(self.view)
+        did = self.voter.has_acknowledged(self.view)
         match answer:
             case WitnessRead():
-                self.carrier.on_read(answer, self.now)
+                self.voter.on_read(answer, self.now)
             case WitnessWritten():
-                self.carrier.on_written(answer, self.now)
-        if not did and self.carrier.has_acknowledged(self.view):
+                self.voter.on_written(answer, self.now)
+        if not did and self.voter.has_acknowledged(self.view):
             race.vouched.append((race.true_s, self.view.number))
         self.use()
 
-    def gives_up(self, deed: WitnessOperation) -> None:
-        self.carrier.on_failed(WitnessFailed("no answer", deed.started_at), self.now)
+    def gives_up(self, operation: WitnessOperation) -> None:
+        self.voter.on_failed(WitnessFailed("no answer", operation.started_at), self.now)
 
 
 def overlapping(uses: list[Use]) -> tuple[Use, Use] | None:

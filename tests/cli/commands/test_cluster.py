@@ -31,10 +31,12 @@ def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
     api.say("GET /status", (200, STATUS))
     api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD, FORCED]))
 
-    said = call(api.url, "cluster", "show")
+    result = call(api.url, "cluster", "show")
 
-    assert said.code == EXIT_OK
-    assert all(words in said.out for words in ("Cluster demo", "250-2000 ms", "3-120", "read-only"))
+    assert result.code == EXIT_OK
+    assert all(
+        fragment in result.out for fragment in ("Cluster demo", "250-2000 ms", "3-120", "read-only")
+    )
 
 
 def test_show_json_maps_property_names_to_values(api: FakeApi) -> None:
@@ -50,33 +52,33 @@ def test_show_json_maps_property_names_to_values(api: FakeApi) -> None:
 def test_get_is_case_insensitive(api: FakeApi) -> None:
     api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
 
-    said = call(api.url, "cluster", "get", "samesubnetdelay", "SameSubnetThreshold")
+    result = call(api.url, "cluster", "get", "samesubnetdelay", "SameSubnetThreshold")
 
-    assert (said.code, said.out) == (EXIT_OK, "SameSubnetDelay=1000\nSameSubnetThreshold=5\n")
+    assert (result.code, result.out) == (EXIT_OK, "SameSubnetDelay=1000\nSameSubnetThreshold=5\n")
 
 
 def test_get_of_an_unknown_property_is_a_usage_error(api: FakeApi) -> None:
     api.say("GET /cluster/properties", (200, [DELAY]))
 
-    said = call(api.url, "cluster", "get", "Delay")
+    result = call(api.url, "cluster", "get", "Delay")
 
-    assert (said.code, "unknown property 'Delay'" in said.err) == (EXIT_USAGE, True)
+    assert (result.code, "unknown property 'Delay'" in result.err) == (EXIT_USAGE, True)
 
 
 def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
     changed = [{**DELAY, "value": 500}, {**THRESHOLD, "value": 10}, FORCED]
     api.say("PATCH /cluster/properties", (200, changed))
 
-    said = call(api.url, "cluster", "set", "SameSubnetDelay=500", "samesubnetthreshold=10")
+    result = call(api.url, "cluster", "set", "SameSubnetDelay=500", "samesubnetthreshold=10")
 
-    assert (said.code, said.out) == (EXIT_OK, "SameSubnetDelay=500\nSameSubnetThreshold=10\n")
+    assert (result.code, result.out) == (EXIT_OK, "SameSubnetDelay=500\nSameSubnetThreshold=10\n")
     assert api.bodies("PATCH /cluster/properties") == [
         {"SameSubnetDelay": 500, "samesubnetthreshold": 10}
     ]
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (["SameSubnetDelay"], "invalid setting 'SameSubnetDelay': expected NAME=VALUE"),
         (["=5"], "invalid setting"),
@@ -84,10 +86,10 @@ def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
         ([], "Missing argument 'NAME=VALUE...'"),
     ],
 )
-def test_invalid_assignments_are_usage_errors(api: FakeApi, words: list[str], says: str) -> None:
-    said = call(api.url, "cluster", "set", *words)
+def test_invalid_assignments_are_usage_errors(api: FakeApi, args: list[str], says: str) -> None:
+    result = call(api.url, "cluster", "set", *args)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, says in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
@@ -104,6 +106,6 @@ def test_api_refusal_is_a_one_line_error(
 ) -> None:
     api.say("PATCH /cluster/properties", (status, error(code, "It is 250 to 2000.")))
 
-    said = call(api.url, "cluster", "set", "SameSubnetDelay=1")
+    result = call(api.url, "cluster", "set", "SameSubnetDelay=1")
 
-    assert (said.code, said.err) == (exit_code, "hvlab: It is 250 to 2000.\n")
+    assert (result.code, result.err) == (exit_code, "hvlab: It is 250 to 2000.\n")

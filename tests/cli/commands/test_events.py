@@ -23,9 +23,9 @@ def happened(index: int) -> dict[str, Any]:
 def test_events_are_read_page_after_page_one_object_a_line(api: FakeApi) -> None:
     api.say("GET /log", (200, [happened(1), happened(2)]), (200, [happened(3)]), (200, []))
 
-    said = call(api.url, "events", "--json")
+    result = call(api.url, "events", "--json")
 
-    assert [json.loads(line)["index"] for line in said.out.splitlines()] == [1, 2, 3]
+    assert [json.loads(line)["index"] for line in result.out.splitlines()] == [1, 2, 3]
     assert [query["after"] for query in api.bodies("GET /log")] == ["0", "2", "3"]
 
 
@@ -38,10 +38,10 @@ def test_follow_resumes_after_a_gap_and_a_broken_stream(api: FakeApi) -> None:
         % json.dumps(happened(3)).encode(),
     ]
 
-    said = call(api.url, "events", "--follow", "--json")
+    result = call(api.url, "events", "--follow", "--json")
 
-    assert said.code == EXIT_FAILED  # the streams are used up: there are no events here any more
-    lines = [json.loads(line) for line in said.out.splitlines() if "error" not in line]
+    assert result.code == EXIT_FAILED  # the streams are used up: there are no events here any more
+    lines = [json.loads(line) for line in result.out.splitlines() if "error" not in line]
     assert [line["index"] for line in lines] == [1, 2, 3]
     asked = [query["after"] for question, query in api.asked if question == "GET /events"]
     assert asked[:3] == ["1", "2", "3"]
@@ -51,21 +51,21 @@ def test_following_warns_and_resumes_at_the_end_of_a_shorter_log(api: FakeApi) -
     api.say("GET /log", (200, [happened(9)]), (200, []))
     api.streams = [b'event: gap\ndata: {"after": 2}\n\n']
 
-    said = call(api.url, "events", "--follow")
+    result = call(api.url, "events", "--follow")
 
-    assert "shorter than before" in said.err
+    assert "shorter than before" in result.err
     asked = [query["after"] for question, query in api.asked if question == "GET /events"]
     assert asked[:2] == ["9", "2"]
 
 
 def test_filter_options_become_query_parameters(api: FakeApi) -> None:
     api.say("GET /log", (200, [happened(1)]), (200, []))
-    words = ("--since", "2023-11-14T00:00:00+00:00", "--until", "0s", "--level", "warning")
+    args = ("--since", "2023-11-14T00:00:00+00:00", "--until", "0s", "--level", "warning")
 
-    said = call(
+    result = call(
         api.url,
         "events",
-        *words,
+        *args,
         "--node",
         "node1",
         "--id",
@@ -76,7 +76,7 @@ def test_filter_options_become_query_parameters(api: FakeApi) -> None:
         "sql01",
     )
 
-    assert said.code == EXIT_OK
+    assert result.code == EXIT_OK
     asked = api.bodies("GET /log")[0]
     assert float(asked.pop("since")) == 1699920000.0
     assert float(asked.pop("until")) > 1699920000.0
@@ -97,7 +97,7 @@ def test_follow_applies_the_same_filters(api: FakeApi) -> None:
         )
     ]
 
-    said = call(
+    result = call(
         api.url,
         "events",
         "--follow",
@@ -110,12 +110,12 @@ def test_follow_applies_the_same_filters(api: FakeApi) -> None:
         "1201",
     )
 
-    lines = [json.loads(line) for line in said.out.splitlines() if 'error": {' not in line]
+    lines = [json.loads(line) for line in result.out.splitlines() if 'error": {' not in line]
     assert [line["index"] for line in lines] == [3]
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (
             ["--since", "yesterday"],
@@ -126,8 +126,8 @@ def test_follow_applies_the_same_filters(api: FakeApi) -> None:
         (["--id", "quorum"], "Invalid value for '--id'"),
     ],
 )
-def test_invalid_filter_is_a_usage_error(api: FakeApi, words: list[str], says: str) -> None:
-    said = call(api.url, "events", *words)
+def test_invalid_filter_is_a_usage_error(api: FakeApi, args: list[str], says: str) -> None:
+    result = call(api.url, "events", *args)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, says in result.err) == (EXIT_USAGE, True)
     assert api.asked == []

@@ -11,7 +11,7 @@ MOVE = ("group", "move", "sql01", "--to", "node2")
 
 
 @pytest.mark.parametrize(
-    "words", [MOVE, ("shell", "-Command", "Move-ClusterGroup sql01 -Node node2")]
+    "args", [MOVE, ("shell", "-Command", "Move-ClusterGroup sql01 -Node node2")]
 )
 @pytest.mark.parametrize(
     ("after", "expected"),
@@ -20,16 +20,16 @@ MOVE = ("group", "move", "sql01", "--to", "node2")
         (group(state="Offline", moving_to="node2", reason="no-memory"), "no-memory"),
     ],
 )
-def test_move_that_misses_its_target_fails(api, words, after, expected):
+def test_move_that_misses_its_target_fails(api, args, after, expected):
     api.say("GET /groups", (200, [group()]))
-    before = [(200, group())] if words == MOVE else []  # the shell takes it from the list
+    before = [(200, group())] if args == MOVE else []  # the shell takes it from the list
     api.say("GET /groups/sql01", *before, (200, MOVING), (200, after))
     api.say("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
 
-    said = call(api.url, *words)
+    result = call(api.url, *args)
 
-    assert said.code == EXIT_FAILED
-    assert expected in said.err
+    assert result.code == EXIT_FAILED
+    assert expected in result.err
 
 
 def test_move_of_a_starting_group_ends_when_it_is_online(api):

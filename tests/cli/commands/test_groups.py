@@ -30,19 +30,19 @@ def group(**fields: Any) -> dict[str, Any]:
 def test_list_shows_state_owner_and_wait_reason(api: FakeApi) -> None:
     api.say("GET /groups", (200, [group(), group(name="web01", reason="no node has memory")]))
 
-    said = call(api.url, "group", "list")
+    result = call(api.url, "group", "list")
 
-    assert said.code == EXIT_OK
-    assert all(word in said.out for word in ("sql01", "node1", "web01", "no node has memory"))
+    assert result.code == EXIT_OK
+    assert all(word in result.out for word in ("sql01", "node1", "web01", "no node has memory"))
 
 
 def test_show_lists_resources_and_settings(api: FakeApi) -> None:
     api.say("GET /groups/sql01", (200, group()))
 
-    said = call(api.url, "group", "show", "sql01")
+    result = call(api.url, "group", "show", "sql01")
 
-    assert all(word in said.out for word in (VM, CONFIGURATION, "4294967295 (none)"))
-    assert "node1, node2" in said.out
+    assert all(word in result.out for word in (VM, CONFIGURATION, "4294967295 (none)"))
+    assert "node1, node2" in result.out
 
 
 def test_set_sends_numbers_and_lists(api: FakeApi) -> None:
@@ -63,9 +63,9 @@ def test_move_waits_for_the_previous_state_on_the_new_owner(api: FakeApi) -> Non
     api.say("GET /groups/sql01", (200, group()), (200, pending), (200, group(owner="node2")))
     api.say("POST /groups/sql01/move", (202, {**pending, "node": "node2"}))
 
-    said = call(api.url, "group", "move", "sql01", "--to", "node2")
+    result = call(api.url, "group", "move", "sql01", "--to", "node2")
 
-    assert (said.code, said.out) == (EXIT_OK, "sql01 was moved: Online on node2.\n")
+    assert (result.code, result.out) == (EXIT_OK, "sql01 was moved: Online on node2.\n")
     assert api.bodies("POST /groups/sql01/move") == [{"to": "node2"}]
 
 
@@ -73,9 +73,9 @@ def test_a_move_that_ends_failed_is_exit_code_1(api: FakeApi) -> None:
     api.say("GET /groups/sql01", (200, group()), (200, group(state="Failed", reason="No memory.")))
     api.say("POST /groups/sql01/move", (202, group(state="Pending", node="node2")))
 
-    said = call(api.url, "group", "move", "sql01")
+    result = call(api.url, "group", "move", "sql01")
 
-    assert (said.code, "sql01 is Failed instead of Online (No memory)" in said.err) == (
+    assert (result.code, "sql01 is Failed instead of Online (No memory)" in result.err) == (
         EXIT_FAILED,
         True,
     )
@@ -100,15 +100,15 @@ def test_fail_targets_the_vm_resource_by_default(api: FakeApi) -> None:
     assert len(api.asked) == 2
 
 
-@pytest.mark.parametrize("words", [["list"], ["show", VM], ["set", VM, "RestartAction=1"]])
-def test_resources_are_listed_shown_and_set(api: FakeApi, words: list[str]) -> None:
+@pytest.mark.parametrize("args", [["list"], ["show", VM], ["set", VM, "RestartAction=1"]])
+def test_resources_are_listed_shown_and_set(api: FakeApi, args: list[str]) -> None:
     api.say("GET /resources", (200, [resource(VM)]))
     api.say(f"GET /resources/{VM}", (200, resource(VM)))
     api.say(f"PATCH /resources/{VM}", (200, resource(VM)))
 
-    said = call(api.url, "resource", *words)
+    result = call(api.url, "resource", *args)
 
-    assert (said.code, VM in said.out) == (EXIT_OK, True)
+    assert (result.code, VM in result.out) == (EXIT_OK, True)
 
 
 def test_possible_owners_are_a_list(api: FakeApi) -> None:
@@ -122,7 +122,7 @@ def test_possible_owners_are_a_list(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "question", "status", "exit_code"),
+    ("args", "question", "status", "exit_code"),
     [
         (["group", "show", "no"], "GET /groups/no", 404, EXIT_FAILED),
         (["group", "set", "no", "A=1"], "PATCH /groups/no", 404, EXIT_FAILED),
@@ -137,17 +137,17 @@ def test_possible_owners_are_a_list(api: FakeApi) -> None:
     ],
 )
 def test_unknown_name_or_out_of_range_value_is_a_one_line_error(
-    api: FakeApi, words: list[str], question: str, status: int, exit_code: int
+    api: FakeApi, args: list[str], question: str, status: int, exit_code: int
 ) -> None:
     api.say(question, (status, error("some-code", "That is not so: name another.")))
 
-    said = call(api.url, *words)
+    result = call(api.url, *args)
 
-    assert (said.code, said.err) == (exit_code, "hvlab: That is not so: name another.\n")
+    assert (result.code, result.err) == (exit_code, "hvlab: That is not so: name another.\n")
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ["group", "set", "sql01"],
         ["group", "set", "sql01", "FailoverThreshold"],
@@ -157,8 +157,8 @@ def test_unknown_name_or_out_of_range_value_is_a_one_line_error(
         ["group", "move"],
     ],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str]) -> None:
-    said = call(api.url, *words)
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str]) -> None:
+    result = call(api.url, *args)
 
-    assert (said.code, said.err.count("\n")) == (EXIT_USAGE, 1)
+    assert (result.code, result.err.count("\n")) == (EXIT_USAGE, 1)
     assert api.asked == []

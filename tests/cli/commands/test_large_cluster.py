@@ -7,7 +7,7 @@ import pytest
 from cli.errors import EXIT_OK, EXIT_USAGE
 from coordinator.io.api.schemas import from_status
 from tests.cli.calling import call
-from tests.coordinator.status.large import StagedApi
+from tests.coordinator.status.large import LargeClusterApi
 
 NODES = string.ascii_letters + string.digits + "_-"
 
@@ -17,19 +17,19 @@ def serve(api, staged):
     api.say("GET /status", (200, from_status.status(staged.snapshot())))
 
 
-def lines(said):
-    assert said.code == EXIT_OK, said.err
-    return [" ".join(line.split()) for line in said.out.splitlines()]
+def lines(result):
+    assert result.code == EXIT_OK, result.err
+    return [" ".join(line.split()) for line in result.out.splitlines()]
 
 
 def test_status_of_a_large_cluster_is_short_and_names_what_is_wrong(api):
-    staged = StagedApi(200, NODES)
+    staged = LargeClusterApi(200, NODES)
     for number in range(30):
-        staged.stage.vm(f"vm{number:04}", "b", live=False, failed="[red]it crashed")
+        staged.harness.vm(f"vm{number:04}", "b", live=False, failed="[red]it crashed")
     for node in NODES[10:25]:
-        staged.stage.cut(node)
-    for agent in staged.stage.state.agents:
-        staged.stage.hears(agent.node, NODES[:10] + NODES[25:])
+        staged.harness.cut(node)
+    for agent in staged.harness.state.agents:
+        staged.harness.set_reachable(agent.node, NODES[:10] + NODES[25:])
     serve(api, staged)
 
     shown = lines(call(api.url, "status"))
@@ -43,15 +43,15 @@ def test_status_of_a_large_cluster_is_short_and_names_what_is_wrong(api):
     assert any(line.startswith("... and 5 more") for line in shown)
 
 
-@pytest.mark.parametrize(("vms", "words"), [(40, ()), (41, ("--all",))])
-def test_status_lists_every_vm_of_a_small_cluster_or_on_request(api, vms, words):
-    serve(api, StagedApi(vms))
+@pytest.mark.parametrize(("vms", "args"), [(40, ()), (41, ("--all",))])
+def test_status_lists_every_vm_of_a_small_cluster_or_on_request(api, vms, args):
+    serve(api, LargeClusterApi(vms))
 
-    assert "vm0039 Online c 1" in lines(call(api.url, "status", *words))
+    assert "vm0039 Online c 1" in lines(call(api.url, "status", *args))
 
 
 def test_status_of_a_healthy_cluster_says_so_and_json_is_whole(api):
-    serve(api, StagedApi(41))
+    serve(api, LargeClusterApi(41))
 
     assert any("needs attention" in line for line in lines(call(api.url, "status")))
     assert len(call(api.url, "status", "--json").data["groups"]) == 41
@@ -59,16 +59,16 @@ def test_status_of_a_healthy_cluster_says_so_and_json_is_whole(api):
 
 def test_list_passes_its_filters_and_names_the_next_page(api):
     api.say("GET /vms", (200, [{"name": name} for name in ("web 1", "web 2", "web 3")]))
-    words = ("vm", "list", "web*", "--node", "a", "--state", "failed", "--limit", "2")
+    args = ("vm", "list", "web*", "--node", "a", "--state", "failed", "--limit", "2")
 
-    shown = lines(call(api.url, *words))
+    shown = lines(call(api.url, *args))
 
     assert api.asked == [
         ("GET /vms", {"name": "web*", "node": "a", "state": "failed", "limit": "3"})
     ]
     assert shown[-1].endswith("--after 'web 2'")
     assert not any("web 3" in line for line in shown)
-    assert len(call(api.url, *words, "--json").data) == 2
+    assert len(call(api.url, *args, "--json").data) == 2
 
 
 @pytest.mark.parametrize("kind", ["vm", "group", "resource", "node", "vhd"])

@@ -13,7 +13,7 @@ ASKED = "POST /vms/sql01/migrate"
 
 
 @pytest.mark.parametrize(
-    ("words", "body"),
+    ("args", "body"),
     [
         (["--streams", "2", "--stripe"], {"streams": 2, "stripe": True}),
         (["--compress", "zstd", "--level", "9"], {"compress": "zstd", "level": 9}),
@@ -26,17 +26,17 @@ ASKED = "POST /vms/sql01/migrate"
     ],
 )
 def test_request_contains_only_given_options_and_defaults(
-    api: FakeApi, words: list[str], body: dict[str, Any]
+    api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
     api.say(ASKED, (409, error("node-busy", "Node node2 is busy.")))
 
-    assert call(api.url, "migrate", "sql01", *words).code == EXIT_FAILED
+    assert call(api.url, "migrate", "sql01", *args).code == EXIT_FAILED
 
     assert api.bodies(ASKED) == [{"policy": "2008r2", "verify": "off", **body}]
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (["--streams", "17"], "--streams"),
         (["--compress", "gzip"], "--compress"),
@@ -46,10 +46,10 @@ def test_request_contains_only_given_options_and_defaults(
         (["--priority", "highest"], "--priority"),
     ],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str], says: str) -> None:
-    said = call(api.url, "migrate", "sql01", *words)
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], says: str) -> None:
+    result = call(api.url, "migrate", "sql01", *args)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, says in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
@@ -64,11 +64,11 @@ def test_node_rate_sets_or_clears_the_migration_limit(api: FakeApi, word: str, r
     row = {"name": "node1", "state": "Up", "votes": 1, "migration_rate_bytes_per_s": rate}
     api.say("PUT /nodes/node1/migration-rate", (200, row))
 
-    said = call(api.url, "node", "rate", "node1", word)
+    result = call(api.url, "node", "rate", "node1", word)
 
-    assert said.code == EXIT_OK
+    assert result.code == EXIT_OK
     assert api.bodies("PUT /nodes/node1/migration-rate") == [{"rate": rate}]
-    assert ("at most 118MB/s" if rate else "no limit") in said.out
+    assert ("at most 118MB/s" if rate else "no limit") in result.out
     assert call(api.url, "node", "rate", "node1", "fast").code == EXIT_USAGE
 
 
@@ -79,9 +79,9 @@ def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
     }
     api.say("PATCH /networks/csv", (200, row))
 
-    said = call(api.url, "network", "set", "csv", "--rate", "10MB/s")
+    result = call(api.url, "network", "set", "csv", "--rate", "10MB/s")
 
-    assert (said.code, "at most 10MB/s" in said.out) == (EXIT_OK, True)
+    assert (result.code, "at most 10MB/s" in result.out) == (EXIT_OK, True)
     assert api.bodies("PATCH /networks/csv") == [{"migration_rate": 10**7}]
 
 

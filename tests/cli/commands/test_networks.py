@@ -27,7 +27,7 @@ def test_list_and_show_print_role_metric_and_interfaces(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "body"),
+    ("args", "body"),
     [
         (["--metric", "900"], {"metric": 900}),
         (["--auto-metric"], {"auto_metric": True}),
@@ -36,16 +36,16 @@ def test_list_and_show_print_role_metric_and_interfaces(api: FakeApi) -> None:
     ],
 )
 def test_set_sends_only_the_given_options(
-    api: FakeApi, words: list[str], body: dict[str, Any]
+    api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
     api.say("PATCH /networks/csv", (200, CSV))
 
-    assert call(api.url, "network", "set", "csv", *words).code == EXIT_OK
+    assert call(api.url, "network", "set", "csv", *args).code == EXIT_OK
     assert api.bodies("PATCH /networks/csv") == [body]
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (["csv"], "pass --role, --metric, --auto-metric or --rate"),
         (["csv", "--role", "2"], "invalid role 2: expected 0"),
@@ -53,25 +53,25 @@ def test_set_sends_only_the_given_options(
         (["csv", "--metric", "5", "--auto-metric"], "mutually exclusive"),
     ],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str], says: str) -> None:
-    said = call(api.url, "network", "set", *words)
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], says: str) -> None:
+    result = call(api.url, "network", "set", *args)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, says in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
     api.say("GET /migration-networks", (200, ORDER))
 
-    said = call(api.url, "network", "order")
+    result = call(api.url, "network", "order")
 
-    assert "(default order): migration, csv." in said.out
-    assert "Excluded: management." in said.out
-    assert "Warning: Live migration and CSV share network csv." in said.out
+    assert "(default order): migration, csv." in result.out
+    assert "Excluded: management." in result.out
+    assert "Warning: Live migration and CSV share network csv." in result.out
 
 
 @pytest.mark.parametrize(
-    ("words", "body"),
+    ("args", "body"),
     [
         (["migration", "csv"], {"order": ["migration", "csv"], "exclude": []}),
         (["migration", "--exclude", "csv"], {"order": ["migration"], "exclude": ["csv"]}),
@@ -80,11 +80,11 @@ def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
     ],
 )
 def test_order_sends_the_named_networks(
-    api: FakeApi, words: list[str], body: dict[str, Any]
+    api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
     api.say("PUT /migration-networks", (200, ORDER))
 
-    assert call(api.url, "network", "order", *words).code == EXIT_OK
+    assert call(api.url, "network", "order", *args).code == EXIT_OK
     assert api.bodies("PUT /migration-networks") == [body]
 
 
@@ -93,7 +93,7 @@ def test_order_default_with_names_is_a_usage_error(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "question", "status", "exit_code"),
+    ("args", "question", "status", "exit_code"),
     [
         (["show", "ghost"], "GET /networks/ghost", 404, EXIT_FAILED),
         (["set", "ghost", "--metric", "1"], "PATCH /networks/ghost", 404, EXIT_FAILED),
@@ -103,10 +103,10 @@ def test_order_default_with_names_is_a_usage_error(api: FakeApi) -> None:
     ],
 )
 def test_api_refusal_message_is_printed(
-    api: FakeApi, words: list[str], question: str, status: int, exit_code: int
+    api: FakeApi, args: list[str], question: str, status: int, exit_code: int
 ) -> None:
     api.say(question, (status, error("some-code", "It may not be: choose another.")))
 
-    said = call(api.url, "network", *words)
+    result = call(api.url, "network", *args)
 
-    assert (said.code, said.err) == (exit_code, "hvlab: It may not be: choose another.\n")
+    assert (result.code, result.err) == (exit_code, "hvlab: It may not be: choose another.\n")

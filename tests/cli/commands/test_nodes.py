@@ -22,9 +22,9 @@ def node(**fields: Any) -> dict[str, Any]:
 def test_list_shows_state_and_memory(api: FakeApi) -> None:
     api.say("GET /nodes", (200, [node(), node(name="node2", state="Down", stopped=True)]))
 
-    said = call(api.url, "node", "list")
+    result = call(api.url, "node", "list")
 
-    assert (said.code, "Down, stopped" in said.out, "2,048 MiB of 4,096 MiB" in said.out) == (
+    assert (result.code, "Down, stopped" in result.out, "2,048 MiB of 4,096 MiB" in result.out) == (
         *(EXIT_OK, True, True),
     )
 
@@ -32,17 +32,17 @@ def test_list_shows_state_and_memory(api: FakeApi) -> None:
 def test_show_prints_lease_addresses_and_routes(api: FakeApi) -> None:
     api.say("GET /nodes/node1", (200, node()))
 
-    said = call(api.url, "node", "show", "node1")
+    result = call(api.url, "node", "show", "node1")
 
-    assert all(word in said.out for word in ("4.2 s", "127.1.0.1", "node2", "DOWN"))
+    assert all(word in result.out for word in ("4.2 s", "127.1.0.1", "node2", "DOWN"))
 
 
 def test_show_prints_cached_images_as_part_of_free_memory(api: FakeApi) -> None:
     api.say("GET /nodes/node1", (200, node(memory_kept_bytes=2**30)))
 
-    said = call(api.url, "node", "show", "node1")
+    result = call(api.url, "node", "show", "node1")
 
-    assert "2,048 MiB, including 1,024 MiB of cached" in said.out
+    assert "2,048 MiB, including 1,024 MiB of cached" in result.out
 
 
 @pytest.mark.parametrize(
@@ -53,9 +53,9 @@ def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) 
     rows = (node(state=one, stopped=word == "stop") for one in ("Joining", state))
     api.say("GET /nodes/node1", *((200, row) for row in rows))
 
-    said = call(api.url, "node", word, "node1")
+    result = call(api.url, "node", word, "node1")
 
-    assert (said.code, said.out) == (EXIT_OK, f"node1: {state}.\n")
+    assert (result.code, result.out) == (EXIT_OK, f"node1: {state}.\n")
 
 
 @pytest.mark.parametrize(
@@ -94,18 +94,18 @@ def test_weight_sets_the_nodes_vote(api: FakeApi, votes: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "types"), [(["--yes"], None), (["--yes", "--json"], None), ([], "node3")]
+    ("args", "types"), [(["--yes"], None), (["--yes", "--json"], None), ([], "node3")]
 )
 def test_evict_proceeds_after_confirmation(
-    api: FakeApi, words: list[str], types: str | None
+    api: FakeApi, args: list[str], types: str | None
 ) -> None:
     api.say("DELETE /nodes/node3", (200, {"node": "node3"}))
 
-    assert call(api.url, "node", "evict", "node3", *words, types=types).code == EXIT_OK
+    assert call(api.url, "node", "evict", "node3", *args, types=types).code == EXIT_OK
 
 
 @pytest.mark.parametrize(
-    ("words", "types", "says"),
+    ("args", "types", "says"),
     [
         ([], None, "Pass --yes to confirm"),
         (["--json"], "node3", "Pass --yes to confirm"),
@@ -114,16 +114,16 @@ def test_evict_proceeds_after_confirmation(
     ],
 )
 def test_evict_without_confirmation_sends_no_request(
-    api: FakeApi, words: list[str], types: str | None, says: str
+    api: FakeApi, args: list[str], types: str | None, says: str
 ) -> None:
-    said = call(api.url, "node", "evict", "node3", *words, types=types)
+    result = call(api.url, "node", "evict", "node3", *args, types=types)
 
-    assert (said.code, says in said.out + said.err) == (EXIT_USAGE, True)
+    assert (result.code, says in result.out + result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 @pytest.mark.parametrize(
-    ("words", "question", "code"),
+    ("args", "question", "code"),
     [
         (["evict", "node1", "--yes"], "DELETE /nodes/node1", "last-node"),
         (["evict", "node1", "--yes"], "DELETE /nodes/node1", "quorum-would-be-lost"),
@@ -137,21 +137,21 @@ def test_evict_without_confirmation_sends_no_request(
     ],
 )
 def test_api_refusal_message_is_printed(
-    api: FakeApi, words: list[str], question: str, code: str
+    api: FakeApi, args: list[str], question: str, code: str
 ) -> None:
     api.say(question, (404 if code.startswith("unknown") else 409, error(code, "It may not be.")))
 
-    said = call(api.url, "node", *words)
+    result = call(api.url, "node", *args)
 
-    assert (said.code, said.err) == (EXIT_FAILED, "hvlab: It may not be.\n")
+    assert (result.code, result.err) == (EXIT_FAILED, "hvlab: It may not be.\n")
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [["weight", "node1", "2"], ["weight", "node1", "one"], ["weight", "node1"], ["evict", ".."]],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str]) -> None:
-    said = call(api.url, "node", *words, types="..")
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str]) -> None:
+    result = call(api.url, "node", *args, types="..")
 
-    assert (said.code, said.err.count("\n")) == (EXIT_USAGE, 1)
+    assert (result.code, result.err.count("\n")) == (EXIT_USAGE, 1)
     assert api.asked == []

@@ -14,11 +14,11 @@ DISK = {"kind": "Disk", "path": "/srv/w"}
 def test_show_lists_voters_and_tolerated_failures(api: FakeApi) -> None:
     api.say("GET /quorum", (200, quorum()))
 
-    said = call(api.url, "quorum", "show")
+    result = call(api.url, "quorum", "show")
 
-    assert said.code == EXIT_OK
-    assert "node2" in said.out
-    assert "It can lose 1 more vote." in said.out
+    assert result.code == EXIT_OK
+    assert "node2" in result.out
+    assert "It can lose 1 more vote." in result.out
 
 
 def test_show_json_is_the_api_response(api: FakeApi) -> None:
@@ -28,7 +28,7 @@ def test_show_json_is_the_api_response(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "body"),
+    ("args", "body"),
     [
         (["NodeMajority"], {"mode": "NodeMajority"}),
         (["nodemajority"], {"mode": "NodeMajority"}),
@@ -47,16 +47,16 @@ def test_show_json_is_the_api_response(api: FakeApi) -> None:
     ],
 )
 def test_set_sends_the_mode_and_its_witness_kind(
-    api: FakeApi, words: list[str], body: dict[str, Any]
+    api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
     api.say("PUT /quorum", (200, quorum()))
 
-    assert call(api.url, "quorum", "set", *words).code == EXIT_OK
+    assert call(api.url, "quorum", "set", *args).code == EXIT_OK
     assert api.bodies("PUT /quorum") == [body]
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (["NodeAndDiskMajority"], "NodeAndDiskMajority needs a witness: pass --witness PATH"),
         (
@@ -72,17 +72,17 @@ def test_set_sends_the_mode_and_its_witness_kind(
     ],
 )
 def test_mode_without_its_witness_is_a_usage_error(
-    api: FakeApi, words: list[str], says: str
+    api: FakeApi, args: list[str], says: str
 ) -> None:
-    said = call(api.url, "quorum", "set", *words)
+    result = call(api.url, "quorum", "set", *args)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
-    assert said.err.count("\n") == 1
+    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert result.err.count("\n") == 1
     assert api.asked == []
 
 
 @pytest.mark.parametrize(
-    ("status", "code", "sentence", "exit_code"),
+    ("status", "code", "message", "exit_code"),
     [
         (
             422,
@@ -106,17 +106,17 @@ def test_mode_without_its_witness_is_a_usage_error(
     ],
 )
 def test_api_refusal_message_is_printed(
-    api: FakeApi, status: int, code: str, sentence: str, exit_code: int
+    api: FakeApi, status: int, code: str, message: str, exit_code: int
 ) -> None:
-    api.say("PUT /quorum", (status, error(code, sentence)))
+    api.say("PUT /quorum", (status, error(code, message)))
 
-    said = call(api.url, "quorum", "set", "DiskOnly", "--witness", "/x")
+    result = call(api.url, "quorum", "set", "DiskOnly", "--witness", "/x")
 
-    assert (said.code, said.err) == (exit_code, f"hvlab: {sentence}\n")
+    assert (result.code, result.err) == (exit_code, f"hvlab: {message}\n")
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ["--confirm", QUORUM_PHRASE],
         ["--oath", QUORUM_PHRASE],
@@ -124,23 +124,23 @@ def test_api_refusal_message_is_printed(
         ["--oath", QUORUM_PHRASE, "--json"],
     ],
 )
-def test_force_proceeds_with_the_confirmation_option(api: FakeApi, words: list[str]) -> None:
+def test_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[str]) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
 
-    assert call(api.url, "quorum", "force", "node1", "node2", *words).code == EXIT_OK
+    assert call(api.url, "quorum", "force", "node1", "node2", *args).code == EXIT_OK
     assert api.bodies("POST /quorum/force") == [{"nodes": ["node1", "node2"], "oath": True}]
 
 
 def test_force_prompts_for_confirmation(api: FakeApi) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
 
-    said = call(api.url, "quorum", "force", "node1", types=QUORUM_PHRASE)
+    result = call(api.url, "quorum", "force", "node1", types=QUORUM_PHRASE)
 
-    assert (said.code, "FORCED" in said.out) == (EXIT_OK, True)
+    assert (result.code, "FORCED" in result.out) == (EXIT_OK, True)
 
 
 @pytest.mark.parametrize(
-    ("words", "types", "says"),
+    ("args", "types", "says"),
     [
         ([], None, f'pass --confirm "{QUORUM_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
@@ -150,16 +150,16 @@ def test_force_prompts_for_confirmation(api: FakeApi) -> None:
     ],
 )
 def test_force_without_confirmation_sends_no_request(
-    api: FakeApi, words: list[str], types: str | None, says: str
+    api: FakeApi, args: list[str], types: str | None, says: str
 ) -> None:
-    said = call(api.url, "quorum", "force", "node1", *words, types=types)
+    result = call(api.url, "quorum", "force", "node1", *args, types=types)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, says in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 def test_force_with_json_never_prompts(api: FakeApi) -> None:
-    said = call(api.url, "quorum", "force", "node1", "--json", types=QUORUM_PHRASE)
+    result = call(api.url, "quorum", "force", "node1", "--json", types=QUORUM_PHRASE)
 
-    assert (said.code, said.data["error"]["code"]) == (EXIT_USAGE, "bad-words")
+    assert (result.code, result.data["error"]["code"]) == (EXIT_USAGE, "bad-words")
     assert api.asked == []

@@ -29,28 +29,28 @@ def test_save_waits_until_the_vm_is_saved(api: FakeApi) -> None:
     pending = {**VM, "state": "OfflinePending", "wish": "off", "saved": False}
     api.say("GET /vms/sql01", (200, pending), (200, OFF_AND_SAVED))
 
-    said = call(api.url, "vm", "save", "sql01")
+    result = call(api.url, "vm", "save", "sql01")
 
-    assert (said.code, said.out) == (EXIT_OK, "sql01 was saved: Offline on node1.\n")
+    assert (result.code, result.out) == (EXIT_OK, "sql01 was saved: Offline on node1.\n")
 
 
 def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> None:
     api.say("POST /vms/sql01/save", (202, VM))
     api.say("GET /vms/sql01", (200, {**VM, "state": "Online", "wish": "on", "saved": False}))
 
-    said = call(api.url, "vm", "save", "sql01")
+    result = call(api.url, "vm", "save", "sql01")
 
-    assert (said.code, "still running" in said.err) == (EXIT_FAILED, True)
+    assert (result.code, "still running" in result.err) == (EXIT_FAILED, True)
 
 
 def test_export_shows_progress_and_result(api: FakeApi) -> None:
     api.say("POST /vms/sql01/export", (202, {"vm": "sql01", "transfer": 2}))
     api.say("GET /vms/sql01", (200, copying()), (200, copying(outcome="completed")))
 
-    said = call(api.url, "vm", "export", "sql01", "/srv")
+    result = call(api.url, "vm", "export", "sql01", "/srv")
 
-    assert (said.code, said.out) == (EXIT_OK, "sql01 was exported to /srv in 1.5 s.\n")
-    assert "25 %" in said.err
+    assert (result.code, result.out) == (EXIT_OK, "sql01 was exported to /srv in 1.5 s.\n")
+    assert "25 %" in result.err
     assert api.bodies("POST /vms/sql01/export") == [{"folder": "/srv"}]
 
 
@@ -62,23 +62,23 @@ def test_import_sends_the_manifest_and_reports_failure(api: FakeApi, tmp_path: P
     api.say("GET /vms/sql01", (404, error("unknown-vm", "There is no VM 'sql01'.")))
     api.say("GET /log", (200, [{"text": "sql01 was not imported: a disk is damaged."}]))
 
-    said = call(api.url, "vm", "import", str(folder), "--volume", "Volume2")
+    result = call(api.url, "vm", "import", str(folder), "--volume", "Volume2")
 
     ((body),) = api.bodies("POST /imports")
     assert (body["folder"], body["volume"], body["memory"]) == (str(folder), "Volume2", 1 << 20)
     assert (body["saved"], body["disks"], "processor" in body) == (3, [512], False)
-    assert (said.code, "a disk is damaged" in said.out) == (EXIT_FAILED, True)
+    assert (result.code, "a disk is damaged" in result.out) == (EXIT_FAILED, True)
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         (("export", "sql01", "backup"), "expected an absolute path"),
         (("import", "/srv/../etc"), "expected an absolute path"),
         (("import", "/nowhere/sql01"), "not an exported VM"),
     ],
 )
-def test_invalid_folder_is_a_usage_error(api: FakeApi, words: tuple[str, ...], says: str) -> None:
-    said = call(api.url, "vm", *words)
+def test_invalid_folder_is_a_usage_error(api: FakeApi, args: tuple[str, ...], says: str) -> None:
+    result = call(api.url, "vm", *args)
 
-    assert (said.code, says in said.err, api.asked) == (EXIT_USAGE, True, [])
+    assert (result.code, says in result.err, api.asked) == (EXIT_USAGE, True, [])

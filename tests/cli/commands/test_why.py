@@ -50,9 +50,9 @@ def test_numeric_argument_selects_an_attempt_and_any_other_a_vm(
 ) -> None:
     api.say(f"GET {asked}", (200, WHY))
 
-    said = call(api.url, "why", name, "--json")
+    result = call(api.url, "why", name, "--json")
 
-    assert (said.code, said.data, said.err) == (EXIT_OK, WHY, "")
+    assert (result.code, result.data, result.err) == (EXIT_OK, WHY, "")
 
 
 def test_output_shows_shares_times_and_evidence_and_merges_small_causes(api: FakeApi) -> None:
@@ -76,6 +76,6 @@ def test_unknown_vm_is_a_one_line_error(api: FakeApi) -> None:
     sentence = "There is no VM 'ghost': name one that exists."
     api.say("GET /vms/ghost/why", (404, error("unknown-vm", sentence)))
 
-    said = call(api.url, "why", "ghost")
+    result = call(api.url, "why", "ghost")
 
-    assert (said.code, said.err) == (EXIT_FAILED, f"hvlab: {sentence}\n")
+    assert (result.code, result.err) == (EXIT_FAILED, f"hvlab: {sentence}\n")

@@ -49,10 +49,10 @@ WHERE = "POST /vms/sql01/estimate"
 def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeApi) -> None:
     api.say(WHERE, (200, ESTIMATE))
 
-    said = call(api.url, "estimate", "sql01", "--to", "node2")
+    result = call(api.url, "estimate", "sql01", "--to", "node2")
 
-    assert said.code == EXIT_OK
-    for words in (
+    assert result.code == EXIT_OK
+    for fragment in (
         "sql01 from node1 to node2",
         "115 MB/s (105 MB/s to 126 MB/s), based on the last 2 migrations",
         "Zero pages: 25 %.",
@@ -63,15 +63,15 @@ def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeAp
         "(20.0 ms to 110 ms)",
         "2008r2: What is left is small enough.",
     ):
-        assert words in said.out, words
-    assert "Sampling the memory writes of sql01." in said.err
+        assert fragment in result.out, fragment
+    assert "Sampling the memory writes of sql01." in result.err
     assert api.bodies(WHERE) == [{"to": "node2"}]
 
 
 def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
     api.say(WHERE, (200, ESTIMATE))
 
-    said = call(
+    result = call(
         api.url,
         "estimate",
         "sql01",
@@ -90,7 +90,7 @@ def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
         "--json",
     )
 
-    assert (said.code, said.data, said.err) == (EXIT_OK, ESTIMATE, "")
+    assert (result.code, result.data, result.err) == (EXIT_OK, ESTIMATE, "")
     assert api.bodies(WHERE) == [
         {
             "policy": "clark",
@@ -115,29 +115,29 @@ def test_api_refusal_is_a_one_line_error(
 ) -> None:
     api.say(WHERE, (status, error(code, sentence)))
 
-    said = call(api.url, "estimate", "sql01")
+    result = call(api.url, "estimate", "sql01")
 
-    assert said.code == EXIT_FAILED
-    assert said.err.endswith(f"hvlab: {sentence}\n")
+    assert result.code == EXIT_FAILED
+    assert result.err.endswith(f"hvlab: {sentence}\n")
 
 
 @pytest.mark.parametrize(
-    "words", [["--window", "soon"], ["--rate", "fast"], ["--marking", "never"], ["--streams", "99"]]
+    "args", [["--window", "soon"], ["--rate", "fast"], ["--marking", "never"], ["--streams", "99"]]
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str]) -> None:
-    said = call(api.url, "estimate", "sql01", *words)
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str]) -> None:
+    result = call(api.url, "estimate", "sql01", *args)
 
-    assert (said.code, api.asked) == (EXIT_USAGE, [])
+    assert (result.code, api.asked) == (EXIT_USAGE, [])
 
 
 def test_the_estimate_of_a_drain_moves_nothing(api: FakeApi) -> None:
     api.say("POST /nodes/node1/estimate", (200, DRAIN))
 
-    said = call(api.url, "drain", "node1", "--estimate")
+    result = call(api.url, "drain", "node1", "--estimate")
 
-    assert said.code == EXIT_OK
-    for words in ("Draining node1, 1 VM at a time", "web01 stays: It is local.", "Total: 2.5 s"):
-        assert words in said.out
+    assert result.code == EXIT_OK
+    for fragment in ("Draining node1, 1 VM at a time", "web01 stays: It is local.", "Total: 2.5 s"):
+        assert fragment in result.out
     assert [asked for asked, _ in api.asked] == ["POST /nodes/node1/estimate"]
 
 
@@ -153,23 +153,23 @@ def test_drain_prints_its_forecast_and_the_actual_duration(api: FakeApi) -> None
     drained(api)
     api.say("POST /nodes/node1/estimate", (200, DRAIN))
 
-    said = call(api.url, "drain", "node1")
+    result = call(api.url, "drain", "node1")
 
-    assert said.code == EXIT_OK
-    assert "Total: 2.5 s" in said.err
-    assert "Predicted 2.5 s, took " in said.out
-    assert "outside the range of 2.2 s to 3.0 s" in said.out
+    assert result.code == EXIT_OK
+    assert "Total: 2.5 s" in result.err
+    assert "Predicted 2.5 s, took " in result.out
+    assert "outside the range of 2.2 s to 3.0 s" in result.out
 
 
 def test_drain_proceeds_if_the_forecast_fails(api: FakeApi) -> None:
     drained(api)
     api.say("POST /nodes/node1/estimate", (503, error("not-sampled", "It did not answer.")))
 
-    said = call(api.url, "drain", "node1", "--json")
+    result = call(api.url, "drain", "node1", "--json")
 
-    assert said.code == EXIT_OK
-    assert (said.data["moved"], said.data["predicted"]) == (["sql01"], None)
-    assert said.data["took_s"] >= 0
+    assert result.code == EXIT_OK
+    assert (result.data["moved"], result.data["predicted"]) == (["sql01"], None)
+    assert result.data["took_s"] >= 0
 
 
 def test_migration_record_shows_the_prediction(api: FakeApi) -> None:
@@ -183,6 +183,6 @@ def test_migration_record_shows_the_prediction(api: FakeApi) -> None:
     api.say("POST /vms/sql01/migrate", (202, {"attempt": 7}))
     api.say("GET /attempts/7", (200, record))
 
-    said = call(api.url, "migrate", "sql01")
+    result = call(api.url, "migrate", "sql01")
 
-    assert "Predicted: 1.5 s, 256 MiB in 4 rounds, blackout 50.0 ms. As predicted." in said.out
+    assert "Predicted: 1.5 s, 256 MiB in 4 rounds, blackout 50.0 ms. As predicted." in result.out

@@ -81,8 +81,8 @@ class Batch:
 
 
 def _command_of(line):
-    words = shlex.split(line)
-    return " ".join(words[: 2 if words[0] in GROUPS.split() else 1])
+    args = shlex.split(line)
+    return " ".join(args[: 2 if args[0] in GROUPS.split() else 1])
 
 
 @contextlib.contextmanager

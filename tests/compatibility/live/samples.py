@@ -36,11 +36,11 @@ It stands in for a kernel, which a saved state would otherwise bring into the re
 """
 
 
-def hvlab(folder, *words, text=""):
+def hvlab(folder, *args, text=""):
     """Run a command that a batch cannot, because it uses standard input. Return its output."""
-    argv, env = [sys.executable, "-m", "lab", *words], environment(folder)
+    argv, env = [sys.executable, "-m", "lab", *args], environment(folder)
     done = subprocess.run(argv, input=text, env=env, capture_output=True, text=True, timeout=180)
-    assert done.returncode == 0, (words, done.stdout, done.stderr)
+    assert done.returncode == 0, (args, done.stdout, done.stderr)
     return done.stdout
 
 

@@ -11,9 +11,9 @@ from tests.compatibility.pins import assert_kept, pinned
 
 
 @pytest.mark.parametrize("name", TOURS)
-def test_json_keys_and_codes_are_kept(name, tmp_path, story):
+def test_json_keys_and_codes_are_kept(name, tmp_path, failure_logs):
     tour, finish = TOURS[name]
-    story.append(tmp_path)
+    failure_logs.append(tmp_path)
 
     with batch(tmp_path) as cli:
         tour(cli, tmp_path)

@@ -67,8 +67,8 @@ def test_backup_is_restored(release, tmp_path):
     state = tmp_path / "state"
     state.mkdir()
 
-    words = ["coordinator", "restore", "--state-dir", state, "--from", backup]
-    subprocess.run([sys.executable, "-m", *words], check=True, env=environment(tmp_path))
+    args = ["coordinator", "restore", "--state-dir", state, "--from", backup]
+    subprocess.run([sys.executable, "-m", *args], check=True, env=environment(tmp_path))
 
     assert (state / "coordinator.sqlite").read_bytes() == backup.read_bytes()
 
@@ -87,8 +87,8 @@ def test_record_is_judged(release, tmp_path):
 
 @needs_linux_guest
 @pytest.mark.parametrize("start", ["resume", pytest.param("restore", marks=EXTENDED)])
-def test_lab_keeps_its_guests_disks_and_history(start, tmp_path, story):
-    story.append(tmp_path)
+def test_lab_keeps_its_guests_disks_and_history(start, tmp_path, failure_logs):
+    failure_logs.append(tmp_path)
     home = unpack_files(tmp_path / "home", "labs/vms/", "vms-", release="c04dfc88")
     before = json.loads((home / "vms-answers.json").read_text())
     volume = files_on_volume((home / "labs/vms/san/luns/data1.img").read_bytes())

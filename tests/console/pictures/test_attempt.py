@@ -12,8 +12,8 @@ from coordinator.requests import CancelAttempt, MigrateVm
 from coordinator.why.attempts import explain_attempt
 from protocol.names import PAGE_BYTES, AttemptId, Verify
 from tests.console.pictures.api_data import renamed, text_of
+from tests.coordinator.builders import SQL, A, B
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import SQL, A, B
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 MIB = 1 << 20
@@ -27,7 +27,7 @@ MAP = {
 
 def record(outcome):
     world = with_vm(formed())
-    world["a"].consents = outcome == "completed"
+    world["a"].requests_commit = outcome == "completed"
     world.ask(MigrateVm(SQL, A if outcome == "refused" else B, "", Verify.OFF))
     if outcome == "cancelled":
         world.ask(CancelAttempt(AttemptId(1)))
@@ -43,7 +43,7 @@ def drawn(attempt):
 
 
 @pytest.mark.parametrize(
-    ("outcome", "words"),
+    ("outcome", "fragments"),
     [
         (None, ("Copying dirty pages", "measured during the switchover")),
         ("completed", ("Completed", "Last pages", "hvlab why 1")),
@@ -51,11 +51,11 @@ def drawn(attempt):
         ("refused", ("Refused", "No memory has been sent")),
     ],
 )
-def test_each_outcome_is_reported_and_names_are_escaped(outcome, words):
+def test_each_outcome_is_reported_and_names_are_escaped(outcome, fragments):
     attempt = record(outcome)
     plain, marked = (drawn(renamed(attempt, ("sql01", "a", "b"), end)) for end in ("x", MARKUP))
 
-    assert all(word in text_of(plain) for word in words), text_of(plain)
+    assert all(word in text_of(plain) for word in fragments), text_of(plain)
     assert ParsedHtml(marked).structure == ParsedHtml(plain).structure
     assert ParsedHtml(marked).count(MARKUP) >= 2
 

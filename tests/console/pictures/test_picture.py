@@ -5,14 +5,14 @@ from console.live.picture import render
 from coordinator.requests import MigrateVm
 from protocol.names import Verify
 from tests.console.pictures.api_data import renamed, scene, scene_data, text_of, with_storage
+from tests.coordinator.builders import SQL, B
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import SQL, B
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 
 def migrating():
     world = with_vm(with_vm(formed()), "web01", "c")
-    world["a"].consents = False
+    world["a"].requests_commit = False
     world.ask(MigrateVm(SQL, B, "", Verify.OFF))
     return with_storage(scene_data(world))
 
@@ -20,7 +20,7 @@ def migrating():
 def test_every_state_has_a_text_label():
     shown = text_of(render(scene(migrating())))
 
-    for words in (
+    for fragment in (
         "Node c: Up, 1 vote, has a lease, 1 VM",
         "web01: Online",
         "heartbeats with 2 of 2 nodes",
@@ -32,7 +32,7 @@ def test_every_state_has_a_text_label():
         "→ b",
         "migration/1",
     ):
-        assert words in shown
+        assert fragment in shown
 
 
 def test_a_lost_node_shows_with_its_vote_and_its_fault():

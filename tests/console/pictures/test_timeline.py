@@ -15,7 +15,7 @@ def test_an_event_shows_how_long_after_a_fault_it_came():
     ]
     shown = text_of(render(entries, ["a", "b"], NOW, 300))
 
-    assert all(words in shown for words in ("+5.2 s", "Critical", "1135", "Injected into b"))
+    assert all(fragment in shown for fragment in ("+5.2 s", "Critical", "1135", "Injected into b"))
     assert "long ago" not in shown
 
 

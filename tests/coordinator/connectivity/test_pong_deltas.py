@@ -7,7 +7,7 @@ from coordinator.connectivity.agents import Agents
 from protocol.codec import decode, encode
 from protocol.messages import ACCEPTS_DELTA, CachedImage, Ping, Pong, RouteReport, VmReport
 from protocol.names import Hold
-from tests.coordinator.agent import Scripted
+from tests.coordinator.agent import FakeAgent
 from tests.coordinator.large import cluster, create, state_of
 
 
@@ -20,7 +20,7 @@ def random_pong(rng, seq):
 
 def test_deltas_reproduce_the_full_reports_despite_losses_and_stops():
     rng, agents, previous, deltas = random.Random(1), Agents(), None, 0
-    agents.register(1, Scripted("a", print).hello(), 0.0)
+    agents.register(1, FakeAgent("a", print).hello(), 0.0)
     agent = agents.by_node("a")
 
     for seq in range(500):
@@ -58,11 +58,11 @@ def test_the_leader_asks_for_a_full_report_after_a_lost_one():
     world = cluster(3)
     create(world, "v", "n00")
     link = world.links.pop("n00")
-    world["n00"].hear(Ping(world["n00"].known, world.core.term, ACCEPTS_DELTA))
+    world["n00"].receive(Ping(world["n00"].known, world.core.term, ACCEPTS_DELTA))
     world.links["n00"] = link
 
     world.after(3)
 
-    pings = [message for message in world["n00"].heard if isinstance(message, Ping)]
+    pings = [message for message in world["n00"].received if isinstance(message, Ping)]
     assert [bool(ping.seq & ACCEPTS_DELTA) for ping in pings[-3:]] == [True, False, True]
     assert state_of(world).agents.by_node("n00").has_vm("v", 1)

@@ -10,7 +10,7 @@ from coordinator.eventlog import entries, reconciliation
 from coordinator.eventlog.entries import LogEntry, MemoryFate
 from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.stage import member
+from tests.coordinator.plan_harness import member
 
 FIELDS = {
     "at", "id", "level", "node", "group", "text", "term", "epoch", "incarnation", "vm", "attempt",

@@ -19,7 +19,7 @@ from protocol.messages import VmReport
 from protocol.names import Epoch, Hold, Incarnation, VmName, Workload
 
 LIMITS = Limits.from_resource(ResourceRow())
-LIFE, EPOCH = Incarnation("a-1"), Epoch(1)
+INCARNATION, EPOCH = Incarnation("a-1"), Epoch(1)
 
 
 def report(steps: int = 0, holds: Hold = Hold.NONE) -> VmReport:
@@ -27,7 +27,7 @@ def report(steps: int = 0, holds: Hold = Hold.NONE) -> VmReport:
 
 
 def sight(phase: Phase, told: VmReport | None = None, excused: bool = False) -> Sample:
-    return Sample(LIFE, EPOCH, phase, 0.0, told, excused)
+    return Sample(INCARNATION, EPOCH, phase, 0.0, told, excused)
 
 
 class Looks:

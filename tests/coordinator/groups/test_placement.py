@@ -18,10 +18,10 @@ from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_
 from coordinator.store.rows import vm_key
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, Verify, VmName
+from tests.coordinator.builders import MIB
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import MIB
 from tests.coordinator.groups.node_load import groups_owned, owned_bytes
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 
 A, B, C = map(NodeName, "abc")
 
@@ -85,69 +85,74 @@ def group(name: str = "sql01", possible: tuple[str, ...] = (), **settings: Any) 
     return replace(row, machine=ResourceRow(machine))
 
 
-def with_group(stage: Stage, row: GroupRow, owner: str) -> None:
-    stage.put(group_key(row.name), row.data())
-    stage.vm(row.name, owner=owner)
+def with_group(harness: PlanHarness, row: GroupRow, owner: str) -> None:
+    harness.put(group_key(row.name), row.data())
+    harness.vm(row.name, owner=owner)
 
 
 def test_the_node_list_is_preferred_owners_in_order_and_then_the_others_by_id() -> None:
-    stage = Stage("abcd")
+    harness = PlanHarness("abcd")
     for number, name in enumerate("dcba"):
-        stage.node(name, id=number)
+        harness.node(name, id=number)
 
-    assert node_list(stage.state, group()) == ["d", "c", "b", "a"]
-    assert node_list(stage.state, group(PreferredOwners=("b", "gone", "d"))) == ["b", "d", "c", "a"]
+    assert node_list(harness.state, group()) == ["d", "c", "b", "a"]
+    assert node_list(harness.state, group(PreferredOwners=("b", "gone", "d"))) == [
+        "b",
+        "d",
+        "c",
+        "a",
+    ]
 
 
 def test_a_preferred_owner_comes_before_one_with_fewer_groups() -> None:
-    stage = Stage()
-    stage.vm(VmName("web01"), owner="b")
+    harness = PlanHarness()
+    harness.vm(VmName("web01"), owner="b")
     row = group(PreferredOwners=("b", "c"))
 
-    assert best_node(stage.state, MIB, group=row) == B
-    assert best_node(stage.state, MIB, {B}, group=row) == C
-    assert best_node(stage.state, MIB, {B, C}, group=row) == A
+    assert best_node(harness.state, MIB, group=row) == B
+    assert best_node(harness.state, MIB, {B}, group=row) == C
+    assert best_node(harness.state, MIB, {B, C}, group=row) == A
 
 
 def test_only_possible_owners_get_a_group() -> None:
-    stage = Stage()
-    assert best_node(stage.state, MIB, group=group(possible=("c",))) == C
-    assert best_node(stage.state, MIB, {C}, group=group(possible=("c",))) is None
+    harness = PlanHarness()
+    assert best_node(harness.state, MIB, group=group(possible=("c",))) == C
+    assert best_node(harness.state, MIB, {C}, group=group(possible=("c",))) is None
 
 
 def test_groups_of_one_class_keep_apart_as_long_as_they_can() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     classes = {"AntiAffinityClassNames": ("dc",)}
-    with_group(stage, group("dc1", **classes), "a")
-    stage.vm(VmName("web01"), owner="b")
-    stage.vm(VmName("web02"), owner="b")
+    with_group(harness, group("dc1", **classes), "a")
+    harness.vm(VmName("web01"), owner="b")
+    harness.vm(VmName("web02"), owner="b")
 
     second = group("dc2", PreferredOwners=("a",), **classes)
-    assert best_node(stage.state, MIB, {C}, group=second) == B, "before preference and counts"
-    assert best_node(stage.state, MIB, {B, C}, group=second) == A, "better together than nowhere"
-    assert best_node(stage.state, MIB, {B, C}, group=group("dc1", **classes)) == A, "its own"
+    assert best_node(harness.state, MIB, {C}, group=second) == B, "before preference and counts"
+    assert best_node(harness.state, MIB, {B, C}, group=second) == A, "better together than nowhere"
+    assert best_node(harness.state, MIB, {B, C}, group=group("dc1", **classes)) == A, "its own"
 
 
 def test_a_node_that_is_being_stopped_accepts_no_groups() -> None:
-    stage = Stage()
-    stage.node("a", stopped=True)
+    harness = PlanHarness()
+    harness.node("a", stopped=True)
 
-    assert not accepts_groups(stage.state, A)
+    assert not accepts_groups(harness.state, A)
 
 
 def test_after_a_failure_the_next_down_the_list_is_taken_round_its_end() -> None:
-    stage = Stage()
-    chosen = [next_node(stage.state, MIB, group(), node, set()) for node in (A, B, C)]
+    harness = PlanHarness()
+    chosen = [next_node(harness.state, MIB, group(), node, set()) for node in (A, B, C)]
     assert chosen == [B, C, A]
-    assert next_node(stage.state, MIB, group(), A, {B, C}) is None
+    assert next_node(harness.state, MIB, group(), A, {B, C}) is None
 
 
 # ---- against the obvious slow way
 
 
-def slow_best(stage: Stage, row: GroupRow, size: int) -> NodeName | None:
+def slow_best(harness: PlanHarness, row: GroupRow, size: int) -> NodeName | None:
     """Every rule by itself, over all rows."""
-    state = stage.state
+    state = harness.state
     vms = list(state.cache.vms.values())
     found = []
     for node in state.cache.nodes.values():
@@ -196,40 +201,40 @@ def test_placement_is_what_the_obvious_slow_way_finds(
     size: int,
     paused: set[str],
 ) -> None:
-    stage = Stage("abcd", memory_bytes=16 * MIB)
+    harness = PlanHarness("abcd", memory_bytes=16 * MIB)
     for name in paused:
-        stage.node(name, memory_bytes=16 * MIB, paused=True)
+        harness.node(name, memory_bytes=16 * MIB, paused=True)
     for number, (owner, mib, of_class) in enumerate(owned):
         one = group(f"vm{number}", AntiAffinityClassNames=(of_class,) if of_class else ())
-        stage.put(group_key(one.name), one.data())
-        stage.vm(one.name, owner=owner, memory_bytes=mib * MIB)
+        harness.put(group_key(one.name), one.data())
+        harness.vm(one.name, owner=owner, memory_bytes=mib * MIB)
     classes = (kind,) if kind else ()
     row = group("new", possible, PreferredOwners=preferred, AntiAffinityClassNames=classes)
 
-    assert best_node(stage.state, size * MIB, group=row) == slow_best(stage, row, size * MIB)
-    assert set(eligible_nodes(stage.state, size * MIB, row)) <= set(stage.state.cache.nodes)
+    assert best_node(harness.state, size * MIB, group=row) == slow_best(harness, row, size * MIB)
+    assert set(eligible_nodes(harness.state, size * MIB, row)) <= set(harness.state.cache.nodes)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcd"), st.booleans()), max_size=30))
 def test_the_tally_is_what_counting_all_rows_finds(changes: list[tuple[int, str, bool]]) -> None:
-    stage = Stage("abcd")
+    harness = PlanHarness("abcd")
     for number, owner, gone in changes:
         name = VmName(f"vm{number}")
         if gone:
-            stage.put(vm_key(name), None)
+            harness.put(vm_key(name), None)
         else:
-            stage.vm(name, owner=owner, memory_bytes=(number + 1) * MIB)
+            harness.vm(name, owner=owner, memory_bytes=(number + 1) * MIB)
 
-    rows = stage.state.cache.vms.values()
-    for node in stage.state.cache.nodes:
-        owned = stage.state.cache.ownership.owned_by(node)
+    rows = harness.state.cache.vms.values()
+    for node in harness.state.cache.nodes:
+        owned = harness.state.cache.ownership.owned_by(node)
         assert owned.groups == {vm.name for vm in rows if vm.owner == node}
         assert owned.memory_bytes == sum(v.spec.memory_bytes for v in rows if v.owner == node)
 
 
 def test_anti_affinity_classes_compare_without_case():
-    stage = Stage()
-    with_group(stage, group("dc1", AntiAffinityClassNames=("DC", "Dc")), "a")
+    harness = PlanHarness()
+    with_group(harness, group("dc1", AntiAffinityClassNames=("DC", "Dc")), "a")
     second = group("dc2", PreferredOwners=("a",), AntiAffinityClassNames=("dc",))
 
-    assert best_node(stage.state, MIB, {C}, group=second) == B
+    assert best_node(harness.state, MIB, {C}, group=second) == B

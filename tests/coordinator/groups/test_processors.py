@@ -22,37 +22,37 @@ from coordinator.vms.lifecycle import TurnOn
 from coordinator.vms.reconfigure import Reconfigure
 from protocol.names import NodeName, VmName
 from protocol.processors import PROCESSORS, Processor
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import SQL, WEB, A, B, C, Stage, life
+from tests.coordinator.builders import spec
+from tests.coordinator.plan_harness import SQL, WEB, A, B, C, PlanHarness, incarnation_of
 
 ASKER = RequestId(1)
 NEW, OLD, OTHER = (PROCESSORS[name] for name in ("Xeon 5500", "Xeon 5400", "Opteron 6200"))
 ANY = st.sampled_from(list(PROCESSORS.values()))
 
 
-def stage_of(*processors: Processor, compatible: bool = False) -> Stage:
+def harness_of(*processors: Processor, compatible: bool = False) -> PlanHarness:
     """A node for each, and a VM that was started on the first."""
-    stage = Stage("abcd"[: len(processors)])
-    for node, processor in zip(stage.names, processors, strict=True):
-        agent = stage.agent(node)
+    harness = PlanHarness("abcd"[: len(processors)])
+    for node, processor in zip(harness.names, processors, strict=True):
+        agent = harness.agent(node)
         agent.hello = replace(agent.hello, processor=processor)
-    stage.vm(on=False, live=False)
-    stage.write(Reconfigure(ASKER, SetVm(SQL, {"compatible": compatible})))
-    stage.write(TurnOn(ASKER, SQL))
-    assert stage.row().owner == A
-    stage.report("a", SQL, int(stage.row().epoch))
-    return stage
+    harness.vm(on=False, live=False)
+    harness.write(Reconfigure(ASKER, SetVm(SQL, {"compatible": compatible})))
+    harness.write(TurnOn(ASKER, SQL))
+    assert harness.row().owner == A
+    harness.report("a", SQL, int(harness.row().epoch))
+    return harness
 
 
-def refused(stage: Stage, target: NodeName | None) -> str:
-    refusal = admission.migration_target(stage.state, SQL, target)
+def refused(harness: PlanHarness, target: NodeName | None) -> str:
+    refusal = admission.migration_target(harness.state, SQL, target)
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "other-processor")
     return refusal.message
 
 
-def target_of(stage: Stage, target: NodeName | None = None) -> NodeName:
-    found = admission.migration_target(stage.state, SQL, target)
+def target_of(harness: PlanHarness, target: NodeName | None = None) -> NodeName:
+    found = admission.migration_target(harness.state, SQL, target)
     assert not isinstance(found, Declined), found
     return found[1]
 
@@ -70,7 +70,7 @@ def test_a_guest_goes_on_wherever_all_that_it_was_given_is(
 
 
 def test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them() -> None:
-    assert refused(stage_of(NEW, OLD, NEW), B) == (
+    assert refused(harness_of(NEW, OLD, NEW), B) == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node b lacks (21502):"
         " choose c, or turn it off and make it compatible."
     )
@@ -78,60 +78,60 @@ def test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them() -> N
 
 @pytest.mark.parametrize("compatible", [False, True])
 def test_no_running_vm_goes_from_one_maker_to_the_other(compatible: bool) -> None:
-    assert refused(stage_of(NEW, OTHER, compatible=compatible), B) == (
+    assert refused(harness_of(NEW, OTHER, compatible=compatible), B) == (
         "VM sql01 runs on a processor from Intel, but node b has one from AMD (21502): turn it"
         " off and start it there."
     )
 
 
 def test_a_compatible_vm_goes_to_an_older_processor_and_any_vm_to_a_newer_one() -> None:
-    assert target_of(stage_of(NEW, OLD, compatible=True), B) == B
-    assert target_of(stage_of(OLD, NEW), B) == B
+    assert target_of(harness_of(NEW, OLD, compatible=True), B) == B
+    assert target_of(harness_of(OLD, NEW), B) == B
 
 
 def test_placement_passes_by_what_a_running_vm_cannot_go_on_on() -> None:
-    stage = stage_of(NEW, OLD, OTHER, NEW)
-    stage.vm(WEB, owner="d")
+    harness = harness_of(NEW, OLD, OTHER, NEW)
+    harness.vm(WEB, owner="d")
 
-    assert target_of(stage) == default_target(stage.state, stage.row()) == NodeName("d")
-    assert DrainForecast(A, 1).place(stage.state, stage.row()) == NodeName("d")
+    assert target_of(harness) == default_target(harness.state, harness.row()) == NodeName("d")
+    assert DrainForecast(A, 1).place(harness.state, harness.row()) == NodeName("d")
 
 
 def test_where_no_other_processor_will_do_that_is_the_reason_and_not_memory() -> None:
-    stage = stage_of(NEW, OLD, OTHER)
-    sentence = refused(stage, None)
+    harness = harness_of(NEW, OLD, OTHER)
+    message = refused(harness, None)
 
-    assert sentence.startswith("No other connected node has all the processor features that VM")
+    assert message.startswith("No other connected node has all the processor features that VM")
     forecast = DrainForecast(A, 1)
-    assert forecast.place(stage.state, stage.row()) is None
-    assert forecast.data()["stay"] == [{"vm": SQL, "reason": sentence}]
-    refusal = check_target(stage.state, stage.row(), C)
+    assert forecast.place(harness.state, harness.row()) is None
+    assert forecast.data()["stay"] == [{"vm": SQL, "reason": message}]
+    refusal = check_target(harness.state, harness.row(), C)
     assert refusal is not None
     assert refusal.code == "other-processor"
 
 
 def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None:
-    stage = stage_of(NEW, OTHER)
-    given_before = stage.row().spec.processor
-    stage.die("a")
-    stage.view("b", number=2)
-    stage.write(FailOver(SQL, life("a")))
+    harness = harness_of(NEW, OTHER)
+    given_before = harness.row().spec.processor
+    harness.die("a")
+    harness.view("b", number=2)
+    harness.write(FailOver(SQL, incarnation_of("a")))
 
-    assert (given_before, stage.row().spec.processor) == (NEW, OTHER)
-    assert stage.row().owner == B
+    assert (given_before, harness.row().spec.processor) == (NEW, OTHER)
+    assert harness.row().owner == B
 
 
 def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
-    stage = stage_of(NEW, OLD)
+    harness = harness_of(NEW, OLD)
 
-    refusal = stage.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True})))
+    refusal = harness.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True})))
     assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
     assert (
-        stage.declined(Reconfigure(ASKER, SetVm(VmName("x"), {"compatible": True}))).code
+        harness.declined(Reconfigure(ASKER, SetVm(VmName("x"), {"compatible": True}))).code
         == "unknown-vm"
     )
-    stage.vm(on=False)
-    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-on", (
+    harness.vm(on=False)
+    assert harness.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-on", (
         "it still stops"
     )
 

@@ -3,7 +3,7 @@ import pytest
 from coordinator.groups.starts import IN_FLIGHT_MAX, StartLimiter, is_starting
 from protocol.messages import VmReport
 from protocol.names import Epoch, Hold, VmName
-from tests.coordinator.stage import SQL, A, Stage
+from tests.coordinator.plan_harness import SQL, A, PlanHarness
 
 
 def names(count: int) -> list[VmName]:
@@ -49,9 +49,9 @@ def test_start_in_flight_can_be_resent_at_the_limit() -> None:
 def test_is_starting_is_derived_from_orders_and_reports(
     asked: int, report: VmReport | None, online: int, starting: bool
 ) -> None:
-    stage = Stage()
-    row = stage.vm()
-    agent = stage.agent("a")
+    harness = PlanHarness()
+    row = harness.vm()
+    agent = harness.agent("a")
     agent.vms.clear()
     if report is not None:
         agent.vms[SQL] = report
@@ -64,10 +64,10 @@ def test_is_starting_is_derived_from_orders_and_reports(
 
 
 def test_recount_frees_start_slots_of_online_vms() -> None:
-    stage, starts = Stage(), StartLimiter()
+    harness, starts = PlanHarness(), StartLimiter()
     for vm in names(40):
         starts.try_acquire(A, vm)
-        stage.vm(vm)
-    starts.recount(stage.state, stage.state.cache.vms)
+        harness.vm(vm)
+    starts.recount(harness.state, harness.state.cache.vms)
 
     assert starts.try_acquire(A, VmName("vm039")), "all are online"

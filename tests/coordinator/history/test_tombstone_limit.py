@@ -14,22 +14,22 @@ from coordinator.store.rows import COUNTER, CounterRow
 from coordinator.store.tombstones import DeletedRow, EvictedRow, deleted_key, evicted_key
 from coordinator.vms.reconfigure import Rename
 from protocol.disks import DiskContent, DiskStatus
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import another
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import Stage
-from tests.coordinator.storage.stories import SQL, A
+from tests.coordinator.plan_harness import PlanHarness
+from tests.coordinator.storage.clusters import SQL, A
 from tests.coordinator.storage.vm.test_delete_cleanup import with_deleted
 
 
-def add_tombstones(stage, count=TOMBSTONES_MAX):
+def add_tombstones(harness, count=TOMBSTONES_MAX):
     for number in range(count):
-        stage.put(deleted_key(f"old{number}"), DeletedRow(f"old{number}", 1).data())
+        harness.put(deleted_key(f"old{number}"), DeletedRow(f"old{number}", 1).data())
 
 
 def with_floor(floor):
-    stage = Stage()
-    stage.put(COUNTER, CounterRow(epoch_floor=floor).data())
-    return stage
+    harness = PlanHarness()
+    harness.put(COUNTER, CounterRow(epoch_floor=floor).data())
+    return harness
 
 
 def take_over(world, leader):
@@ -40,8 +40,8 @@ def take_over(world, leader):
     return second
 
 
-def snapshot_of(stage):
-    return deserialize(DatabaseEncoder().encode(stage.state.cache), stage.state.term, 1)
+def snapshot_of(harness):
+    return deserialize(DatabaseEncoder().encode(harness.state.cache), harness.state.term, 1)
 
 
 def test_new_vm_starts_above_namesake_whose_tombstone_was_deleted():
@@ -63,31 +63,31 @@ def test_new_vm_starts_above_namesake_whose_tombstone_was_deleted():
 
 
 def test_tombstone_with_pending_files_is_kept():
-    stage = Stage()
-    stage.put(deleted_key(SQL), DeletedRow(SQL, 7, ("6001",)).data())
-    add_tombstones(stage, TOMBSTONES_MAX + 1)
-    assert DeleteOldTombstones().prepare(stage.state).deletes == (deleted_key("old0"),)
+    harness = PlanHarness()
+    harness.put(deleted_key(SQL), DeletedRow(SQL, 7, ("6001",)).data())
+    add_tombstones(harness, TOMBSTONES_MAX + 1)
+    assert DeleteOldTombstones().prepare(harness.state).deletes == (deleted_key("old0"),)
 
 
 def test_nothing_is_deleted_at_the_limit():
-    stage = Stage()
-    add_tombstones(stage)
-    assert DeleteOldTombstones().prepare(stage.state) is None
+    harness = PlanHarness()
+    add_tombstones(harness)
+    assert DeleteOldTombstones().prepare(harness.state) is None
 
 
 def test_oldest_disk_tombstone_raises_the_floor():
-    stage = Stage()
+    harness = PlanHarness()
     for number in range(TOMBSTONES_MAX + 1):
-        stage.put(disk_tombstone_key(f"{number}"), DiskTombstone(f"{number}", 8, ()).data())
-    write_set = DeleteOldTombstones().prepare(stage.state)
+        harness.put(disk_tombstone_key(f"{number}"), DiskTombstone(f"{number}", 8, ()).data())
+    write_set = DeleteOldTombstones().prepare(harness.state)
     assert (write_set.deletes, write_set.epoch_floor) == ((disk_tombstone_key("0"),), 9)
 
 
 def test_oldest_eviction_is_deleted():
-    stage = Stage()
+    harness = PlanHarness()
     for number in range(TOMBSTONES_MAX + 1):
-        stage.put(evicted_key(f"n{number}"), EvictedRow(f"n{number}", 0.0).data())
-    assert DeleteOldTombstones().prepare(stage.state).deletes == (evicted_key("n0"),)
+        harness.put(evicted_key(f"n{number}"), EvictedRow(f"n{number}", 0.0).data())
+    assert DeleteOldTombstones().prepare(harness.state).deletes == (evicted_key("n0"),)
 
 
 def test_added_disk_starts_from_the_floor():
@@ -96,21 +96,21 @@ def test_added_disk_starts_from_the_floor():
 
 
 def test_renamed_vm_starts_from_the_floor():
-    stage = with_floor(9)
-    stage.vm(on=False, live=False)
-    stage.write(Rename(RequestId(1), SQL, "web01"))
-    assert stage.state.cache.vms["web01"].epoch == 9
+    harness = with_floor(9)
+    harness.vm(on=False, live=False)
+    harness.write(Rename(RequestId(1), SQL, "web01"))
+    assert harness.state.cache.vms["web01"].epoch == 9
 
 
 def test_database_copy_restores_the_floor_in_its_first_transaction():
-    stage = Stage()
-    first = next(import_plans(stage.state.cache, snapshot_of(with_floor(9))))
-    assert first.prepare(stage.state).epoch_floor == 9
+    harness = PlanHarness()
+    first = next(import_plans(harness.state.cache, snapshot_of(with_floor(9))))
+    assert first.prepare(harness.state).epoch_floor == 9
 
 
 def test_database_copy_covers_unknown_vms_only_below_its_floor():
-    snapshot, stage = snapshot_of(with_floor(9)), Stage()
-    stage.put(deleted_key(SQL), DeletedRow(SQL, 8).data())
-    assert not isinstance(check_restore(stage.state, snapshot), Unusable)
-    stage.put(deleted_key(SQL), DeletedRow(SQL, 9).data())
-    assert "sql01 deleted at epoch 9" in check_restore(stage.state, snapshot).reason
+    snapshot, harness = snapshot_of(with_floor(9)), PlanHarness()
+    harness.put(deleted_key(SQL), DeletedRow(SQL, 8).data())
+    assert not isinstance(check_restore(harness.state, snapshot), Unusable)
+    harness.put(deleted_key(SQL), DeletedRow(SQL, 9).data())
+    assert "sql01 deleted at epoch 9" in check_restore(harness.state, snapshot).reason

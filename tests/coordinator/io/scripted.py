@@ -65,23 +65,23 @@ from protocol.names import (
 )
 from tests.coordinator.store.instant_store import InstantStore
 
-PATIENCE_S = 10.0
+WAIT_TIMEOUT_S = 10.0
 MANAGEMENT = NetworkName("management")
 FIRST = RoundRecord(0, 100, 10, 90 * 4096, 0.01, 5)
 
 
 @dataclass
 class ScriptedAgent:
-    """Says and does what a healthy agent would; migrations stand still unless `consents`."""
+    """Acts like a healthy agent. Its migrations stall unless `requests_commit` is set."""
 
     name: str
-    consents: bool = True
+    requests_commit: bool = True
     cluster: ClusterId | None = None
     term: Term = Term(0)
     view: ViewNumber = ViewNumber(0)
     memory_bytes: int = 2**32
     vms: dict[VmName, Epoch] = field(default_factory=dict)
-    heard: list[Any] = field(default_factory=list)
+    received: list[Any] = field(default_factory=list)
     link: Link | None = None
     closed: asyncio.Event = field(default_factory=asyncio.Event)
     installation: Installation = DEFAULT_INSTALLATION
@@ -117,7 +117,7 @@ class ScriptedAgent:
             async with self.link as link:
                 await link.send(self.hello())
                 async for message in link:
-                    self.heard.append(message)
+                    self.received.append(message)
                     for answer in self.answers(message):
                         await link.send(answer)
         self.closed.set()
@@ -158,12 +158,14 @@ class ScriptedAgent:
     def _migrates(self, order: Migrate) -> list[FromAgent]:
         said = (order.cluster, order.term, self.incarnation, order.attempt)
         going = Progress(*said, Step.FIRST_ROUND, MANAGEMENT, 100, 100, FIRST)
-        if not self.consents:
+        if not self.requests_commit:
             return [going]
         return [going, CommitRequest(*said, order.vm, order.epoch)]
 
     def _ends(self, decided: Decided) -> list[FromAgent]:
-        is_source = any(isinstance(m, Migrate) and m.attempt == decided.attempt for m in self.heard)
+        is_source = any(
+            isinstance(m, Migrate) and m.attempt == decided.attempt for m in self.received
+        )
         committed = decided.decision is Decision.COMMITTED
         if is_source is committed:
             self.vms.pop(decided.vm, None)
@@ -192,7 +194,7 @@ class ScriptedAgent:
 
 @dataclass
 class Operator:
-    """Somebody at the HTTP API of a coordinator, who can have agents connect to it."""
+    """A client of a coordinator's HTTP API that can also connect agents."""
 
     url: str
     control: tuple[str, int]
@@ -210,16 +212,16 @@ class Operator:
             return answer.status, await answer.json()
 
     async def until(self, path: str, **fields: Any) -> Any:
-        """What `path` says once its fields are these."""
+        """Poll `path` until it has these fields, and return its body."""
 
         async def look() -> Any:
             data = await self.get(path)
             return data if isinstance(data, dict) and fields.items() <= data.items() else None
 
-        return await polling.until(f"{path} did not say {fields}", look, PATIENCE_S)
+        return await polling.until(f"{path} did not say {fields}", look, WAIT_TIMEOUT_S)
 
     async def join(self, *agents: ScriptedAgent) -> None:
-        """Connect agents, and wait until the coordinator has heard them."""
+        """Connect agents, and wait until the coordinator has registered them."""
         for agent in agents:
             self.group.create_task(agent.live(*self.control))
         names = {agent.name for agent in agents}
@@ -229,7 +231,7 @@ class Operator:
             connected = {n["name"] for n in await self.get("/nodes") if n["connected"]}
             return names <= {*status["available"], *connected} or None
 
-        await polling.until(f"{names} were not heard", look, PATIENCE_S)
+        await polling.until(f"{names} were not heard", look, WAIT_TIMEOUT_S)
 
     async def form(self, *agents: ScriptedAgent) -> None:
         await self.join(*agents)
@@ -238,7 +240,7 @@ class Operator:
             return (await self.get("/status"))["leader"]
 
         # Agents may be heard before the coordinator has its term.
-        await polling.until("nobody led", look, PATIENCE_S)
+        await polling.until("nobody led", look, WAIT_TIMEOUT_S)
         status, body = await self.post(
             "/cluster", name="lab", nodes=[a.name for a in agents], delay_s=0.05, threshold=20
         )
@@ -253,7 +255,7 @@ class Operator:
 
 @dataclass
 class Bench(Operator):
-    """The same, in one process with the coordinator."""
+    """An `Operator` in the same process as the coordinator."""
 
     driver: Driver
     feed: EventStream
@@ -270,7 +272,7 @@ class Stream:
 
     async def __anext__(self) -> tuple[str, Any]:
         kind = ""
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while line := (await self._answer.content.readline()).decode():
                 word, _, rest = line.strip().partition(": ")
                 if word == "event":
@@ -288,9 +290,9 @@ class Stream:
 
 @contextlib.asynccontextmanager
 async def coordinator(
-    store: Store | None = None, ask_s: float = PATIENCE_S
+    store: Store | None = None, ask_s: float = WAIT_TIMEOUT_S
 ) -> AsyncIterator[Bench]:
-    """Everything of the program but its command line and its file."""
+    """Run a whole coordinator, apart from its command line and its database file."""
     store = InstantStore() if store is None else store
     config = CoordinatorConfig(
         lab="lab", leader="here", networks=(Network(MANAGEMENT, "127.0.0.0/8", 3, 1000),)

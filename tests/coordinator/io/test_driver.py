@@ -12,7 +12,7 @@ from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.link import open_link
 from protocol.messages import Ping, Welcome
 from protocol.names import ClusterId, Term
-from tests.coordinator.io.scripted import PATIENCE_S, ScriptedAgent, coordinator
+from tests.coordinator.io.scripted import WAIT_TIMEOUT_S, ScriptedAgent, coordinator
 from tests.coordinator.store.instant_store import InstantStore
 
 
@@ -74,7 +74,7 @@ async def test_an_agent_that_leaves_is_missed_and_welcomed_back() -> None:
 
         await bench.join(agent)
 
-        assert sum(isinstance(message, Welcome) for message in agent.heard) == 2
+        assert sum(isinstance(message, Welcome) for message in agent.received) == 2
 
 
 async def test_a_second_link_of_a_node_ends_the_first() -> None:
@@ -85,7 +85,7 @@ async def test_a_second_link_of_a_node_ends_the_first() -> None:
         again = ScriptedAgent("node1")
         bench.group.create_task(again.live(*bench.control))
 
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             await first.closed.wait()
 
         assert (await bench.get("/status"))["available"] == ["node1"]
@@ -96,7 +96,7 @@ async def test_what_only_a_coordinator_says_ends_the_link_that_says_it() -> None
         async with await open_link(*bench.control) as link:
             await link.send(Ping(ClusterId("lab"), Term(1), 1))
 
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WAIT_TIMEOUT_S):
                 assert [message async for message in link] == []
 
         assert (await bench.get("/status"))["available"] == []
@@ -111,7 +111,7 @@ async def test_an_agent_that_does_not_read_is_hung_up_on_and_nobody_waits_for_it
         while len(bench.driver._outboxes[outbox]) <= UNSENT_MESSAGES_MAX:
             bench.driver._send(outbox, ping)
 
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while bench.driver._outboxes:
                 await bench.get("/nodes")
         assert not (await bench.get("/nodes"))[0]["connected"]
@@ -125,8 +125,8 @@ async def test_an_error_of_the_core_ends_the_driver() -> None:
                 raise AssertionError("two leaders")
 
             bench.driver.core.handle = contradict  # type: ignore[assignment,method-assign]
-            status, said = await bench.post("/nodes", node="node1")
-            assert (status, said["error"]["code"]) == (500, "internal")
+            status, body = await bench.post("/nodes", node="node1")
+            assert (status, body["error"]["code"]) == (500, "internal")
             await asyncio.Event().wait()
 
     assert caught.value.subgroup(AssertionError) is not None
@@ -141,7 +141,7 @@ async def test_a_message_that_no_frame_can_hold_ends_its_own_link_and_no_other()
 
         with structlog.testing.capture_logs() as lines:
             bench.driver._send(outbox, too_long)
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WAIT_TIMEOUT_S):
                 await first.closed.wait()
 
         assert "message-not-sendable" in [line["event"] for line in lines]

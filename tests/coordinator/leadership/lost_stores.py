@@ -7,8 +7,8 @@ from coordinator.eventlog import entries
 from coordinator.requests import CreateVm, SetWeight
 from lab.verify.simulation.store import MemoryStore
 from protocol.names import VmName
+from tests.coordinator.builders import MIB, C, spec
 from tests.coordinator.driver import World, another, with_vm
-from tests.coordinator.ground import MIB, C, spec
 from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, lab
 
 PUT_BACK = 9017
@@ -23,10 +23,10 @@ def disk(names: str = "ab") -> World:
 
 
 def on(world: World, store: MemoryStore, *names: str) -> World:
-    """A coordinator on another store, and the agents as they are."""
+    """Start a coordinator on another store, with the same agents."""
     world.store = store
     second = another(world)
-    second.all_hear_all()
+    second.make_all_reachable()
     second.begin()
     if names:
         second.connect(*names)
@@ -43,7 +43,7 @@ def again(second: World) -> None:
 
 
 def rows(world: World, *without: str) -> dict[str, Any]:
-    """All rows but the log, without their stamps."""
+    """Return all rows except the event log, without their stamps."""
     found = {}
     for row in world.store.range("", limit=100_000):
         if row.key.startswith(("event/", "term", "secret", "counter", *without)):

@@ -8,8 +8,8 @@ from protocol.chunks import PART_BYTES
 from protocol.messages import WitnessCopyWritten, WriteWitnessCopy
 from protocol.names import NodeName, Term, VmName
 from tests.coordinator.agent import Register
+from tests.coordinator.builders import MIB, MOVE, SQL, C, spec
 from tests.coordinator.driver import World, with_vm
-from tests.coordinator.ground import MIB, MOVE, SQL, C, spec
 from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, NODES_SHARE, SHARE, lab
 
 NOT_KEPT = entries.database_copy_failed(NodeName("a"), "").id
@@ -148,7 +148,7 @@ def test_copy_acknowledgement_with_wrong_term_is_ignored() -> None:
     world = disk()
 
     def lie(order: WriteWitnessCopy) -> None:
-        liar.say(WitnessCopyWritten(order.cluster, Term(99), order.incarnation, order.revision))
+        liar.send(WitnessCopyWritten(order.cluster, Term(99), order.incarnation, order.revision))
 
     liar = next(agent for agent in world.agents.values() if agent.name == "a")
     liar.keep = lie  # type: ignore[method-assign]

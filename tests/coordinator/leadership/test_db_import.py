@@ -13,8 +13,8 @@ from coordinator.store.database import Snapshot, export_rows
 from coordinator.store.import_row import IMPORT
 from coordinator.store.interface import Applied, Indefinite, Result
 from protocol.names import Term
+from tests.coordinator.builders import TIMING, A
 from tests.coordinator.driver import World, with_vm
-from tests.coordinator.ground import TIMING, A
 from tests.coordinator.leadership.lost_stores import again, disk, lost, many, on, rows
 
 # ---- in the middle
@@ -32,7 +32,7 @@ def broken_off(second: World, after: int) -> None:
                 return Indefinite("it has died")
         return honest()
 
-    second.spoil = spoil
+    second.intercept_txn = spoil
 
 
 @pytest.mark.parametrize("after", range(5))
@@ -95,7 +95,7 @@ def test_import_completes_despite_lost_transaction_replies() -> None:
         answer = honest()
         return Indefinite("lost") if odd[0] and isinstance(answer, Applied) else answer
 
-    second.spoil = spoil
+    second.intercept_txn = spoil
     second.connect("a", "b")
     second.after(5)
     again(second)

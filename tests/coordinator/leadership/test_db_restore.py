@@ -9,9 +9,9 @@ from coordinator.leadership.db_restore import READ_TIMEOUT_S
 from coordinator.requests import CreateVm, Declined, ForceQuorum, FormCluster, StartVm
 from protocol.messages import HelloRejected, ReadWitnessCopy, WitnessCopyPart
 from protocol.names import Epoch, NodeName, Term, ViewNumber, VmName
-from tests.coordinator.agent import Scripted
+from tests.coordinator.agent import FakeAgent
+from tests.coordinator.builders import SQL, TIMING, A, B, spec
 from tests.coordinator.driver import with_vm
-from tests.coordinator.ground import SQL, TIMING, A, B, spec
 from tests.coordinator.leadership.lost_stores import (
     PUT_BACK,
     STALE,
@@ -118,24 +118,24 @@ def test_node_of_lost_cluster_does_not_block_forming_a_new_one() -> None:
 # ---- what makes a copy useless
 
 
-def knows_a_newer_view(agent: Scripted) -> None:
+def knows_a_newer_view(agent: FakeAgent) -> None:
     agent.highest_view = ViewNumber(agent.highest_view + 1)
 
 
-def knows_newer_votes(agent: Scripted) -> None:
+def knows_newer_votes(agent: FakeAgent) -> None:
     assert agent.votes is not None
     agent.votes = replace(agent.votes, index=agent.votes.index + 1)
 
 
-def runs_under_a_newer_epoch(agent: Scripted) -> None:
+def runs_under_a_newer_epoch(agent: FakeAgent) -> None:
     agent.vms[SQL] = Epoch(99)
 
 
-def runs_what_nobody_knows(agent: Scripted) -> None:
+def runs_what_nobody_knows(agent: FakeAgent) -> None:
     agent.vms[VmName("new")] = Epoch(1)
 
 
-def has_a_witness_that_remembers_more(agent: Scripted) -> None:
+def has_a_witness_that_remembers_more(agent: FakeAgent) -> None:
     assert agent.witness is not None
     agent.witness.view = ViewNumber(agent.witness.view + 1)
 
@@ -151,7 +151,7 @@ def has_a_witness_that_remembers_more(agent: Scripted) -> None:
     ],
 )
 def test_copy_older_than_any_reported_state_is_not_restored(
-    newer: Callable[[Scripted], None],
+    newer: Callable[[FakeAgent], None],
 ) -> None:
     world = disk()
     newer(world["b"])
@@ -194,7 +194,7 @@ def test_unsolicited_copy_parts_are_ignored() -> None:
     offer = WitnessCopyPart(*head, part.term, part.revision, 0, 1, part.content)
     before = rows(world)
 
-    world["b"].say(offer)
+    world["b"].send(offer)
     world.drain()
 
     assert rows(world) == before

@@ -32,8 +32,8 @@ from protocol.names import (
     VoteConfig,
     WitnessState,
 )
+from tests.coordinator.builders import SQL
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import SQL
 
 STRANGER = LinkId(999)
 FAR = 10 * LEAP_MAX
@@ -46,9 +46,11 @@ def at(address: str = "127.1.0.9", beats: int = 3343, pages: int = 6600) -> Endp
 def stranger(
     node: str = "c", endpoint: Endpoint | None = None, cluster: ClusterId | None = None
 ) -> Hello:
-    life = Incarnation(f"{node}-evil")
+    incarnation = Incarnation(f"{node}-evil")
     where = endpoint or at()
-    return Hello(NodeName(node), life, cluster, Term(0), ViewNumber(0), None, where, 1 << 30, "map")
+    return Hello(
+        NodeName(node), incarnation, cluster, Term(0), ViewNumber(0), None, where, 1 << 30, "map"
+    )
 
 
 def answer(world: World, hello: Hello) -> str:
@@ -65,7 +67,7 @@ def answer(world: World, hello: Hello) -> str:
 
 
 @pytest.mark.parametrize(
-    ("endpoint", "words"),
+    ("endpoint", "fragment"),
     [
         (at("not-an-ip"), "'not-an-ip' on csv"),
         (at(""), "'' on csv"),
@@ -81,7 +83,7 @@ def answer(world: World, hello: Hello) -> str:
 )
 @pytest.mark.parametrize("leads", [True, False])
 def test_hello_with_invalid_endpoint_is_rejected_and_displaces_no_agent(
-    leads: bool, endpoint: Endpoint, words: str
+    leads: bool, endpoint: Endpoint, fragment: str
 ) -> None:
     world = formed() if leads else World()
     if not leads:
@@ -90,7 +92,7 @@ def test_hello_with_invalid_endpoint_is_rejected_and_displaces_no_agent(
 
     reason = answer(world, stranger(endpoint=endpoint))
 
-    assert words in reason
+    assert fragment in reason
     assert reason.endswith(".")
     assert not any(isinstance(a, CloseLink) and a.link != STRANGER for a in world.actions)
     if leads:
@@ -207,8 +209,8 @@ def test_implausible_witness_status_is_ignored() -> None:
     agent = world["b"]
     status = WitnessStatus(1, WitnessState.HELD, newest_index=FAR, newest_view=ViewNumber(FAR))
     head = (agent.known, agent.term, agent.incarnation)
-    agent.say(WitnessChanged(*head, status))
-    agent.say(Pong(*head, 99, ViewNumber(1), 5.0, (), (), status))
+    agent.send(WitnessChanged(*head, status))
+    agent.send(Pong(*head, 99, ViewNumber(1), 5.0, (), (), status))
     world.drain()
 
     assert world.core.leads

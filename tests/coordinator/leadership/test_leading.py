@@ -13,8 +13,8 @@ from coordinator.requests import StopVm as TurnOff
 from coordinator.store.interface import Indefinite, StaleTerm
 from protocol.messages import Ping, ProposeView, StopVm, Welcome
 from protocol.names import Epoch, NodeName, Term, Timing, ViewNumber, VmName
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, another, formed, with_vm
-from tests.coordinator.ground import TIMING
 
 
 def restarted(world: World) -> World:
@@ -108,7 +108,7 @@ def test_a_leader_that_a_quorum_answers_does_not_resign() -> None:
 
 def test_new_cluster_with_short_leases_keeps_its_leader() -> None:
     world = World("abc")
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     world.after(0.5)
@@ -199,12 +199,12 @@ def test_failed_store_calls_at_startup_are_retried() -> None:
 def test_term_check_is_retried_after_indefinite_result() -> None:
     world = formed("abc")
     world.disconnect("a", "b", "c")
-    world.spoil = lambda action, honest: Indefinite("slow")
+    world.intercept_txn = lambda action, honest: Indefinite("slow")
     world.after(7)
     checks = [action for action in world.actions if isinstance(action, Transact)][-2:]
     assert all(not check.txn.compares for check in checks)
 
-    world.spoil = None
+    world.intercept_txn = None
     world.after(1)
     world.connect()
     assert world.core.leads
@@ -213,7 +213,7 @@ def test_term_check_is_retried_after_indefinite_result() -> None:
 def test_stale_term_check_deposes_leader() -> None:
     world = formed("abc")
     world.disconnect("a", "b", "c")
-    world.spoil = lambda action, honest: StaleTerm(9)
+    world.intercept_txn = lambda action, honest: StaleTerm(9)
     world.after(7)
 
     assert world.core.deposed

@@ -6,8 +6,8 @@ from coordinator.eventlog import entries
 from coordinator.requests import Accepted, Declined, ForceQuorum, MigrateVm, SetWeight, StartVm
 from lab.verify.simulation.store import MemoryStore
 from protocol.names import Verify, ViewNumber, VmName
+from tests.coordinator.builders import MOVE, SQL, TIMING, A, B, C
 from tests.coordinator.driver import World, another, formed, with_vm
-from tests.coordinator.ground import MOVE, SQL, TIMING, A, B, C
 from tests.coordinator.quorum.test_assignment import NODES_SHARE, SHARE, lab
 
 
@@ -43,7 +43,7 @@ def put_back(world: World, store: MemoryStore, *names: str) -> World:
     """A coordinator on the backup, and the agents as they are."""
     world.store = store
     second = another(world)
-    second.all_hear_all()
+    second.make_all_reachable()
     second.begin()
     second.connect(*names)
     return second
@@ -53,7 +53,7 @@ def aged() -> tuple[World, MemoryStore]:
     """Return a cluster and its backup from before a node restart and a vote change."""
     world = formed("abc")
     backup = copy.deepcopy(world.store)
-    world["c"].reborn()
+    world["c"].restart()
     world.connect("c")
     world.after(3)
     world.ask(SetWeight(C, 0))
@@ -112,9 +112,9 @@ def test_witness_view_number_reveals_stale_store() -> None:
     at = world["a"].witness
     assert at is not None
     at.holder = None
-    world["b"].reborn()
+    world["b"].restart()
     second = put_back(world, backup, "b")
-    second["b"].hears.clear()
+    second["b"].reachable.clear()
     second.after(60)
 
     assert not second.core.leads

@@ -3,8 +3,8 @@
 import pytest
 
 from protocol.messages import Decided
+from tests.coordinator.builders import MOVE, SQL, TIMING
 from tests.coordinator.driver import World, another, formed, with_vm
-from tests.coordinator.ground import MOVE, SQL, TIMING
 
 
 def handed_over(world: World) -> World:
@@ -19,10 +19,10 @@ def handed_over(world: World) -> World:
 def test_commit_request_survives_takeover_only_if_target_is_prepared(
     prepared: bool,
 ) -> None:
-    world = with_vm(formed(a={"consents": False}))
+    world = with_vm(formed(a={"requests_commit": False}))
     world.ask(MOVE)
     source = world["a"]
-    source.consented.add(1)
+    source.commit_requested.add(1)
     if prepared:
         world["b"].prepared.add(1)
 
@@ -36,20 +36,20 @@ def test_commit_request_survives_takeover_only_if_target_is_prepared(
 
 
 def test_an_attempt_that_still_copies_goes_on_after_a_restart() -> None:
-    world = with_vm(formed(a={"consents": False}))
+    world = with_vm(formed(a={"requests_commit": False}))
     world.ask(MOVE)
     second = handed_over(world)
     second.after(1)
     assert second.attempt(1)["state"] == "Travelling"
 
-    second["a"].consent(second["a"].sources[1])
+    second["a"].request_commit(second["a"].sources[1])
     second.drain()
     second.after(1)
     assert second.attempt(1)["outcome"] == "completed"
 
 
 def test_attempt_with_silent_source_is_aborted_two_leases_after_takeover() -> None:
-    world = with_vm(formed("abcde", a={"consents": False}))
+    world = with_vm(formed("abcde", a={"requests_commit": False}))
     world.ask(MOVE)
     second = another(world)
     second.begin()
@@ -91,7 +91,7 @@ def test_crash_at_any_migration_step_leaves_one_owner_after_takeover(
     steps = 0
     world.ask_later(MOVE)
     while world.inbox and steps < crash_at:
-        world.carry(world.core.handle(world.inbox.popleft(), world.now))
+        world.execute(world.core.handle(world.inbox.popleft(), world.now))
         steps += 1
 
     second = handed_over(world)

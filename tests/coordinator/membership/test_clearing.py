@@ -20,13 +20,13 @@ def test_a_node_of_an_unknown_cluster_is_cleared_only_on_request():
 
     assert world.ask(ClearNode("D")) is None
     world.connect("d")
-    assert (stranger.cluster, stranger.heard[-1].term) == (None, 40)
+    assert (stranger.cluster, stranger.received[-1].term) == (None, 40)
     world.connect("d")
     world.after(2)
 
     assert world.answers[2] == Accepted({"node": "d", "cleared": True})
     assert world.ask(ClearNode("d")) == Accepted({"node": "d", "cleared": False})
-    world.all_hear_all()
+    world.make_all_reachable()
     assert world.ask(JoinNode("d")) == Accepted({"node": "d"})
 
 

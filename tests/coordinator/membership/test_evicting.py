@@ -12,7 +12,7 @@ from coordinator.store.tombstones import EvictedRow
 from protocol.messages import Evicted
 from protocol.names import NodeName, Term
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 
 A, C = NodeName("a"), NodeName("c")
 
@@ -44,7 +44,7 @@ def test_eviction_removes_node_from_view_and_notifies_it() -> None:
     assert [member["incarnation"] for member in view["members"]] == ["a-1", "b-1"]
     assert view["held"] is True
     assert "c" not in world.core._context.state.cache.nodes
-    assert any(isinstance(message, Evicted) for message in world["c"].heard)
+    assert any(isinstance(message, Evicted) for message in world["c"].received)
     assert 1011 in world.events()
     assert 1135 not in world.events(), "nothing was lost"
 
@@ -54,20 +54,20 @@ def test_node_evicted_while_down_is_notified_on_reconnect() -> None:
     world.die("c")
     world.after(10)
     evict(world, "c")
-    assert not any(isinstance(message, Evicted) for message in world["c"].heard)
+    assert not any(isinstance(message, Evicted) for message in world["c"].received)
 
     cluster = world["c"].cluster
-    world["c"].reborn()
+    world["c"].restart()
     world["c"].cluster = cluster
     world.connect("c")
-    assert isinstance(world["c"].heard[-1], Evicted)
+    assert isinstance(world["c"].received[-1], Evicted)
     assert C not in world.core._context.state.cache.nodes
 
 
 def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
     world = old_cluster()
     evict(world, "c")
-    world["c"].reborn()
+    world["c"].restart()
     world["c"].cluster = None
     world.disconnect("c")
     world.connect("c")
@@ -87,7 +87,7 @@ def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
 
 
 def test_evict_delay_is_not_extended_by_clock_set_back() -> None:
-    state = Stage().state
+    state = PlanHarness().state
     state.cache.evicted[C] = EvictedRow(C, state.wall + 288.0, Term(state.term - 1))
     state.leading_since = state.now
 

@@ -15,8 +15,8 @@ from coordinator.requests import (
 )
 from protocol.installation import DEFAULT_INSTALLATION, Edition, Installation, Management
 from protocol.names import NodeName
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, formed
-from tests.coordinator.ground import TIMING
 
 A, D = NodeName("a"), NodeName("d")
 BARE = Installation(clustering=False, managed_by=())
@@ -26,7 +26,7 @@ def with_bare(installation: Installation = BARE) -> World:
     """Return a cluster of a, b and c, and a connected node d with `installation`."""
     world = formed()
     world.add(D).installation = installation
-    world.all_hear_all()
+    world.make_all_reachable()
     world.connect("d")
     return world
 
@@ -40,9 +40,9 @@ def refusal(world: World, body: Request) -> tuple[str, str]:
 def test_join_is_refused_until_clustering_feature_is_installed() -> None:
     world = with_bare()
 
-    code, sentence = refusal(world, JoinNode(D))
+    code, message = refusal(world, JoinNode(D))
     assert code == "feature-missing"
-    assert "hvlab sconfig d, entry 11" in sentence
+    assert "hvlab sconfig d, entry 11" in message
 
     assert world.ask(SetInstallation(D, clustering=True)) == Accepted({"node": "d"})
     assert isinstance(world.ask(JoinNode(D)), Accepted)
@@ -52,13 +52,13 @@ def test_join_is_refused_until_clustering_feature_is_installed() -> None:
 def test_forming_is_refused_until_clustering_feature_is_installed() -> None:
     world = World("ab")
     world["b"].installation = BARE
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
 
-    code, sentence = refusal(world, FormCluster("lab", (A, NodeName("b")), TIMING))
+    code, message = refusal(world, FormCluster("lab", (A, NodeName("b")), TIMING))
 
-    assert (code, "node b" in sentence) == ("feature-missing", True)
+    assert (code, "node b" in message) == ("feature-missing", True)
     assert world.ask(SetInstallation(NodeName("b"), clustering=True)) == Accepted({"node": "b"})
     assert isinstance(world.ask(FormCluster("lab", (A, NodeName("b")), TIMING)), Accepted)
 
@@ -91,10 +91,10 @@ def test_a_member_keeps_the_feature_until_it_is_evicted() -> None:
 def test_standard_edition_cannot_install_clustering() -> None:
     world = with_bare(Installation(Edition.STANDARD_CORE, clustering=False))
 
-    code, sentence = refusal(world, SetInstallation(D, clustering=True))
+    code, message = refusal(world, SetInstallation(D, clustering=True))
 
     assert code == "no-such-feature"
-    assert "Windows Server 2008 R2 Standard (Server Core)" in sentence
+    assert "Windows Server 2008 R2 Standard (Server Core)" in message
     assert refusal(world, JoinNode(D)) == (
         "feature-missing",
         ineligible_reason(D, world[D].installation),
@@ -126,7 +126,7 @@ def test_installation_change_sent_to_earlier_incarnation_does_not_count() -> Non
     world.ask(SetInstallation(D, clustering=True))
     before = world[D].incarnation
 
-    world[D].reborn()
+    world[D].restart()
     world[D].installation = BARE
     world.connect("d")
 

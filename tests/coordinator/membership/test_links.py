@@ -2,8 +2,8 @@
 
 from coordinator.membership.links import build_graph
 from protocol.names import NodeName
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, formed
-from tests.coordinator.ground import TIMING
 
 YOUNG_S = TIMING.grant_expiry_s + 2 * TIMING.delay_s
 
@@ -18,8 +18,8 @@ def sever(world: World, *pairs: str) -> None:
     """Cut the heartbeats between each pair of nodes, in both directions."""
     for pair in pairs:
         one, other = pair[0], pair[1]
-        world[one].hears.discard(NodeName(other))
-        world[other].hears.discard(NodeName(one))
+        world[one].reachable.discard(NodeName(other))
+        world[other].reachable.discard(NodeName(one))
 
 
 def members(world: World) -> list[str]:
@@ -30,7 +30,7 @@ def comes_back(world: World, *names: str) -> None:
     """Restart these agents and connect them as new incarnations."""
     for name in names:
         world.disconnect(name)
-        world[name].reborn()
+        world[name].restart()
         world.connect(name)
 
 
@@ -54,7 +54,7 @@ def test_links_restored_in_time_remove_no_member() -> None:
     world = old_cluster()
     sever(world, *BRIDGE)
     world.after(8)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.after(60)
 
     assert members(world) == ["a-1", "b-1", "c-1", "d-1", "e-1"]
@@ -70,7 +70,7 @@ def test_isolated_node_is_removed_early_despite_working_control_link() -> None:
 
 def test_a_link_that_works_one_way_only_is_broken() -> None:
     world = old_cluster("abc")
-    world["a"].hears.discard(NodeName("b"))
+    world["a"].reachable.discard(NodeName("b"))
     world.after(13)
 
     assert members(world) == ["a-1", "c-1"]
@@ -105,7 +105,7 @@ def test_removed_node_rejoins_with_backoff_and_is_up_only_if_fully_connected() -
     comes_back(world, "d", "e")
     world.after(2 * TIMING.grant_s + 2)
     assert members(world) == ["a-1", "b-1", "c-1"], "two leases this time"
-    world.all_hear_all()
+    world.make_all_reachable()
     world.after(TIMING.grant_s + 3)
     assert members(world) == ["a-1", "b-1", "c-1", "d-3", "e-3"]
     assert world.node("d")["state"] == "Up"
@@ -130,7 +130,7 @@ def test_links_of_disconnected_member_are_taken_from_peer_reports() -> None:
     world.after(60)
     assert members(world) == ["a-1", "b-1", "c-1"]
 
-    world["a"].hears.discard(NodeName("c"))
+    world["a"].reachable.discard(NodeName("c"))
     world.after(13)
     assert members(world) == ["a-1", "b-1"], "those who are heard can acknowledge"
 
@@ -138,8 +138,8 @@ def test_links_of_disconnected_member_are_taken_from_peer_reports() -> None:
 def test_new_member_is_not_removed_during_grace_period() -> None:
     world = old_cluster("abc")
     for name in "ab":
-        world[name].hears.discard(NodeName("c"))
-    world["c"].hears.clear()
+        world[name].reachable.discard(NodeName("c"))
+    world["c"].reachable.clear()
     comes_back(world, "c")
     world.after(YOUNG_S - 2)
 

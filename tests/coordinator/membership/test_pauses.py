@@ -13,8 +13,8 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.names import AttemptId, NodeName, Verify, VmName
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
-from tests.coordinator.ground import MIB
-from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, Stage, ids_of
+from tests.coordinator.builders import MIB
+from tests.coordinator.plan_harness import NODE_BYTES, SQL, WEB, A, PlanHarness, ids_of
 
 ASKER = RequestId(1)
 X = NodeName("x")
@@ -24,81 +24,84 @@ X = NodeName("x")
 
 
 def test_a_paused_node_accepts_no_groups_until_it_is_resumed() -> None:
-    stage = Stage()
-    assert ids_of(stage.write(Pause(ASKER, A, drain=False))) == [9020]
-    row = stage.state.cache.nodes[A]
+    harness = PlanHarness()
+    assert ids_of(harness.write(Pause(ASKER, A, drain=False))) == [9020]
+    row = harness.state.cache.nodes[A]
     assert (row.paused, row.draining) == (True, False)
 
-    stage.write(Pause(ASKER, A, drain=True))
-    assert stage.state.cache.nodes[A].draining, "a pause may become a drain"
+    harness.write(Pause(ASKER, A, drain=True))
+    assert harness.state.cache.nodes[A].draining, "a pause may become a drain"
 
-    assert ids_of(stage.write(Resume(ASKER, A))) == [9021]
-    row = stage.state.cache.nodes[A]
+    assert ids_of(harness.write(Resume(ASKER, A))) == [9021]
+    row = harness.state.cache.nodes[A]
     assert (row.paused, row.draining) == (False, False)
 
 
 def test_invalid_pause_or_resume_is_refused() -> None:
-    stage = Stage()
-    assert stage.declined(Pause(ASKER, X, drain=False)).status == 404
-    assert stage.declined(Resume(ASKER, X)).status == 404
-    assert "nothing to resume" in stage.declined(Resume(ASKER, A)).message
+    harness = PlanHarness()
+    assert harness.declined(Pause(ASKER, X, drain=False)).status == 404
+    assert harness.declined(Resume(ASKER, X)).status == 404
+    assert "nothing to resume" in harness.declined(Resume(ASKER, A)).message
 
-    stage.node("a", paused=True, draining=True)
+    harness.node("a", paused=True, draining=True)
     for drain in (False, True):
-        again = stage.declined(Pause(ASKER, A, drain))
+        again = harness.declined(Pause(ASKER, A, drain))
         assert (again.code, "resume it first" in again.message) == ("node-paused", True)
 
-    stage.node("a")
-    stage.die("a")
-    down = stage.declined(Pause(ASKER, A, drain=True))
+    harness.node("a")
+    harness.die("a")
+    down = harness.declined(Pause(ASKER, A, drain=True))
     assert (down.code, "is Down" in down.message) == ("node-down", True)
 
 
 def test_ending_drain_keeps_node_paused_and_logs_remaining_vms() -> None:
-    stage = Stage()
-    assert EndDrain(A).prepare(stage.state) is None
-    stage.node("a", paused=True, draining=True)
-    stage.vm()
+    harness = PlanHarness()
+    assert EndDrain(A).prepare(harness.state) is None
+    harness.node("a", paused=True, draining=True)
+    harness.vm()
 
-    write_set = stage.write(EndDrain(A))
+    write_set = harness.write(EndDrain(A))
     assert (ids_of(write_set), "sql01 could not be moved" in write_set.log_entries[0].text) == (
         [1137],
         True,
     )
-    assert (stage.state.cache.nodes[A].paused, stage.state.cache.nodes[A].draining) == (True, False)
+    assert (harness.state.cache.nodes[A].paused, harness.state.cache.nodes[A].draining) == (
+        True,
+        False,
+    )
 
 
 # ---- which VM goes next
 
 
-def draining(*vms: VmName) -> Stage:
-    stage = Stage()
-    stage.node("a", paused=True, draining=True)
+def draining(*vms: VmName) -> PlanHarness:
+    harness = PlanHarness()
+    harness.node("a", paused=True, draining=True)
     for vm in vms:
-        stage.vm(vm)
-    return stage
+        harness.vm(vm)
+    return harness
 
 
 def test_drain_moves_running_vms_one_at_a_time_in_name_order() -> None:
-    stage = draining(WEB, SQL)
-    stage.vm(VmName("off"), on=False, live=False)
-    row = stage.state.cache.nodes[A]
-    assert remaining_vms(stage.state, A) == (SQL, WEB)
-    assert next_to_move(stage.state, row, {}) == SQL
+    harness = draining(WEB, SQL)
+    harness.vm(VmName("off"), on=False, live=False)
+    row = harness.state.cache.nodes[A]
+    assert remaining_vms(harness.state, A) == (SQL, WEB)
+    assert next_to_move(harness.state, row, {}) == SQL
 
-    stage.attempt()
-    assert next_to_move(stage.state, row, {}) is None, "the node takes part in one at a time"
+    harness.attempt()
+    assert next_to_move(harness.state, row, {}) is None, "the node takes part in one at a time"
 
 
 def test_a_drain_waits_for_the_attempt_under_way_before_it_ends() -> None:
-    stage = draining()
-    stage.vm(owner="b")
-    stage.attempt(source="b", target="a")
-    row = stage.state.cache.nodes[A]
+    harness = draining()
+    harness.vm(owner="b")
+    harness.attempt(source="b", target="a")
+    row = harness.state.cache.nodes[A]
 
-    assert next_to_move(stage.state, row, {}) is None
-    stage.aborted(source="b", target="a", ended_at=1.0)
-    assert next_to_move(stage.state, row, {}) == EndDrain(A)
+    assert next_to_move(harness.state, row, {}) is None
+    harness.aborted(source="b", target="a", ended_at=1.0)
+    assert next_to_move(harness.state, row, {}) == EndDrain(A)
 
 
 # ---- how it goes on
@@ -107,26 +110,26 @@ def test_a_drain_waits_for_the_attempt_under_way_before_it_ends() -> None:
 class Drain:
     """A drain whose plans are written, or refused, at once."""
 
-    def __init__(self, stage: Stage) -> None:
-        self.stage = stage
-        self.desk = CoreContext(stage.state)
-        self.draining = DrainController(self.desk)
+    def __init__(self, harness: PlanHarness) -> None:
+        self.harness = harness
+        self.context = CoreContext(harness.state)
+        self.draining = DrainController(self.context)
 
     def tick(self) -> list[Plan]:
         self.draining.tick()
-        plans = [plan for plan, _ in self.desk.writer.clear()]
+        plans = [plan for plan, _ in self.context.writer.clear()]
         for plan in plans:
-            write_set = self.stage.write(plan)
+            write_set = self.harness.write(plan)
             if isinstance(plan, Open):
                 self.draining.count_try(plan.vm)
                 assert write_set.attempt is not None
         return plans
 
     def fail(self, attempt: int) -> None:
-        self.stage.write(Abort(AttemptId(attempt), "the link broke"))
-        self.stage.write(Close(AttemptId(attempt), Measurements()))
-        row = self.stage.row()
-        self.stage.report("a", row.name, int(row.epoch))
+        self.harness.write(Abort(AttemptId(attempt), "the link broke"))
+        self.harness.write(Close(AttemptId(attempt), Measurements()))
+        row = self.harness.row()
+        self.harness.report("a", row.name, int(row.epoch))
 
 
 def opened(vm: VmName) -> Open:
@@ -146,12 +149,12 @@ def test_a_drain_stops_after_two_tries_for_each_vm() -> None:
 
 @pytest.mark.parametrize("lacks", [{"switches": ()}, {"processor": PROCESSORS["Opteron 6300"]}])
 def test_a_drain_ends_without_a_vm_that_no_other_node_can_run(lacks: dict[str, Any]) -> None:
-    stage = draining(SQL)
-    needs = replace(stage.row().spec, switch="external", processor=DEFAULT_PROCESSOR)
-    stage.put("vm/sql01", replace(stage.row(), spec=needs).data())
-    for agent in stage.state.agents:
+    harness = draining(SQL)
+    needs = replace(harness.row().spec, switch="external", processor=DEFAULT_PROCESSOR)
+    harness.put("vm/sql01", replace(harness.row(), spec=needs).data())
+    for agent in harness.state.agents:
         agent.hello = replace(agent.hello, **{"switches": ("external",), **lacks})
-    drain = Drain(stage)
+    drain = Drain(harness)
 
     assert [drain.tick() for _ in range(3)] == [[], [], [EndDrain(A)]]
 
@@ -167,11 +170,11 @@ def test_reset_tries_lets_drain_retry_a_vm() -> None:
 
 
 def test_a_vm_without_room_anywhere_does_not_keep_a_drain_waiting_for_ever() -> None:
-    stage = draining()
-    stage.vm(SQL, memory_bytes=NODE_BYTES)
-    stage.vm(WEB, owner="b")
-    stage.vm(VmName("vm3"), owner="c")
-    drain = Drain(stage)
+    harness = draining()
+    harness.vm(SQL, memory_bytes=NODE_BYTES)
+    harness.vm(WEB, owner="b")
+    harness.vm(VmName("vm3"), owner="c")
+    drain = Drain(harness)
 
     ticks = [drain.tick() for _ in range(3)]
     assert ticks == [[], [], [EndDrain(A)]]
@@ -179,21 +182,21 @@ def test_a_vm_without_room_anywhere_does_not_keep_a_drain_waiting_for_ever() -> 
 
 @pytest.mark.parametrize("why", ["pending", "unreachable"])
 def test_drain_waits_for_pending_vm_or_unreachable_source(why: str) -> None:
-    stage = draining(SQL)
+    harness = draining(SQL)
     if why == "pending":
-        stage.agent("a").vms.clear()
+        harness.agent("a").vms.clear()
     else:
-        stage.cut("a")
-    drain = Drain(stage)
+        harness.cut("a")
+    drain = Drain(harness)
 
     assert [drain.tick() for _ in range(9)] == [[]] * 9
 
 
 def test_drain_skips_vm_that_fits_nowhere_and_moves_the_next() -> None:
-    stage = draining()
-    stage.vm(SQL, memory_bytes=NODE_BYTES - 64 * MIB)
-    stage.vm(WEB)
-    stage.vm(VmName("vm3"), owner="b", memory_bytes=128 * MIB)
-    stage.vm(VmName("vm4"), owner="c", memory_bytes=128 * MIB)
+    harness = draining()
+    harness.vm(SQL, memory_bytes=NODE_BYTES - 64 * MIB)
+    harness.vm(WEB)
+    harness.vm(VmName("vm3"), owner="b", memory_bytes=128 * MIB)
+    harness.vm(VmName("vm4"), owner="c", memory_bytes=128 * MIB)
 
-    assert Drain(stage).tick() == [opened(WEB)]
+    assert Drain(harness).tick() == [opened(WEB)]

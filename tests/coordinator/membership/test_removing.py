@@ -13,9 +13,9 @@ from coordinator.txn.writer import WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import Evicted, ReadWitnessCopy
 from protocol.names import NodeName, View, ViewNumber, VmName, VoteConfig, Witness, WitnessKind
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import TIMING
-from tests.coordinator.stage import Stage, member
+from tests.coordinator.plan_harness import PlanHarness, member
 
 A, B = NodeName("a"), NodeName("b")
 DISK = VoteConfig(1, (), witness=Witness("w", WitnessKind.DISK, "/w"), witness_votes=1)
@@ -67,11 +67,11 @@ def test_node_absent_during_removal_is_evicted_and_triggers_no_restore() -> None
             world.ask(FormCluster("next", (A, B), TIMING))
             world.after(2)
         world["c"].cluster, world["c"].votes = cluster, DISK
-        world["c"].heard.clear()
+        world["c"].received.clear()
 
         world.connect("c")
 
-        assert [type(message) for message in world["c"].heard] == [Evicted]
+        assert [type(message) for message in world["c"].received] == [Evicted]
         assert not world.sent(ReadWitnessCopy)
 
 
@@ -90,22 +90,22 @@ def test_removal_is_refused_while_groups_remain() -> None:
     assert isinstance(world.ask(RemoveCluster()), Accepted)
 
 
-def with_witness(stage: Stage) -> None:
+def with_witness(harness: PlanHarness) -> None:
     view = View(ViewNumber(2), (member("a"), member("b"), member("c")), DISK)
-    stage.put(VIEW, ViewRow(view, view, stage.state.term).data())
+    harness.put(VIEW, ViewRow(view, view, harness.state.term).data())
 
 
-def with_disk(stage: Stage) -> None:
+def with_disk(harness: PlanHarness) -> None:
     disk = DiskRow(DiskId("6001"), 1, 2**30, DiskRole.AVAILABLE)
-    stage.put(disk_key(disk.id), disk.data())
+    harness.put(disk_key(disk.id), disk.data())
 
 
-def with_new_votes(stage: Stage) -> None:
-    stage.state.quiet_until = stage.state.now
+def with_new_votes(harness: PlanHarness) -> None:
+    harness.state.quiet_until = harness.state.now
 
 
-def while_validating(stage: Stage) -> None:
-    stage.state.validating = {"validation": 1}
+def while_validating(harness: PlanHarness) -> None:
+    harness.state.validating = {"validation": 1}
 
 
 @pytest.mark.parametrize(
@@ -118,11 +118,11 @@ def while_validating(stage: Stage) -> None:
     ],
 )
 def test_removal_refusal_names_the_blocker(change: Any, code: str) -> None:
-    stage, plan = Stage(), DestroyCluster(RequestId(1))
-    assert isinstance(plan.prepare(stage.state), WriteSet)
+    harness, plan = PlanHarness(), DestroyCluster(RequestId(1))
+    assert isinstance(plan.prepare(harness.state), WriteSet)
 
-    change(stage)
+    change(harness)
 
-    refusal = plan.prepare(stage.state)
+    refusal = plan.prepare(harness.state)
     assert isinstance(refusal, Declined)
     assert refusal.code == code

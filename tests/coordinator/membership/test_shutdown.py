@@ -12,7 +12,7 @@ from coordinator.requests import (
 from protocol.names import Verify
 from tests.coordinator.driver import another, formed, with_vm
 from tests.coordinator.operating import accepted, add_vm, node_states, placement, refusal
-from tests.coordinator.storage.stories import DETECTED_S, owners_on, shared
+from tests.coordinator.storage.clusters import DETECTED_S, owners_on, shared
 
 NOTHING = {"a": [], "b": [], "c": []}
 
@@ -101,7 +101,7 @@ def test_starting_nodes_one_by_one_starts_cluster_at_quorum():
 def test_a_start_of_a_running_cluster_starts_its_stopped_nodes_and_stops_nothing():
     world = with_vm(formed())
     accepted(world, StopNode("c"), DETECTED_S)
-    world["c"].reborn()  # leaving the view ends its incarnation
+    world["c"].restart()  # leaving the view ends its incarnation
     world.connect("c")
     accepted(world, StartCluster(ignores_state=True), DETECTED_S)
 
@@ -110,7 +110,7 @@ def test_a_start_of_a_running_cluster_starts_its_stopped_nodes_and_stops_nothing
 
 def test_a_stop_is_refused_during_a_migration():
     world = with_vm(formed())
-    world["a"].consents = False
+    world["a"].requests_commit = False
     accepted(world, MigrateVm("sql01", "b", "2008r2", Verify.OFF), 0)
 
     assert refusal(world, StopCluster()).code == "cluster-busy"

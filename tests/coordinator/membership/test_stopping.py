@@ -1,8 +1,8 @@
 from coordinator.requests import Accepted, Declined, StartNode, StopNode
 from protocol.messages import StartVm
 from protocol.names import NodeName
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import TIMING
 from tests.coordinator.quorum.test_arbitration import pair, register
 
 A = NodeName("a")
@@ -38,7 +38,7 @@ def test_a_stopped_node_stays_out_and_down_until_it_is_started() -> None:
     world.ask(StopNode(A))
     world.after(3)
     world.disconnect("a")
-    world["a"].reborn()
+    world["a"].restart()
     world.connect("a")
     world.after(30)
     assert members(world) == ["b-1", "c-1"]
@@ -57,7 +57,7 @@ def test_no_vm_is_placed_on_stopped_node() -> None:
     world = with_vm(world, node=None)
 
     assert world.row("vm/sql01")["owner"] != "a"
-    assert not any(isinstance(message, StartVm) for message in world["a"].heard)
+    assert not any(isinstance(message, StartVm) for message in world["a"].received)
 
 
 def test_node_stop_that_would_lose_quorum_is_refused() -> None:
@@ -94,7 +94,7 @@ def test_witness_passes_to_other_node_when_its_holder_is_stopped() -> None:
     assert members(world) == ["b-1"]
     assert world["a"].left
 
-    world["a"].reborn()
+    world["a"].restart()
     world.disconnect("a")
     world.connect("a")
     register(world).holder = None  # its time has run out

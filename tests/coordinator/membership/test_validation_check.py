@@ -6,9 +6,9 @@ from coordinator.membership.validation_check import latest_validation
 from coordinator.requests import Declined, FormCluster, JoinNode
 from coordinator.store.validation_row import ValidationRow, ValidationSummary
 from protocol.names import NodeName
+from tests.coordinator.builders import TIMING, A, B, C
 from tests.coordinator.driver import World, formed
-from tests.coordinator.ground import TIMING, A, B, C
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 from tests.coordinator.validation.test_runner import measuring, newest, validate, waiting
 
 
@@ -65,7 +65,7 @@ def test_forming_after_failed_validation_requires_force() -> None:
 def test_joining_after_failed_validation_requires_force() -> None:
     world = formed("ab")
     world.add(C)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.connect("c")
     measuring(world, silent="c")
     validate(world, A, C)
@@ -81,15 +81,15 @@ def test_joining_after_failed_validation_requires_force() -> None:
 
 
 def test_latest_validation_includes_other_clusters_and_skips_cancelled() -> None:
-    stage = Stage("ab")
+    harness = PlanHarness("ab")
     here = {"state": "Completed", "nodes": ["a", "b"], "report": "one", "result": "x"}
     rows = (here | {"ended_at": 10.0}, here | {"ended_at": 30.0, "state": "Canceled"})
-    stage.state.cache.validations = {n: ValidationRow(n, row) for n, row in enumerate(rows)}
+    harness.state.cache.validations = {n: ValidationRow(n, row) for n, row in enumerate(rows)}
     elsewhere = ValidationSummary(frozenset({A, B, C}), "two", "y", 20.0)
-    assert (last := latest_validation(stage.state, {A, B})) is not None
+    assert (last := latest_validation(harness.state, {A, B})) is not None
     assert last.report == "one"
 
-    stage.state.neighbours = replace(stage.state.neighbours, validations=(elsewhere,))
+    harness.state.neighbours = replace(harness.state.neighbours, validations=(elsewhere,))
 
-    assert latest_validation(stage.state, {A, B}) == elsewhere
-    assert latest_validation(stage.state, {A, B, NodeName("d")}) is None
+    assert latest_validation(harness.state, {A, B}) == elsewhere
+    assert latest_validation(harness.state, {A, B, NodeName("d")}) is None

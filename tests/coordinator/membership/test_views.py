@@ -7,8 +7,8 @@ from coordinator.requests import Accepted, Declined, FormCluster, JoinNode
 from coordinator.txn.view_history import next_view_number
 from protocol.messages import ProposeView
 from protocol.names import NodeName, Timing
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import TIMING
 
 
 def members(world: World) -> list[str]:
@@ -17,7 +17,7 @@ def members(world: World) -> list[str]:
 
 def connected(names: str = "abc") -> World:
     world = World(names)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     return world
@@ -76,9 +76,9 @@ def test_disconnected_member_stays_while_peers_get_its_heartbeats() -> None:
 
 def test_silent_member_is_removed_despite_open_link() -> None:
     world = formed()
-    world["c"].hear = lambda message: None  # type: ignore[method-assign]
+    world["c"].receive = lambda message: None  # type: ignore[method-assign]
     for name in "ab":
-        world[name].hears = {NodeName("a"), NodeName("b")} - {NodeName(name)}
+        world[name].reachable = {NodeName("a"), NodeName("b")} - {NodeName(name)}
     world.after(4)
     assert members(world) == ["a-1", "b-1", "c-1"], "not before it was silent for a lease"
     world.after(5)
@@ -134,8 +134,8 @@ def test_members_without_a_lease_stay_when_too_few_would_be_left() -> None:
 
 def test_concurrent_rejoins_take_at_most_two_views() -> None:
     world = formed("abcde")
-    world["a"].reborn()
-    world["b"].reborn()
+    world["a"].restart()
+    world["b"].restart()
     number = world.row("view")["number"]
     world.disconnect("a", "b")
     for name in "ab":
@@ -173,7 +173,7 @@ def test_vote_change_needs_quorum_of_old_and_new_configuration() -> None:
         world[name].acks = False
     for name in "def":
         world.add(NodeName(name))
-    world.all_hear_all()
+    world.make_all_reachable()
     world.connect("d")
     assert world.ask(JoinNode(NodeName("d"))) is None
     again = world.ask(JoinNode(NodeName("e")))
@@ -204,7 +204,7 @@ def test_pending_view_admits_rejoining_node_only_if_it_lacks_quorum(
     votes = replace(row.view.votes, index=2, votes=_weights(a=weight_of_a, b=1, c=1))
     pending = replace(row.view, number=next_view_number(state), votes=votes)
     state.cache.view = replace(row, view=pending, changed=True)
-    world["c"].life = 2
+    world["c"].boot_count = 2
     world.connect("c")
 
     assert ("c-2" in members(world)) is lets_in
@@ -225,10 +225,10 @@ def test_stable_cluster_needs_no_view_change_and_next_number_is_higher() -> None
 def test_unacknowledged_view_is_resent_with_pings() -> None:
     world = formed()
     world["b"].acks = False
-    world["c"].reborn()
+    world["c"].restart()
     world.connect("c")
     world.after(3)
-    shown = [m for m in world["b"].heard if isinstance(m, ProposeView)]
+    shown = [m for m in world["b"].received if isinstance(m, ProposeView)]
 
     assert len(shown) >= 4
     assert world.row("view")["held"] is True
@@ -237,12 +237,12 @@ def test_unacknowledged_view_is_resent_with_pings() -> None:
 def test_member_leaving_in_pending_view_may_not_own_vms() -> None:
     world = with_vm(formed())
     state = world.core._context.state
-    a, life = NodeName("a"), world["a"].incarnation
-    assert state.may_own(a, life)
+    a, incarnation = NodeName("a"), world["a"].incarnation
+    assert state.may_own(a, incarnation)
 
     for name in "bc":
         world[name].acks = False
     world.die("a")
     world.after(8)
-    assert state.in_committed_view(a, life)
-    assert not state.may_own(a, life)
+    assert state.in_committed_view(a, incarnation)
+    assert not state.may_own(a, incarnation)

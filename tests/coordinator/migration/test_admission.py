@@ -9,32 +9,32 @@ from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
 from coordinator.vms import vm_checks
 from protocol.names import Decision, NodeName, Verify, VmName
-from tests.coordinator.ground import MIB
-from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, Stage
+from tests.coordinator.builders import MIB
+from tests.coordinator.plan_harness import NODE_BYTES, SQL, WEB, A, B, PlanHarness
 
-Spoil = Callable[[Stage], object]
-
-
-def small(stage: Stage) -> None:
-    stage.vm(WEB, owner="b", memory_bytes=NODE_BYTES - 63 * MIB)
+Spoil = Callable[[PlanHarness], object]
 
 
-def paused(stage: Stage) -> None:
-    stage.node("b", paused=True)
+def small(harness: PlanHarness) -> None:
+    harness.vm(WEB, owner="b", memory_bytes=NODE_BYTES - 63 * MIB)
 
 
-def joining(stage: Stage) -> None:
-    stage.view("a", "c")
+def paused(harness: PlanHarness) -> None:
+    harness.node("b", paused=True)
+
+
+def joining(harness: PlanHarness) -> None:
+    harness.view("a", "c")
     for name in "ac":
-        stage.hears(name, "ac")
+        harness.set_reachable(name, "ac")
 
 
-def unreachable(stage: Stage) -> None:
-    stage.cut("b")  # the others hear it: it is Up, and cannot be told anything
+def unreachable(harness: PlanHarness) -> None:
+    harness.cut("b")  # the others hear it: it is Up, and cannot be told anything
 
 
-def pending(stage: Stage) -> None:
-    stage.agent("a").vms.clear()
+def pending(harness: PlanHarness) -> None:
+    harness.agent("a").vms.clear()
 
 
 # What is wrong, the request's status and code, and what its sentence names.
@@ -57,94 +57,94 @@ REFUSALS: list[tuple[Spoil, VmName, str | None, int, str, tuple[str, ...]]] = [
 ]
 
 
-@pytest.mark.parametrize(("spoil", "vm", "target", "status", "code", "words"), REFUSALS)
+@pytest.mark.parametrize(("spoil", "vm", "target", "status", "code", "fragments"), REFUSALS)
 def test_migration_refusal_names_cause_and_remedy(
-    spoil: Spoil, vm: VmName, target: str | None, status: int, code: str, words: tuple[str, ...]
+    spoil: Spoil, vm: VmName, target: str | None, status: int, code: str, fragments: tuple[str, ...]
 ) -> None:
-    stage = Stage()
-    stage.vm()
-    assert not isinstance(admission.migration_target(stage.state, SQL, B), Declined)
-    spoil(stage)
+    harness = PlanHarness()
+    harness.vm()
+    assert not isinstance(admission.migration_target(harness.state, SQL, B), Declined)
+    spoil(harness)
 
-    refusal = admission.migration_target(stage.state, vm, NodeName(target) if target else None)
+    refusal = admission.migration_target(harness.state, vm, NodeName(target) if target else None)
 
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (status, code)
     assert refusal.message.endswith(".")
-    for word in words:
+    for word in fragments:
         assert word in refusal.message, refusal.message
 
 
 def test_a_busy_node_is_named_with_the_attempt_that_keeps_it_busy() -> None:
-    stage = Stage("abcd")
-    stage.vm()
-    stage.vm(WEB, owner="c")
-    stage.attempt(7)
+    harness = PlanHarness("abcd")
+    harness.vm()
+    harness.vm(WEB, owner="c")
+    harness.attempt(7)
 
     for source, target in ((WEB, "a"), (WEB, "b")):
-        refusal = admission.migration_target(stage.state, source, NodeName(target))
+        refusal = admission.migration_target(harness.state, source, NodeName(target))
         assert isinstance(refusal, Declined)
         assert refusal.code == "node-busy"
         assert f"Node {target}" in refusal.message
         assert "attempt 7 of VM sql01" in refusal.message
         assert "wait for that migration to end" in refusal.message
-    chosen = admission.migration_target(stage.state, WEB, None)
-    assert chosen == (stage.row(WEB), "d"), "placement leaves busy nodes out"
+    chosen = admission.migration_target(harness.state, WEB, None)
+    assert chosen == (harness.row(WEB), "d"), "placement leaves busy nodes out"
 
 
 def test_a_decided_attempt_keeps_its_nodes_busy_until_both_ends_have_cleaned_up() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.vm(WEB, owner="c")
-    stage.aborted()
-    assert admission.blocking_attempt(stage.state, B) is not None
+    harness = PlanHarness()
+    harness.vm()
+    harness.vm(WEB, owner="c")
+    harness.aborted()
+    assert admission.blocking_attempt(harness.state, B) is not None
 
-    stage.aborted(ended_at=100.0)
-    assert admission.blocking_attempt(stage.state, B) is None
-    assert not isinstance(admission.migration_target(stage.state, WEB, B), Declined)
+    harness.aborted(ended_at=100.0)
+    assert admission.blocking_attempt(harness.state, B) is None
+    assert not isinstance(admission.migration_target(harness.state, WEB, B), Declined)
 
 
 def test_refusal_without_eligible_target_names_memory_needed() -> None:
-    stage = Stage("ab")
-    stage.vm()
-    paused(stage)
+    harness = PlanHarness("ab")
+    harness.vm()
+    paused(harness)
 
-    refusal = admission.migration_target(stage.state, SQL, None)
+    refusal = admission.migration_target(harness.state, SQL, None)
     assert isinstance(refusal, Declined)
     assert (refusal.code, "64 MiB" in refusal.message) == ("no-memory", True)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcdef")), max_size=12))
 def test_no_node_ever_takes_part_in_two_attempts(asked: list[tuple[int, str]]) -> None:
-    stage = Stage("abcdef")
+    harness = PlanHarness("abcdef")
     names = [VmName(f"vm{number}") for number in range(6)]
     for number, name in enumerate(names):
-        stage.vm(name, owner="abcdef"[number])
+        harness.vm(name, owner="abcdef"[number])
     for number, target in asked:
         plan = Open(None, names[number], NodeName(target), "2008r2", Verify.OFF)
-        if not isinstance(plan.prepare(stage.state), Declined):
-            stage.write(plan)
+        if not isinstance(plan.prepare(harness.state), Declined):
+            harness.write(plan)
 
     nodes = [
-        node for row in stage.state.cache.unclosed.values() for node in (row.source, row.target)
+        node for row in harness.state.cache.unclosed.values() for node in (row.source, row.target)
     ]
     assert len(nodes) == len(set(nodes))
-    assert all(row.decision is Decision.OPEN for row in stage.state.cache.unclosed.values())
+    assert all(row.decision is Decision.OPEN for row in harness.state.cache.unclosed.values())
 
 
 # ---- new VMs
 
 
 def test_reservations_of_migrations_count_as_taken_memory() -> None:
-    stage = Stage("abcd", memory_bytes=100 * MIB)
-    stage.vm()
-    stage.attempt()
-    stage.vm(WEB, owner="c")
+    harness = PlanHarness("abcd", memory_bytes=100 * MIB)
+    harness.vm()
+    harness.attempt()
+    harness.vm(WEB, owner="c")
 
     for node in (A, B):
-        refusal = vm_checks.insufficient_memory(stage.state, node, 64 * MIB)
+        refusal = vm_checks.insufficient_memory(harness.state, node, 64 * MIB)
         assert "36 MiB" in refusal.message
-    assert admission.check_target(stage.state, stage.row(WEB), A) is not None
+    assert admission.check_target(harness.state, harness.row(WEB), A) is not None
 
 
 # ---- policies

@@ -22,7 +22,7 @@ from protocol.names import (
     Verify,
     VmName,
 )
-from tests.coordinator.stage import SQL, A, B, Stage, ids_of, life, rows_of
+from tests.coordinator.plan_harness import SQL, A, B, PlanHarness, ids_of, incarnation_of, rows_of
 
 ASKER = RequestId(1)
 FIRST = AttemptId(1)
@@ -32,11 +32,11 @@ COMMIT = Commit(FIRST)
 ATTEMPT_ROW, VM_ROW = "attempt/000000001", "vm/sql01"
 
 
-def moving(**fields: Any) -> Stage:
-    stage = Stage()
-    stage.vm()
-    stage.attempt(**fields)
-    return stage
+def moving(**fields: Any) -> PlanHarness:
+    harness = PlanHarness()
+    harness.vm()
+    harness.attempt(**fields)
+    return harness
 
 
 def ask(target: str = "b", request: RequestId | None = ASKER) -> Open:
@@ -47,59 +47,59 @@ def ask(target: str = "b", request: RequestId | None = ASKER) -> Open:
 
 
 def test_attempt_records_both_incarnations_and_epoch() -> None:
-    stage = Stage()
-    stage.vm(epoch=4)
-    write_set = stage.write(ask())
+    harness = PlanHarness()
+    harness.vm(epoch=4)
+    write_set = harness.write(ask())
 
-    row = stage.state.cache.attempts[FIRST]
+    row = harness.state.cache.attempts[FIRST]
     assert (row.source_incarnation, row.target_incarnation) == ("a-1", "b-1")
     assert (row.epoch, row.decision, row.outcome) == (4, Decision.OPEN, None)
-    assert stage.row().attempt == write_set.attempt == 1
+    assert harness.row().attempt == write_set.attempt == 1
     assert ids_of(write_set) == [1641, 20417]
 
 
 def test_opening_compares_the_attempt_the_vm_and_the_view() -> None:
-    stage = Stage()
-    stage.vm()
+    harness = PlanHarness()
+    harness.vm()
 
-    assert {ATTEMPT_ROW, VM_ROW, "view", "counter"} <= stage.compared(ask())
+    assert {ATTEMPT_ROW, VM_ROW, "view", "counter"} <= harness.compared(ask())
 
 
 def test_a_refusal_leaves_its_record_and_changes_no_vm() -> None:
-    stage = Stage()
-    stage.vm()
-    write_set = stage.write(ask("a"))
+    harness = PlanHarness()
+    harness.vm()
+    write_set = harness.write(ask("a"))
 
     assert set(rows_of(write_set)) == {ATTEMPT_ROW}
     assert isinstance(write_set.answer, Declined)
-    row = stage.state.cache.attempts[FIRST]
+    row = harness.state.cache.attempts[FIRST]
     assert (row.outcome, row.reason, row.closed) == (
         Outcome.REFUSED,
         write_set.answer.message,
         True,
     )
-    assert stage.row().attempt is None
-    assert stage.state.cache.counter.attempts == 1
-    assert stage.write(ask("b")).attempt == 2, "its number is never used again"
+    assert harness.row().attempt is None
+    assert harness.state.cache.counter.attempts == 1
+    assert harness.write(ask("b")).attempt == 2, "its number is never used again"
 
 
 def test_refused_drain_migration_leaves_no_record() -> None:
-    stage = Stage()
-    stage.vm()
+    harness = PlanHarness()
+    harness.vm()
 
-    assert isinstance(ask("a", request=None).prepare(stage.state), Declined)
+    assert isinstance(ask("a", request=None).prepare(harness.state), Declined)
     nowhere = Open(ASKER, VmName("nope"), B, "2008r2", Verify.OFF)
-    assert rows_of(stage.draft(nowhere))[ATTEMPT_ROW]["source"] == ""
+    assert rows_of(harness.write_set_of(nowhere))[ATTEMPT_ROW]["source"] == ""
 
 
 # ---- the commit
 
 
 def test_the_commit_moves_the_vm_to_the_target_under_the_next_epoch() -> None:
-    stage = moving()
-    stage.write(COMMIT)
+    harness = moving()
+    harness.write(COMMIT)
 
-    vm, row = stage.row(), stage.state.cache.attempts[FIRST]
+    vm, row = harness.row(), harness.state.cache.attempts[FIRST]
     assert (vm.owner, vm.owner_incarnation, vm.epoch, vm.live) == (B, "b-1", 2, True)
     assert vm.attempt == FIRST, "until both ends have cleaned up"
     assert (row.decision, row.outcome, row.closed) == (
@@ -107,29 +107,29 @@ def test_the_commit_moves_the_vm_to_the_target_under_the_next_epoch() -> None:
         Outcome.COMPLETED,
         False,
     )
-    assert COMMIT.prepare(stage.state) is None, "it is decided once"
+    assert COMMIT.prepare(harness.state) is None, "it is decided once"
 
 
 def test_the_commit_compares_the_attempt_the_vm_and_the_view_and_writes_both_rows() -> None:
-    stage = moving()
+    harness = moving()
 
-    assert {ATTEMPT_ROW, VM_ROW, "view"} <= stage.compared(COMMIT)
-    assert set(rows_of(stage.draft(COMMIT))) == {ATTEMPT_ROW, VM_ROW}
+    assert {ATTEMPT_ROW, VM_ROW, "view"} <= harness.compared(COMMIT)
+    assert set(rows_of(harness.write_set_of(COMMIT))) == {ATTEMPT_ROW, VM_ROW}
 
 
 def test_measurements_are_saved_after_commit_transaction() -> None:
-    stage = moving()
-    write_set = stage.write(COMMIT)
+    harness = moving()
+    write_set = harness.write(COMMIT)
     assert rows_of(write_set)[ATTEMPT_ROW]["rounds"] == []
 
-    stage.write(SaveMeasurements(FIRST, replace(SEEN, reason="small enough")))
+    harness.write(SaveMeasurements(FIRST, replace(SEEN, reason="small enough")))
 
-    row = stage.state.cache.attempts[FIRST]
+    row = harness.state.cache.attempts[FIRST]
     assert (row.network, row.rounds, row.parts) == ("migration", (ROUND,), (("pause", 0.001),))
     assert (row.decision, row.verified, row.reason) == (Decision.COMMITTED, True, "small enough")
     assert not row.closed, "it goes on"
-    stage.write(Close(FIRST, SEEN))
-    assert SaveMeasurements(FIRST, SEEN).prepare(stage.state) is None, "its record is whole"
+    harness.write(Close(FIRST, SEEN))
+    assert SaveMeasurements(FIRST, SEEN).prepare(harness.state) is None, "its record is whole"
 
 
 @pytest.mark.parametrize(
@@ -137,25 +137,25 @@ def test_measurements_are_saved_after_commit_transaction() -> None:
     [
         {"epoch": 2},
         {"live": False},
-        {"owner_incarnation": life("a", 2)},
+        {"owner_incarnation": incarnation_of("a", 2)},
         {"owner": "c"},
     ],
 )
 def test_commit_is_refused_if_source_no_longer_owns_vm(
     fields: dict[str, Any],
 ) -> None:
-    stage = moving()
-    stage.vm(**fields)
+    harness = moving()
+    harness.vm(**fields)
 
-    refusal = stage.declined(COMMIT)
+    refusal = harness.declined(COMMIT)
     assert refusal.code == "vm-moved"
     assert "sql01" in refusal.message
 
 
 def test_a_deleted_vm_is_not_committed() -> None:
-    stage = moving()
-    stage.put(VM_ROW, None)
-    assert stage.declined(COMMIT).code == "vm-moved"
+    harness = moving()
+    harness.put(VM_ROW, None)
+    assert harness.declined(COMMIT).code == "vm-moved"
 
 
 @pytest.mark.parametrize("members", [("a", "c"), ("a", "b2", "c")])
@@ -183,10 +183,10 @@ def test_commit_is_refused_unless_target_is_in_committed_and_pending_view(
 
 
 def test_an_abort_leaves_the_vm_with_the_source_under_the_next_epoch() -> None:
-    stage = moving()
-    write_set = stage.write(Abort(FIRST, "the link broke", measurements=SEEN))
+    harness = moving()
+    write_set = harness.write(Abort(FIRST, "the link broke", measurements=SEEN))
 
-    vm, row = stage.row(), stage.state.cache.attempts[FIRST]
+    vm, row = harness.row(), harness.state.cache.attempts[FIRST]
     assert (vm.owner, vm.owner_incarnation, vm.epoch, vm.live) == (A, "a-1", 2, True)
     assert (row.decision, row.outcome, row.reason) == (
         Decision.ABORTED,
@@ -199,19 +199,19 @@ def test_an_abort_leaves_the_vm_with_the_source_under_the_next_epoch() -> None:
 
 
 def test_cancelled_attempt_has_its_own_outcome_and_event() -> None:
-    stage = moving()
-    write_set = stage.write(Abort(FIRST, "an operator cancelled it", cancelled=True))
+    harness = moving()
+    write_set = harness.write(Abort(FIRST, "an operator cancelled it", cancelled=True))
 
-    assert stage.state.cache.attempts[FIRST].outcome is Outcome.CANCELLED
+    assert harness.state.cache.attempts[FIRST].outcome is Outcome.CANCELLED
     assert ids_of(write_set) == [9040]
 
 
 def test_abort_leaves_epoch_alone_if_vm_has_a_new_owner() -> None:
-    stage = moving()
-    stage.vm(owner="c", epoch=5, attempt=FIRST)
-    stage.write(Abort(FIRST, "the source left"))
+    harness = moving()
+    harness.vm(owner="c", epoch=5, attempt=FIRST)
+    harness.write(Abort(FIRST, "the source left"))
 
-    assert (stage.row().owner, stage.row().epoch) == ("c", 5)
+    assert (harness.row().owner, harness.row().epoch) == ("c", 5)
 
 
 @pytest.mark.parametrize(
@@ -225,13 +225,13 @@ def test_abort_leaves_epoch_alone_if_vm_has_a_new_owner() -> None:
 def test_decided_attempt_cannot_be_cancelled(
     decision: Decision, outcome: Outcome, word: str
 ) -> None:
-    stage = moving(decision=decision, outcome=outcome)
-    refusal = stage.declined(Abort(FIRST, "", cancelled=True, request=ASKER))
+    harness = moving(decision=decision, outcome=outcome)
+    refusal = harness.declined(Abort(FIRST, "", cancelled=True, request=ASKER))
 
     assert (refusal.status, refusal.code) == (409, "attempt-decided")
     assert f"Attempt 1 was already {word}" in refusal.message
-    assert Abort(FIRST, "it broke").prepare(stage.state) is None, "nobody asked, nobody is told"
-    unknown = stage.declined(Abort(AttemptId(9), "", request=ASKER))
+    assert Abort(FIRST, "it broke").prepare(harness.state) is None, "nobody asked, nobody is told"
+    unknown = harness.declined(Abort(AttemptId(9), "", request=ASKER))
     assert (unknown.status, "attempt 9" in unknown.message) == (404, True)
 
 
@@ -239,30 +239,30 @@ def test_decided_attempt_cannot_be_cancelled(
 
 
 def test_closing_completes_the_record_and_frees_the_vm() -> None:
-    stage = moving()
-    stage.write(Abort(FIRST, "it broke"))
+    harness = moving()
+    harness.write(Abort(FIRST, "it broke"))
     more = Measurements(parts=(BlackoutPart("resume", 0.002),))
-    assert {ATTEMPT_ROW, VM_ROW} <= stage.compared(Close(FIRST, more))
-    stage.write(Close(FIRST, more))
+    assert {ATTEMPT_ROW, VM_ROW} <= harness.compared(Close(FIRST, more))
+    harness.write(Close(FIRST, more))
 
-    row = stage.state.cache.attempts[FIRST]
-    assert (row.ended_at, row.parts) == (stage.state.wall, (("resume", 0.002),))
-    assert (stage.row().attempt, stage.row().epoch) == (None, 2)
-    assert stage.state.cache.unclosed == {}
-    assert Close(FIRST, more).prepare(stage.state) is None
+    row = harness.state.cache.attempts[FIRST]
+    assert (row.ended_at, row.parts) == (harness.state.wall, (("resume", 0.002),))
+    assert (harness.row().attempt, harness.row().epoch) == (None, 2)
+    assert harness.state.cache.unclosed == {}
+    assert Close(FIRST, more).prepare(harness.state) is None
 
 
 def test_close_ignores_open_attempt_and_keeps_vm_linked_to_newer_one() -> None:
     assert Close(FIRST, SEEN).prepare(moving().state) is None
 
-    stage = moving(decision=Decision.ABORTED, outcome=Outcome.FAILED)
-    stage.attempt(2)
-    stage.write(Close(FIRST, SEEN))
-    assert stage.row().attempt == 2
+    harness = moving(decision=Decision.ABORTED, outcome=Outcome.FAILED)
+    harness.attempt(2)
+    harness.write(Close(FIRST, SEEN))
+    assert harness.row().attempt == 2
 
 
 def test_measurements_are_merged_into_record() -> None:
-    row = Stage().attempt(rounds=(ROUND,), parts=(("commit", 0.003),), network="csv")
+    row = PlanHarness().attempt(rounds=(ROUND,), parts=(("commit", 0.003),), network="csv")
     newer = RoundRecord(1, 7, 0, 28_000, 0.01, 2)
 
     merged = Measurements(rounds=(newer,), parts=(BlackoutPart("pause", 0.001),)).merge_into(row)

@@ -5,19 +5,19 @@ import pytest
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.requests import EstimateDrain, LimitNode
 from protocol.names import NodeName
+from tests.coordinator.builders import A
 from tests.coordinator.driver import World
-from tests.coordinator.ground import A
+from tests.coordinator.migration.samples import FORECAST, answer
 from tests.coordinator.migration.test_estimates import last, orders
 from tests.coordinator.migration.test_scheduler import at_once
-from tests.coordinator.migration.told import FORECAST, answer
 
 ONE_S = FORECAST.total_s.likely
 
 
-def foretold_s(world: World) -> float:
+def predicted_s(world: World) -> float:
     world.ask(EstimateDrain(A))
     for order in orders(world):
-        world["a"].say(answer(order))
+        world["a"].send(answer(order))
     world.drain()
     body = last(world).body
     assert len(body["order"]) == 3
@@ -28,19 +28,19 @@ def test_rate_limited_drain_estimate_queues_third_vm_behind_two_slots() -> None:
     world = at_once(2)
     world.ask(LimitNode(NodeName("a"), 100_000_000))
 
-    assert foretold_s(world) == pytest.approx(2 * ONE_S)
+    assert predicted_s(world) == pytest.approx(2 * ONE_S)
 
 
 def test_unlimited_concurrent_drain_estimate_shares_bandwidth() -> None:
-    assert 2 * ONE_S < foretold_s(at_once(2)) < 3 * ONE_S
+    assert 2 * ONE_S < predicted_s(at_once(2)) < 3 * ONE_S
 
 
 def test_sequential_drain_estimate_is_sum_of_migration_times() -> None:
     limited = at_once(1)
     limited.ask(LimitNode(NodeName("a"), 100_000_000))
 
-    assert foretold_s(limited) == pytest.approx(3 * ONE_S)
-    assert foretold_s(at_once(1)) == pytest.approx(3 * ONE_S)
+    assert predicted_s(limited) == pytest.approx(3 * ONE_S)
+    assert predicted_s(at_once(1)) == pytest.approx(3 * ONE_S)
 
 
 def test_an_empty_drain_takes_no_time_at_all() -> None:

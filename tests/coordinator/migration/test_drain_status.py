@@ -11,10 +11,10 @@ from coordinator.requests import (
     StopNode,
 )
 from protocol.names import Verify
+from tests.coordinator.builders import MIB
 from tests.coordinator.driver import another, formed
-from tests.coordinator.ground import MIB
 from tests.coordinator.operating import accepted, add_vm, placement, refusal
-from tests.coordinator.storage.stories import DETECTED_S, owner_of, shared
+from tests.coordinator.storage.clusters import DETECTED_S, owner_of, shared
 
 
 def status(world, what="drain"):
@@ -29,12 +29,12 @@ def test_the_status_follows_the_drain_and_the_node_ends_up_owning_nothing():
     world = formed()
     add_vm(world, "runs")
     add_vm(world, "off", start=False)
-    world["a"].consents = False
+    world["a"].requests_commit = False
     assert status(world) == "NotInitiated"
 
     accepted(world, PauseNode("a", True))
     assert status(world) == "InProgress"
-    world["a"].consent(world["a"].sources[1])
+    world["a"].request_commit(world["a"].sources[1])
     world.after(3)
     assert (status(world), world.node("a")["vms"]) == ("Completed", [])
     assert placement(world, "runs", "off") == ["Online@b", "Offline@c"]
@@ -118,7 +118,7 @@ def test_a_drain_fails_if_an_offline_group_stays():
 def test_a_drain_fails_if_its_vms_leave_because_the_node_died():
     world = formed()
     add_vm(world, "runs")
-    world["a"].consents = False
+    world["a"].requests_commit = False
     accepted(world, PauseNode("a", True))
     world.die("a")
     world.after(DETECTED_S)
@@ -222,8 +222,8 @@ def test_failback_survives_a_restart_of_the_node_and_a_new_leader():
     accepted(world, ResumeNode("a", FailbackMode.IMMEDIATE), 60)
     assert status(world, "failback") == "InProgress"
 
-    world["a"].reborn()
-    world.all_hear_all()
+    world["a"].restart()
+    world.make_all_reachable()
     second = another(world)
     second.begin()
     second.connect()

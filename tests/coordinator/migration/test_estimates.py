@@ -17,9 +17,9 @@ from coordinator.requests import (
 )
 from protocol.messages import SampleWrites
 from protocol.names import AttemptId, NodeName, Verify, VmName
+from tests.coordinator.builders import SQL, A, B, spec
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import SQL, A, B, spec
-from tests.coordinator.migration.told import FORECAST, WINDOWS, answer
+from tests.coordinator.migration.samples import FORECAST, WINDOWS, answer
 
 
 def orders(world: World) -> list[SampleWrites]:
@@ -28,7 +28,7 @@ def orders(world: World) -> list[SampleWrites]:
 
 
 def says(world: World, node: str, **fields: Any) -> None:
-    world[node].say(answer(orders(world)[-1], **fields))
+    world[node].send(answer(orders(world)[-1], **fields))
     world.drain()
 
 
@@ -144,8 +144,8 @@ def test_forecast_from_wrong_node_or_for_unknown_request_is_ignored() -> None:
     order = orders(world)[0]
     before = dict(world.answers)
 
-    world["b"].say(answer(order, incarnation=world["b"].incarnation))
-    world["a"].say(answer(order, request=99))
+    world["b"].send(answer(order, incarnation=world["b"].incarnation))
+    world["a"].send(answer(order, request=99))
     world.drain()
 
     assert world.answers == before
@@ -182,7 +182,7 @@ def test_drain_estimate_covers_vms_in_order_and_sums_their_times() -> None:
     assert [order.vm for order in asked] == ["sql01", "web01"]
 
     for order in asked:
-        world["a"].say(answer(order))
+        world["a"].send(answer(order))
     world.drain()
 
     body = last(world).body
@@ -197,8 +197,8 @@ def test_drain_estimate_reports_unsampled_vm_and_covers_the_rest() -> None:
     world.ask(EstimateDrain(A))
     first, second = orders(world)
 
-    world["a"].say(answer(first))
-    world["a"].say(answer(second, windows=(), forecasts=(), reason="It stands still."))
+    world["a"].send(answer(first))
+    world["a"].send(answer(second, windows=(), forecasts=(), reason="It stands still."))
     world.drain()
 
     body = last(world).body
@@ -241,7 +241,7 @@ def test_source_is_sampled_during_reservation_and_prediction_is_recorded() -> No
     world.ask(MOVE)
     (order,) = orders(world)
     assert order.policies == ("2008r2",)
-    world["a"].say(answer(order))
+    world["a"].send(answer(order))
     world.drain()
     assert world.attempt(1)["predicted"]["total_s"] == FORECAST.total_s.likely, "already"
 
@@ -262,10 +262,10 @@ def test_prediction_arriving_after_completion_is_stored() -> None:
 
 def test_prediction_arriving_during_attempt_is_stored_at_its_end() -> None:
     world = foreseeing()
-    world["a"].consents = False
+    world["a"].requests_commit = False
     world.ask(MOVE)
     says(world, "a")
-    world["a"].consent(world["a"].sources[AttemptId(1)])
+    world["a"].request_commit(world["a"].sources[AttemptId(1)])
     world.drain()
     world.after(1.0)
 

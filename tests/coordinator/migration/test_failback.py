@@ -21,22 +21,22 @@ from coordinator.txn.context import CoreContext
 from protocol.names import Verify
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.stage import SQL, A, B, C, Stage, life
+from tests.coordinator.plan_harness import SQL, A, B, C, PlanHarness, incarnation_of
 
 ALL_DAY = (("AutoFailbackType", 1), ("PreferredOwners", ("a", "b")))
 
 
-def on(stage: Stage, owner: str, passed: tuple[str, ...] = (), **settings: Any) -> GroupRow:
+def on(harness: PlanHarness, owner: str, passed: tuple[str, ...] = (), **settings: Any) -> GroupRow:
     """Put SQL on `owner`. The nodes in `passed` were already up when it moved."""
-    stage.vm(owner=owner)
+    harness.vm(owner=owner)
     row = GroupRow(SQL, tuple(sorted({**dict(ALL_DAY), **settings}.items())))
-    row = replace(row, passed=tuple(life(name) for name in passed))
-    stage.put(group_key(SQL), row.data())
-    return stage.state.cache.group(SQL)
+    row = replace(row, passed=tuple(incarnation_of(name) for name in passed))
+    harness.put(group_key(SQL), row.data())
+    return harness.state.cache.group(SQL)
 
 
-def back_to(stage: Stage, hour: int = 12) -> str | None:
-    return failback_target(stage.state, stage.row(), stage.state.cache.group(SQL), hour)
+def back_to(harness: PlanHarness, hour: int = 12) -> str | None:
+    return failback_target(harness.state, harness.row(), harness.state.cache.group(SQL), hour)
 
 
 def test_failback_window_for_every_start_end_and_hour() -> None:
@@ -52,39 +52,41 @@ def test_failback_window_for_every_start_end_and_hour() -> None:
 
 
 def test_failback_hour_uses_local_time() -> None:
-    state = Stage().state
+    state = PlanHarness().state
     state.config = replace(state.config, wall_offset_s=23 * 3600.0, local_offset_s=7200.0)
 
     assert local_hour(state) == 1
 
 
 def test_failback_picks_best_preferred_owner_that_joined_after_the_move() -> None:
-    stage = Stage()
-    on(stage, "c")
-    assert back_to(stage) == A
-    on(stage, "b")
-    assert back_to(stage) == A
-    on(stage, "a")
-    assert back_to(stage) is None
-    on(stage, "c", passed=("a",))
-    assert back_to(stage) == B, "an operator took it from a: only a new life of a calls it back"
-    on(stage, "c", passed=("a", "b"))
-    assert back_to(stage) is None
+    harness = PlanHarness()
+    on(harness, "c")
+    assert back_to(harness) == A
+    on(harness, "b")
+    assert back_to(harness) == A
+    on(harness, "a")
+    assert back_to(harness) is None
+    on(harness, "c", passed=("a",))
+    assert back_to(harness) == B, "an operator took it from a: only a new life of a calls it back"
+    on(harness, "c", passed=("a", "b"))
+    assert back_to(harness) is None
 
 
 def test_running_vm_fails_back_only_to_compatible_cpu() -> None:
-    stage = Stage()
-    on(stage, "c")
-    agent = stage.agent("a")
+    harness = PlanHarness()
+    on(harness, "c")
+    agent = harness.agent("a")
     agent.hello = replace(agent.hello, processor=PROCESSORS["Opteron 6300"])
-    stage.put(
+    harness.put(
         "vm/sql01",
-        replace(stage.row(), spec=with_host_processor(stage.row().spec, DEFAULT_PROCESSOR)).data(),
+        replace(
+            harness.row(), spec=with_host_processor(harness.row().spec, DEFAULT_PROCESSOR)
+        ).data(),
     )
-    assert back_to(stage) == B
+    assert back_to(harness) == B
 
-    stage.put("vm/sql01", replace(stage.row(), on=False, live=False).data())
-    assert back_to(stage) == A
+    harness.put("vm/sql01", replace(harness.row(), on=False, live=False).data())
+    assert back_to(harness) == A
 
 
 @pytest.mark.parametrize(
@@ -98,43 +100,43 @@ def test_running_vm_fails_back_only_to_compatible_cpu() -> None:
 def test_no_failback_if_disabled_without_preferred_owners_or_outside_window(
     settings: dict[str, Any],
 ) -> None:
-    stage = Stage()
-    on(stage, "c", **settings)
+    harness = PlanHarness()
+    on(harness, "c", **settings)
 
-    assert back_to(stage) is None
+    assert back_to(harness) is None
 
 
 def test_failback_migrates_running_vm_and_retries_after_delay() -> None:
-    stage = Stage()
-    on(stage, "c")
-    desk = CoreContext(stage.state)
-    failback = Failback(desk)
+    harness = PlanHarness()
+    on(harness, "c")
+    context = CoreContext(harness.state)
+    failback = Failback(context)
 
     def plans() -> list[object]:
         failback.tick()
-        return [plan for plan, _ in desk.writer.clear()]
+        return [plan for plan, _ in context.writer.clear()]
 
     because = "its preferred owner a came back"
     back = Open(None, SQL, A, "2008r2", Verify.OFF, because=because)
     assert plans() == [back]
     assert plans() == []
-    stage.state.now += RETRY_DELAY_S
-    for agent in stage.state.agents:
-        agent.heard_at = stage.state.now
+    harness.state.now += RETRY_DELAY_S
+    for agent in harness.state.agents:
+        agent.heard_at = harness.state.now
     assert plans() == [back]
 
 
 def test_failback_of_offline_vm_only_changes_its_owner() -> None:
-    stage = Stage()
-    on(stage, "c")
-    stage.vm(owner="c", on=False, live=False)
-    desk = CoreContext(stage.state)
-    Failback(desk).tick()
+    harness = PlanHarness()
+    on(harness, "c")
+    harness.vm(owner="c", on=False, live=False)
+    context = CoreContext(harness.state)
+    Failback(context).tick()
 
-    assert [plan for plan, _ in desk.writer.clear()] == [FailBackOffline(SQL, A)]
-    stage.write(FailBackOffline(SQL, A))
-    assert stage.row().owner == A
-    assert back_to(stage) is None
+    assert [plan for plan, _ in context.writer.clear()] == [FailBackOffline(SQL, A)]
+    harness.write(FailBackOffline(SQL, A))
+    assert harness.row().owner == A
+    assert back_to(harness) is None
 
 
 def test_group_fails_back_by_live_migration_when_preferred_owner_returns() -> None:
@@ -145,8 +147,8 @@ def test_group_fails_back_by_live_migration_when_preferred_owner_returns() -> No
     assert world.running()["b"] == ["sql01"]
     epoch = world.vm("sql01")["epoch"]
 
-    world["a"].reborn()
-    world.all_hear_all()
+    world["a"].restart()
+    world.make_all_reachable()
     world.connect("a")
     world.after(20)
 

@@ -14,19 +14,19 @@ from coordinator.migration.history import (
 from protocol.messages import PathEstimate, Spread, Window
 from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import AttemptId, NetworkName, VmName
-from tests.coordinator.migration.told import PREDICTION, WINDOWS, completed
-from tests.coordinator.stage import SQL, A, B, C, Stage
+from tests.coordinator.migration.samples import PREDICTION, WINDOWS, completed
+from tests.coordinator.plan_harness import SQL, A, B, C, PlanHarness
 
 MEMORY = 64 << 20
 LIMIT = 118_000_000
 
 
-def ahead(stage: Stage, travel: MigrationOptions | None = None) -> PathEstimate:
-    return estimate_path(stage.state, A, B, MEMORY, travel or MigrationOptions())
+def ahead(harness: PlanHarness, travel: MigrationOptions | None = None) -> PathEstimate:
+    return estimate_path(harness.state, A, B, MEMORY, travel or MigrationOptions())
 
 
 def test_path_estimate_without_history_uses_defaults() -> None:
-    way = ahead(Stage())
+    way = ahead(PlanHarness())
 
     assert way.wire_bytes_per_s == DEFAULT_THROUGHPUT
     assert way.basis.startswith("no comparable earlier migration")
@@ -34,12 +34,12 @@ def test_path_estimate_without_history_uses_defaults() -> None:
 
 
 def test_throughput_is_estimated_from_migrations_between_same_nodes() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=100e6)
-    completed(stage, 2, speed=120e6)
-    completed(stage, 3, speed=900e6, target="c")
+    harness = PlanHarness()
+    completed(harness, 1, speed=100e6)
+    completed(harness, 2, speed=120e6)
+    completed(harness, 3, speed=900e6, target="c")
 
-    way = ahead(stage)
+    way = ahead(harness)
 
     assert way.wire_bytes_per_s.likely == pytest.approx(110e6)
     assert way.wire_bytes_per_s.least < 100e6 < 120e6 < way.wire_bytes_per_s.most
@@ -48,30 +48,30 @@ def test_throughput_is_estimated_from_migrations_between_same_nodes() -> None:
 
 
 def test_throughput_estimate_falls_back_to_other_node_pairs() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=200e6, target="c")
+    harness = PlanHarness()
+    completed(harness, 1, speed=200e6, target="c")
 
-    way = ahead(stage)
+    way = ahead(harness)
 
     assert way.wire_bytes_per_s.likely == pytest.approx(200e6)
     assert way.basis == "the last migration between other nodes"
 
 
 def test_rate_limit_below_link_speed_caps_throughput_estimate() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=2e9)
+    harness = PlanHarness()
+    completed(harness, 1, speed=2e9)
 
-    way = ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
+    way = ahead(harness, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert 0.9 * LIMIT < way.wire_bytes_per_s.least < way.wire_bytes_per_s.likely <= LIMIT
     assert way.basis == "the limit of 118 MB/s"
 
 
 def test_rate_limited_history_gives_only_lower_bound_on_link_speed() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=0.95 * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT))
+    harness = PlanHarness()
+    completed(harness, 1, speed=0.95 * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT))
 
-    free, held = ahead(stage), ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
+    free, held = ahead(harness), ahead(harness, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert free.wire_bytes_per_s.most == DEFAULT_THROUGHPUT.most
     assert free.wire_bytes_per_s.least == pytest.approx(0.95 * LIMIT)
@@ -79,64 +79,64 @@ def test_rate_limited_history_gives_only_lower_bound_on_link_speed() -> None:
 
 
 def test_rate_limit_above_link_speed_leaves_likely_throughput_unchanged() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=50e6)
+    harness = PlanHarness()
+    completed(harness, 1, speed=50e6)
 
-    way = ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
+    way = ahead(harness, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert way.wire_bytes_per_s.likely == pytest.approx(50e6)
 
 
 def test_compressed_and_uncompressed_history_are_kept_apart() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=100e6)
-    completed(stage, 2, speed=30e6, travel=MigrationOptions(compress=Compress.ZSTD))
+    harness = PlanHarness()
+    completed(harness, 1, speed=100e6)
+    completed(harness, 2, speed=30e6, travel=MigrationOptions(compress=Compress.ZSTD))
 
-    assert ahead(stage).wire_bytes_per_s.likely == pytest.approx(100e6)
-    packed = ahead(stage, MigrationOptions(compress=Compress.ZSTD))
+    assert ahead(harness).wire_bytes_per_s.likely == pytest.approx(100e6)
+    packed = ahead(harness, MigrationOptions(compress=Compress.ZSTD))
     assert packed.wire_bytes_per_s.likely == pytest.approx(30e6)
 
 
 def test_encrypted_and_unencrypted_history_are_kept_apart() -> None:
-    stage = Stage()
-    completed(stage, 1, speed=900e6)
+    harness = PlanHarness()
+    completed(harness, 1, speed=900e6)
     encrypted = MigrationOptions(encrypted=True)
-    assert ahead(stage, encrypted).wire_bytes_per_s == DEFAULT_ENCRYPTED_THROUGHPUT
+    assert ahead(harness, encrypted).wire_bytes_per_s == DEFAULT_ENCRYPTED_THROUGHPUT
 
-    completed(stage, 2, speed=200e6, travel=encrypted)
+    completed(harness, 2, speed=200e6, travel=encrypted)
 
-    assert ahead(stage, encrypted).wire_bytes_per_s.likely == pytest.approx(200e6)
-    assert ahead(stage).wire_bytes_per_s.likely == pytest.approx(900e6)
+    assert ahead(harness, encrypted).wire_bytes_per_s.likely == pytest.approx(200e6)
+    assert ahead(harness).wire_bytes_per_s.likely == pytest.approx(900e6)
 
 
 @pytest.mark.parametrize("fields", [{"policy": "clark"}, {"ended_at": None}, {"rounds": ()}])
 def test_paced_unfinished_or_empty_migrations_are_excluded_from_history(
     fields: dict[str, Any],
 ) -> None:
-    stage = Stage()
+    harness = PlanHarness()
     policy = fields.pop("policy", None)
-    completed(stage, 1, **fields)
+    completed(harness, 1, **fields)
     if policy:
-        row = stage.state.cache.attempts[1]  # type: ignore[index]
-        stage.put("attempt/000000001", {**row.data(), "policy": policy})
+        row = harness.state.cache.attempts[1]  # type: ignore[index]
+        harness.put("attempt/000000001", {**row.data(), "policy": policy})
 
-    assert ahead(stage).wire_bytes_per_s == DEFAULT_THROUGHPUT
+    assert ahead(harness).wire_bytes_per_s == DEFAULT_THROUGHPUT
 
 
 def test_setup_time_comes_from_history_and_grows_with_memory() -> None:
-    stage = Stage()
-    completed(stage, 1)
+    harness = PlanHarness()
+    completed(harness, 1)
 
-    way = ahead(stage)
+    way = ahead(harness)
 
     assert way.setup_s.likely == pytest.approx(0.2, rel=0.05)
-    twice = estimate_path(stage.state, A, C, 64 * MEMORY, MigrationOptions())
+    twice = estimate_path(harness.state, A, C, 64 * MEMORY, MigrationOptions())
     assert twice.setup_s.likely > 3 * way.setup_s.likely, "more memory takes longer to make"
 
 
 def test_rate_limit_of_first_migration_network_caps_estimate() -> None:
-    stage = Stage()
-    stage.put(
+    harness = PlanHarness()
+    harness.put(
         "network/migration",
         {
             "name": NetworkName("migration"),
@@ -147,37 +147,37 @@ def test_rate_limit_of_first_migration_network_caps_estimate() -> None:
         },
     )
 
-    assert ahead(stage).wire_bytes_per_s.most <= 52_000_000
+    assert ahead(harness).wire_bytes_per_s.most <= 52_000_000
 
 
 def test_first_round_of_last_migration_becomes_a_write_sample() -> None:
-    stage = Stage()
-    stage.vm()
-    completed(stage, 1, predicted=PREDICTION)
-    first = stage.state.cache.attempts[AttemptId(1)].rounds[0]
+    harness = PlanHarness()
+    harness.vm()
+    completed(harness, 1, predicted=PREDICTION)
+    first = harness.state.cache.attempts[AttemptId(1)].rounds[0]
 
-    known = previous_write_samples(stage.state, SQL)
+    known = previous_write_samples(harness.state, SQL)
 
     assert known[:-1] == WINDOWS[:1], "the windows that are shorter, as they were seen"
     assert known[-1] == Window(first.seconds, Spread(100.0, 100.0, 100.0))
-    assert previous_write_samples(stage.state, VmName("other")) == ()
+    assert previous_write_samples(harness.state, VmName("other")) == ()
 
 
 def test_first_round_is_no_write_sample_if_dirty_bits_clear_on_send() -> None:
-    stage = Stage()
-    completed(stage, 1, predicted=PREDICTION, travel=MigrationOptions(marking=Marking.SENT))
+    harness = PlanHarness()
+    completed(harness, 1, predicted=PREDICTION, travel=MigrationOptions(marking=Marking.SENT))
 
-    assert previous_write_samples(stage.state, SQL) == WINDOWS
+    assert previous_write_samples(harness.state, SQL) == WINDOWS
 
 
 def test_one_slow_rate_limited_migration_lowers_only_the_lower_bound() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     for number, share in enumerate((0.99, 0.7, 0.98), start=1):
         completed(
-            stage, number, speed=share * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT)
+            harness, number, speed=share * LIMIT, travel=MigrationOptions(rate_bytes_per_s=LIMIT)
         )
 
-    way = ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
+    way = ahead(harness, MigrationOptions(rate_bytes_per_s=LIMIT))
 
     assert way.wire_bytes_per_s.likely == pytest.approx(0.98 * LIMIT)
     assert way.wire_bytes_per_s.least < 0.7 * LIMIT

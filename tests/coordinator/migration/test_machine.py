@@ -131,7 +131,7 @@ def check_step(state: State, event: Event) -> None:
 
 def test_a_migration_goes_through_its_steps_in_order() -> None:
     state: State = Reserving(10.0)
-    story: list[tuple[Event, tuple[object, ...]]] = [
+    steps: list[tuple[Event, tuple[object, ...]]] = [
         (TargetReserved(), (SendMigrate(),)),
         (SourceProgressed(), ()),
         (CommitRequested(), (WriteCommit(),)),
@@ -142,7 +142,7 @@ def test_a_migration_goes_through_its_steps_in_order() -> None:
         (PeerFinished(True), ()),
         (PeerFinished(False), (WriteClosed(),)),
     ]
-    for event, orders in story:
+    for event, orders in steps:
         state, given = step(state, event)
         assert given == orders, event
 

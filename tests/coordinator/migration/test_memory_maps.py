@@ -8,8 +8,8 @@ from coordinator.requests import MigrateVm, ReadMemoryMap
 from protocol.messages import MemoryMap, PageStates, Progress, SampleWrites, WritesForecast
 from protocol.messages.memory_maps import is_map_query
 from protocol.names import PAGE_BYTES, AttemptId, Step, Verify
+from tests.coordinator.builders import SQL, B
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import SQL, B
 
 READ = ReadMemoryMap(AttemptId(1))
 STATES = PageStates(0, False, 4, 2, bytes([0, 100]), bytes([50, 0]), 2, 1)
@@ -17,7 +17,7 @@ STATES = PageStates(0, False, 4, 2, bytes([0, 100]), bytes([50, 0]), 2, 1)
 
 def copying():
     world = with_vm(formed())
-    world["a"].consents = False
+    world["a"].requests_commit = False
     world.ask(MigrateVm(SQL, B, "", Verify.OFF))
     return world
 
@@ -29,7 +29,7 @@ def queries(world):
 
 def reply(world, states=STATES):
     query = queries(world)[-1]
-    world["a"].say(MemoryMap(query.cluster, query.term, query.incarnation, query.request, states))
+    world["a"].send(MemoryMap(query.cluster, query.term, query.incarnation, query.request, states))
     world.drain()
 
 
@@ -70,7 +70,7 @@ def test_during_the_switchover_the_last_map_is_repeated():
     reply(world)
     order = world["a"].sources[1]
     head = (order.cluster, order.term, order.incarnation, order.attempt)
-    world["a"].say(Progress(*head, Step.STOP_DECISION, order.networks[0], 4, 4, None))
+    world["a"].send(Progress(*head, Step.STOP_DECISION, order.networks[0], 4, 4, None))
     world.after(1)
 
     assert world.ask(READ).body["dirty"] == [50, 0]
@@ -82,7 +82,7 @@ def test_source_without_map_support_is_asked_once_and_reported_unsupported():
     world.ask(READ)
     (query,) = queries(world)
     head = (query.cluster, query.term, query.incarnation, query.request, query.vm, query.epoch)
-    world["a"].say(WritesForecast(*head, reason="sql01 is being migrated"))
+    world["a"].send(WritesForecast(*head, reason="sql01 is being migrated"))
     world.after(1)
 
     assert newest(world).code == world.ask(READ).code == "map-unsupported"

@@ -18,45 +18,45 @@ from protocol.migration_options import (
     MigrationOptions,
 )
 from protocol.names import AttemptId, NetworkName, NodeName, Outcome, Personality, Verify
-from tests.coordinator.stage import SQL, A, B, Stage
+from tests.coordinator.plan_harness import SQL, A, B, PlanHarness
 
 ASKER = RequestId(1)
 FIRST = AttemptId(1)
 MB = 10**6
 
 
-def with_places(stage: Stage, places: int) -> Stage:
-    cluster = stage.state.cache.cluster
+def with_places(harness: PlanHarness, places: int) -> PlanHarness:
+    cluster = harness.state.cache.cluster
     assert cluster is not None
-    stage.put(CLUSTER, replace(cluster, personality=Personality.R2012).data())
-    stage.write(Configure(ASKER, (("MigrationsPerNode", places),)))
-    return stage
+    harness.put(CLUSTER, replace(cluster, personality=Personality.R2012).data())
+    harness.write(Configure(ASKER, (("MigrationsPerNode", places),)))
+    return harness
 
 
-def limited(stage: Stage, network: str, rate_bytes_per_s: int) -> None:
+def limited(harness: PlanHarness, network: str, rate_bytes_per_s: int) -> None:
     name = NetworkName(network)
     row = NetworkRow(name, migration_rate_bytes_per_s=rate_bytes_per_s)
-    stage.put(network_key(name), row.data())
+    harness.put(network_key(name), row.data())
 
 
 def test_unconfigured_cluster_uses_default_migration_options() -> None:
-    stage = Stage()
+    harness = PlanHarness()
 
-    assert options.defaults(stage.state.cache) == DEFAULT_MIGRATION_OPTIONS
-    assert options.slots_per_node(stage.state.cache) == 1
+    assert options.defaults(harness.state.cache) == DEFAULT_MIGRATION_OPTIONS
+    assert options.slots_per_node(harness.state.cache) == 1
 
 
 def test_cluster_properties_set_default_migration_options() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     settings = (
         *(("MigrationStreams", 4), ("MigrationCompression", "Auto")),
         *(("MigrationCompressionLevel", 3), ("MigrationDeltaCache", 64)),
         *(("MigrationKeptPages", 1), ("MigrationRate", 118), ("MigrationDowntime", 20)),
         ("MigrationEncryption", 1),
     )
-    stage.write(Configure(ASKER, settings))
+    harness.write(Configure(ASKER, settings))
 
-    usual = options.defaults(stage.state.cache)
+    usual = options.defaults(harness.state.cache)
     assert usual == MigrationOptions(
         4,
         Compress.AUTO,
@@ -67,12 +67,14 @@ def test_cluster_properties_set_default_migration_options() -> None:
         downtime_s=0.02,
         encrypted=True,
     )
-    chosen = options.with_overrides(stage.state.cache, (("streams", 2), ("marking", Marking.SENT)))
+    chosen = options.with_overrides(
+        harness.state.cache, (("streams", 2), ("marking", Marking.SENT))
+    )
     assert chosen == replace(usual, streams=2, marking=Marking.SENT)
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "words"),
+    ("name", "value", "fragment"),
     [
         ("MigrationStreams", 17, "1 to 16"),
         ("MigrationCompression", "gzip", "off, auto or zstd"),
@@ -81,10 +83,10 @@ def test_cluster_properties_set_default_migration_options() -> None:
         ("MigrationsPerNode", 2, "2012"),
     ],
 )
-def test_invalid_migration_property_is_refused(name: str, value: int | str, words: str) -> None:
-    refusal = Stage().declined(Configure(ASKER, ((name, value),)))
+def test_invalid_migration_property_is_refused(name: str, value: int | str, fragment: str) -> None:
+    refusal = PlanHarness().declined(Configure(ASKER, ((name, value),)))
 
-    assert words in refusal.message
+    assert fragment in refusal.message
 
 
 def test_lowest_limit_ignores_zero_as_unlimited() -> None:
@@ -93,13 +95,13 @@ def test_lowest_limit_ignores_zero_as_unlimited() -> None:
 
 
 def test_migration_rate_is_lowest_of_own_source_and_target_limits() -> None:
-    stage = Stage()
-    stage.node("a", migration_rate_bytes_per_s=80 * MB)
-    stage.node("b", migration_rate_bytes_per_s=50 * MB)
+    harness = PlanHarness()
+    harness.node("a", migration_rate_bytes_per_s=80 * MB)
+    harness.node("b", migration_rate_bytes_per_s=50 * MB)
 
     def rate(own: int, *nodes: NodeName) -> int:
         travel = MigrationOptions(rate_bytes_per_s=own)
-        return options.apply_node_limits(stage.state, travel, *nodes).rate_bytes_per_s
+        return options.apply_node_limits(harness.state, travel, *nodes).rate_bytes_per_s
 
     assert rate(0, A, B) == 50 * MB
     assert rate(20 * MB, A, B) == 20 * MB
@@ -108,11 +110,11 @@ def test_migration_rate_is_lowest_of_own_source_and_target_limits() -> None:
 
 
 def test_rate_limits_are_divided_among_migration_slots_with_a_floor() -> None:
-    stage = with_places(Stage(), 3)
-    stage.node("a", migration_rate_bytes_per_s=90 * MB)
-    stage.node("b", migration_rate_bytes_per_s=2 * MB)
-    limited(stage, "migration", 60 * MB)
-    state = stage.state
+    harness = with_places(PlanHarness(), 3)
+    harness.node("a", migration_rate_bytes_per_s=90 * MB)
+    harness.node("b", migration_rate_bytes_per_s=2 * MB)
+    limited(harness, "migration", 60 * MB)
+    state = harness.state
 
     assert (
         options.apply_node_limits(state, DEFAULT_MIGRATION_OPTIONS, A).rate_bytes_per_s == 30 * MB
@@ -124,43 +126,43 @@ def test_rate_limits_are_divided_among_migration_slots_with_a_floor() -> None:
 
 
 def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.node("a", migration_rate_bytes_per_s=80 * MB)
-    limited(stage, "migration", 60 * MB)
-    limited(stage, "csv", 0)
-    stage.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (("streams", 2),)))
+    harness = PlanHarness()
+    harness.vm()
+    harness.node("a", migration_rate_bytes_per_s=80 * MB)
+    limited(harness, "migration", 60 * MB)
+    limited(harness, "csv", 0)
+    harness.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (("streams", 2),)))
 
-    stage.node("a", migration_rate_bytes_per_s=1 * MB)
-    row = stage.state.cache.attempts[FIRST]
+    harness.node("a", migration_rate_bytes_per_s=1 * MB)
+    row = harness.state.cache.attempts[FIRST]
     assert row.travel == MigrationOptions(streams=2, rate_bytes_per_s=80 * MB)
     assert row.rates == (("migration", 60 * MB),)
 
 
 @pytest.mark.parametrize(
-    ("choice", "words"),
+    ("choice", "fragment"),
     [
         (("streams", 17), "streams is 17; it must be 1 to 16"),
         (("rate_bytes_per_s", 10), "at least 1000000"),
         (("downtime_s", 9999.0), "0 to 3600"),
     ],
 )
-def test_invalid_option_is_refused_and_recorded(choice: tuple[str, object], words: str) -> None:
-    stage = Stage()
-    stage.vm()
+def test_invalid_option_is_refused_and_recorded(choice: tuple[str, object], fragment: str) -> None:
+    harness = PlanHarness()
+    harness.vm()
 
-    write_set = stage.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (choice,)))
+    write_set = harness.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (choice,)))
 
     assert isinstance(write_set.answer, Declined)
     assert (write_set.answer.status, write_set.answer.code) == (422, "bad-travel")
-    assert words in write_set.answer.message
-    row = stage.state.cache.attempts[FIRST]
+    assert fragment in write_set.answer.message
+    row = harness.state.cache.attempts[FIRST]
     assert (row.outcome, row.travel) == (Outcome.REFUSED, DEFAULT_MIGRATION_OPTIONS)
 
 
 def test_zero_removes_network_rate_limit() -> None:
-    stage = Stage()
-    limited(stage, "csv", 5 * MB)
-    limited(stage, "csv", 0)
+    harness = PlanHarness()
+    limited(harness, "csv", 5 * MB)
+    limited(harness, "csv", 0)
 
-    assert options.network_rates(stage.state) == ()
+    assert options.network_rates(harness.state) == ()

@@ -3,11 +3,11 @@ import pytest
 from coordinator.migration.orphans import ORPHAN_REASON, cleanup_messages, is_orphan
 from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import AttemptId, Decision, Epoch, Step, Term
-from tests.coordinator.ground import MIB
+from tests.coordinator.builders import MIB
 from tests.coordinator.groups.node_load import owned_bytes
-from tests.coordinator.stage import LAB, SQL, WEB, A, B, Stage, life
+from tests.coordinator.plan_harness import LAB, SQL, WEB, A, B, PlanHarness, incarnation_of
 
-HEAD = (LAB, Term(3), life("b"))
+HEAD = (LAB, Term(3), incarnation_of("b"))
 
 
 def report(
@@ -16,8 +16,8 @@ def report(
     return AttemptReport(AttemptId(1), SQL, Epoch(1), is_source, step, consented)
 
 
-def orders(stage: Stage, said: AttemptReport) -> tuple[Decided | StopVm, ...]:
-    return cleanup_messages(stage.state, LAB, stage.agent("b"), said)
+def orders(harness: PlanHarness, said: AttemptReport) -> tuple[Decided | StopVm, ...]:
+    return cleanup_messages(harness.state, LAB, harness.agent("b"), said)
 
 
 def aborted(epoch: int) -> Decided:
@@ -25,49 +25,49 @@ def aborted(epoch: int) -> Decided:
 
 
 def test_an_attempt_that_a_row_keeps_open_is_no_orphan() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.attempt()
+    harness = PlanHarness()
+    harness.vm()
+    harness.attempt()
 
-    assert not is_orphan(stage.state, stage.agent("b"), report())
-    assert orders(stage, report()) == ()
+    assert not is_orphan(harness.state, harness.agent("b"), report())
+    assert orders(harness, report()) == ()
 
 
 @pytest.mark.parametrize("known", ["nothing", "another VM's", "another life's", "aborted"])
 def test_a_skeleton_that_nobody_waits_for_is_destroyed(known: str) -> None:
-    stage = Stage()
-    stage.vm()
+    harness = PlanHarness()
+    harness.vm()
     if known == "another VM's":
-        stage.vm(WEB)
-        stage.attempt(vm=WEB)
+        harness.vm(WEB)
+        harness.attempt(vm=WEB)
     elif known == "another life's":
-        stage.attempt(target="c")
+        harness.attempt(target="c")
     elif known == "aborted":
-        stage.aborted(ended_at=99.0)
+        harness.aborted(ended_at=99.0)
 
-    assert orders(stage, report()) == (aborted(2),)
+    assert orders(harness, report()) == (aborted(2),)
 
 
 def test_a_source_that_has_not_consented_keeps_its_vm_under_its_epoch() -> None:
-    assert orders(Stage(), report(is_source=True)) == (aborted(1),)
+    assert orders(PlanHarness(), report(is_source=True)) == (aborted(1),)
 
 
 def test_a_source_that_has_consented_stops_its_vm() -> None:
     said = report(is_source=True, step=Step.COMMIT, consented=True)
 
-    assert orders(Stage(), said) == (StopVm(*HEAD, SQL, Epoch(1)), aborted(1))
+    assert orders(PlanHarness(), said) == (StopVm(*HEAD, SQL, Epoch(1)), aborted(1))
 
 
 @pytest.mark.parametrize("step", [Step.RESUME, Step.ANNOUNCE, Step.PULL])
 def test_what_was_decided_already_is_not_decided_again(step: Step) -> None:
-    assert orders(Stage(), report(step=step)) == ()
-    assert orders(Stage(), report(is_source=True, step=step, consented=True)) == ()
+    assert orders(PlanHarness(), report(step=step)) == ()
+    assert orders(PlanHarness(), report(is_source=True, step=step, consented=True)) == ()
 
 
 def test_the_memory_of_an_orphan_is_counted_until_it_has_gone() -> None:
-    stage = Stage()
-    stage.vm()
-    assert owned_bytes(stage.state) == {A: 64 * MIB}
+    harness = PlanHarness()
+    harness.vm()
+    assert owned_bytes(harness.state) == {A: 64 * MIB}
 
-    stage.agent("b").orphans[AttemptId(1)] = report()
-    assert owned_bytes(stage.state) == {A: 64 * MIB, B: 64 * MIB}
+    harness.agent("b").orphans[AttemptId(1)] = report()
+    assert owned_bytes(harness.state) == {A: 64 * MIB, B: 64 * MIB}

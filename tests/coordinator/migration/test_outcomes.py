@@ -6,8 +6,8 @@ from coordinator.actions import Send, Transact
 from coordinator.requests import Accepted, CancelAttempt, Declined
 from protocol.messages import AttemptAbandoned, CommitRequest, Reserve, VmStopped
 from protocol.names import AttemptId, Epoch, Step
+from tests.coordinator.builders import MOVE, SQL, A
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import MOVE, SQL, A
 
 
 def test_reserve_order_carries_source_and_token() -> None:
@@ -23,13 +23,13 @@ def test_reserve_order_carries_source_and_token() -> None:
 
 
 def test_commit_request_triggers_transaction_before_any_message() -> None:
-    world = with_vm(formed(a={"consents": False}))
+    world = with_vm(formed(a={"requests_commit": False}))
     world.ask(MOVE)
     world.after(1)
     order = world["a"].sources[1]
 
     before = len(world.actions)
-    world["a"].consent(order)
+    world["a"].request_commit(order)
     event = world.inbox.popleft()
     actions = world.core.handle(event, world.now)
 
@@ -65,7 +65,7 @@ def test_a_target_that_gives_up_leaves_the_guest_on_the_source_under_a_new_epoch
     world.ask(MOVE)
     target = world["b"]
     head = (target.known, target.term, target.incarnation)
-    target.say(
+    target.send(
         AttemptAbandoned(*head, AttemptId(1), SQL, Epoch(1), False, Step.FIRST_ROUND, "no memory")
     )
     world.drain()
@@ -96,11 +96,11 @@ def test_a_cancelled_migration_says_so_and_cannot_be_cancelled_twice() -> None:
 
 
 def test_commit_request_after_abort_is_ignored() -> None:
-    world = with_vm(formed(a={"consents": False}))
+    world = with_vm(formed(a={"requests_commit": False}))
     world.ask(MOVE)
     world["a"].ends = False
     world.ask(CancelAttempt(AttemptId(1)))
-    world["a"].consent(world["a"].sources[1])
+    world["a"].request_commit(world["a"].sources[1])
     world.drain()
     world["a"].ends = True
     world.after(2)
@@ -137,7 +137,7 @@ def test_a_vm_that_fails_while_it_moves_ends_the_attempt_with_it() -> None:
     world.ask(MOVE)
     agent = world["a"]
     agent.vms.clear()
-    agent.say(VmStopped(agent.known, agent.term, agent.incarnation, SQL, Epoch(1), "it crashed"))
+    agent.send(VmStopped(agent.known, agent.term, agent.incarnation, SQL, Epoch(1), "it crashed"))
     world.drain()
     world.after(5)
 

@@ -11,17 +11,17 @@ from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow
 from protocol.messages import RoundRecord, Savings, Spread
 from protocol.names import Outcome
-from tests.coordinator.migration.told import PREDICTION, completed
-from tests.coordinator.stage import Stage
+from tests.coordinator.migration.samples import PREDICTION, completed
+from tests.coordinator.plan_harness import PlanHarness
 
 PAGE = 4096
 NONE, NOTHING_LESS = Spread(0.0, 0.0, 0.0), Spread(1.0, 1.0, 1.0)
 
 
 def row(**fields: Any) -> AttemptRow:
-    stage = Stage()
-    completed(stage, 1)
-    done = stage.state.cache.attempts[1]  # type: ignore[index]
+    harness = PlanHarness()
+    completed(harness, 1)
+    done = harness.state.cache.attempts[1]  # type: ignore[index]
     rounds = (
         RoundRecord(0, 17_000, 0, 70_000_000, 0.7, 1000),
         RoundRecord(1, 1000, 0, 4_000_000, 0.04, 300),
@@ -33,13 +33,13 @@ def row(**fields: Any) -> AttemptRow:
 
 
 def test_record_shows_prediction_with_bounds_and_dirtying_curve() -> None:
-    told = predicted_data(row())
+    predicted = predicted_data(row())
 
-    assert told is not None
-    assert (told["policy"], told["rounds"], told["total_s"]) == ("2008r2", 3.0, 1.5)
-    assert told["bounds"]["blackout_s"] == [0.03, 0.06, 1.0]
-    assert told["curve"] == [[0.1, 100 * PAGE], [1.0, 900 * PAGE]]
-    assert told["basis"] == "the last migration"
+    assert predicted is not None
+    assert (predicted["policy"], predicted["rounds"], predicted["total_s"]) == ("2008r2", 3.0, 1.5)
+    assert predicted["bounds"]["blackout_s"] == [0.03, 0.06, 1.0]
+    assert predicted["curve"] == [[0.1, 100 * PAGE], [1.0, 900 * PAGE]]
+    assert predicted["basis"] == "the last migration"
 
 
 def test_record_without_prediction_has_null_prediction_and_explanation() -> None:
@@ -85,9 +85,9 @@ def test_lower_throughput_and_more_dirtying_explain_longer_migration() -> None:
 
 def test_explanation_names_more_bytes_sent_than_predicted() -> None:
     known = Savings(Spread(0.5, 0.4, 0.6), None, NOTHING_LESS, NONE)
-    foretold = replace(PREDICTION, way=replace(PREDICTION.way, savings=known))
+    prediction = replace(PREDICTION, way=replace(PREDICTION.way, savings=known))
 
-    found = explained_data(row(predicted=foretold, ended_at=101.0))
+    found = explained_data(row(predicted=prediction, ended_at=101.0))
 
     assert found is not None
     assert found["travelled_ratio"] == pytest.approx(2.0, rel=0.02)
@@ -149,9 +149,9 @@ def test_queue_wait_and_verify_times_do_not_count_as_prediction_error() -> None:
     ],
 )
 def test_prediction_round_trips_through_json(savings: Savings | None) -> None:
-    told = replace(PREDICTION, way=replace(PREDICTION.way, savings=savings))
-    assert Prediction.read(told.data()) == told
-    assert Prediction.read(json.loads(json.dumps(told.data()))) == told
+    predicted = replace(PREDICTION, way=replace(PREDICTION.way, savings=savings))
+    assert Prediction.read(predicted.data()) == predicted
+    assert Prediction.read(json.loads(json.dumps(predicted.data()))) == predicted
 
 
 def test_prediction_without_savings_field_can_be_read() -> None:

@@ -5,13 +5,13 @@ from coordinator.requests import Declined
 from coordinator.store.queue_rows import QueuedRow, queued_key
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS
 from protocol.names import AttemptId, NodeName, Priority, Verify, VmName
-from tests.coordinator.stage import SQL, WEB, A, B, C, D, Stage
+from tests.coordinator.plan_harness import SQL, WEB, A, B, C, D, PlanHarness
 
 MAIL = VmName("mail01")
 
 
 def waits(
-    stage: Stage, number: int, vm: VmName, target: NodeName | None, priority: Priority
+    harness: PlanHarness, number: int, vm: VmName, target: NodeName | None, priority: Priority
 ) -> QueuedRow:
     row = QueuedRow(
         AttemptId(number),
@@ -23,40 +23,40 @@ def waits(
         priority,
         90.0,
     )
-    stage.put(queued_key(row.id), row.data())
+    harness.put(queued_key(row.id), row.data())
     return row
 
 
 def test_queue_is_ordered_by_priority_then_arrival() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     for number, priority in enumerate((Priority.LOW, Priority.HIGH, Priority.HIGH), start=1):
-        waits(stage, number, SQL, B, priority)
-    cache = stage.state.cache
+        waits(harness, number, SQL, B, priority)
+    cache = harness.state.cache
 
     assert [row.id for row in queue.in_order(cache)] == [2, 3, 1]
     assert [row.id for row in queue.ahead_of(cache, Priority.MEDIUM)] == [2, 3]
     assert [row.id for row in queue.ahead_of(cache, Priority.LOW)] == [2, 3, 1]
 
 
-def busy() -> Stage:
+def busy() -> PlanHarness:
     """sql01 moves from a to b; web01 and mail01 are on c and d."""
-    stage = Stage("abcd")
-    stage.vm()
-    stage.vm(WEB, owner="c")
-    stage.vm(MAIL, owner="d")
-    stage.attempt(7)
-    return stage
+    harness = PlanHarness("abcd")
+    harness.vm()
+    harness.vm(WEB, owner="c")
+    harness.vm(MAIL, owner="d")
+    harness.attempt(7)
+    return harness
 
 
 def test_queued_migration_reserves_slots_on_both_its_nodes() -> None:
-    stage = busy()
-    waits(stage, 8, WEB, B, Priority.HIGH)
-    waits(stage, 9, MAIL, C, Priority.LOW)
+    harness = busy()
+    waits(harness, 8, WEB, B, Priority.HIGH)
+    waits(harness, 9, MAIL, C, Priority.LOW)
 
-    kept = queue.reserved_slots(stage.state, queue.in_order(stage.state.cache)[:1])
+    kept = queue.reserved_slots(harness.state, queue.in_order(harness.state.cache)[:1])
     assert kept == {B: 1, C: 1}
     looked = list(
-        queue.evaluate(stage.state, queue.in_order(stage.state.cache), reserved=kept - kept)
+        queue.evaluate(harness.state, queue.in_order(harness.state.cache), reserved=kept - kept)
     )
     (_, first), (_, second) = looked
     assert isinstance(first, Declined)
@@ -66,16 +66,16 @@ def test_queued_migration_reserves_slots_on_both_its_nodes() -> None:
 
 
 def test_migration_on_other_nodes_overtakes_blocked_one() -> None:
-    stage = Stage("abcdef")
-    stage.vm()
-    stage.vm(WEB, owner="c")
-    stage.vm(MAIL, owner="d")
-    stage.attempt(7)
-    waits(stage, 8, WEB, B, Priority.HIGH)
-    waits(stage, 9, MAIL, NodeName("e"), Priority.LOW)
+    harness = PlanHarness("abcdef")
+    harness.vm()
+    harness.vm(WEB, owner="c")
+    harness.vm(MAIL, owner="d")
+    harness.attempt(7)
+    waits(harness, 8, WEB, B, Priority.HIGH)
+    waits(harness, 9, MAIL, NodeName("e"), Priority.LOW)
 
     (_, first), (_, second) = queue.evaluate(
-        stage.state, queue.in_order(stage.state.cache), queue.reserved_slots(stage.state, ())
+        harness.state, queue.in_order(harness.state.cache), queue.reserved_slots(harness.state, ())
     )
     assert isinstance(first, Declined)
     assert not isinstance(second, Declined)
@@ -83,20 +83,20 @@ def test_migration_on_other_nodes_overtakes_blocked_one() -> None:
 
 
 def test_migration_not_blocked_by_busy_node_reserves_no_slots() -> None:
-    stage = busy()
-    stage.agent("c").vms.clear()
-    waits(stage, 8, WEB, D, Priority.HIGH)
+    harness = busy()
+    harness.agent("c").vms.clear()
+    waits(harness, 8, WEB, D, Priority.HIGH)
 
-    assert queue.reserved_slots(stage.state, queue.in_order(stage.state.cache)) == {}
+    assert queue.reserved_slots(harness.state, queue.in_order(harness.state.cache)) == {}
 
 
 def test_queued_record_shows_wait_time_source_and_target() -> None:
-    stage = busy()
-    row = waits(stage, 8, WEB, B, Priority.HIGH)
+    harness = busy()
+    row = waits(harness, 8, WEB, B, Priority.HIGH)
 
-    shown = queue.as_attempt(stage.state, row, "why")
+    shown = queue.as_attempt(harness.state, row, "why")
     assert (shown.source, shown.target, shown.reason) == (C, B, "why")
-    assert shown.queued_s == stage.state.wall - 90.0
-    assert queue.find_queued(stage.state.cache, WEB) == row
-    assert queue.find_queued(stage.state.cache, SQL) is None
+    assert shown.queued_s == harness.state.wall - 90.0
+    assert queue.find_queued(harness.state.cache, WEB) == row
+    assert queue.find_queued(harness.state.cache, SQL) is None
     assert A not in (shown.source, shown.target)

@@ -7,21 +7,21 @@ from coordinator.migration.rate_limit import SetLimit
 from coordinator.networks.network_plans import ChangeNetwork
 from coordinator.requests import SetNetwork
 from protocol.names import NetworkName, NodeName
-from tests.coordinator.stage import A, Stage, ids_of
+from tests.coordinator.plan_harness import A, PlanHarness, ids_of
 
 ASKER = RequestId(1)
 CSV = NetworkName("csv")
 
 
 def test_node_rate_limit_can_be_set_and_removed() -> None:
-    stage = Stage()
+    harness = PlanHarness()
 
-    write_set = stage.write(SetLimit(ASKER, A, 118_000_000))
-    assert stage.state.cache.nodes[A].migration_rate_bytes_per_s == 118_000_000
+    write_set = harness.write(SetLimit(ASKER, A, 118_000_000))
+    assert harness.state.cache.nodes[A].migration_rate_bytes_per_s == 118_000_000
     assert (ids_of(write_set), "to 118MB/s" in write_set.log_entries[0].text) == ([9052], True)
 
-    write_set = stage.write(SetLimit(ASKER, A, 0))
-    assert stage.state.cache.nodes[A].migration_rate_bytes_per_s == 0
+    write_set = harness.write(SetLimit(ASKER, A, 0))
+    assert harness.state.cache.nodes[A].migration_rate_bytes_per_s == 0
     assert "no rate limit" in write_set.log_entries[0].text
 
 
@@ -31,19 +31,19 @@ def test_node_rate_limit_can_be_set_and_removed() -> None:
 def test_rate_limit_with_unknown_node_or_invalid_rate_is_refused(
     node: str, rate: int, code: str
 ) -> None:
-    assert Stage().declined(SetLimit(ASKER, NodeName(node), rate)).code == code
+    assert PlanHarness().declined(SetLimit(ASKER, NodeName(node), rate)).code == code
 
 
 def test_network_rate_limit_is_independent_of_role_and_metric() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     wanted = SetNetwork(CSV, migration_rate_bytes_per_s=10**7)
 
-    write_set = stage.write(ChangeNetwork(ASKER, wanted))
+    write_set = harness.write(ChangeNetwork(ASKER, wanted))
 
-    row = stage.state.cache.networks[CSV]
+    row = harness.state.cache.networks[CSV]
     assert (row.role, row.metric, row.migration_rate_bytes_per_s) == (None, None, 10**7)
     assert "limited to 10MB/s" in write_set.log_entries[-1].text
-    stage.write(ChangeNetwork(ASKER, SetNetwork(CSV, role=3)))
-    assert stage.state.cache.networks[CSV].migration_rate_bytes_per_s == 10**7
-    refused = stage.declined(ChangeNetwork(ASKER, SetNetwork(CSV, migration_rate_bytes_per_s=5)))
+    harness.write(ChangeNetwork(ASKER, SetNetwork(CSV, role=3)))
+    assert harness.state.cache.networks[CSV].migration_rate_bytes_per_s == 10**7
+    refused = harness.declined(ChangeNetwork(ASKER, SetNetwork(CSV, migration_rate_bytes_per_s=5)))
     assert refused.code == "bad-rate"

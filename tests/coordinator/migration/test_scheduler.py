@@ -30,9 +30,9 @@ from protocol.names import (
     Verify,
 )
 from protocol.names import VmName as Vm
+from tests.coordinator.builders import MOVE, TIMING
 from tests.coordinator.driver import World, another, formed, with_vm
-from tests.coordinator.ground import MOVE, TIMING
-from tests.coordinator.stage import SQL, WEB, B, C, D
+from tests.coordinator.plan_harness import SQL, WEB, B, C, D
 
 HIGH, MEDIUM, LOW = Priority
 
@@ -56,8 +56,8 @@ def shown(world: World, number: int) -> dict[str, Any]:
 
 def attempts_of(world: World, node: str) -> list[tuple[type, int]]:
     kinds = (Reserve, Migrate)
-    heard = world[node].heard
-    return [(type(order), order.attempt) for order in heard if isinstance(order, kinds)]
+    received = world[node].received
+    return [(type(order), order.attempt) for order in received if isinstance(order, kinds)]
 
 
 def test_migration_without_priority_is_refused_if_node_is_busy() -> None:
@@ -159,13 +159,15 @@ def test_lower_priority_migration_cannot_take_slot_reserved_by_higher() -> None:
 
 
 @pytest.mark.parametrize(
-    ("spoil", "words"),
+    ("spoil", "fragment"),
     [
         (StopVm(WEB), "is off"),
         (PauseNode(B, False), "Paused"),
     ],
 )
-def test_queued_migration_that_became_invalid_is_refused_on_dequeue(spoil: Any, words: str) -> None:
+def test_queued_migration_that_became_invalid_is_refused_on_dequeue(
+    spoil: Any, fragment: str
+) -> None:
     world = busy()
     ask(world)
     world.ask(spoil)
@@ -174,7 +176,7 @@ def test_queued_migration_that_became_invalid_is_refused_on_dequeue(spoil: Any, 
 
     record = shown(world, 2)
     assert record["outcome"] == "refused"
-    assert words in record["reason"]
+    assert fragment in record["reason"]
     assert record["ended_at"] is not None
 
 
@@ -192,7 +194,7 @@ def at_once(places: int) -> World:
     """Return a cluster with `places` slots per node; a has three VMs and never copies."""
     world = World("abcd")
     world["a"].copies = False
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     nodes = tuple(map(NodeName, "abcd"))
@@ -215,7 +217,7 @@ def test_node_with_two_slots_runs_two_migrations_and_queues_third() -> None:
     assert asked[2] == Accepted({"attempt": 3})
     third = world.attempt(3)
     assert (third["state"], "limit is 2 at a time" in third["reason"]) == ("Queued", True)
-    orders = [order for order in world["a"].heard if isinstance(order, Migrate)]
+    orders = [order for order in world["a"].received if isinstance(order, Migrate)]
     assert [order.max_concurrent for order in orders] == [2, 2]
     open_rows = [AttemptRow.read(row.value or {}) for row in world.store.range("attempt/")[:2]]
     assert all(row.decision is Decision.OPEN for row in open_rows)

@@ -12,7 +12,7 @@ from coordinator.multicluster.routing import (
 from coordinator.requests import Declined
 from protocol.messages import Hello
 from protocol.names import ClusterId
-from tests.coordinator.ground import A, B, C
+from tests.coordinator.builders import A, B, C
 from tests.coordinator.leadership.test_hello_checks import stranger
 
 NOTHING = SlotMatch(node=False, cluster=False)

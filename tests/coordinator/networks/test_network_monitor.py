@@ -3,8 +3,8 @@
 from typing import Any
 
 from protocol.names import NetworkName, NodeName
+from tests.coordinator.builders import NETWORKS, TIMING
 from tests.coordinator.driver import World, formed
-from tests.coordinator.ground import NETWORKS, TIMING
 
 CSV, COPY, LAN = (network.name for network in NETWORKS)
 LASTING_S = TIMING.grant_s + 2 * TIMING.delay_s

@@ -25,9 +25,9 @@ from coordinator.store.network_rows import METRIC_MAX, effective_networks, with_
 from coordinator.store.rows import VIEW
 from protocol.messages import Migrate, ProposeView, RouteReport
 from protocol.names import NetworkName, NodeName
+from tests.coordinator.builders import MOVE, NETWORKS, TIMING
 from tests.coordinator.driver import World, another, formed, with_vm
-from tests.coordinator.ground import MOVE, NETWORKS, TIMING
-from tests.coordinator.stage import Stage, ids_of, rows_of
+from tests.coordinator.plan_harness import PlanHarness, ids_of, rows_of
 
 ASKER = RequestId(1)
 CSV, COPY, LAN = (network.name for network in NETWORKS)
@@ -42,8 +42,8 @@ def order(*names: str, exclude: tuple[str, ...] = ()) -> SetMigrationOrder:
     return SetMigrationOrder(ASKER, body)
 
 
-def metrics(stage: Stage) -> dict[str, tuple[int, bool]]:
-    return {n.name: (n.metric, n.auto_metric) for n in current_networks(stage.state)}
+def metrics(harness: PlanHarness) -> dict[str, tuple[int, bool]]:
+    return {n.name: (n.metric, n.auto_metric) for n in current_networks(harness.state)}
 
 
 # ---- automatic metrics
@@ -63,35 +63,35 @@ def test_automatic_metrics_step_by_100_from_1000_and_with_a_gateway_from_10000()
 
 
 def test_manual_metric_is_skipped_in_automatic_numbering() -> None:
-    stage = Stage()
-    stage.write(change("csv", auto_metric=True))
-    stage.write(change("migration", auto_metric=True))
-    assert metrics(stage)["migration"] == (1100, True)
+    harness = PlanHarness()
+    harness.write(change("csv", auto_metric=True))
+    harness.write(change("migration", auto_metric=True))
+    assert metrics(harness)["migration"] == (1100, True)
 
-    stage.write(change("csv", metric=900))
-    assert metrics(stage) == {
+    harness.write(change("csv", metric=900))
+    assert metrics(harness) == {
         "csv": (900, False),
         "migration": (1000, True),
         "management": (10000, False),
     }
-    stage.write(change("csv", auto_metric=True))
-    assert (metrics(stage)["csv"], metrics(stage)["migration"]) == ((1000, True), (1100, True))
+    harness.write(change("csv", auto_metric=True))
+    assert (metrics(harness)["csv"], metrics(harness)["migration"]) == ((1000, True), (1100, True))
 
 
 def test_disabling_auto_metric_keeps_current_metric() -> None:
-    stage = Stage()
-    stage.write(change("migration", auto_metric=True))
+    harness = PlanHarness()
+    harness.write(change("migration", auto_metric=True))
 
-    stage.write(change("migration", auto_metric=False))
+    harness.write(change("migration", auto_metric=False))
 
-    assert metrics(stage)["migration"] == (1000, False)
+    assert metrics(harness)["migration"] == (1000, False)
 
 
 def test_row_of_unconfigured_network_is_ignored() -> None:
-    stage = Stage()
-    stage.write(change("csv", metric=5))
+    harness = PlanHarness()
+    harness.write(change("csv", metric=5))
 
-    assert effective_networks(NETWORKS[1:], stage.state.cache.networks) == NETWORKS[1:]
+    assert effective_networks(NETWORKS[1:], harness.state.cache.networks) == NETWORKS[1:]
 
 
 # ---- what is refused
@@ -112,63 +112,63 @@ REFUSED = [
 ]
 
 
-@pytest.mark.parametrize(("plan", "code", "words"), REFUSED)
-def test_invalid_network_change_is_refused(plan: Any, code: str, words: str) -> None:
-    refusal = Stage().declined(plan)
+@pytest.mark.parametrize(("plan", "code", "fragment"), REFUSED)
+def test_invalid_network_change_is_refused(plan: Any, code: str, fragment: str) -> None:
+    refusal = PlanHarness().declined(plan)
 
-    assert (refusal.code, words in refusal.message) == (code, True), refusal
+    assert (refusal.code, fragment in refusal.message) == (code, True), refusal
 
 
 @pytest.mark.parametrize("metric", [1, METRIC_MAX])
 def test_minimum_and_maximum_metric_are_accepted(metric: int) -> None:
-    stage = Stage()
+    harness = PlanHarness()
 
-    stage.write(change(metric=metric))
+    harness.write(change(metric=metric))
 
-    assert metrics(stage)["csv"] == (metric, False)
+    assert metrics(harness)["csv"] == (metric, False)
 
 
 # ---- role 0
 
 
 def test_last_cluster_network_cannot_be_disabled() -> None:
-    stage = Stage()
-    stage.write(change("csv", role=0))
-    stage.write(change("management", role=0))
+    harness = PlanHarness()
+    harness.write(change("csv", role=0))
+    harness.write(change("management", role=0))
 
-    refusal = stage.declined(change("migration", role=0))
+    refusal = harness.declined(change("migration", role=0))
 
     assert (refusal.status, refusal.code) == (409, "last-cluster-network")
     assert "5066" in refusal.message
 
 
 def test_last_network_between_two_nodes_cannot_be_disabled() -> None:
-    stage = Stage()
-    stage.agent("a").routes = tuple(
+    harness = PlanHarness()
+    harness.agent("a").routes = tuple(
         RouteReport(NodeName(node), name, node != "b" or name == CSV)
         for node in "bc"
         for name in (CSV, COPY, LAN)
     )
 
-    refusal = stage.declined(change("csv", role=0))
+    refusal = harness.declined(change("csv", role=0))
 
     assert "connects nodes a and b (code 5066)" in refusal.message
-    stage.write(change("migration", role=0))
+    harness.write(change("migration", role=0))
 
 
 def test_role_0_removes_network_from_view_one_change_at_a_time() -> None:
-    stage = Stage()
-    assert updated_members(stage.state) is None
+    harness = PlanHarness()
+    assert updated_members(harness.state) is None
 
-    stage.write(change("csv", role=0))
-    view = rows_of(stage.draft(Readdress()))[VIEW]
+    harness.write(change("csv", role=0))
+    view = rows_of(harness.write_set_of(Readdress()))[VIEW]
     assert all(CSV not in dict(member["addresses"]) for member in view["members"])
     assert [m["incarnation"] for m in view["members"]] == ["a-1", "b-1", "c-1"]
-    assert ids_of(stage.write(Readdress())) == []
-    assert updated_members(stage.state) is None  # it is still to hold
+    assert ids_of(harness.write(Readdress())) == []
+    assert updated_members(harness.state) is None  # it is still to hold
 
-    stage.write(change("csv", role=1))
-    assert Readdress().prepare(stage.state) is None
+    harness.write(change("csv", role=1))
+    assert Readdress().prepare(harness.state) is None
 
 
 def addresses_proposed(world: World) -> set[str]:
@@ -195,23 +195,23 @@ def test_network_role_changes_reach_agents_in_new_views() -> None:
 # ---- the order of live migration
 
 
-def tried(stage: Stage) -> list[str]:
-    a, b = stage.agent("a").as_member(), stage.agent("b").as_member()
-    return list(migration_networks(stage.state, a, b))
+def tried(harness: PlanHarness) -> list[str]:
+    a, b = harness.agent("a").as_member(), harness.agent("b").as_member()
+    return list(migration_networks(harness.state, a, b))
 
 
 def test_migration_network_order_and_exclusions_take_effect() -> None:
-    stage = Stage()
-    assert tried(stage) == ["migration", "management", "csv"]
+    harness = PlanHarness()
+    assert tried(harness) == ["migration", "management", "csv"]
 
-    write_set = stage.write(order("management", "csv"))
-    assert tried(stage) == ["management", "csv"]
+    write_set = harness.write(order("management", "csv"))
+    assert tried(harness) == ["management", "csv"]
     assert "management, csv" in write_set.log_entries[0].text
 
-    stage.write(order(exclude=("migration",)))
-    assert tried(stage) == ["management", "csv"]
-    stage.write(order())
-    assert tried(stage) == ["migration", "management", "csv"]
+    harness.write(order(exclude=("migration",)))
+    assert tried(harness) == ["management", "csv"]
+    harness.write(order())
+    assert tried(harness) == ["migration", "management", "csv"]
 
 
 def test_response_shows_order_and_warns_if_csv_shares_first_network() -> None:
@@ -228,22 +228,22 @@ def test_response_shows_order_and_warns_if_csv_shares_first_network() -> None:
 
 
 def test_warnings_name_a_gateway_a_lone_network_and_role_0() -> None:
-    stage = Stage()
-    stage.state.config = _with_gateway(stage)
+    harness = PlanHarness()
+    harness.state.config = _with_gateway(harness)
 
-    stage.write(order("management"))
-    warnings = order("management").answer(stage.state)["warnings"]
+    harness.write(order("management"))
+    warnings = order("management").answer(harness.state)["warnings"]
     assert ["default gateway" in warnings[0], "no fallback" in warnings[1]] == [True, True]
 
-    stage.write(change("csv", role=0))
-    stage.write(order("migration", "csv"))
-    warnings = order().answer(stage.state)["warnings"]
+    harness.write(change("csv", role=0))
+    harness.write(order("migration", "csv"))
+    warnings = order().answer(harness.state)["warnings"]
     assert any("Network csv has role 0" in warning for warning in warnings)
 
 
-def _with_gateway(stage: Stage) -> Any:
+def _with_gateway(harness: PlanHarness) -> Any:
     networks = (*NETWORKS[:2], replace(NETWORKS[2], gateway=True))
-    return replace(stage.state.config, networks=networks)
+    return replace(harness.state.config, networks=networks)
 
 
 # ---- what outlives a leader, and who begins with a closed network
@@ -266,14 +266,14 @@ def test_network_settings_survive_leader_change() -> None:
 
 
 def test_a_network_that_is_configured_with_role_0_is_in_no_view() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     closed = (replace(NETWORKS[0], role=0), *NETWORKS[1:])
-    stage.state.config = replace(stage.state.config, networks=closed)
+    harness.state.config = replace(harness.state.config, networks=closed)
 
-    member = as_member(stage.state, stage.agent("a"))
+    member = as_member(harness.state, harness.agent("a"))
 
     assert {network for network, _ in member.endpoint.addresses} == {COPY, LAN}
-    assert tried(stage) == ["management", "migration"]  # by metric; the lowest left carries CSV
+    assert tried(harness) == ["management", "migration"]  # by metric; the lowest left carries CSV
 
 
 def test_forming_is_refused_if_all_networks_have_role_0() -> None:

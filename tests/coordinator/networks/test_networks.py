@@ -12,8 +12,8 @@ from coordinator.store.network_rows import with_automatic_metrics
 from coordinator.txn.state import CoreState
 from protocol.messages import RouteReport
 from protocol.names import NetworkName, NodeName
+from tests.coordinator.builders import NETWORKS
 from tests.coordinator.driver import World, formed
-from tests.coordinator.ground import NETWORKS
 
 LAN = NetworkName("management")
 COPY = NetworkName("migration")

@@ -7,34 +7,34 @@ from coordinator.migration import admission
 from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
 from coordinator.vms import vm_checks
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import SQL, WEB, A, B, C, Stage
+from tests.coordinator.builders import spec
+from tests.coordinator.plan_harness import SQL, WEB, A, B, C, PlanHarness
 
 ON_EXTERNAL = replace(spec(), switch="external")
 
 
 @pytest.fixture
-def stage() -> Stage:
+def harness() -> PlanHarness:
     """`a` and `b` have the switch of the VM on `a`; `c` has another."""
-    stage = Stage("abc")
+    harness = PlanHarness("abc")
     for node, names in (("a", ("external",)), ("b", ("dmz", "external")), ("c", ("dmz",))):
-        agent = stage.agent(node)
+        agent = harness.agent(node)
         agent.hello = replace(agent.hello, switches=names)
-    stage.vm(SQL, owner="a")
-    row = replace(stage.state.cache.vms[SQL], spec=ON_EXTERNAL)
-    stage.put(f"vm/{SQL}", row.data())
-    return stage
+    harness.vm(SQL, owner="a")
+    row = replace(harness.state.cache.vms[SQL], spec=ON_EXTERNAL)
+    harness.put(f"vm/{SQL}", row.data())
+    return harness
 
 
-def lose(stage: Stage, node: str) -> None:
-    agent = stage.agent(node)
+def lose(harness: PlanHarness, node: str) -> None:
+    agent = harness.agent(node)
     agent.hello = replace(agent.hello, switches=())
 
 
 def test_migration_to_node_without_switch_is_refused_with_alternatives(
-    stage: Stage,
+    harness: PlanHarness,
 ) -> None:
-    refusal = admission.migration_target(stage.state, SQL, C)
+    refusal = admission.migration_target(harness.state, SQL, C)
 
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "no-switch")
@@ -44,46 +44,48 @@ def test_migration_to_node_without_switch_is_refused_with_alternatives(
     )
 
 
-def test_named_or_chosen_target_with_switch_is_accepted(stage: Stage) -> None:
+def test_named_or_chosen_target_with_switch_is_accepted(harness: PlanHarness) -> None:
     for target in (B, None):
-        found = admission.migration_target(stage.state, SQL, target)
+        found = admission.migration_target(harness.state, SQL, target)
         assert not isinstance(found, Declined)
         assert found[1] == B
 
 
 def test_refusal_blames_switch_not_memory_when_no_other_node_has_it(
-    stage: Stage,
+    harness: PlanHarness,
 ) -> None:
-    lose(stage, "b")
-    refusal = admission.migration_target(stage.state, SQL, None)
+    lose(harness, "b")
+    refusal = admission.migration_target(harness.state, SQL, None)
 
     assert isinstance(refusal, Declined)
     assert refusal.code == "no-switch"
     assert "no other node has a virtual switch 'external'" in refusal.message
 
 
-def test_failover_skips_nodes_without_the_switch(stage: Stage) -> None:
-    stage.die("a")
-    assert choose_node(stage.state, stage.state.cache.vms[SQL]) == B
+def test_failover_skips_nodes_without_the_switch(harness: PlanHarness) -> None:
+    harness.die("a")
+    assert choose_node(harness.state, harness.state.cache.vms[SQL]) == B
 
-    lose(stage, "b")
-    vm = stage.state.cache.vms[SQL]
-    assert choose_node(stage.state, vm) is None
-    assert unplaced_reason(stage.state, vm) == (
+    lose(harness, "b")
+    vm = harness.state.cache.vms[SQL]
+    assert choose_node(harness.state, vm) is None
+    assert unplaced_reason(harness.state, vm) == (
         "no node has a virtual switch 'external', which it uses"
     )
 
 
-def test_new_vm_is_placed_only_on_nodes_with_its_switch(stage: Stage) -> None:
+def test_new_vm_is_placed_only_on_nodes_with_its_switch(harness: PlanHarness) -> None:
     on_dmz = replace(ON_EXTERNAL, switch="dmz")
     for wanted in (None, B, C):
         body = CreateVm(WEB, on_dmz, wanted, True, False, "")
-        assert vm_checks.node_for_new_vm(stage.state, body) in {B, C}
-    refusal = vm_checks.node_for_new_vm(stage.state, CreateVm(WEB, on_dmz, A, True, False, ""))
+        assert vm_checks.node_for_new_vm(harness.state, body) in {B, C}
+    refusal = vm_checks.node_for_new_vm(harness.state, CreateVm(WEB, on_dmz, A, True, False, ""))
     assert isinstance(refusal, Declined)
     assert "Node a has no virtual switch 'dmz'" in refusal.message
     nowhere = replace(ON_EXTERNAL, switch="none")
-    refusal = vm_checks.node_for_new_vm(stage.state, CreateVm(WEB, nowhere, None, True, False, ""))
+    refusal = vm_checks.node_for_new_vm(
+        harness.state, CreateVm(WEB, nowhere, None, True, False, "")
+    )
     assert isinstance(refusal, Declined)
     assert refusal.message == (
         "VM web01 cannot be placed: no node has a virtual switch 'none', which it uses (21502). "
@@ -91,6 +93,6 @@ def test_new_vm_is_placed_only_on_nodes_with_its_switch(stage: Stage) -> None:
     )
 
 
-def test_vm_without_switch_can_run_on_any_node(stage: Stage) -> None:
-    assert switches.nodes_without_switch(stage.state, spec()) == set()
-    assert switches.check(stage.state, C, SQL, spec()) is None
+def test_vm_without_switch_can_run_on_any_node(harness: PlanHarness) -> None:
+    assert switches.nodes_without_switch(harness.state, spec()) == set()
+    assert switches.check(harness.state, C, SQL, spec()) is None

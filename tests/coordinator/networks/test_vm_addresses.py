@@ -6,51 +6,51 @@ from coordinator.config import Network
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import Declined
 from protocol.names import LinuxGuest, NetworkName, VmSpec, Workload
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import SQL, Stage
+from tests.coordinator.builders import spec
+from tests.coordinator.plan_harness import SQL, PlanHarness
 
 SERVICE = replace(spec(), workload=Workload("service"), switch="external", memory_bytes=4 << 20)
 LAN, INNER = NetworkName("lan"), NetworkName("inner")
 
 
-def stage_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> Stage:
+def stage_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> PlanHarness:
     """Return two nodes on a client network that is listed after a cluster-only one."""
-    stage = Stage("ab")
+    harness = PlanHarness("ab")
     networks = (Network(INNER, "10.0.9.0/24", 1, 1000), Network(LAN, subnet, role, 10000))
-    stage.state.config = replace(stage.state.config, networks=networks)
+    harness.state.config = replace(harness.state.config, networks=networks)
     for number, node in enumerate("ab", start=1):
-        agent = stage.agent(node)
+        agent = harness.agent(node)
         endpoint = replace(agent.hello.endpoint, addresses=((LAN, addresses.format(number)),))
         agent.hello = replace(agent.hello, endpoint=endpoint)
-    return stage
+    return harness
 
 
-def given(stage: Stage, wanted: VmSpec = SERVICE) -> str:
-    found = with_address(stage.state, wanted)
+def given(harness: PlanHarness, wanted: VmSpec = SERVICE) -> str:
+    found = with_address(harness.state, wanted)
     assert not isinstance(found, Declined), found
     return found.address
 
 
-def refused(stage: Stage, wanted: VmSpec = SERVICE) -> str:
-    found = with_address(stage.state, wanted)
+def refused(harness: PlanHarness, wanted: VmSpec = SERVICE) -> str:
+    found = with_address(harness.state, wanted)
     assert isinstance(found, Declined)
     return found.message
 
 
 def test_service_vm_gets_highest_free_address() -> None:
-    stage = stage_on("10.0.1.0/24")
-    assert given(stage) == "10.0.1.254"
-    stage.vm(SQL, owner="a")
-    row = replace(stage.state.cache.vms[SQL], spec=replace(SERVICE, address="10.0.1.254"))
-    stage.put(f"vm/{SQL}", row.data())
-    assert given(stage) == "10.0.1.253"
+    harness = stage_on("10.0.1.0/24")
+    assert given(harness) == "10.0.1.254"
+    harness.vm(SQL, owner="a")
+    row = replace(harness.state.cache.vms[SQL], spec=replace(SERVICE, address="10.0.1.254"))
+    harness.put(f"vm/{SQL}", row.data())
+    assert given(harness) == "10.0.1.253"
 
 
 def test_service_vm_behind_relay_gets_address_from_relay_subnet() -> None:
-    stage = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
-    networks = tuple(replace(one, vms="127.9.101.0/24") for one in stage.state.config.networks)
-    stage.state.config = replace(stage.state.config, networks=networks)
-    assert given(stage) == "127.9.101.254"
+    harness = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
+    networks = tuple(replace(one, vms="127.9.101.0/24") for one in harness.state.config.networks)
+    harness.state.config = replace(harness.state.config, networks=networks)
+    assert given(harness) == "127.9.101.254"
 
 
 def test_a_subnet_that_is_full_gives_no_address() -> None:
@@ -62,7 +62,7 @@ def test_other_guests_have_no_address() -> None:
 
 
 @pytest.mark.parametrize(
-    ("stage", "wanted", "says"),
+    ("harness", "wanted", "says"),
     [
         (stage_on("10.0.1.0/24"), replace(SERVICE, switch=""), "--switch"),
         (stage_on("10.0.1.0/24"), replace(SERVICE, memory_bytes=4096), "at least 4MiB"),
@@ -70,18 +70,18 @@ def test_other_guests_have_no_address() -> None:
         (stage_on("10.0.1.0/24", addresses="127.0.1.{}"), SERVICE, "hvlab up starts one"),
     ],
 )
-def test_address_refusal_names_the_remedy(stage: Stage, wanted: VmSpec, says: str) -> None:
-    assert says in refused(stage, wanted)
+def test_address_refusal_names_the_remedy(harness: PlanHarness, wanted: VmSpec, says: str) -> None:
+    assert says in refused(harness, wanted)
 
 
 def test_linux_guest_gets_an_address_only_where_a_vm_switch_serves_it() -> None:
     linux = replace(spec(), workload=Workload("linux"), guest=LinuxGuest(), address="10.9.9.9")
-    stage = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
-    assert given(stage, linux) == ""
-    inner, lan = stage.state.config.networks
+    harness = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
+    assert given(harness, linux) == ""
+    inner, lan = harness.state.config.networks
     networks = (
         replace(inner, linux_vms="127.9.101.0/24"),
         replace(lan, linux_vms="127.9.102.0/24"),
     )
-    stage.state.config = replace(stage.state.config, networks=networks)
-    assert given(stage, linux) == "127.9.102.254"
+    harness.state.config = replace(harness.state.config, networks=networks)
+    assert given(harness, linux) == "127.9.102.254"

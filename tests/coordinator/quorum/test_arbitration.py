@@ -12,8 +12,8 @@ from coordinator.requests import Declined, EvictNode, StartVm
 from protocol.messages import Arbitrate, WitnessStatus
 from protocol.names import Incarnation, NodeName, Personality, ViewNumber, VmName, WitnessState
 from tests.coordinator.agent import Register
+from tests.coordinator.builders import TIMING, A, B, C
 from tests.coordinator.driver import World, another, with_vm
-from tests.coordinator.ground import TIMING, A, B, C
 from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, NODES_SHARE, SHARE, lab
 
 D = NodeName("d")
@@ -47,8 +47,8 @@ def restarted(world: World, *names: str) -> World:
     second = another(world)
     register(world).holder = None
     for agent in second.agents.values():
-        agent.reborn()
-    second.all_hear_all()
+        agent.restart()
+    second.make_all_reachable()
     second.begin()
     second.connect(*names)
     return second
@@ -59,7 +59,7 @@ def restarted(world: World, *names: str) -> World:
 
 def test_half_of_nodes_with_witness_have_quorum() -> None:
     second = restarted(pair(), "b")
-    second["b"].hears.clear()
+    second["b"].reachable.clear()
 
     assert second.core.leads
     assert second["b"].holds
@@ -119,7 +119,7 @@ def test_witness_holder_without_current_view_counts_for_quorum() -> None:
     second.connect("b")
 
     assert second.core.leads
-    second["b"].hears.clear()
+    second["b"].reachable.clear()
     second.after(10)
     assert members(second) == ["b"]
     assert second.row("view")["number"] > 1
@@ -157,7 +157,7 @@ def test_unreachable_witness_holder_is_not_removed_if_its_vote_is_needed() -> No
     """The holder is alive on the other side of the partition, and its guests still run."""
     world = with_vm(pair(), node="a")
     world.disconnect("a")
-    world["b"].hears.clear()
+    world["b"].reachable.clear()
     world.after(60)
 
     assert not world.core.leads
@@ -169,7 +169,7 @@ def test_node_with_prevent_quorum_does_not_count_for_forming_but_joins() -> None
     world = lab("abc")
     second = another(world)
     for agent in second.agents.values():
-        agent.reborn()
+        agent.restart()
     second["b"].prevents = True
     second.begin()
     second.connect("a", "b")
@@ -177,7 +177,7 @@ def test_node_with_prevent_quorum_does_not_count_for_forming_but_joins() -> None
 
     second.connect("c")
     assert second.core.leads
-    second.all_hear_all()
+    second.make_all_reachable()
     second.after(10)
     assert "b" in members(second), "it joins"
 
@@ -223,7 +223,7 @@ def test_view_commits_only_after_witness_holder_acknowledges() -> None:
     state = world.core._context.state
     world["a"].acks = False
     number = world.row("view")["number"]
-    world["b"].reborn()
+    world["b"].restart()
     world.connect("b")
     world.after(3)
     assert world.row("view")["number"] > number

@@ -23,8 +23,8 @@ from protocol.names import (
     WitnessKind,
 )
 from tests.coordinator.agent import Register
+from tests.coordinator.builders import TIMING, A, B, C
 from tests.coordinator.driver import World, formed
-from tests.coordinator.ground import TIMING, A, B, C
 
 D = NodeName("d")
 DISK = Witness("Disk 1", WitnessKind.DISK, "/san/witness")
@@ -43,7 +43,7 @@ def lab(
     register = Register()
     for agent in world.agents.values():
         agent.witness = register
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     nodes = tuple(map(NodeName, names))

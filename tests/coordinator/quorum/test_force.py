@@ -11,17 +11,17 @@ from coordinator.requests import (
     StartVm,
 )
 from protocol.names import NodeName, Personality, Term, ViewNumber, VmName
+from tests.coordinator.builders import TIMING, A, B, C
 from tests.coordinator.driver import World, another, formed, with_vm
-from tests.coordinator.ground import TIMING, A, B, C
 from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, lab
 
 
 def alone(world: World, *names: str) -> World:
     """Return a new coordinator to which only these nodes are connected."""
     second = another(world)
-    second.all_hear_all()
+    second.make_all_reachable()
     for name in names:
-        second[name].hears &= set(map(NodeName, names))
+        second[name].reachable &= set(map(NodeName, names))
     second.begin()
     second.connect(*names)
     assert not second.core.leads
@@ -100,9 +100,9 @@ def test_forced_quorum_ends_when_enough_nodes_return() -> None:
     world = alone(formed("abc"), "a")
     world.ask(ForceQuorum((A,), confirmed=True))
     world.after(TIMING.grant_expiry_s + 2)
-    world["b"].reborn()
-    world.all_hear_all()
-    world["a"].hears.discard(C)
+    world["b"].restart()
+    world.make_all_reachable()
+    world["a"].reachable.discard(C)
     world.connect("b")
     world.after(30)
 
@@ -116,8 +116,8 @@ def test_forced_quorum_continues_while_too_few_nodes_have_returned() -> None:
     world = alone(formed("abcde"), "a")
     world.ask(ForceQuorum((A,), confirmed=True))
     world.after(TIMING.grant_expiry_s + 2)
-    world["b"].reborn()
-    world.all_hear_all()
+    world["b"].restart()
+    world.make_all_reachable()
     world.connect("b")
     world.after(30)
 

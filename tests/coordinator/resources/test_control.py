@@ -11,10 +11,10 @@ from coordinator.requests import (
     SwitchResource,
 )
 from protocol.names import Verify
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import spec
 from tests.coordinator.operating import accepted, add_vm, placement, refusal, resource
-from tests.coordinator.storage.stories import clustered, owners_on, shared
+from tests.coordinator.storage.clusters import clustered, owners_on, shared
 
 MACHINE, CONFIGURATION = "Virtual Machine sql01", "Virtual Machine Configuration sql01"
 DISK = "Cluster Disk 1"
@@ -80,7 +80,7 @@ def test_a_started_volume_returns_to_its_owner_and_leaves_its_vms_off():
 def test_a_volume_stays_online_while_one_of_its_vms_migrates():
     world, _, _ = shared()
     add_vm(world, "sql01", shared=True)
-    world["a"].consents = False
+    world["a"].requests_commit = False
     accepted(world, MigrateVm("sql01", "b", "2008r2", Verify.OFF), 0)
 
     assert refusal(world, SwitchResource(DISK, online=False)).code == "vm-busy"

@@ -16,7 +16,7 @@ from coordinator.requests import (
 from protocol.names import Personality, QuorumMode, Witness, WitnessKind
 from tests.coordinator.driver import another, formed, with_vm
 from tests.coordinator.operating import accepted, formed_as, group, placement, refusal, resource
-from tests.coordinator.storage.stories import DETECTED_S, clustered
+from tests.coordinator.storage.clusters import DETECTED_S, clustered
 
 CLUSTER, STORAGE = "Cluster Group", "Available Storage"
 ADDRESS, NAME = "Cluster IP Address", "Cluster Name"
@@ -52,8 +52,8 @@ def test_the_cluster_group_fails_over_to_its_preferred_owner_and_does_not_return
     world.after(DETECTED_S)
     assert placement(world, CLUSTER) == ["Online@c"]
 
-    world["a"].reborn()
-    world.all_hear_all()
+    world["a"].restart()
+    world.make_all_reachable()
     world.connect("a")
     world.after(DETECTED_S)
     assert (world.node("a")["state"], placement(world, CLUSTER)) == ("Up", ["Online@c"])

@@ -1,4 +1,4 @@
-"""A staged cluster with many VMs behind the real API handlers."""
+"""A `PlanHarness` with many VMs behind the real API handlers."""
 
 import contextlib
 import json
@@ -15,24 +15,24 @@ from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import VmTable
 from protocol.names import Timing
 from tests.coordinator.io.scripted import InstantStore, serve_http
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 
 
-class StagedApi:
+class LargeClusterApi:
     """Node a has vm0000 to vm0003, and b and c share the rest."""
 
     is_loaded = True
 
     def __init__(self, vms, nodes="abc"):
-        self.stage, self._table = Stage(nodes), VmTable()
+        self.harness, self._table = PlanHarness(nodes), VmTable()
         for number in range(vms):
-            self.stage.vm(f"vm{number:04}", "a" if number < 4 else "bc"[number % 2])
+            self.harness.vm(f"vm{number:04}", "a" if number < 4 else "bc"[number % 2])
         store = InstantStore()
         self.stream = EventStream(store, self.snapshot)
         self.routes = routes(Handlers(self, self.stream, Timing()))
 
     def snapshot(self):
-        return StatusSnapshot(self.stage.state, Phase.LEADING, {}, self._table)
+        return StatusSnapshot(self.harness.state, Phase.LEADING, {}, self._table)
 
     async def read(self, operation, path=None, **query):
         """Call a handler without HTTP, and return its status and data."""

@@ -12,35 +12,35 @@ from coordinator.status.quorum import (
 from coordinator.store.rows import VIEW, ViewRow
 from protocol.messages import WitnessStatus
 from protocol.names import NodeName, QuorumMode, VoteConfig, Witness, WitnessKind, WitnessState
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 
 DISK = Witness("w", WitnessKind.DISK, "/srv/w")
 
 
 def voting(
     names: str = "abcd", index: int = 2, mode: QuorumMode = QuorumMode.NODE_AND_DISK, **fields: Any
-) -> tuple[Stage, VoteConfig]:
+) -> tuple[PlanHarness, VoteConfig]:
     """Return a healthy cluster with a disk witness on which no node has reported."""
-    stage = Stage(names)
+    harness = PlanHarness(names)
     votes = tuple((NodeName(name), 1) for name in names)
     config = replace(VoteConfig(index, votes, mode, DISK, witness_votes=1), **fields)
-    row = stage.state.cache.view
+    row = harness.state.cache.view
     assert row is not None
     view = replace(row.view, votes=config)
-    stage.put(VIEW, ViewRow(view, view, row.term).data())
-    return stage, config
+    harness.put(VIEW, ViewRow(view, view, row.term).data())
+    return harness, config
 
 
-def finds(stage: Stage, node: str, state: WitnessState, index: int = 2) -> None:
-    stage.agent(node).witness = WitnessStatus(index, state)
+def finds(harness: PlanHarness, node: str, state: WitnessState, index: int = 2) -> None:
+    harness.agent(node).witness = WitnessStatus(index, state)
 
 
 def test_witness_held_by_connected_node_is_counted() -> None:
-    stage, _ = voting()
-    finds(stage, "a", WitnessState.OTHER)
-    finds(stage, "b", WitnessState.HELD)
+    harness, _ = voting()
+    finds(harness, "a", WitnessState.OTHER)
+    finds(harness, "b", WitnessState.HELD)
 
-    data = quorum_data(stage.state, leads=True)
+    data = quorum_data(harness.state, leads=True)
 
     assert (data["votes"], data["present"], data["needed"], data["may_fail"]) == (5, 5, 3, 2)
     assert data["witness"] == {
@@ -67,23 +67,23 @@ def test_witness_held_by_connected_node_is_counted() -> None:
 def test_witness_without_connected_holder_is_not_counted(
     found: list[WitnessState], shown: str
 ) -> None:
-    stage, _ = voting()
+    harness, _ = voting()
     for node, state in zip("abcd", found, strict=False):
-        finds(stage, node, state)
+        finds(harness, node, state)
 
-    data = quorum_data(stage.state, leads=True)
+    data = quorum_data(harness.state, leads=True)
 
     assert (data["present"], data["witness"]["state"]) == (4, shown)
     assert (data["witness"]["holder"], data["witness"]["counted"]) == (None, False)
 
 
 def test_dead_holder_and_its_witness_are_not_counted() -> None:
-    stage, _ = voting()
-    finds(stage, "a", WitnessState.HELD)
-    stage.die("a")
-    stage.die("b")
+    harness, _ = voting()
+    finds(harness, "a", WitnessState.HELD)
+    harness.die("a")
+    harness.die("b")
 
-    data = quorum_data(stage.state, leads=False)
+    data = quorum_data(harness.state, leads=False)
 
     assert (data["present"], data["has_quorum"], data["may_fail"]) == (2, False, 0)
     assert [voter["counted"] for voter in data["nodes"]] == [False, False, True, True]
@@ -91,31 +91,31 @@ def test_dead_holder_and_its_witness_are_not_counted() -> None:
 
 
 def test_held_witness_with_zero_votes_is_not_counted() -> None:
-    stage, _ = voting(witness_votes=0)
-    finds(stage, "a", WitnessState.HELD)
+    harness, _ = voting(witness_votes=0)
+    finds(harness, "a", WitnessState.HELD)
 
-    data = quorum_data(stage.state, leads=True)
+    data = quorum_data(harness.state, leads=True)
 
     assert (data["votes"], data["present"], data["witness"]["counted"]) == (4, 4, False)
 
 
 def test_status_shows_forced_quorum() -> None:
-    stage, _ = voting(votes=((NodeName("a"), 1),), witness_votes=0, forced=True)
+    harness, _ = voting(votes=((NodeName("a"), 1),), witness_votes=0, forced=True)
 
-    data = quorum_data(stage.state, leads=True)
+    data = quorum_data(harness.state, leads=True)
 
     assert (data["forced"], data["votes"], data["needed"]) == (True, 1, 1)
     assert quorum_summary(data)["forced"] is True
 
 
 def test_uncommitted_vote_change_is_shown_as_pending_with_old_votes() -> None:
-    stage = Stage("abc")
-    row = stage.state.cache.view
+    harness = PlanHarness("abc")
+    row = harness.state.cache.view
     assert row is not None
     more = replace(row.view.votes, index=2, mode=QuorumMode.NODE_AND_DISK, witness=DISK)
-    stage.put(VIEW, ViewRow(replace(row.view, votes=more), row.view, row.term, True).data())
+    harness.put(VIEW, ViewRow(replace(row.view, votes=more), row.view, row.term, True).data())
 
-    data = quorum_data(stage.state, leads=True)
+    data = quorum_data(harness.state, leads=True)
 
     assert (data["pending"], data["mode"], data["index"]) == (True, "NodeMajority", 1)
 

@@ -10,7 +10,7 @@ REASON = "its cluster secret differs from that of a"
 
 def report(world, *peers):
     agent = world.agents["a"]
-    agent.say(PeersRejected(agent.incarnation, peers))
+    agent.send(PeersRejected(agent.incarnation, peers))
     world.drain()
     return world.core.snapshot().status["rejected_by_nodes"]
 

@@ -13,8 +13,8 @@ from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import VmTable
 from protocol.messages import RoundRecord
 from protocol.names import AttemptId, Decision, NetworkName, NodeName, Outcome, Step, VmName
-from tests.coordinator.ground import MIB
-from tests.coordinator.stage import WEB, Stage
+from tests.coordinator.builders import MIB
+from tests.coordinator.plan_harness import WEB, PlanHarness
 from tests.coordinator.status.snapshots import build_snapshot
 
 # The words of the contract for scripts: stable, in this order where people read them.
@@ -55,15 +55,15 @@ ROUND = [
 SEEN = Measurements(NetworkName("migration"), (RoundRecord(0, 100, 1, 400_000, 0.1, 7),))
 
 
-def picture(stage: Stage, phase: Phase = Phase.LEADING) -> StatusSnapshot:
-    return build_snapshot(stage.state, phase, {})
+def picture(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapshot:
+    return build_snapshot(harness.state, phase, {})
 
 
-def lived_in() -> Stage:
-    stage = Stage()
-    stage.vm()
-    stage.vm(WEB, owner="c", on=False, live=False)
-    stage.attempt(
+def lived_in() -> PlanHarness:
+    harness = PlanHarness()
+    harness.vm()
+    harness.vm(WEB, owner="c", on=False, live=False)
+    harness.attempt(
         decision=Decision.COMMITTED,
         outcome=Outcome.COMPLETED,
         ended_at=101.5,
@@ -72,7 +72,7 @@ def lived_in() -> Stage:
         verified=True,
         network="migration",
     )
-    return stage
+    return harness
 
 
 def test_status_has_the_fields_of_the_contract_and_no_others_within() -> None:
@@ -96,21 +96,21 @@ def test_a_vm_an_attempt_and_its_rounds_have_the_fields_of_the_contract() -> Non
 
 
 def test_a_picture_is_plain_data_that_later_changes_leave_alone() -> None:
-    stage = lived_in()
-    seen = picture(stage)
+    harness = lived_in()
+    seen = picture(harness)
     before = json.dumps([seen.status, seen.vms, seen.nodes, seen.attempts, seen.view])
 
-    stage.vm(epoch=9)
-    stage.agent("a").vms.clear()
-    stage.die("b")
+    harness.vm(epoch=9)
+    harness.agent("a").vms.clear()
+    harness.die("b")
     assert json.dumps([seen.status, seen.vms, seen.nodes, seen.attempts, seen.view]) == before
 
 
 def test_lazy_vms_equal_the_eager_ones_and_are_built_once() -> None:
-    stage = lived_in()
-    lazy = StatusSnapshot(stage.state, Phase.LEADING, {}, VmTable())
+    harness = lived_in()
+    lazy = StatusSnapshot(harness.state, Phase.LEADING, {}, VmTable())
 
-    assert lazy.vms == picture(stage).vms
+    assert lazy.vms == picture(harness).vms
     assert lazy.vms is lazy.vms
 
 
@@ -137,37 +137,37 @@ def test_what_the_picture_says_of_a_cluster_in_peace() -> None:
 
 
 def test_who_does_not_lead_says_so_and_why() -> None:
-    stage = Stage()
-    stage.die("b")
-    stage.die("c")
-    seen = picture(stage, Phase.GATHERING)
+    harness = PlanHarness()
+    harness.die("b")
+    harness.die("c")
+    seen = picture(harness, Phase.GATHERING)
 
     assert (seen.leads, seen.status["leader"]) == (False, None)
     assert (seen.status["quorum"]["present"], seen.status["quorum"]["has_quorum"]) == (1, False)
     assert "1 vote present, 2 needed" in seen.waiting
-    assert picture(stage).waiting == ""
+    assert picture(harness).waiting == ""
 
 
 def test_a_vm_shows_what_its_owner_reports_and_runs_only_under_the_rows_epoch() -> None:
-    stage = Stage()
-    stage.vm(epoch=2)
-    shown: dict[str, Any] = picture(stage).vms[0]
+    harness = PlanHarness()
+    harness.vm(epoch=2)
+    shown: dict[str, Any] = picture(harness).vms[0]
     assert (shown["state"], shown["node"], shown["epoch"]) == ("Online", "a", 2)
     assert (shown["memory_bytes"], shown["steps"], shown["running"]) == (64 * MIB, 7, True)
 
-    stage.report("a", epoch=1)
-    assert picture(stage).vms[0]["running"] is False
-    stage.report("b", epoch=2)
-    stage.agent("a").vms.clear()
-    assert (picture(stage).vms[0]["running"], picture(stage).vms[0]["steps"]) == (False, 0)
+    harness.report("a", epoch=1)
+    assert picture(harness).vms[0]["running"] is False
+    harness.report("b", epoch=2)
+    harness.agent("a").vms.clear()
+    assert (picture(harness).vms[0]["running"], picture(harness).vms[0]["steps"]) == (False, 0)
 
 
 def test_a_vm_that_waits_or_failed_says_why() -> None:
-    stage = Stage()
-    stage.vm(live=False, waiting="no room")
-    stage.vm(VmName("vm2"), live=False, failed="its worker ended")
+    harness = PlanHarness()
+    harness.vm(live=False, waiting="no room")
+    harness.vm(VmName("vm2"), live=False, failed="its worker ended")
 
-    shown = picture(stage).vms
+    shown = picture(harness).vms
     assert [(vm["state"], vm["reason"]) for vm in shown] == [
         ("Offline", "no room"),
         ("Failed", "its worker ended"),
@@ -175,60 +175,60 @@ def test_a_vm_that_waits_or_failed_says_why() -> None:
 
 
 def test_memory_is_shown_with_what_migrations_have_reserved() -> None:
-    stage = Stage(memory_bytes=100 * MIB)
-    stage.vm()
-    stage.attempt()
+    harness = PlanHarness(memory_bytes=100 * MIB)
+    harness.vm()
+    harness.attempt()
 
-    free = {node["name"]: node["memory_free_bytes"] for node in picture(stage).nodes}
+    free = {node["name"]: node["memory_free_bytes"] for node in picture(harness).nodes}
     assert free == {"a": 36 * MIB, "b": 36 * MIB, "c": 100 * MIB}
 
 
 def test_kept_images_are_counted_to_what_is_free() -> None:
-    stage = Stage(memory_bytes=100 * MIB)
-    agent = stage.state.agents.by_node(NodeName("b"))
+    harness = PlanHarness(memory_bytes=100 * MIB)
+    agent = harness.state.agents.by_node(NodeName("b"))
     assert agent is not None
     agent.cached_images = {VmName("gone"): 30 * MIB, VmName("away"): 20 * MIB}
 
-    node = picture(stage).nodes[1]
+    node = picture(harness).nodes[1]
     assert (node["memory_free_bytes"], node["memory_kept_bytes"]) == (100 * MIB, 50 * MIB)
-    assert free_bytes(stage.state, NodeName("b")) == 100 * MIB
+    assert free_bytes(harness.state, NodeName("b")) == 100 * MIB
 
 
 def test_an_attempt_under_way_shows_what_was_seen_of_it_so_far() -> None:
-    stage = Stage()
-    stage.vm()
-    row = stage.attempt()
+    harness = PlanHarness()
+    harness.vm()
+    row = harness.attempt()
     conducted = ActiveAttempt(
         Transferring(), 98.0, SEEN, Step.ROUND, pages_sent=40, pages_total=100
     )
-    shown = build_snapshot(stage.state, Phase.LEADING, {AttemptId(1): conducted}).attempts[0]
+    shown = build_snapshot(harness.state, Phase.LEADING, {AttemptId(1): conducted}).attempts[0]
 
     assert (shown["state"], shown["step"], shown["round"]) == ("Travelling", "S6", 0)
     assert (shown["pages_sent"], shown["pages_total"], shown["since_s"]) == (40, 100, 2.0)
     assert (shown["network"], shown["wire_bytes"], shown["outcome"]) == ("migration", 400_000, None)
     assert row.rounds == (), "no row holds it yet"
-    assert picture(stage).attempts[0]["state"] == "Open"
+    assert picture(harness).attempts[0]["state"] == "Open"
 
 
 def test_connected_nodes_of_no_cluster_can_be_formed_of_or_joined() -> None:
-    stage = Stage()
-    assert picture(stage).available == ()
-    stage.names = "abcd"
-    agent = stage.connect("d")
+    harness = PlanHarness()
+    assert picture(harness).available == ()
+    harness.names = "abcd"
+    agent = harness.connect("d")
     agent.welcomed = False
     agent.hello = replace(agent.hello, cluster=None)
 
-    assert [node["name"] for node in picture(stage).available] == ["d"]
-    assert [node["name"] for node in picture(stage).nodes] == ["a", "b", "c"]
+    assert [node["name"] for node in picture(harness).available] == ["d"]
+    assert [node["name"] for node in picture(harness).nodes] == ["a", "b", "c"]
 
 
 def test_the_view_tells_who_has_acknowledged_it() -> None:
-    stage = Stage()
-    held = stage.state.committed_view
-    newest = stage.view("a", "b", "c", number=2, held=held)
-    stage.agent("b").acked = newest.number
+    harness = PlanHarness()
+    held = harness.state.committed_view
+    newest = harness.view("a", "b", "c", number=2, held=held)
+    harness.agent("b").acked = newest.number
 
-    view = picture(stage).view
+    view = picture(harness).view
     assert view is not None
     assert (view["number"], view["held"], view["holds"]) == (2, 1, False)
     assert (view["members"], view["acknowledged"]) == (["a", "b", "c"], ["b"])

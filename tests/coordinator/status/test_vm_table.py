@@ -18,8 +18,8 @@ from protocol.disks import DiskRole
 from protocol.names import ResourceState
 from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.driver import config
-from tests.coordinator.stage import Stage
-from tests.coordinator.status.large import StagedApi
+from tests.coordinator.plan_harness import PlanHarness
+from tests.coordinator.status.large import LargeClusterApi
 
 
 def parts(snapshot):
@@ -37,15 +37,15 @@ def check(snapshot):
     return set(states.values())
 
 
-def change_something(stage, random):
-    state, cache = stage.state, stage.state.cache
+def change_something(harness, random):
+    state, cache = harness.state, harness.state.cache
     name, node = f"vm{random.randrange(12)}", random.choice("abc")
     row, agent = cache.vms.get(name), state.agents.by_node(node)
     match random.randrange(14):
         case 0 | 1:
-            stage.vm(name, node, random.choice((1, 1, 2)), epoch=random.randint(1, 2))
+            harness.vm(name, node, random.choice((1, 1, 2)), epoch=random.randint(1, 2))
         case 2:
-            stage.put(vm_key(name), None)
+            harness.put(vm_key(name), None)
         case 3 if row:
             field, value = random.choice(
                 (
@@ -55,41 +55,41 @@ def change_something(stage, random):
                     ("waiting", "no memory"),
                 )
             )
-            stage.put(vm_key(name), replace(row, **{field: value}).data())
+            harness.put(vm_key(name), replace(row, **{field: value}).data())
         case 4:
             moving = GroupRow(name, move_to=node).data()
-            stage.put(group_key(name), random.choice((None, moving)))
+            harness.put(group_key(name), random.choice((None, moving)))
         case 5 if row and (owner := state.agents.by_node(row.owner)):
             owner.on_vm_stopped(name, row.epoch)
         case 6 if row and (owner := state.agents.by_node(row.owner)):
             owner.on_vm_started(name, row.epoch)
         case 7:
-            stage.cut(node) if agent else stage.connect(node, random.choice((1, 1, 2)))
+            harness.cut(node) if agent else harness.connect(node, random.choice((1, 1, 2)))
         case 8:
             state.now += random.random() * cache.timing.grant_s
-            for heard in filter(lambda _: random.random() < 0.7, state.agents):
-                heard.heard_at = state.now
+            for received in filter(lambda _: random.random() < 0.7, state.agents):
+                received.heard_at = state.now
         case 9 if agent:
             agent.view, agent.no_lease_since = 1, random.choice((None, None, state.now))
         case 10:
             state.is_split = random.random() < 0.2
             cluster = replace(cache.cluster, stopped=random.random() < 0.2, id=random.choice("xy"))
-            stage.put(CLUSTER, cluster.data())
+            harness.put(CLUSTER, cluster.data())
         case 11 if row:
-            stage.attempt(random.randint(1, 2), name, target=row.owner)
+            harness.attempt(random.randint(1, 2), name, target=row.owner)
         case 12:
-            stage.put(attempt_key(random.randint(1, 2)), None)
+            harness.put(attempt_key(random.randint(1, 2)), None)
         case 13:
             volume = DiskRow("lun1", 1, 2**30, role=DiskRole.CSV, volume="Volume1")
-            stage.put(disk_key(volume.id), random.choice((None, volume.data())))
+            harness.put(disk_key(volume.id), random.choice((None, volume.data())))
 
 
 @pytest.mark.parametrize("seed", range(8))
 def test_random_changes(seed):
-    random, stage, table, seen = Random(seed), Stage(), VmTable(), set()
+    random, harness, table, seen = Random(seed), PlanHarness(), VmTable(), set()
     for _ in range(600):
-        change_something(stage, random)
-        snapshot = StatusSnapshot(stage.state, Phase.LEADING, {}, table)
+        change_something(harness, random)
+        snapshot = StatusSnapshot(harness.state, Phase.LEADING, {}, table)
         if random.random() < 0.3:
             seen |= check(snapshot)
         elif random.random() < 0.3:
@@ -126,19 +126,19 @@ def test_leader_and_follower_in_a_simulation_with_faults(seed):
 
 
 def test_a_reader_that_is_far_behind_catches_up_in_steps():
-    api = StagedApi(250)
+    api = LargeClusterApi(250)
 
     assert [api.snapshot().catch_up(100) for _ in range(3)] == [False, False, True]
     assert len(api.snapshot().table.names(ALL)) == 250
 
 
 def test_summary_counts_all_problems_and_lists_the_worst():
-    api = StagedApi(60)
+    api = LargeClusterApi(60)
     for number in range(30):
-        api.stage.vm(f"vm{number:04}", "b", live=False)
-    api.stage.vm("vm0040", "c", live=False, waiting="no memory")
-    api.stage.vm("vm0050", "c", live=False, failed="it crashed")
-    api.stage.vm("vm0051", "c", live=False, on=False)
+        api.harness.vm(f"vm{number:04}", "b", live=False)
+    api.harness.vm("vm0040", "c", live=False, waiting="no memory")
+    api.harness.vm("vm0050", "c", live=False, failed="it crashed")
+    api.harness.vm("vm0051", "c", live=False, on=False)
 
     summary = api.snapshot().summary
 

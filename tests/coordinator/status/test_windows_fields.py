@@ -17,8 +17,8 @@ from coordinator.requests import (
     SetResource,
 )
 from protocol.names import Personality, Verify
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import another, formed, with_vm
-from tests.coordinator.ground import spec
 from tests.coordinator.operating import (
     accepted,
     add_vm,
@@ -28,7 +28,7 @@ from tests.coordinator.operating import (
     refusal,
     resource,
 )
-from tests.coordinator.storage.stories import shared
+from tests.coordinator.storage.clusters import shared
 
 
 def guids(world):
@@ -76,7 +76,7 @@ def test_a_vm_that_is_created_again_has_another_guid():
 
 def test_migration_state_shows_progress_a_busy_node_and_a_cancellation():
     world = with_vm(with_vm(formed()), "web01")
-    world["a"].consents = False
+    world["a"].requests_commit = False
     assert migration(world) == (0, 0)
 
     accepted(world, migrate("sql01", "b"), 0)
@@ -87,7 +87,7 @@ def test_migration_state_shows_progress_a_busy_node_and_a_cancellation():
 
     accepted(world, CancelAttempt(1))
     assert migration(world) == (4, 0x800704C7)
-    world["a"].consents = True
+    world["a"].requests_commit = True
     accepted(world, migrate("sql01", "b"))
     assert (migration(world), world.attempt(3)["hresult"]) == ((0, 0), None)
 
@@ -97,16 +97,16 @@ def test_later_personalities_queue_by_group_priority(personality):
     world = formed_as(personality)
     for name, priority in (("first", 2000), ("low", 1000), ("high", 3000)):
         add_vm(world, name, Priority=priority)
-    world["a"].consents = False
+    world["a"].requests_commit = False
     for name in ("first", "low", "high"):
         accepted(world, migrate(name, "b"), 0)
     assert group(world, "low")["migration"] == {"attempt": 2, "queued": True}
     assert refusal(world, migrate("first", "c")).code == "vm-busy"
 
-    world["a"].consents = True
-    world["a"].consent(world["a"].sources[1])
+    world["a"].requests_commit = True
+    world["a"].request_commit(world["a"].sources[1])
     world.after(5)
-    orders = [one.vm for one in world["b"].heard if type(one).__name__ == "Reserve"]
+    orders = [one.vm for one in world["b"].received if type(one).__name__ == "Reserve"]
     assert list(dict.fromkeys(orders)) == ["first", "high", "low"]
 
 
@@ -121,7 +121,7 @@ def test_the_move_type_overrides_the_offline_action(move_type, offline_action, h
 
     assert accepted(world, MoveGroup("sql01", "b", move_type))["how"] == how
     assert placement(world, "sql01") == ["Online@b"]
-    assert any(type(one).__name__ == "SaveVm" for one in world["a"].heard) == (how == "saved")
+    assert any(type(one).__name__ == "SaveVm" for one in world["a"].received) == (how == "saved")
 
 
 def test_a_quick_migration_needs_shared_storage():

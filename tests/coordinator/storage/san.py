@@ -1,7 +1,7 @@
-"""LUNs with registrations, and nodes that use them as they are told: the world of these tests.
+"""A fake SAN: LUNs with registrations, and nodes that carry out storage orders.
 
-A write is taken from whoever has a key on the LUN, as the target would. What a node may do by its
-grant is what the node itself keeps to.
+Like a real target, it accepts a write from any node whose key is registered. Each node enforces
+its own grant.
 """
 
 from dataclasses import dataclass, field
@@ -44,7 +44,7 @@ from protocol.messages import (
     Welcome,
 )
 from protocol.names import Epoch, Incarnation, VmName
-from tests.coordinator.agent import Scripted
+from tests.coordinator.agent import FakeAgent
 from tests.coordinator.driver import World
 
 GIB = 1024**3
@@ -109,21 +109,21 @@ class San:
     removed: list[tuple[Incarnation, DiskId, VmName, Epoch]] = field(default_factory=list)
     fences: list[tuple[Incarnation, DiskId, tuple[Incarnation, ...]]] = field(default_factory=list)
 
-    def use(self, agent: Scripted, disk: DiskId) -> Use:
+    def use(self, agent: FakeAgent, disk: DiskId) -> Use:
         return self.uses.setdefault((agent.incarnation, disk), Use())
 
-    def key(self, agent: Scripted, disk: DiskId) -> RegistrationKey:
+    def key(self, agent: FakeAgent, disk: DiskId) -> RegistrationKey:
         generation = self.use(agent, disk).generation
         return registration_key(agent.known, agent.incarnation, generation)
 
-    def may_write(self, agent: Scripted, disk: DiskId) -> bool:
+    def may_write(self, agent: FakeAgent, disk: DiskId) -> bool:
         """Return whether the agent's key is registered and its registration is granted."""
         use = self.use(agent, disk)
         return self.key(agent, disk) in self.luns[disk].keys and use.granted >= use.registrations
 
     # ---- what nodes do
 
-    def __call__(self, agent: Scripted, message: ToAgent) -> None:
+    def __call__(self, agent: FakeAgent, message: ToAgent) -> None:
         if agent.name in self.silent:
             return
         head = (agent.known, agent.term, agent.incarnation)
@@ -138,32 +138,32 @@ class San:
                 use = self.use(agent, disk)
                 use.granted = max(use.granted, min(count, use.registrations))
                 self.report(agent)
-            case FenceDisk(disk=disk, targets=lives):
-                agent.say(DiskFenced(*head, disk, lives, self._fence(agent, message)))
+            case FenceDisk(disk=disk, targets=incarnations):
+                agent.send(DiskFenced(*head, disk, incarnations, self._fence(agent, message)))
             case OwnDisk(disk=disk, epoch=epoch):
-                agent.say(DiskOwned(*head, disk, epoch, self._own(agent, message)))
+                agent.send(DiskOwned(*head, disk, epoch, self._own(agent, message)))
                 self.report(agent)
             case FormatDisk(disk=disk, epoch=epoch, label=label):
                 lun = self.luns[disk]
                 lun.content, lun.label, lun.epoch = DiskContent.OURS, label, Epoch(0)
-                agent.say(DiskFormatted(*head, disk, epoch, label))
+                agent.send(DiskFormatted(*head, disk, epoch, label))
             case ReleaseDisk(disk=disk, epoch=epoch, clear=clear):
                 use = self.use(agent, disk)
                 use.owns, use.mounted = None, False
                 if clear:
                     self.luns[disk].keys.clear()
-                agent.say(DiskReleased(*head, disk, epoch, True))
+                agent.send(DiskReleased(*head, disk, epoch, True))
             case RemoveFiles(disk=disk, epoch=epoch, vm=vm, vm_epoch=vm_epoch):
                 mine = self.use(agent, disk).owns == epoch
                 reason = self.cannot_remove if mine else "it is not the owner"
                 if not reason:
                     self.removed.append((agent.incarnation, disk, vm, vm_epoch))
-                agent.say(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason))
+                agent.send(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason))
             case ListVolume(disk=disk, listing=listing) if disk not in self.unlisted:
                 lun = self.luns[disk]
                 contents = ContentsListed(disk, listing, lun.folders, lun.vhds, lun.holders)
                 for part in reports.listed(contents):
-                    agent.say(part.to_message(*head))
+                    agent.send(part.to_message(*head))
             case VolumeLocation(disk=disk):
                 self.volumes[agent.incarnation, disk] = message
                 self.report(agent)
@@ -171,27 +171,29 @@ class San:
                 self.volumes.pop((agent.incarnation, disk), None)
                 self.report(agent)
 
-    def _register(self, agent: Scripted, disk: DiskId) -> None:
+    def _register(self, agent: FakeAgent, disk: DiskId) -> None:
         use = self.use(agent, disk)
         if not use.registered and not use.lost and (agent.name, disk) not in self.pathless:
             use.registered = True
             use.registrations += 1
             self.luns[disk].keys.add(self.key(agent, disk))
 
-    def _fence(self, agent: Scripted, order: FenceDisk) -> str:
+    def _fence(self, agent: FakeAgent, order: FenceDisk) -> str:
         lun = self.luns[order.disk]
         if (agent.name, order.disk) in self.pathless or self.key(agent, order.disk) not in lun.keys:
             return "it has no path"
         if self.cannot_fence:
             return self.cannot_fence
-        for life in order.targets:
-            first = key_prefix(agent.known, life.incarnation)
-            lun.keys = {key for key in lun.keys if key[:7] != first or key[7] > life.generation}
-        named = tuple(life.incarnation for life in order.targets)
+        for incarnation in order.targets:
+            first = key_prefix(agent.known, incarnation.incarnation)
+            lun.keys = {
+                key for key in lun.keys if key[:7] != first or key[7] > incarnation.generation
+            }
+        named = tuple(incarnation.incarnation for incarnation in order.targets)
         self.fences.append((agent.incarnation, order.disk, named))
         return ""
 
-    def _own(self, agent: Scripted, order: OwnDisk) -> str:
+    def _own(self, agent: FakeAgent, order: OwnDisk) -> str:
         if reason := self.fails_to_own.get(agent.name, ""):
             return reason
         lun = self.luns[order.disk]
@@ -205,19 +207,19 @@ class San:
             lun.epoch = order.epoch
         return ""
 
-    def report(self, agent: Scripted) -> None:
+    def report(self, agent: FakeAgent) -> None:
         head = (agent.known, agent.term, agent.incarnation)
         seen = tuple(self._status(agent, lun) for lun in self.luns.values())
         volumes = tuple(
             self._access(agent, at)
-            for (life, _), at in self.volumes.items()
-            if life == agent.incarnation
+            for (incarnation, _), at in self.volumes.items()
+            if incarnation == agent.incarnation
         )
-        agent.say(
+        agent.send(
             DiskReport(*head, seen, volumes, "ClusterStorage", lists_volumes=self.lists_volumes)
         )
 
-    def _status(self, agent: Scripted, lun: Lun) -> DiskStatus:
+    def _status(self, agent: FakeAgent, lun: Lun) -> DiskStatus:
         use, path = self.use(agent, lun.id), (agent.name, lun.id) not in self.pathless
         key = self.key(agent, lun.id) if use.registered and not use.lost else NO_KEY
         return DiskStatus(
@@ -236,7 +238,7 @@ class San:
             use.lost,
         )
 
-    def _access(self, agent: Scripted, at: VolumeLocation) -> VolumeStatus:
+    def _access(self, agent: FakeAgent, at: VolumeLocation) -> VolumeStatus:
         if at.mode is VolumeMode.MAINTENANCE:
             access = VolumeAccess.MAINTENANCE
         elif at.owner is None or self.is_mounting:
@@ -249,17 +251,17 @@ class San:
 
     # ---- what happens to them
 
-    def gives_up(self, agent: Scripted, disk: DiskId) -> None:
+    def gives_up(self, agent: FakeAgent, disk: DiskId) -> None:
         """Make the owner lose its path and report an unclean release."""
         use = self.use(agent, disk)
         self.pathless.add((agent.name, disk))
         epoch, use.owns, use.mounted = use.owns or Epoch(0), None, False
         head = (agent.known, agent.term, agent.incarnation)
-        agent.say(DiskReleased(*head, disk, epoch, False, use.generation, "its path is gone"))
+        agent.send(DiskReleased(*head, disk, epoch, False, use.generation, "its path is gone"))
         use.registered, use.granted = False, 0
         self.report(agent)
 
-    def finds_path(self, agent: Scripted, disk: DiskId) -> None:
+    def finds_path(self, agent: FakeAgent, disk: DiskId) -> None:
         use = self.use(agent, disk)
         self.pathless.discard((agent.name, disk))
         use.generation = min(use.generation + 1, GENERATION_LAST)

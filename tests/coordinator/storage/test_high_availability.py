@@ -13,10 +13,10 @@ from coordinator.requests import (
     StopVm,
 )
 from protocol.names import Verify, VmName
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import spec
+from tests.coordinator.storage.clusters import DETECTED_S, SQL, A, B, on_volume, shared
 from tests.coordinator.storage.san import San
-from tests.coordinator.storage.stories import DETECTED_S, SQL, A, B, on_volume, shared
 
 
 def with_local() -> tuple[World, San]:
@@ -71,8 +71,8 @@ def test_local_vm_stays_down_until_its_node_returns() -> None:
         "it is not on shared storage, so only node a can run it,"
         " and that node is currently unable to"
     )
-    world["a"].reborn()
-    world.all_hear_all()
+    world["a"].restart()
+    world.make_all_reachable()
     world.connect("a")
     world.after(2 * DETECTED_S)
     row = world.row("vm/sql01")

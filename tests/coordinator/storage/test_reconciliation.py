@@ -30,7 +30,7 @@ from protocol.messages import ListedFolder, ListedVhd
 from protocol.names import DiskFile, SavedState
 from protocol.vm_files import FILE_IN_THE_WAY
 from tests.coordinator.driver import another
-from tests.coordinator.storage.stories import SQL, A, on_volume, shared
+from tests.coordinator.storage.clusters import SQL, A, on_volume, shared
 
 MIB = 1 << 20
 DISK = "sql01/disk1.vhd"
@@ -66,9 +66,9 @@ class Cluster:
         """Lead from the same store. `cold` restarts all nodes too, as a restore requires."""
         self.world = another(self.world)
         for agent in self.world.agents.values():
-            agent.heard = []
+            agent.received = []
             if cold:
-                agent.reborn()
+                agent.restart()
         self.world.begin()
         self.world.connect()
         self.world.after(wait_s)
@@ -85,7 +85,7 @@ class Cluster:
 
     def orders(self, kind):
         agents = self.world.agents.values()
-        return [order for agent in agents for order in agent.heard if isinstance(order, kind)]
+        return [order for agent in agents for order in agent.received if isinstance(order, kind)]
 
     def differences(self):
         events = (row.value for row in self.world.store.range("event/"))
@@ -93,7 +93,7 @@ class Cluster:
 
     def report(self, kind, *fields):
         agent = self.world["a"]
-        agent.say(kind(agent.known, agent.term, agent.incarnation, SQL, *fields))
+        agent.send(kind(agent.known, agent.term, agent.incarnation, SQL, *fields))
         self.world.after(3)
 
 
@@ -227,7 +227,7 @@ def test_missing_disk_is_found_when_its_volume_is_added():
 
 def test_disk_of_a_first_start_that_did_not_finish_is_not_missing():
     cluster = Cluster(start=False)
-    cluster.world["a"].say = lambda message: None  # the start is never reported
+    cluster.world["a"].send = lambda message: None  # the start is never reported
     assert isinstance(cluster.world.ask(StartVm(SQL)), Accepted)
 
     cluster.new_leader()
@@ -421,12 +421,12 @@ def test_unknown_incarnation_with_open_files_is_fenced():
 
     cluster.new_leader()
 
-    heard = cluster.world[cluster.vm.owner].heard
+    received = cluster.world[cluster.vm.owner].received
     assert any("b-after-the-backup" in fence[2] for fence in cluster.san.fences)
     assert not cluster.world.core._context.state.cache.disks[cluster.one.id].registrant(
         "b-after-the-backup"
     )
-    assert any(isinstance(order, messages.StartVm) for order in heard)
+    assert any(isinstance(order, messages.StartVm) for order in received)
 
 
 @pytest.mark.parametrize(("force", "listed"), [(False, {"Volume2/new.vhd"}), (True, set())])

@@ -14,8 +14,8 @@ from coordinator.requests import DeleteVm, EvictNode, SetWeight
 from coordinator.store import database
 from coordinator.store.database import InvalidDatabase, deserialize, export_rows
 from protocol.names import Term, VmName
+from tests.coordinator.builders import MOVE, C
 from tests.coordinator.driver import World, formed, with_vm
-from tests.coordinator.ground import MOVE, C
 
 
 def full() -> World:

@@ -16,8 +16,8 @@ from coordinator.store.rows import VmRow
 from coordinator.store.tombstones import DeletedRow
 from coordinator.store.vhd_rows import DetachedVhdRow
 from protocol.names import Decision, VmDisk
+from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import formed
-from tests.coordinator.ground import MIB, spec
 from tests.coordinator.large import state_of
 
 NAMES = ("sql", "SQL", "web", "Web 2", "dc")

@@ -285,7 +285,7 @@ async def test_a_transaction_that_is_too_big_is_refused_before_it_starts(store: 
 
 
 @pytest.mark.parametrize(
-    ("make", "words"),
+    ("make", "fragment"),
     [
         (lambda: Txn(0), "start at 1"),
         (lambda: Txn(1, puts=(Put("term", {}),)), "take_term"),
@@ -300,7 +300,7 @@ async def test_a_transaction_that_is_too_big_is_refused_before_it_starts(store: 
     ],
 )
 def test_transactions_that_no_backend_could_keep_are_refused_at_birth(
-    make: Callable[[], Txn], words: str
+    make: Callable[[], Txn], fragment: str
 ) -> None:
-    with pytest.raises(ValueError, match=words):
+    with pytest.raises(ValueError, match=fragment):
         make()

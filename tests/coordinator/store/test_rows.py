@@ -53,13 +53,13 @@ from protocol.names import (
 )
 from protocol.processors import DEFAULT_PROCESSOR
 from protocol.vm_settings.table import StoredSettings
-from tests.coordinator.migration.told import PREDICTION
+from tests.coordinator.migration.samples import PREDICTION
 
 NODE = NodeName("a")
-LIFE = Incarnation("a-1")
+INCARNATION = Incarnation("a-1")
 VIEW = View(
     ViewNumber(7),
-    (Member(NODE, LIFE, Endpoint(((NetworkName("lan"), "127.0.0.1"),), 1, 2)),),
+    (Member(NODE, INCARNATION, Endpoint(((NetworkName("lan"), "127.0.0.1"),), 1, 2)),),
     VoteConfig(3, ((NODE, 1), (NodeName("b"), 1))),
 )
 MOVED = VmSpec(8192, Workload("idle"), Fill.FILES, 9)
@@ -68,7 +68,7 @@ MOVE = StorageMove(
     VolumeName("Volume2"),
     MOVED,
     Epoch(4),
-    LIFE,
+    INCARNATION,
     9.0,
     Decision.ABORTED,
     Outcome.CANCELLED,
@@ -89,7 +89,7 @@ VM = VmRow(
         folder="old",
     ),
     NODE,
-    LIFE,
+    INCARNATION,
     Epoch(4),
     True,
     True,
@@ -98,7 +98,7 @@ VM = VmRow(
     "w",
     MOVE,
     saves=True,
-    transfer=Transfer(2, "/srv", True, NODE, LIFE, 1.5, Outcome.FAILED, "no room", 3.5),
+    transfer=Transfer(2, "/srv", True, NODE, INCARNATION, 1.5, Outcome.FAILED, "no room", 3.5),
     clustered=False,
     settings=StoredSettings(notes="n", processor_count=2),
     created_at=0.5,
@@ -108,7 +108,7 @@ ATTEMPT = AttemptRow(
     AttemptId(3),
     VmName("sql01"),
     NODE,
-    LIFE,
+    INCARNATION,
     NodeName("b"),
     Incarnation("b-1"),
     Epoch(4),
@@ -148,7 +148,7 @@ QUEUED = QueuedRow(
 )
 ROWS: list[Any] = [
     ClusterRow(ClusterId("id"), "name", Timing(0.25, 3, 0.01)),
-    ViewRow(VIEW, None, Term(2), True, (DroppedMember(NODE, LIFE, "gone"),), (LIFE,)),
+    ViewRow(VIEW, None, Term(2), True, (DroppedMember(NODE, INCARNATION, "gone"),), (INCARNATION,)),
     ViewRow(VIEW, VIEW, Term(2)),
     NodeRow(NODE, 4096, True, True, 1.0, migration_rate_bytes_per_s=10**6),
     NodeRow(NODE, 4096, drain=Drain(), failback_result="Failed"),

@@ -18,10 +18,10 @@ from coordinator.store.tombstones import EvictedRow, evicted_key
 from coordinator.txn.context import LogEvents
 from coordinator.txn.writer import PART_ROWS, Committed, TxnWriter
 from protocol.names import NodeName, SavedState, VmName
+from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import another, formed
-from tests.coordinator.ground import MIB, spec
-from tests.coordinator.stage import Stage, life, member
-from tests.coordinator.storage.stories import on_volume, shared
+from tests.coordinator.plan_harness import PlanHarness, incarnation_of, member
+from tests.coordinator.storage.clusters import on_volume, shared
 
 VMS = 8000
 C = NodeName("c")
@@ -84,7 +84,7 @@ def test_evict_reassigns_any_number_of_stopped_vms(count):
 def test_the_next_leader_finishes_an_interrupted_eviction(parts):
     world = with_stopped_vms(2 * PART_ROWS + 1)
     allowed = iter(range(parts))
-    world.spoil = lambda _, apply: StaleTerm(9) if next(allowed, None) is None else apply()
+    world.intercept_txn = lambda _, apply: StaleTerm(9) if next(allowed, None) is None else apply()
 
     assert isinstance(world.ask(EvictNode(C)), Unknown)
     assert world.store.get("node/c").value is not None
@@ -123,12 +123,12 @@ def test_a_refusal_after_the_first_part_does_not_claim_that_nothing_changed():
 
 
 def test_saved_vms_keep_their_owner_until_the_node_is_evicted():
-    stage = Stage()
+    harness = PlanHarness()
     saved = replace(spec(MIB), saved=SavedState(1, C))
     for row in [VmRow(VmName("saved"), saved, C), *stopped_vms(PART_ROWS)]:
-        stage.put(vm_key(row.name), row.data())
+        harness.put(vm_key(row.name), row.data())
 
-    first = stage.draft(Evict(RequestId(1), C))
+    first = harness.write_set_of(Evict(RequestId(1), C))
 
     assert first.is_partial
     assert "vm/saved" not in dict(first.puts)
@@ -159,15 +159,15 @@ def test_a_maintenance_request_in_parts_is_answered_and_logged_once():
 
 
 def test_a_cluster_is_removed_atomically_after_any_number_of_evictions():
-    stage = Stage("a")
+    harness = PlanHarness("a")
     for number in range(63):
-        stage.node(f"n{number}")
+        harness.node(f"n{number}")
     for number in range(300):
-        row = EvictedRow(NodeName(f"gone{number}"), stage.state.wall, stage.state.term)
-        stage.put(evicted_key(row.node), row.data())
-    cache = stage.state.cache
+        row = EvictedRow(NodeName(f"gone{number}"), harness.state.wall, harness.state.term)
+        harness.put(evicted_key(row.node), row.data())
+    cache = harness.state.cache
 
-    for _ in transactions(stage.state, DestroyCluster(RequestId(1))):
+    for _ in transactions(harness.state, DestroyCluster(RequestId(1))):
         assert len(cache.nodes) == (0 if cache.cluster is None else 64)
 
     assert (cache.cluster, cache.evicted) == (None, {})
@@ -175,21 +175,23 @@ def test_a_cluster_is_removed_atomically_after_any_number_of_evictions():
 
 def test_a_view_in_which_64_nodes_restarted_logs_every_event_in_order():
     names = [chr(0x100 + number) for number in range(64)]
-    stage = Stage(names)
-    held = stage.state.committed_view
+    harness = PlanHarness(names)
+    held = harness.state.committed_view
     for name in names:
-        stage.connect(name, 2)
-    view = stage.view(*(f"{name}2" for name in names), number=2, held=held)
-    dropped = tuple(DroppedMember(member(name).node, life(name), "it restarted") for name in names)
-    stage.put(VIEW, replace(stage.state.cache.view, dropped=dropped).data())
-    for agent in stage.state.agents:
+        harness.connect(name, 2)
+    view = harness.view(*(f"{name}2" for name in names), number=2, held=held)
+    dropped = tuple(
+        DroppedMember(member(name).node, incarnation_of(name), "it restarted") for name in names
+    )
+    harness.put(VIEW, replace(harness.state.cache.view, dropped=dropped).data())
+    for agent in harness.state.agents:
         agent.acked = view.number
 
-    puts = [put for txn in transactions(stage.state, CommitView(view.number)) for put in txn.puts]
+    puts = [put for txn in transactions(harness.state, CommitView(view.number)) for put in txn.puts]
 
     events = sorted((put.key, put.value["id"]) for put in puts if put.key.startswith("event/"))
     assert [number for _, number in events] == [1135] * 64 + [1062] * 64
-    assert stage.state.cache.view.is_committed
+    assert harness.state.cache.view.is_committed
 
 
 @pytest.mark.parametrize("committed", [1, 2])
@@ -199,7 +201,7 @@ def test_events_that_overflow_a_transaction_survive_the_loss_of_the_leader(commi
     logged = len(world.events())
     texts = [f"entry {number}" for number in range(4 * ROWS_MAX)]
     allowed = iter(range(committed))
-    world.spoil = lambda _, apply: StaleTerm(9) if next(allowed, None) is None else apply()
+    world.intercept_txn = lambda _, apply: StaleTerm(9) if next(allowed, None) is None else apply()
 
     plan = LogEvents(tuple(entries.LogEntry(9000, "info", text) for text in texts))
     world.core._context.writer.put(plan)

@@ -8,13 +8,13 @@ from coordinator.actions import Transact
 from coordinator.requests import CreateVm, FormCluster, PauseNode, ResumeNode, StopVm
 from coordinator.store.interface import Conflict, Indefinite, Result
 from protocol.names import VmName
+from tests.coordinator.builders import MOVE, SQL, TIMING, A, B, C, spec
 from tests.coordinator.driver import World
-from tests.coordinator.ground import MOVE, SQL, TIMING, A, B, C, spec
 
 
-def story(world: World) -> World:
+def run_scenario(world: World) -> World:
     """Form, create, move, drain, kill a node, bring it back: every transaction but joins."""
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     world.ask(FormCluster("test", (A, B, C), TIMING))
@@ -30,9 +30,9 @@ def story(world: World) -> World:
     world.after(1)
     world.die("a")
     world.after(10)
-    world["a"].reborn()
+    world["a"].restart()
     world.connect("a")
-    world.all_hear_all()
+    world.make_all_reachable()
     world.after(4)
     world.ask(StopVm(VmName("web01")))
     world.after(3)
@@ -59,14 +59,14 @@ def spoiler(world: World, at: int, how: str) -> tuple[Spoiler, list[int]]:
 
 @pytest.mark.parametrize("how", ["applied", "lost", "conflict"])
 def test_final_state_is_same_whichever_transaction_is_lost_or_conflicts(how: str) -> None:
-    expected = story(World())
+    expected = run_scenario(World())
     rows = without_stamps(expected)
     at = 0
     while True:
         at += 1
         world = World()
-        world.spoil, count = spoiler(world, at, how)
-        story(world)
+        world.intercept_txn, count = spoiler(world, at, how)
+        run_scenario(world)
         assert without_stamps(world) == rows, f"transaction {at}, {how}"
         assert world.running() == expected.running()
         assert world.events() == expected.events(), f"transaction {at}, {how}"

@@ -12,7 +12,7 @@ from coordinator.txn.context import LogEvents
 from coordinator.txn.writer import RETRY_BACKOFF_MAX_S, RequestPlan, TxnWriter, WriteSet
 from protocol.names import NodeName
 from tests.coordinator.driver import formed
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 
 REQUEST = RequestId(999)
 BUGS = {
@@ -102,7 +102,7 @@ def test_an_internal_plan_that_keeps_failing_is_logged_once_a_minute():
 
 
 def test_the_backoff_stays_at_its_maximum_however_long_the_store_fails():
-    state, writer = Stage().state, TxnWriter()
+    state, writer = PlanHarness().state, TxnWriter()
     writer.put(LogEvents(()))
 
     for work in map(WorkId, range(1, 3000)):

@@ -8,8 +8,8 @@ from coordinator.leadership.candidacy import Candidate
 from coordinator.requests import Accepted, PauseNode, ResumeNode, Unknown
 from coordinator.store.interface import Indefinite
 from coordinator.txn.space import FULL_BELOW_BYTES, RECOVERED_BYTES
+from tests.coordinator.builders import A, B, config
 from tests.coordinator.driver import formed
-from tests.coordinator.ground import A, B, config
 
 REASON = "the store is full: free space"
 
@@ -20,7 +20,7 @@ def out_of_space(world):
 
 def test_a_full_store_answers_at_once_and_continues_when_there_is_space():
     world = formed()
-    world.spoil = lambda *_: Indefinite(REASON, is_full=True)
+    world.intercept_txn = lambda *_: Indefinite(REASON, is_full=True)
     filled_at = world.now
 
     waiting = world.ask(PauseNode(A, False))
@@ -32,7 +32,7 @@ def test_a_full_store_answers_at_once_and_continues_when_there_is_space():
     assert (refused.status, refused.code) == (503, "store-full")
     assert out_of_space(world) == [REASON]
 
-    world.spoil = None
+    world.intercept_txn = None
     world.after(3)
 
     assert out_of_space(world) == []
@@ -45,7 +45,7 @@ def test_a_full_store_answers_at_once_and_continues_when_there_is_space():
 
 def test_a_store_that_merely_times_out_is_not_called_full():
     world = formed()
-    world.spoil = lambda *_: Indefinite("timed out")
+    world.intercept_txn = lambda *_: Indefinite("timed out")
 
     assert world.ask(PauseNode(A, False)) is None
     assert out_of_space(world) == []

@@ -12,13 +12,13 @@ from coordinator.validation.findings import Verdict
 from lab.deploy.launch import ROLE_NUMBERS
 from lab.topology.topology import Topology, builtin
 from protocol.names import NetworkName
-from tests.coordinator.stage import Stage
-from tests.coordinator.validation.grounds import facts, found
+from tests.coordinator.plan_harness import PlanHarness
+from tests.coordinator.validation.builders import facts, found
 
 
-def stage_of(topology: Topology) -> Stage:
+def harness_of(topology: Topology) -> PlanHarness:
     """Return a stage with the networks and switches of `topology`."""
-    metrics, stage = topology.metrics(), Stage("ab")
+    metrics, harness = topology.metrics(), PlanHarness("ab")
     networks = tuple(
         Network(
             NetworkName(name),
@@ -30,16 +30,16 @@ def stage_of(topology: Topology) -> Stage:
         )
         for name, one in topology.networks.items()
     )
-    stage.state.config = replace(stage.state.config, networks=networks)
-    for agent, node in zip(stage.state.agents, topology.nodes.values(), strict=False):
+    harness.state.config = replace(harness.state.config, networks=networks)
+    for agent, node in zip(harness.state.agents, topology.nodes.values(), strict=False):
         agent.hello = replace(agent.hello, switches=node.switches)
-    return stage
+    return harness
 
 
 def test_four_adapter_topology_has_no_warnings() -> None:
     topology = builtin("four-adapters")
 
-    assert configuration_warnings(stage_of(topology).state) == ()
+    assert configuration_warnings(harness_of(topology).state) == ()
     assert {one.rate for one in topology.networks.values()} == {125_000_000}, "a gigabit each"
     assert all(topology.networks_of(node) == tuple(topology.networks) for node in topology.nodes)
 
@@ -53,25 +53,25 @@ def test_four_adapter_topology_has_no_warnings() -> None:
     ],
 )
 def test_adapter_shared_by_two_roles_gives_warning(name: str, says: str) -> None:
-    sentences = configuration_warnings(stage_of(builtin(name)).state)
+    sentences = configuration_warnings(harness_of(builtin(name)).state)
 
-    assert any(sentence.startswith(says) for sentence in sentences), sentences
+    assert any(message.startswith(says) for message in sentences), sentences
 
 
 def test_migration_encryption_gives_warning() -> None:
-    stage = Stage()
-    assert configuration_warnings(stage.state) == ()
+    harness = PlanHarness()
+    assert configuration_warnings(harness.state) == ()
 
-    stage.write(Configure(RequestId(1), (("MigrationEncryption", 1),)))
+    harness.write(Configure(RequestId(1), (("MigrationEncryption", 1),)))
 
-    (sentence,) = configuration_warnings(stage.state)
-    assert sentence.startswith("Live migrations are encrypted")
+    (message,) = configuration_warnings(harness.state)
+    assert message.startswith("Live migrations are encrypted")
 
 
 def test_advice_is_a_warning_and_no_failure() -> None:
     known = facts()
     known.advice = ("Better not.",)
 
-    told = found("Validate Cluster Network Configuration", known)
+    result = found("Validate Cluster Network Configuration", known)
 
-    assert (told.verdict, told.lines[0].text) == (Verdict.WARNING, "Better not.")
+    assert (result.verdict, result.lines[0].text) == (Verdict.WARNING, "Better not.")

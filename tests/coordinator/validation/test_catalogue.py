@@ -14,7 +14,7 @@ from protocol.installation import DEFAULT_INSTALLATION, Edition
 from protocol.messages.validations import DiskTestOp, DiskTestOutcome, Topic
 from protocol.names import Endpoint
 from protocol.processors import PROCESSORS
-from tests.coordinator.validation.grounds import (
+from tests.coordinator.validation.builders import (
     CSV,
     MGMT,
     NETWORKS,
@@ -50,12 +50,12 @@ def itself(known: Facts, **fields: object) -> None:
 
 
 def trial(
-    known: Facts, part: Phase, deed: DiskTestOp, said: DiskTestOutcome, **fields: object
+    known: Facts, part: Phase, operation: DiskTestOp, said: DiskTestOutcome, **fields: object
 ) -> None:
     """Change the outcome of every matching operation on the first disk."""
     known.disk_results = [
         replace(done, test_result=replace(done.test_result, outcome=said, **fields))  # type: ignore[arg-type]
-        if (done.phase, done.operation.kind, done.test_result.disk) == (part, deed, ONE)
+        if (done.phase, done.operation.kind, done.test_result.disk) == (part, operation, ONE)
         else done
         for done in known.disk_results
     ]
@@ -299,18 +299,18 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("name", "spoil", "verdict", "sentence"), SPOILED)
+@pytest.mark.parametrize(("name", "spoil", "verdict", "message"), SPOILED)
 def test_each_fault_gives_expected_verdict_and_message(
-    name: str, spoil: Spoil, verdict: Verdict, sentence: str
+    name: str, spoil: Spoil, verdict: Verdict, message: str
 ) -> None:
     known = facts()
     assert found(name, known).verdict in (Verdict.SUCCESS, Verdict.NOT_APPLICABLE)
 
     spoil(known)
 
-    told = found(name, known)
-    assert told.verdict is verdict
-    assert sentence in " ".join(line.text for line in told.lines if line.verdict is verdict)
+    result = found(name, known)
+    assert result.verdict is verdict
+    assert message in " ".join(line.text for line in result.lines if line.verdict is verdict)
 
 
 @pytest.mark.parametrize("test", TESTS, ids=lambda test: test.name)
@@ -322,10 +322,10 @@ def test_hyper_v_server_and_server_core_may_be_mixed() -> None:
     known = facts()
     set_up(edition=Edition.DATACENTER_CORE)(known)
 
-    told = found("Validate Operating System Installation Option", known)
+    result = found("Validate Operating System Installation Option", known)
 
-    assert told.verdict is Verdict.SUCCESS
-    assert told.tables[0].rows == (
+    assert result.verdict is Verdict.SUCCESS
+    assert result.tables[0].rows == (
         ("node1", "Hyper-V Server 2008 R2"),
         ("node2", "Windows Server 2008 R2 Datacenter (Server Core)"),
     )
@@ -343,10 +343,10 @@ def test_unmeasured_node_fails_node_test() -> None:
     known = facts(3)
     known.nodes[2].error = "it did not respond in time."
 
-    told = found("Validate Software Update Levels", known)
+    result = found("Validate Software Update Levels", known)
 
-    assert told.verdict is Verdict.FAILED
-    assert told.lines[0].text == "Node node3 was not tested: it did not respond in time."
+    assert result.verdict is Verdict.FAILED
+    assert result.lines[0].text == "Node node3 was not tested: it did not respond in time."
 
 
 @pytest.mark.parametrize(
@@ -363,10 +363,10 @@ def test_disk_that_may_be_in_use_is_skipped_with_reason(spoil: Spoil, why: str) 
     known = facts()
     spoil(known)
 
-    told = found("List Potential Cluster Disks", known)
+    result = found("List Potential Cluster Disks", known)
 
-    assert [row for table in told.tables for row in table.rows] == [(TWO,)]
-    assert any(f"Disk 6001 was skipped: {why}" in line.text for line in told.lines)
+    assert [row for table in result.tables for row in table.rows] == [(TWO,)]
+    assert any(f"Disk 6001 was skipped: {why}" in line.text for line in result.lines)
 
 
 def test_multi_node_tests_are_not_applicable_to_single_node() -> None:
@@ -393,9 +393,9 @@ def test_nodes_with_identical_inventory_share_a_table() -> None:
     known = facts(3)
     listing(known.nodes[2], Topic.SOFTWARE, ("hvlab", "0.2.0"))
 
-    told = found("List Software Updates", known)
+    result = found("List Software Updates", known)
 
-    assert [table.title for table in told.tables] == ["node1, node2", "node3"]
+    assert [table.title for table in result.tables] == ["node1, node2", "node3"]
 
 
 ODD: tuple[tuple[str, ...], ...] = (

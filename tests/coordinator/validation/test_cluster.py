@@ -4,7 +4,7 @@ import pytest
 
 from coordinator.validation.facts import Facts
 from coordinator.validation.findings import Verdict
-from tests.coordinator.validation.grounds import facts, found
+from tests.coordinator.validation.builders import facts, found
 
 
 def cluster(**fields: object) -> Facts:
@@ -24,7 +24,7 @@ WITNESS = {"name": "Witness", "counted": True}
 
 
 @pytest.mark.parametrize(
-    ("votes", "verdict", "sentence"),
+    ("votes", "verdict", "message"),
     [
         ({}, Verdict.SUCCESS, "suits this cluster"),
         ({"votes": 4}, Verdict.WARNING, "(4), so a split can end in a tie: add a witness"),
@@ -35,11 +35,11 @@ WITNESS = {"name": "Witness", "counted": True}
     ],
 )
 def test_quorum_configuration_verdict_depends_on_votes(
-    votes: dict[str, object], verdict: Verdict, sentence: str
+    votes: dict[str, object], verdict: Verdict, message: str
 ) -> None:
-    told = found("Validate Quorum Configuration", cluster(**votes))
+    result = found("Validate Quorum Configuration", cluster(**votes))
 
-    assert (told.verdict, sentence in told.lines[0].text) == (verdict, True)
+    assert (result.verdict, message in result.lines[0].text) == (verdict, True)
 
 
 def test_a_failed_resource_is_a_warning_with_its_reason() -> None:
@@ -49,10 +49,10 @@ def test_a_failed_resource_is_a_warning_with_its_reason() -> None:
     (group,) = known.cluster["groups"]
     group["resources"][0]["state"], group["reason"] = "Failed", "It ended."
 
-    told = found("Validate Resource Status", known)
+    result = found("Validate Resource Status", known)
 
-    assert told.verdict is Verdict.WARNING
-    assert told.lines[0].text == "The resource Virtual Machine sql01 is Failed. It ended."
+    assert result.verdict is Verdict.WARNING
+    assert result.lines[0].text == "The resource Virtual Machine sql01 is Failed. It ended."
 
 
 def test_offline_volume_is_a_warning() -> None:

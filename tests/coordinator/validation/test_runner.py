@@ -10,21 +10,21 @@ from coordinator.validation.runner import RETAINED_VALIDATIONS
 from protocol.messages import Measure, ToAgent
 from protocol.messages.validations import CollectInventory, DiskTestOp, RunDiskTests
 from protocol.names import NodeName
-from tests.coordinator.agent import Scripted
+from tests.coordinator.agent import FakeAgent
+from tests.coordinator.builders import TIMING, A, B, C
 from tests.coordinator.driver import World, another, formed
-from tests.coordinator.ground import TIMING, A, B, C
-from tests.coordinator.validation.answering import Disks, measured
+from tests.coordinator.validation.fake_nodes import Disks, measured
 
 
 def measuring(world: World, silent: str = "", asked: type = CollectInventory) -> Disks:
     """Make all nodes reply, except that those in `silent` ignore tasks of type `asked`."""
     disks = Disks()
 
-    def answer(agent: Scripted, message: ToAgent) -> None:
+    def answer(agent: FakeAgent, message: ToAgent) -> None:
         if not isinstance(message, Measure):
             return
         if agent.name not in silent or not isinstance(message.task, asked):
-            agent.say(measured(message, agent.name, disks))
+            agent.send(measured(message, agent.name, disks))
 
     for agent in world.agents.values():
         agent.storage = answer
@@ -34,7 +34,7 @@ def measuring(world: World, silent: str = "", asked: type = CollectInventory) ->
 def waiting(names: str = "abc") -> World:
     """Return connected nodes that are not in a cluster."""
     world = World(names)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     return world
@@ -138,7 +138,7 @@ def test_an_inventory_asks_each_node_once() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "code", "words"),
+    ("fields", "code", "fragment"),
     [
         ({"nodes": (NodeName("z"),)}, "unknown-node", "no node 'z'"),
         ({"include": ("Netwrok",)}, "unknown-test", "did you mean 'Network'?"),
@@ -146,7 +146,7 @@ def test_an_inventory_asks_each_node_once() -> None:
     ],
 )
 def test_invalid_node_or_test_selection_is_refused_before_measuring(
-    fields: dict[str, Any], code: str, words: str
+    fields: dict[str, Any], code: str, fragment: str
 ) -> None:
     world = formed()
     measuring(world)
@@ -154,7 +154,7 @@ def test_invalid_node_or_test_selection_is_refused_before_measuring(
     refusal = world.ask(ValidateNodes(**fields))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, words in refusal.message) == (code, True), refusal
+    assert (refusal.code, fragment in refusal.message) == (code, True), refusal
     assert not world.sent(Measure)
 
 
@@ -180,7 +180,7 @@ def test_cancel_releases_disks_and_marks_remaining_tests_cancelled() -> None:
     assert (row["state"], row["result"]) == ("Canceled", "ClusterNotApproved")
     assert result(row, "Validate Disk Failover") == "Canceled"
     assert result(row, "Validate IP Configuration") == "Success"
-    assert (A, DiskTestOp.LEAVE) in disks.deeds
+    assert (A, DiskTestOp.LEAVE) in disks.operations
     assert not disks.holders
 
 

@@ -9,8 +9,8 @@ from coordinator.requests import Declined, FormCluster
 from coordinator.validation.steps import PROBES, PROBES_UNDER_LOAD
 from protocol.messages import Measure
 from protocol.messages.validations import PeerProbeResults, ProbePeers
-from tests.coordinator.ground import TIMING, A, B
-from tests.coordinator.validation.answering import Disks, measured
+from tests.coordinator.builders import TIMING, A, B
+from tests.coordinator.validation.fake_nodes import Disks, measured
 from tests.coordinator.validation.test_runner import newest, result, validate, waiting
 
 LOAD = "a load of 14 on 2 processors"
@@ -32,7 +32,7 @@ def probed(change, overload="", silent=()):
                 return
             paths = (change(path, agent.name, attempts[agent.name]) for path in reply.result.paths)
             reply = replace(reply, result=PeerProbeResults(tuple(paths), overload))
-        agent.say(reply)
+        agent.send(reply)
 
     for agent in world.agents.values():
         agent.storage = answer

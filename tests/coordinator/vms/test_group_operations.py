@@ -24,9 +24,18 @@ from coordinator.vms.group_operations import (
 )
 from protocol.messages import FailVm
 from protocol.names import NodeName, VmName
+from tests.coordinator.builders import MIB
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.ground import MIB
-from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, C, Stage, life
+from tests.coordinator.plan_harness import (
+    NODE_BYTES,
+    SQL,
+    WEB,
+    A,
+    B,
+    C,
+    PlanHarness,
+    incarnation_of,
+)
 
 ASKER = RequestId(1)
 MACHINE, CONFIGURATION = "Virtual Machine sql01", "Virtual Machine Configuration sql01"
@@ -40,10 +49,10 @@ def set_resource(name: str, value: Any, resource: str = MACHINE) -> ConfigureRes
     return ConfigureResource(ASKER, resource, ((name, value),))
 
 
-def with_sql() -> Stage:
-    stage = Stage()
-    stage.vm()
-    return stage
+def with_sql() -> PlanHarness:
+    harness = PlanHarness()
+    harness.vm()
+    return harness
 
 
 # ---- settings
@@ -53,47 +62,47 @@ def with_sql() -> Stage:
 def test_numeric_group_settings_are_range_checked(name: str) -> None:
     kind = GROUP[name]
     assert isinstance(kind, Number)
-    stage = with_sql()
+    harness = with_sql()
     for value in (kind.minimum, kind.maximum):
-        stage.write(set_group(name, value))
-        assert stage.state.cache.group(SQL).number(name) == value
+        harness.write(set_group(name, value))
+        assert harness.state.cache.group(SQL).number(name) == value
 
-    before = stage.state.cache.group(SQL)
+    before = harness.state.cache.group(SQL)
     for off in (
         kind.minimum - 1,
         kind.maximum + 1 if kind.extra_value is None else kind.extra_value + 1,
         "3",
         True,
     ):
-        refused = stage.declined(set_group(name, off))
+        refused = harness.declined(set_group(name, off))
         assert (refused.status, refused.code) == (422, "out-of-range")
         assert f"from {kind.minimum} to {kind.maximum}" in refused.message
-    assert stage.state.cache.group(SQL) == before
+    assert harness.state.cache.group(SQL) == before
 
 
 @pytest.mark.parametrize("name", [n for n, kind in RESOURCE.items() if isinstance(kind, Number)])
 def test_numeric_resource_settings_are_range_checked(name: str) -> None:
     kind = RESOURCE[name]
     assert isinstance(kind, Number)
-    stage = with_sql()
-    stage.write(set_resource("RestartPeriod", 0))
+    harness = with_sql()
+    harness.write(set_resource("RestartPeriod", 0))
     if name != "RestartPeriod":
-        stage.write(set_resource(name, kind.minimum))
+        harness.write(set_resource(name, kind.minimum))
     for off in (kind.minimum - 1, kind.maximum + 1, 1.5):
-        refused = stage.declined(set_resource(name, off))
+        refused = harness.declined(set_resource(name, off))
         assert f"from {kind.minimum} to {kind.maximum}" in refused.message
 
 
 def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:
-    stage = with_sql()
+    harness = with_sql()
 
-    assert "at least" in stage.declined(set_resource("RestartPeriod", 3_600_001)).message
-    assert "at least" in stage.declined(set_resource("RetryPeriodOnFailure", 1)).message
-    stage.write(set_resource("RetryPeriodOnFailure", NONE))
+    assert "at least" in harness.declined(set_resource("RestartPeriod", 3_600_001)).message
+    assert "at least" in harness.declined(set_resource("RetryPeriodOnFailure", 1)).message
+    harness.write(set_resource("RetryPeriodOnFailure", NONE))
 
 
 @pytest.mark.parametrize(
-    ("plan", "status", "words"),
+    ("plan", "status", "fragment"),
     [
         (set_group("FailoverTreshold", 1), 404, "did you mean 'FailoverThreshold'?"),
         (set_group("Zzz", 1), 404, "Group sql01 has AntiAffinityClassNames"),
@@ -116,48 +125,52 @@ def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:
         (Relocate(ASKER, VmName("sq01"), None), 404, "did you mean 'sql01'?"),
     ],
 )
-def test_mistyped_name_or_value_is_refused_with_a_hint(plan: Any, status: int, words: str) -> None:
+def test_mistyped_name_or_value_is_refused_with_a_hint(
+    plan: Any, status: int, fragment: str
+) -> None:
     refused = with_sql().declined(plan)
 
     assert refused.status == status
-    assert words in refused.message
+    assert fragment in refused.message
 
 
 def test_group_settings_are_atomic_and_case_insensitive() -> None:
-    stage = with_sql()
+    harness = with_sql()
     both = ConfigureGroup(ASKER, SQL, (("failoverperiod", 2), ("AutoFailbackType", 9)))
-    assert stage.declined(both).status == 422
-    assert SQL not in stage.state.cache.groups
+    assert harness.declined(both).status == 422
+    assert SQL not in harness.state.cache.groups
 
     fine = (("failoverperiod", 2), ("PreferredOwners", ("B", "a")))
-    stage.write(ConfigureGroup(ASKER, SQL, fine))
-    group = stage.state.cache.group(SQL)
+    harness.write(ConfigureGroup(ASKER, SQL, fine))
+    group = harness.state.cache.group(SQL)
     assert (group.number("FailoverPeriod"), group.preferred) == (2, ("b", "a"))
-    assert group.passed == (life("b"), life("a")), "they are here already: nothing moves for that"
+    assert group.passed == (incarnation_of("b"), incarnation_of("a")), (
+        "they are here already: nothing moves for that"
+    )
 
 
 def test_vm_and_configuration_resources_have_separate_settings() -> None:
-    stage = with_sql()
-    stage.write(set_resource("RestartAction", 0))
-    stage.write(set_resource("restartaction", 1, CONFIGURATION.lower()))
+    harness = with_sql()
+    harness.write(set_resource("RestartAction", 0))
+    harness.write(set_resource("restartaction", 1, CONFIGURATION.lower()))
 
-    group = stage.state.cache.group(SQL)
+    group = harness.state.cache.group(SQL)
     assert group.machine.number("RestartAction") == 0
     assert group.configuration.number("RestartAction") == 1
 
 
 def test_setting_persistent_state_on_offline_group_is_refused() -> None:
-    stage = Stage()
-    stage.vm(on=False, live=False)
+    harness = PlanHarness()
+    harness.vm(on=False, live=False)
 
-    assert stage.declined(set_group("PersistentState", 1)).code == "group-off"
-    stage.write(set_group("PersistentState", 0))
+    assert harness.declined(set_group("PersistentState", 1)).code == "group-off"
+    harness.write(set_group("PersistentState", 0))
 
 
 def test_group_row_round_trips() -> None:
-    stage = with_sql()
-    stage.write(set_group("AntiAffinityClassNames", ("dc", "web")))
-    row = stage.state.cache.group(SQL)
+    harness = with_sql()
+    harness.write(set_group("AntiAffinityClassNames", ("dc", "web")))
+    row = harness.state.cache.group(SQL)
 
     assert GroupRow.read(row.data()) == row
 
@@ -176,31 +189,31 @@ def test_group_row_round_trips() -> None:
     ],
 )
 def test_move_to_ineligible_node_is_refused(node: NodeName, code: str) -> None:
-    stage = Stage("abcd")
-    stage.vm()
-    stage.vm(WEB, owner="b", memory_bytes=NODE_BYTES - MIB)
-    stage.node("c", paused=True)
-    stage.write(set_resource("PossibleOwners", ("a", "b", "c")))
+    harness = PlanHarness("abcd")
+    harness.vm()
+    harness.vm(WEB, owner="b", memory_bytes=NODE_BYTES - MIB)
+    harness.node("c", paused=True)
+    harness.write(set_resource("PossibleOwners", ("a", "b", "c")))
 
-    assert stage.declined(Relocate(ASKER, SQL, node)).code == code
+    assert harness.declined(Relocate(ASKER, SQL, node)).code == code
 
 
 def test_move_of_migrating_or_stopping_group_is_refused() -> None:
-    stage = with_sql()
-    stage.attempt()
-    assert stage.declined(Relocate(ASKER, SQL, C)).code == "vm-busy"
+    harness = with_sql()
+    harness.attempt()
+    assert harness.declined(Relocate(ASKER, SQL, C)).code == "vm-busy"
 
-    stopping = Stage()
+    stopping = PlanHarness()
     stopping.vm(on=False)
     assert stopping.declined(Relocate(ASKER, SQL, C)).code == "vm-pending"
 
 
 def test_moving_offline_group_only_changes_its_owner() -> None:
-    stage = Stage()
-    stage.vm(on=False, live=False)
-    stage.write(Relocate(ASKER, SQL, C))
+    harness = PlanHarness()
+    harness.vm(on=False, live=False)
+    harness.write(Relocate(ASKER, SQL, C))
 
-    assert (stage.row().owner, stage.row().epoch, stage.row().on) == (C, 1, False)
+    assert (harness.row().owner, harness.row().epoch, harness.row().on) == (C, 1, False)
 
 
 def test_moving_running_group_stops_it_and_cold_starts_it_on_target() -> None:
@@ -218,7 +231,7 @@ def test_moving_running_group_stops_it_and_cold_starts_it_on_target() -> None:
 
 def test_a_group_that_moves_is_pending_until_its_node_has_stopped_it() -> None:
     world = with_vm(formed())
-    world["a"].hear = lambda message: None  # type: ignore[method-assign]
+    world["a"].receive = lambda message: None  # type: ignore[method-assign]
     world.ask(MoveGroup(SQL, None))
     world.after(2)
 

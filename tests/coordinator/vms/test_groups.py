@@ -18,7 +18,7 @@ from coordinator.vms.groups import (
 )
 from protocol.names import GroupState, NodeName, ResourceState, Verify, VmName
 from tests.coordinator.driver import formed, with_vm
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 
 R, G = ResourceState, GroupState
 
@@ -76,9 +76,9 @@ def test_online_order_puts_dependencies_first_and_rejects_cycles() -> None:
 
 
 def test_group_status_includes_every_setting() -> None:
-    stage = Stage()
-    row = stage.vm()
-    group = group_data(stage.state, row)
+    harness = PlanHarness()
+    row = harness.vm()
+    group = group_data(harness.state, row)
 
     assert (group["state"], group["owner"], group["settings"]["PersistentState"]) == (
         "Online",
@@ -87,13 +87,14 @@ def test_group_status_includes_every_setting() -> None:
     )
     assert set(group["settings"]) == set(GROUP)
     assert group["failover_limit"] == 2
-    assert group["resources"] == list(resource_data(stage.state, row))
+    assert group["resources"] == list(resource_data(harness.state, row))
     configuration, machine = group["resources"]
     assert machine["depends_on"] == [configuration["name"]]
     assert set(machine["settings"]) == set(RESOURCE)
     assert machine["possible_owners"] == ["a", "b", "c"]
     assert (
-        group_data(stage.state, stage.vm(on=False, live=False))["settings"]["PersistentState"] == 0
+        group_data(harness.state, harness.vm(on=False, live=False))["settings"]["PersistentState"]
+        == 0
     )
 
 
@@ -112,7 +113,7 @@ def test_group_state_follows_vm_state() -> None:
 
 def test_a_vm_is_pending_until_its_node_says_that_it_started() -> None:
     world = formed()
-    world["a"].hear = lambda message: None  # type: ignore[method-assign]
+    world["a"].receive = lambda message: None  # type: ignore[method-assign]
     with_vm(world)
     assert world.vm("sql01")["state"] == "OnlinePending"
 
@@ -123,7 +124,7 @@ def test_a_vm_that_is_being_stopped_is_pending_and_one_that_just_moved_is_online
     assert (world.vm("sql01")["node"], world.vm("sql01")["state"]) == ("b", "Online")
 
     other = with_vm(formed())
-    other["a"].hear = lambda message: None  # type: ignore[method-assign]
+    other["a"].receive = lambda message: None  # type: ignore[method-assign]
     other.ask(StopVm(VmName("sql01")))
     assert other.vm("sql01")["state"] == "OfflinePending"
 

@@ -10,8 +10,18 @@ from coordinator.store.rows import CLUSTER
 from coordinator.vms.lifecycle import Create, Remove, TurnOff, TurnOn
 from coordinator.vms.stops import RecordStopped
 from protocol.names import NodeName, VmName, VmSpec, Workload
-from tests.coordinator.ground import MIB, spec
-from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, C, Stage, ids_of, life
+from tests.coordinator.builders import MIB, spec
+from tests.coordinator.plan_harness import (
+    NODE_BYTES,
+    SQL,
+    WEB,
+    A,
+    B,
+    C,
+    PlanHarness,
+    ids_of,
+    incarnation_of,
+)
 
 ASKER = RequestId(1)
 HUGE_SET = replace(spec(8192), workload=Workload("hotspot", 0, 8193))
@@ -28,28 +38,28 @@ def create(
 
 
 def test_a_new_vm_starts_under_epoch_1_on_the_node_with_the_fewest_groups() -> None:
-    stage = Stage()
-    stage.vm(WEB, owner="a")
-    write_set = stage.write(create())
+    harness = PlanHarness()
+    harness.vm(WEB, owner="a")
+    write_set = harness.write(create())
 
-    row = stage.row()
+    row = harness.row()
     assert (row.owner, row.owner_incarnation, row.epoch) == (B, "b-1", 1)
     assert (row.on, row.live) == (True, True)
     assert ids_of(write_set) == [9030, 1200]
-    assert {"view", "node/b", "vm/sql01"} <= Stage().compared(create(node="b"))
+    assert {"view", "node/b", "vm/sql01"} <= PlanHarness().compared(create(node="b"))
 
 
 def test_vm_created_without_start_has_no_owner_incarnation() -> None:
-    stage = Stage()
-    stage.write(create(node="c", start=False))
+    harness = PlanHarness()
+    harness.write(create(node="c", start=False))
 
-    row = stage.row()
+    row = harness.row()
     assert (row.owner, row.owner_incarnation, row.epoch) == (C, None, 0)
     assert (row.on, row.live) == (False, False)
 
 
 @pytest.mark.parametrize(
-    ("plan", "status", "code", "words"),
+    ("plan", "status", "code", "fragment"),
     [
         (create(WEB), 409, "vm-exists", "another name"),
         (create(VmName("a/b")), 422, "bad-name", "letters"),
@@ -65,58 +75,58 @@ def test_vm_created_without_start_has_no_owner_incarnation() -> None:
     ],
 )
 def test_invalid_create_is_refused_and_leaves_cache_unchanged(
-    plan: Create, status: int, code: str, words: str
+    plan: Create, status: int, code: str, fragment: str
 ) -> None:
-    stage = Stage()
-    stage.vm(WEB, owner="b")
-    stage.node("c", paused=True)
-    before = copy.deepcopy(stage.state.cache)
+    harness = PlanHarness()
+    harness.vm(WEB, owner="b")
+    harness.node("c", paused=True)
+    before = copy.deepcopy(harness.state.cache)
 
-    refusal = stage.declined(plan)
+    refusal = harness.declined(plan)
 
     assert (refusal.status, refusal.code) == (status, code)
-    assert words in refusal.message
-    assert stage.state.cache.revisions == before.revisions
-    assert stage.state.cache.vms == before.vms
-    assert stage.state.cache.nodes == before.nodes
+    assert fragment in refusal.message
+    assert harness.state.cache.revisions == before.revisions
+    assert harness.state.cache.vms == before.vms
+    assert harness.state.cache.nodes == before.nodes
 
 
 def test_create_without_memory_or_cluster_suggests_remedy() -> None:
-    stage = Stage()
+    harness = PlanHarness()
     for number, owner in enumerate("abc"):
-        stage.vm(VmName(f"vm{number}"), owner=owner)
-    full = stage.declined(create(size=spec(NODE_BYTES)))
+        harness.vm(VmName(f"vm{number}"), owner=owner)
+    full = harness.declined(create(size=spec(NODE_BYTES)))
     assert (full.code, "add a node" in full.message) == ("no-memory", True)
 
-    stage.put(CLUSTER, None)
-    assert "form one first" in stage.declined(create()).message
+    harness.put(CLUSTER, None)
+    assert "form one first" in harness.declined(create()).message
 
 
 def test_recreated_vm_continues_from_epoch_of_deleted_namesake() -> None:
-    stage = Stage()
-    stage.vm(epoch=4, on=False, live=False)
-    stage.write(Remove(ASKER, SQL))
-    assert SQL not in stage.state.cache.vms
+    harness = PlanHarness()
+    harness.vm(epoch=4, on=False, live=False)
+    harness.write(Remove(ASKER, SQL))
+    assert SQL not in harness.state.cache.vms
 
-    assert {"vm/sql01", "deleted/sql01"} <= stage.compared(create())
-    stage.write(create())
-    assert stage.row().epoch == 5
-    assert stage.state.cache.deleted == {}
+    assert {"vm/sql01", "deleted/sql01"} <= harness.compared(create())
+    harness.write(create())
+    assert harness.row().epoch == 5
+    assert harness.state.cache.deleted == {}
 
-    stage.write(TurnOff(ASKER, SQL))
-    stage.write(RecordStopped(SQL, life("a"), stage.row().epoch, ""))
-    stage.write(Remove(ASKER, SQL))
-    stage.write(create(start=False))
-    assert stage.row().epoch == 5, "no start, no new epoch"
-    stage.write(TurnOn(ASKER, SQL))
-    assert stage.row().epoch == 6
+    harness.write(TurnOff(ASKER, SQL))
+    harness.write(RecordStopped(SQL, incarnation_of("a"), harness.row().epoch, ""))
+    harness.write(Remove(ASKER, SQL))
+    harness.write(create(start=False))
+    assert harness.row().epoch == 5, "no start, no new epoch"
+    harness.write(TurnOn(ASKER, SQL))
+    assert harness.row().epoch == 6
 
 
 # ---- deleting
 
 
 @pytest.mark.parametrize(
-    ("fields", "code", "words"),
+    ("fields", "code", "fragment"),
     [
         ({}, "vm-on", "stop it"),
         ({"on": False}, "vm-on", "until it is Offline"),
@@ -124,64 +134,64 @@ def test_recreated_vm_continues_from_epoch_of_deleted_namesake() -> None:
         ({"on": False, "live": False, "attempt": 7}, "vm-busy", "attempt 7"),
     ],
 )
-def test_only_a_vm_that_is_off_is_deleted(fields: dict[str, Any], code: str, words: str) -> None:
-    stage = Stage()
-    stage.vm(**fields)
+def test_only_a_vm_that_is_off_is_deleted(fields: dict[str, Any], code: str, fragment: str) -> None:
+    harness = PlanHarness()
+    harness.vm(**fields)
 
-    refusal = stage.declined(Remove(ASKER, SQL))
+    refusal = harness.declined(Remove(ASKER, SQL))
     assert (refusal.status, refusal.code) == (409, code)
-    assert words in refusal.message
-    assert stage.declined(Remove(ASKER, VmName("nope"))).status == 404
+    assert fragment in refusal.message
+    assert harness.declined(Remove(ASKER, VmName("nope"))).status == 404
 
 
 def test_a_failed_vm_is_deleted_without_being_stopped_first() -> None:
-    stage = Stage()
-    stage.vm(live=False, failed="crash")
-    assert stage.draft(Remove(ASKER, SQL)).deletes == ("vm/sql01",)
+    harness = PlanHarness()
+    harness.vm(live=False, failed="crash")
+    assert harness.write_set_of(Remove(ASKER, SQL)).deletes == ("vm/sql01",)
 
 
 # ---- starting
 
 
 def test_vm_starts_on_last_owner_or_elsewhere_if_owner_is_paused() -> None:
-    stage = Stage()
-    stage.vm(owner="b", on=False, live=False, epoch=2)
-    stage.vm(WEB, owner="b")
-    stage.write(TurnOn(ASKER, SQL))
-    assert (stage.row().owner, stage.row().epoch) == (B, 3)
+    harness = PlanHarness()
+    harness.vm(owner="b", on=False, live=False, epoch=2)
+    harness.vm(WEB, owner="b")
+    harness.write(TurnOn(ASKER, SQL))
+    assert (harness.row().owner, harness.row().epoch) == (B, 3)
 
-    stage.vm(owner="b", on=False, live=False, epoch=3)
-    stage.node("b", paused=True)
-    stage.write(TurnOn(ASKER, SQL))
-    assert (stage.row().owner, stage.row().epoch) == (A, 4)
+    harness.vm(owner="b", on=False, live=False, epoch=3)
+    harness.node("b", paused=True)
+    harness.write(TurnOn(ASKER, SQL))
+    assert (harness.row().owner, harness.row().epoch) == (A, 4)
 
 
 def test_start_is_refused_if_no_node_has_enough_memory() -> None:
-    stage = Stage(memory_bytes=100 * MIB)
-    stage.vm(on=False, live=False, memory_bytes=128 * MIB)
+    harness = PlanHarness(memory_bytes=100 * MIB)
+    harness.vm(on=False, live=False, memory_bytes=128 * MIB)
 
-    refusal = stage.declined(TurnOn(ASKER, SQL))
+    refusal = harness.declined(TurnOn(ASKER, SQL))
     assert (refusal.code, "128 MiB" in refusal.message) == ("no-memory", True)
-    assert stage.declined(TurnOn(ASKER, VmName("nope"))).status == 404
+    assert harness.declined(TurnOn(ASKER, VmName("nope"))).status == 404
 
 
 def test_failed_vm_start_avoids_nodes_cleaning_up_its_migration() -> None:
-    stage = Stage()
-    stage.vm(live=False, failed="crash", epoch=2)
-    stage.aborted()
+    harness = PlanHarness()
+    harness.vm(live=False, failed="crash", epoch=2)
+    harness.aborted()
 
-    stage.write(TurnOn(ASKER, SQL))
-    row = stage.row()
+    harness.write(TurnOn(ASKER, SQL))
+    row = harness.row()
     assert (row.owner, row.failed) == (C, "")
 
 
 def test_start_of_stopping_vm_is_accepted_without_new_epoch() -> None:
-    stage = Stage()
-    stage.vm(on=False, epoch=2)
-    stage.write(TurnOn(ASKER, SQL))
+    harness = PlanHarness()
+    harness.vm(on=False, epoch=2)
+    harness.write(TurnOn(ASKER, SQL))
 
-    assert (stage.row().on, stage.row().live, stage.row().epoch) == (True, True, 2)
-    again = stage.declined(TurnOn(ASKER, SQL))
+    assert (harness.row().on, harness.row().live, harness.row().epoch) == (True, True, 2)
+    again = harness.declined(TurnOn(ASKER, SQL))
     assert (again.status, "already on" in again.message) == (409, True)
 
 
@@ -189,21 +199,21 @@ def test_start_of_stopping_vm_is_accepted_without_new_epoch() -> None:
 
 
 def test_stopping_vm_stays_live_on_owner_until_stop_is_confirmed() -> None:
-    stage = Stage()
-    stage.vm()
-    write_set = stage.write(TurnOff(ASKER, SQL))
+    harness = PlanHarness()
+    harness.vm()
+    write_set = harness.write(TurnOff(ASKER, SQL))
 
-    row = stage.row()
+    row = harness.row()
     assert (row.on, row.live, row.owner_incarnation, row.epoch) == (False, True, "a-1", 1)
     assert ids_of(write_set) == [1203]
-    assert stage.declined(TurnOff(ASKER, SQL)).code == "vm-off"
-    assert stage.declined(TurnOff(ASKER, VmName("nope"))).status == 404
+    assert harness.declined(TurnOff(ASKER, SQL)).code == "vm-off"
+    assert harness.declined(TurnOff(ASKER, VmName("nope"))).status == 404
 
 
 def test_a_vm_is_not_stopped_in_the_middle_of_its_migration() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.attempt()
+    harness = PlanHarness()
+    harness.vm()
+    harness.attempt()
 
-    refusal = stage.declined(TurnOff(ASKER, SQL))
+    refusal = harness.declined(TurnOff(ASKER, SQL))
     assert (refusal.code, "attempt 1" in refusal.message) == ("vm-busy", True)

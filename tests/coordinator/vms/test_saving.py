@@ -23,120 +23,120 @@ from coordinator.vms.saving import (
 from coordinator.vms.stops import RecordStopped
 from protocol.names import Epoch, SavedState, VolumeName
 from protocol.processors import PROCESSORS
-from tests.coordinator.stage import SQL, A, B, C, Stage, ids_of, life
+from tests.coordinator.plan_harness import SQL, A, B, C, PlanHarness, ids_of, incarnation_of
 
 ASKER = RequestId(1)
 E1, E2 = Epoch(1), Epoch(2)
 NEW, OLD = PROCESSORS["Xeon 5500"], PROCESSORS["Xeon 5400"]
 
 
-def saved(stage: Stage) -> VmRow:
+def saved(harness: PlanHarness) -> VmRow:
     """Its owner has written it and said so."""
-    stage.write(Save(ASKER, SQL))
-    assert (stage.row().on, stage.row().saves) == (False, True)
-    stage.write(RecordStopped(SQL, life("a"), E1, "", saved=True))
-    return stage.row()
+    harness.write(Save(ASKER, SQL))
+    assert (harness.row().on, harness.row().saves) == (False, True)
+    harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "", saved=True))
+    return harness.row()
 
 
 def test_a_saved_vm_is_off_and_its_row_names_the_file() -> None:
-    stage = Stage()
-    stage.vm()
+    harness = PlanHarness()
+    harness.vm()
 
-    row = saved(stage)
+    row = saved(harness)
 
     assert (row.live, row.on, row.failed, row.saves) == (False, False, "", None)
     assert row.spec.saved == SavedState(E1, A), "without a volume it is on its node"
 
 
 def test_a_start_uses_the_file_only_once_its_memory_is_there() -> None:
-    stage = Stage()
-    stage.vm()
-    saved(stage)
-    stage.write(TurnOn(ASKER, SQL))
+    harness = PlanHarness()
+    harness.vm()
+    saved(harness)
+    harness.write(TurnOn(ASKER, SQL))
 
-    row = stage.row()
+    row = harness.row()
     assert (row.owner, row.epoch, row.spec.saved) == (A, E2, SavedState(E1, A))
-    assert "view" in stage.compared(ConsumeSavedState(SQL, life("a"), E2))
-    stage.write(ConsumeSavedState(SQL, life("a"), E2))
-    assert stage.row().spec.saved is None
-    assert ConsumeSavedState(SQL, life("a"), E2).prepare(stage.state) is None, "once"
+    assert "view" in harness.compared(ConsumeSavedState(SQL, incarnation_of("a"), E2))
+    harness.write(ConsumeSavedState(SQL, incarnation_of("a"), E2))
+    assert harness.row().spec.saved is None
+    assert ConsumeSavedState(SQL, incarnation_of("a"), E2).prepare(harness.state) is None, "once"
 
 
-def on_a_volume(stage: Stage) -> Stage:
+def on_a_volume(harness: PlanHarness) -> PlanHarness:
     """The file is where all nodes read it; volumes themselves are none of this test's."""
-    row = stage.vm()
-    stage.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(E1))).data())
-    return stage
+    row = harness.vm()
+    harness.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(E1))).data())
+    return harness
 
 
 def test_a_start_that_is_cut_leaves_the_file_for_the_next() -> None:
-    stage = on_a_volume(Stage())
-    stage.die("a")
-    stage.view("bc", number=2)
+    harness = on_a_volume(PlanHarness())
+    harness.die("a")
+    harness.view("bc", number=2)
 
-    stage.write(FailOver(SQL, life("a")))
+    harness.write(FailOver(SQL, incarnation_of("a")))
 
-    row = stage.row()
+    row = harness.row()
     assert (row.owner, row.live, row.spec.saved) == (B, True, SavedState(E1))
-    assert ConsumeSavedState(SQL, life("a"), E1).prepare(stage.state) is None, (
+    assert ConsumeSavedState(SQL, incarnation_of("a"), E1).prepare(harness.state) is None, (
         "the first one is too late"
     )
 
 
 def test_a_restored_guest_that_is_turned_off_before_it_went_on_keeps_the_file() -> None:
-    stage = on_a_volume(Stage())
-    stage.write(TurnOff(ASKER, SQL))
+    harness = on_a_volume(PlanHarness())
+    harness.write(TurnOff(ASKER, SQL))
 
-    assert ConsumeSavedState(SQL, life("a"), E1).prepare(stage.state) is None
-    stage.write(RecordStopped(SQL, life("a"), E1, ""))
-    assert stage.row().spec.saved == SavedState(E1)
+    assert ConsumeSavedState(SQL, incarnation_of("a"), E1).prepare(harness.state) is None
+    harness.write(RecordStopped(SQL, incarnation_of("a"), E1, ""))
+    assert harness.row().spec.saved == SavedState(E1)
 
 
 def test_a_file_that_cannot_be_read_fails_the_group_and_stays() -> None:
-    stage = on_a_volume(Stage())
-    stage.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("RestartAction", 0),)))
-    stage.write(RecordStopped(SQL, life("a"), E1, "the saved state is damaged"))
-    assert stage.row().failed == "the saved state is damaged"
+    harness = on_a_volume(PlanHarness())
+    harness.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("RestartAction", 0),)))
+    harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "the saved state is damaged"))
+    assert harness.row().failed == "the saved state is damaged"
 
-    stage.write(Discard(ASKER, SQL))
+    harness.write(Discard(ASKER, SQL))
 
-    assert (stage.row().failed, stage.row().spec.saved) == ("", None)
-    assert stage.declined(Discard(ASKER, SQL)).code == "not-saved"
+    assert (harness.row().failed, harness.row().spec.saved) == ("", None)
+    assert harness.declined(Discard(ASKER, SQL)).code == "not-saved"
 
 
 def test_what_could_not_be_saved_is_on_again() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.write(Save(ASKER, SQL))
+    harness = PlanHarness()
+    harness.vm()
+    harness.write(Save(ASKER, SQL))
 
-    write_set = stage.write(RecordSaveFailure(SQL, life("a"), E1, "no room"))
+    write_set = harness.write(RecordSaveFailure(SQL, incarnation_of("a"), E1, "no room"))
 
-    assert (stage.row().on, stage.row().live, stage.row().saves) == (True, True, None)
+    assert (harness.row().on, harness.row().live, harness.row().saves) == (True, True, None)
     assert ids_of(write_set) == [9035]
 
 
 def test_what_could_not_be_saved_and_has_to_leave_is_turned_off() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.node("a", stopped=True)
-    assert node_key(A) in stage.state.cache.revisions
+    harness = PlanHarness()
+    harness.vm()
+    harness.node("a", stopped=True)
+    assert node_key(A) in harness.state.cache.revisions
 
-    stage.write(RecordSaveFailure(SQL, life("a"), E1, "no room"))
+    harness.write(RecordSaveFailure(SQL, incarnation_of("a"), E1, "no room"))
 
-    assert (stage.row().on, stage.row().saves) == (True, False)
-    stage.write(RecordStopped(SQL, life("a"), E1, "", saved=True))
-    assert stage.row().spec.saved is None, "it was told to be turned off"
+    assert (harness.row().on, harness.row().saves) == (True, False)
+    harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "", saved=True))
+    assert harness.row().spec.saved is None, "it was told to be turned off"
 
 
 def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.write(Save(ASKER, SQL))
+    harness = PlanHarness()
+    harness.vm()
+    harness.write(Save(ASKER, SQL))
 
-    write_set = stage.write(RecordStopped(SQL, life("a"), E1, "its worker died"))
+    write_set = harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "its worker died"))
 
     assert ids_of(write_set) == [1204, 9035]
-    assert stage.row().spec.saved is None
+    assert harness.row().spec.saved is None
 
 
 @pytest.mark.parametrize(
@@ -148,96 +148,96 @@ def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> 
     ],
 )
 def test_only_what_runs_is_saved(fields: dict[str, object], code: str) -> None:
-    stage = Stage()
-    stage.vm(**fields)
+    harness = PlanHarness()
+    harness.vm(**fields)
     if code == "vm-pending":
-        stage.agent("a").vms.clear()
+        harness.agent("a").vms.clear()
 
-    assert stage.declined(Save(ASKER, SQL)).code == code
+    assert harness.declined(Save(ASKER, SQL)).code == code
 
 
 def test_the_offline_action_counts_where_other_nodes_can_read_the_file() -> None:
-    stage = Stage()
-    row = stage.vm()
+    harness = PlanHarness()
+    row = harness.vm()
     shared = replace(row, spec=replace(row.spec, home=VolumeName("Volume1")))
-    group = stage.state.cache.group(SQL)
+    group = harness.state.cache.group(SQL)
 
     assert not saves_on_stop(row, group)
     assert saves_on_stop(shared, group)
     assert not saves_on_stop(replace(shared, on=False), group), "somebody has turned it off"
-    stage.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("OfflineAction", 0),)))
-    assert not saves_on_stop(shared, stage.state.cache.group(SQL))
+    harness.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("OfflineAction", 0),)))
+    assert not saves_on_stop(shared, harness.state.cache.group(SQL))
 
 
 def test_a_group_is_taken_offline_by_its_offline_action() -> None:
-    stage = Stage()
-    row = stage.vm()
-    stage.write(TakeOffline(ASKER, SQL))
-    assert stage.row().saves is False, "only its node could read the file"
+    harness = PlanHarness()
+    row = harness.vm()
+    harness.write(TakeOffline(ASKER, SQL))
+    assert harness.row().saves is False, "only its node could read the file"
 
-    stage.put("vm/sql01", replace(row, spec=replace(row.spec, home=VolumeName("V"))).data())
-    stage.write(TakeOffline(ASKER, SQL))
-    assert stage.row().saves is True
+    harness.put("vm/sql01", replace(row, spec=replace(row.spec, home=VolumeName("V"))).data())
+    harness.write(TakeOffline(ASKER, SQL))
+    assert harness.row().saves is True
 
 
-def with_processors(stage: Stage, **processors: object) -> None:
+def with_processors(harness: PlanHarness, **processors: object) -> None:
     for node, processor in processors.items():
-        agent = stage.agent(node)
+        agent = harness.agent(node)
         agent.hello = replace(agent.hello, processor=processor)  # type: ignore[arg-type]
 
 
 def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> None:
-    stage = Stage("ab")
-    with_processors(stage, a=OLD, b=OLD)
-    stage.vm(on=False, live=False)
-    row = stage.row()
+    harness = PlanHarness("ab")
+    with_processors(harness, a=OLD, b=OLD)
+    harness.vm(on=False, live=False)
+    row = harness.row()
     given = replace(row.spec, processor=NEW, saved=SavedState(E1))
-    stage.put("vm/sql01", replace(row, spec=given).data())
+    harness.put("vm/sql01", replace(row, spec=given).data())
 
-    refusal = stage.declined(TurnOn(ASKER, SQL))
+    refusal = harness.declined(TurnOn(ASKER, SQL))
 
     assert refusal.code == "other-processor"
     assert refusal.message == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node a lacks (21502):"
         " discard its saved state and cold-start it."
     )
-    with_processors(stage, b=NEW)
-    stage.write(TurnOn(ASKER, SQL))
-    assert (stage.row().owner, stage.row().spec.processor) == (B, NEW)
+    with_processors(harness, b=NEW)
+    harness.write(TurnOn(ASKER, SQL))
+    assert (harness.row().owner, harness.row().spec.processor) == (B, NEW)
 
 
 def test_that_of_a_compatible_vm_goes_on_with_an_older_one() -> None:
-    stage = Stage("ab")
-    with_processors(stage, a=OLD, b=OLD)
-    row = stage.vm(on=False, live=False)
+    harness = PlanHarness("ab")
+    with_processors(harness, a=OLD, b=OLD)
+    row = harness.vm(on=False, live=False)
     given = with_host_processor(replace(row.spec, compatible=True, saved=SavedState(E1)), NEW)
-    stage.put("vm/sql01", replace(row, spec=given).data())
+    harness.put("vm/sql01", replace(row, spec=given).data())
 
-    stage.write(TurnOn(ASKER, SQL))
+    harness.write(TurnOn(ASKER, SQL))
 
-    assert (stage.row().live, stage.row().spec.processor) == (True, given.processor)
+    assert (harness.row().live, harness.row().spec.processor) == (True, given.processor)
 
 
 def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
-    stage = Stage()
-    stage.vm()
-    saved(stage)
+    harness = PlanHarness()
+    harness.vm()
+    saved(harness)
 
-    assert stage.declined(Relocate(ASKER, SQL, C)).code == "not-highly-available"
-    assert stage.declined(Remove(ASKER, SQL)).code == "vm-saved"
-    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-saved"
-    stage.die("a")
-    stage.view("bc", number=2)
-    assert "node a can run it" in stage.declined(TurnOn(ASKER, SQL)).message
-    assert PlaceVm(SQL).prepare(stage.state) is None, "it is wanted by nobody"
+    assert harness.declined(Relocate(ASKER, SQL, C)).code == "not-highly-available"
+    assert harness.declined(Remove(ASKER, SQL)).code == "vm-saved"
+    assert harness.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-saved"
+    harness.die("a")
+    harness.view("bc", number=2)
+    assert "node a can run it" in harness.declined(TurnOn(ASKER, SQL)).message
+    assert PlaceVm(SQL).prepare(harness.state) is None, "it is wanted by nobody"
 
 
 def test_a_vm_that_is_being_saved_can_be_turned_off_instead() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.write(Save(ASKER, SQL))
+    harness = PlanHarness()
+    harness.vm()
+    harness.write(Save(ASKER, SQL))
 
-    stage.write(TurnOff(ASKER, SQL))
+    harness.write(TurnOff(ASKER, SQL))
 
-    assert stage.row().saves is False
-    assert stage.declined(TurnOff(ASKER, SQL)).code == "vm-off"
+    assert harness.row().saves is False
+    assert harness.declined(TurnOff(ASKER, SQL)).code == "vm-off"

@@ -32,9 +32,9 @@ from coordinator.store import database
 from coordinator.store.rows import VmRow
 from protocol.messages import CancelTransfer, RemoveFiles, TransferEnded, TransferFiles
 from protocol.names import NO_VOLUME, SavedState, Verify, VmDisk, Workload
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import another
-from tests.coordinator.ground import spec
-from tests.coordinator.storage.stories import DETECTED_S, SQL, A, B, shared
+from tests.coordinator.storage.clusters import DETECTED_S, SQL, A, B, shared
 from tests.mutants import instead
 
 MIB = 1 << 20
@@ -282,7 +282,7 @@ def copy_order(world):
 
 def end_copy(world, reason=""):
     agent, order = world["a"], copy_order(world)
-    agent.say(
+    agent.send(
         TransferEnded(agent.known, agent.term, agent.incarnation, SQL, order.transfer, reason)
     )
     world.drain()
@@ -346,8 +346,8 @@ def test_vm_without_role_restarts_when_its_node_returns(world):
     create(world, start=True, clustered=False)
     world.die("a")
     world.after(DETECTED_S + 20)
-    world["a"].reborn()
-    world.all_hear_all()
+    world["a"].restart()
+    world.make_all_reachable()
     world.connect("a")
     world.after(60)
     assert (row(world).owner, row(world).live, row(world).epoch) == (A, True, 2)

@@ -3,12 +3,12 @@ import pytest
 from coordinator.vms import vm_checks
 from protocol.names import Fill, VmName, VmSpec, Workload
 from protocol.units import exact_size
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import NODE_BYTES, Stage
+from tests.coordinator.builders import spec
+from tests.coordinator.plan_harness import NODE_BYTES, PlanHarness
 
 
 @pytest.mark.parametrize(
-    ("size", "words"),
+    ("size", "fragments"),
     [
         (0, ("0 bytes", "at least 4096")),
         (-4096, ("-4096 bytes", "at least 4096")),
@@ -20,19 +20,19 @@ from tests.coordinator.stage import NODE_BYTES, Stage
         ),
     ],
 )
-def test_invalid_memory_size_is_refused(size: int, words: tuple[str, ...]) -> None:
-    refusal = vm_checks.check_spec(Stage().state, spec(size))
+def test_invalid_memory_size_is_refused(size: int, fragments: tuple[str, ...]) -> None:
+    refusal = vm_checks.check_spec(PlanHarness().state, spec(size))
 
     assert refusal is not None
     assert refusal.status == 422
-    assert all(word in refusal.message for word in words), refusal.message
+    assert all(word in refusal.message for word in fragments), refusal.message
     assert "4096 or 4096" not in refusal.message
 
 
 @pytest.mark.parametrize(("rate", "working_set"), [(-1, 0), (0, -1), (0, 8 * 4096 + 1)])
 def test_a_workload_that_does_not_fit_its_vm_is_refused(rate: int, working_set: int) -> None:
     work = Workload("hotspot", rate, working_set)
-    refusal = vm_checks.check_spec(Stage().state, VmSpec(8 * 4096, work, Fill.ZERO, 1))
+    refusal = vm_checks.check_spec(PlanHarness().state, VmSpec(8 * 4096, work, Fill.ZERO, 1))
 
     assert refusal is not None
     assert refusal.code == "bad-workload"
@@ -40,7 +40,7 @@ def test_a_workload_that_does_not_fit_its_vm_is_refused(rate: int, working_set: 
 
 
 def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
-    state = Stage().state
+    state = PlanHarness().state
     for size in (4096, 8192, NODE_BYTES - 4096, NODE_BYTES):
         assert vm_checks.check_spec(state, spec(size)) is None
 
@@ -56,7 +56,7 @@ def test_vm_name_length_and_characters_are_validated() -> None:
 
 def test_ledger_workload_without_disk_is_refused() -> None:
     refusal = vm_checks.check_spec(
-        Stage().state, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
+        PlanHarness().state, VmSpec(8 * 4096, Workload("ledger"), Fill.ZERO, 1)
     )
 
     assert refusal is not None

@@ -10,8 +10,8 @@ from coordinator.actions import Send
 from coordinator.vms.worklist import Worklist
 from protocol.messages import Ping, VmStopped
 from protocol.names import Epoch, NodeName, Verify, VmName, Workload
+from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import formed
-from tests.coordinator.ground import MIB, spec
 from tests.coordinator.large import send_deltas, state_of
 
 NODES = "abcde"
@@ -50,7 +50,7 @@ def disturb(world, rng):
             agent.vms[vm] = Epoch(rng.randrange(1, 9))
         case 9 if vm in agent.vms:
             head = agent.known, agent.term, agent.incarnation
-            agent.say(VmStopped(*head, vm, agent.vms[vm], "it crashed"))
+            agent.send(VmStopped(*head, vm, agent.vms[vm], "it crashed"))
         case 10:
             world.disconnect(node)
             world.after(rng.choice([0, 2]))
@@ -58,8 +58,8 @@ def disturb(world, rng):
         case 11:
             world.die(node)
             world.after(8)
-            agent.reborn()
-            world.all_hear_all()
+            agent.restart()
+            world.make_all_reachable()
             world.connect(node)
         case 12:
             world.ask(rng.choice([requests.PauseNode(node, True), requests.ResumeNode(node)]))
@@ -75,7 +75,7 @@ def disturb(world, rng):
     world.after(rng.choice([0, 1, 1, 3, 12]))
     for name, one in world.agents.items():
         if one.left:
-            one.reborn()
+            one.restart()
         if not state_of(world).agents.by_incarnation(name, one.incarnation):
             world.connect(name)
 

@@ -42,14 +42,14 @@ class AskedLab:
     # ---- what the coordinator knows
 
     @property
-    def picture(self) -> StatusSnapshot:
+    def snapshot(self) -> StatusSnapshot:
         process = self.cluster.coordinators[self.cluster.leader].process
         assert process is not None
         return process.core.snapshot()
 
     @property
     def records(self) -> list[Record]:
-        return [from_status.attempt(data) for data in self.picture.attempts]
+        return [from_status.attempt(data) for data in self.snapshot.attempts]
 
     @property
     def log(self) -> list[Record]:
@@ -64,7 +64,7 @@ class AskedLab:
         return by_question(explain_attempt(record, records, log)[1])
 
     def why_vm(self, name: VmName = SQL) -> dict[str, Answer]:
-        picture = self.picture
+        picture = self.snapshot
         vm = named(picture.vms, name)
         node = named(picture.nodes, vm["node"])
         now = self.cluster.world.now

@@ -109,14 +109,14 @@ STORIES: list[tuple[Callable[[], AskedLab], int, str, str, str]] = [
 
 
 @pytest.mark.parametrize(
-    ("story", "attempt", "about", "code", "shown"),
+    ("build_lab", "attempt", "about", "code", "shown"),
     STORIES,
     ids=lambda one: getattr(one, "__name__", None),
 )
 def test_largest_cause_is_ranked_first(
-    story: Callable[[], AskedLab], attempt: int, about: str, code: str, shown: str
+    build_lab: Callable[[], AskedLab], attempt: int, about: str, code: str, shown: str
 ) -> None:
-    answers = story().why(attempt)
+    answers = build_lab().why(attempt)
 
     assert first(answers, about) == code
     assert shown in evidence(answers, about)
@@ -216,9 +216,9 @@ def test_other_traffic_in_nic_counters_is_evidence() -> None:
     slow = lab.why(1, rounds=rounds, predicted=told(100, "the last migration"))
     unknown = lab.why(1, rounds=rounds)
 
-    said = "Other traffic made up 31% of what node1 sent over network lan"
-    assert said in evidence(slow, "total")
-    assert said in str(unknown["total"].causes)
+    fragment = "Other traffic made up 31% of what node1 sent over network lan"
+    assert fragment in evidence(slow, "total")
+    assert fragment in str(unknown["total"].causes)
     assert "network lan" not in str(slow["total"].unrecorded)
 
 

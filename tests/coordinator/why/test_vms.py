@@ -72,7 +72,7 @@ def drained() -> AskedLab:
 
 
 @pytest.mark.parametrize(
-    ("story", "place", "downtime"),
+    ("build_lab", "place", "downtime"),
     [
         (AskedLab, "created", ""),
         (lost_with_its_node, "failover", "silent"),
@@ -85,9 +85,9 @@ def drained() -> AskedLab:
     ],
 )
 def test_placement_and_downtime_causes_match_scenario(
-    story: Callable[[], AskedLab], place: str, downtime: str
+    build_lab: Callable[[], AskedLab], place: str, downtime: str
 ) -> None:
-    answers = story().why_vm()
+    answers = build_lab().why_vm()
 
     assert "state" not in answers
     assert answers["place"].causes[0].code == place
@@ -105,10 +105,10 @@ def test_a_downtime_begins_when_the_node_was_last_heard() -> None:
 
     (silent, *_) = lab.why_vm()["downtime"].causes
 
-    heard, removed = silent.evidence
-    assert heard.at == pytest.approx(killed_at, abs=1.1)
+    received, removed = silent.evidence
+    assert received.at == pytest.approx(killed_at, abs=1.1)
     assert (removed.event, "removed from the active membership" in removed.text) == (1135, True)
-    assert silent.seconds == pytest.approx((removed.at or 0.0) - (heard.at or 0.0), abs=0.1)
+    assert silent.seconds == pytest.approx((removed.at or 0.0) - (received.at or 0.0), abs=0.1)
 
 
 def test_unobserved_node_failure_notes_that_outage_may_be_longer() -> None:

@@ -101,13 +101,13 @@ def test_forecast_report_has_all_plots_with_one_legend_entry_per_case() -> None:
     section = comparison_section(ComparisonResult(FORECASTS, 1 << 28, found))
 
     shown = " ".join(about for _, about in section.pictures)
-    for words in (
+    for fragment in (
         "Timeline",
         "Dirty memory at the end of each round",
         "Unique bytes dirtied",
         "predicted and measured",
     ):
-        assert words in shown
+        assert fragment in shown
     for picture, _ in section.pictures:
         for case in FORECASTS.cases:
             legend = f">{escape(label(case.name))}<"

@@ -34,11 +34,11 @@ def test_no_command_uses_h_for_something_else():
         assert not any("-h" in one.opts for one in command.params), name
 
 
-@pytest.mark.parametrize("words", ["status", "vm", "vm create", "fault kill", "shell"])
-def test_h_prints_the_help(words):
-    app = program(words.split()[0])
+@pytest.mark.parametrize("args", ["status", "vm", "vm create", "fault kill", "shell"])
+def test_h_prints_the_help(args):
+    app = program(args.split()[0])
 
-    short, full = (CliRunner().invoke(app, [*words.split(), flag]) for flag in ("-h", "--help"))
+    short, full = (CliRunner().invoke(app, [*args.split(), flag]) for flag in ("-h", "--help"))
 
     assert (short.exit_code, short.stdout) == (0, full.stdout)
-    assert f"hvlab {words}" in short.stdout
+    assert f"hvlab {args}" in short.stdout

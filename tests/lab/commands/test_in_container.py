@@ -20,7 +20,7 @@ CONTAINER = "$(docker compose -p lab ps -q node1)"
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    ("words", "expected"),
+    ("args", "expected"),
     [
         ("fault kill node1", "-p lab kill node1 (undo with: docker compose -p lab start node1)"),
         ("fault unpause node1", "host: docker compose -p lab unpause node1"),
@@ -32,7 +32,7 @@ CONTAINER = "$(docker compose -p lab ps -q node1)"
         ("logs", "docker compose -p lab with logs"),
     ],
 )
-def test_error_has_the_docker_command(words, expected, tmp_path, monkeypatch):
+def test_error_has_the_docker_command(args, expected, tmp_path, monkeypatch):
     out = io.StringIO()
     with serving(FakeApi()) as api:
         api.say("GET /nodes/node1", (200, NODE))
@@ -43,7 +43,7 @@ def test_error_has_the_docker_command(words, expected, tmp_path, monkeypatch):
         monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "lab")
         runner = LiveRunner(out=rich.console.Console(file=out))
 
-        code = invoke(program, [*words.split(), "--json"], runner, (CliError, LabError))
+        code = invoke(program, [*args.split(), "--json"], runner, (CliError, LabError))
 
     error = json.loads(out.getvalue())["error"]
     assert (code, error["code"]) == (1, "needs-engine")

@@ -10,8 +10,8 @@ from cli.errors import UsageError
 from lab.commands.program import program
 
 
-def fault(*words):
-    return CliRunner().invoke(program("fault"), ["fault", *words], env={"COLUMNS": "200"})
+def fault(*args):
+    return CliRunner().invoke(program("fault"), ["fault", *args], env={"COLUMNS": "200"})
 
 
 @pytest.mark.parametrize(

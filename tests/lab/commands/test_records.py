@@ -12,8 +12,8 @@ WELL = [LAB, *runs("node1", 1.0, 5.0), *runs("node2", 6.0, 9.0, epoch=2), End(at
 TWICE = [LAB, *runs("node1", 1.0, 7.0), *runs("node2", 6.0, 9.0, epoch=2), End(at=9.0)]
 
 
-def called(*words: str) -> Result:
-    return CliRunner().invoke(program(), list(words))
+def called(*args: str) -> Result:
+    return CliRunner().invoke(program(), list(args))
 
 
 def written(folder: Path, lines: list[Line]) -> str:
@@ -35,18 +35,18 @@ def written(folder: Path, lines: list[Line]) -> str:
 def test_the_exit_code_is_the_verdict(
     lines: list[Line], code: int, verdict: str, tmp_path: Path
 ) -> None:
-    told = called("check", written(tmp_path, lines), "--json")
+    result = called("check", written(tmp_path, lines), "--json")
 
-    assert told.exit_code == code
-    assert json.loads(told.output)["verdict"] == verdict
+    assert result.exit_code == code
+    assert json.loads(result.output)["verdict"] == verdict
 
 
 def test_violation_is_shown_with_the_conflicting_lines(tmp_path: Path) -> None:
-    told = called("check", written(tmp_path, TWICE))
+    result = called("check", written(tmp_path, TWICE))
 
-    assert "vm1 runs on node1 at epoch 1 and on node2 at epoch 2 at once" in told.output
-    assert f"line 3: {serialize_line(TWICE[2]).rstrip()}" in told.output
-    assert told.output.endswith("Violated: I1, I17.\n")
+    assert "vm1 runs on node1 at epoch 1 and on node2 at epoch 2 at once" in result.output
+    assert f"line 3: {serialize_line(TWICE[2]).rstrip()}" in result.output
+    assert result.output.endswith("Violated: I1, I17.\n")
 
 
 def test_invalid_or_missing_record_file_gives_a_clear_error(tmp_path: Path) -> None:
@@ -63,8 +63,8 @@ def test_play_writes_a_checkable_record_and_never_overwrites_one(tmp_path: Path)
     )
     file = str(tmp_path / "run.jsonl")
 
-    told = called("play", str(tmp_path), "--record", file)
-    assert told.exit_code == 0, told.output
+    result = called("play", str(tmp_path), "--record", file)
+    assert result.exit_code == 0, result.output
     judged = called("check", file, "--json")
     assert judged.exit_code == 0, judged.output
     kept = {
@@ -77,14 +77,14 @@ def test_play_writes_a_checkable_record_and_never_overwrites_one(tmp_path: Path)
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ("sim", "--seeds", "3", "--record", "run.jsonl"),
         ("play", "mine", "--fabric", "loopback", "--record", "run.jsonl"),
     ],
 )
-def test_record_option_requires_a_single_simulated_run(words: tuple[str, ...]) -> None:
-    told = called(*words)
+def test_record_option_requires_a_single_simulated_run(args: tuple[str, ...]) -> None:
+    result = called(*args)
 
-    assert told.exit_code != 0
-    assert "--record needs a single" in f"{told.output} {told.exception}"
+    assert result.exit_code != 0
+    assert "--record needs a single" in f"{result.output} {result.exception}"

@@ -13,9 +13,9 @@ from lab.commands.program import program
 SCRIPT = "# A guest that is stopped is gone.\n0 vm sql01 on node1\n5 stop sql01\n"
 
 
-def play(*words: str | Path) -> tuple[int, str, BaseException | None]:
-    told = CliRunner().invoke(program(), ["play", *map(str, words)])
-    return told.exit_code, told.stdout, told.exception
+def play(*args: str | Path) -> tuple[int, str, BaseException | None]:
+    result = CliRunner().invoke(program(), ["play", *map(str, args)])
+    return result.exit_code, result.stdout, result.exception
 
 
 def write(folder: Path, text: str) -> Path:
@@ -59,7 +59,7 @@ def test_exit_code_reflects_the_worst_verdict(
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "said"),
+    ("text", "line", "fragment"),
     [
         ("5 dance node1", 1, "unknown command 'dance node1'"),
         ("# Well.\nkill", 2, "incomplete line 'kill'"),
@@ -70,7 +70,7 @@ def test_exit_code_reflects_the_worst_verdict(
     ],
 )
 def test_invalid_script_is_rejected_with_file_and_line_before_any_run(
-    text: str, line: int, said: str, tmp_path: Path
+    text: str, line: int, fragment: str, tmp_path: Path
 ) -> None:
     good, wrong = tmp_path / "good", write(tmp_path, text)
     good.write_text(SCRIPT)
@@ -79,18 +79,18 @@ def test_invalid_script_is_rejected_with_file_and_line_before_any_run(
 
     assert (code, out) == (EXIT_FAILED, ""), "the good one was not played"
     assert str(why).startswith(f"{wrong}, line {line}: ")
-    assert said in str(why)
+    assert fragment in str(why)
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "said"),
+    ("text", "line", "fragment"),
     [
         ("with home node1\n5 kill node2\n9 revive node2", 1, "its own NICs"),
         ("0 vm a on node1\n5 look\nwhen event 1201: look", 2, "write the lines in the order"),
     ],
 )
 def test_simulation_only_script_is_rejected_on_live_lab_with_file_and_line(
-    text: str, line: int, said: str, tmp_path: Path
+    text: str, line: int, fragment: str, tmp_path: Path
 ) -> None:
     wrong = write(tmp_path, text)
 
@@ -99,7 +99,7 @@ def test_simulation_only_script_is_rejected_on_live_lab_with_file_and_line(
     assert re.match(
         re.escape(f"{wrong}, line {line}: this script cannot run on a live lab"), str(why)
     )
-    assert said in str(why)
+    assert fragment in str(why)
 
 
 def test_unknown_fabric_is_rejected(tmp_path: Path) -> None:

@@ -23,18 +23,18 @@ def commands(app: typer.Typer) -> set[str]:
 
 @pytest.mark.live
 def test_cli_startup_does_not_import_slow_modules() -> None:
-    told = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", SAYS_WHAT_IS_LOADED], capture_output=True, text=True, check=True
     )
 
-    assert not SLOW & {*told.stdout.split()}
+    assert not SLOW & {*result.stdout.split()}
 
 
 def test_every_command_is_loaded_by_its_name() -> None:
-    words = {word for family in COMMAND_MODULES.values() for word in family}
+    fragments = {word for family in COMMAND_MODULES.values() for word in family}
 
-    assert commands(program()) == words
-    for word in words:
+    assert commands(program()) == fragments
+    for word in fragments:
         assert word in commands(program(word))
 
 

@@ -17,7 +17,7 @@ from coordinator.migration.orchestrator import ActiveAttempt
 from lab.containers.compose_file import API
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
-from tests.coordinator.stage import Stage
+from tests.coordinator.plan_harness import PlanHarness
 from tests.coordinator.status.snapshots import build_snapshot
 
 FOLDER = Path(__file__).parents[3] / "compose"
@@ -33,7 +33,7 @@ def dashboard() -> Any:
 
 def labels_told() -> dict[str, set[str]]:
     """Of each metric the labels that it has in a cluster with one of everything."""
-    stage = Stage()
+    stage = PlanHarness()
     stage.vm()
     migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
     seen = build_snapshot(stage.state, Phase.LEADING, {stage.attempt().id: migration})
@@ -50,10 +50,10 @@ def test_every_query_of_the_dashboard_asks_for_metrics_and_labels_that_a_lab_has
             query = target["expr"]
             metrics = set(re.findall(r"hvlab_\w+", query))
             assert metrics <= known.keys(), query
-            words = re.findall(r"(\w+)!?=~?\"|\{\{(\w+)\}\}", query + target["legendFormat"])
+            fragments = re.findall(r"(\w+)!?=~?\"|\{\{(\w+)\}\}", query + target["legendFormat"])
             listed = re.findall(r"\b(?:by|on) \(([\w, ]+)\)", query)
-            named = {word for pair in words for word in pair if word}
-            named.update(word for words in listed for word in words.split(", "))
+            named = {word for pair in fragments for word in pair if word}
+            named.update(word for fragments in listed for word in fragments.split(", "))
             assert named <= set().union(*(known[name] for name in metrics)), query
             asked |= metrics
     assert len(asked) > 10

@@ -111,8 +111,8 @@ def test_san_has_a_portal_per_network_and_agents_get_the_reachable_ones(
     assert secret == {"name": "hvlab", "secret": "a-long-enough-secret"}
     assert (tmp_path / "chap.json").stat().st_mode & 0o777 == 0o600
 
-    said = {"portals": ["127.42.2.240:7001", "127.42.3.240:7002"]}
-    portals = san_launching.check_portals(said, wanted)
+    ready_info = {"portals": ["127.42.2.240:7001", "127.42.3.240:7002"]}
+    portals = san_launching.check_portals(ready_info, wanted)
     target = san_launching.target_name(topology)
     san = SanRecord(
         name="san",
@@ -120,7 +120,7 @@ def test_san_has_a_portal_per_network_and_agents_get_the_reachable_ones(
         start_time=1,
         addresses=layout.san,
         argv=argv,
-        ready=said,
+        ready=ready_info,
         portals=portals,
         target=target,
     )

@@ -67,9 +67,9 @@ def test_invalid_san_is_rejected_with_line_and_hint(
     with pytest.raises(TopologyError) as refused:
         parse_topology(text, "lab.yaml")
 
-    sentence = str(refused.value)
-    assert sentence.startswith(f"lab.yaml, line {line}: "), sentence
-    assert says in sentence, sentence
+    message = str(refused.value)
+    assert message.startswith(f"lab.yaml, line {line}: "), message
+    assert says in message, message
 
 
 def test_a_disk_witness_is_the_lun_of_its_name_if_there_is_one() -> None:

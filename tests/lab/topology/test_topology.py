@@ -147,10 +147,10 @@ def test_invalid_topology_is_rejected_with_line_and_hint(
     with pytest.raises(TopologyError) as refused:
         parse_topology(SMALL.replace(old, new, 1), "small.yaml")
 
-    sentence = str(refused.value)
-    assert sentence.startswith(f"small.yaml, line {line}: "), sentence
-    assert says in sentence, sentence
-    assert "\n" not in sentence
+    message = str(refused.value)
+    assert message.startswith(f"small.yaml, line {line}: "), message
+    assert says in message, message
+    assert "\n" not in message
 
 
 @pytest.mark.parametrize(

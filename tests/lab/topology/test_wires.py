@@ -139,11 +139,11 @@ def test_invalid_link_settings_are_rejected_with_line_and_hint(words: str, says:
     with pytest.raises(TopologyError) as refused:
         with_lan(words)
 
-    sentence = str(refused.value)
-    assert says in sentence, sentence
-    assert sentence.startswith("small.yaml, line "), sentence
-    assert "[listed]" not in sentence
-    assert "[each]" not in sentence
+    message = str(refused.value)
+    assert says in message, message
+    assert message.startswith("small.yaml, line "), message
+    assert "[listed]" not in message
+    assert "[each]" not in message
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from protocol.io.outbox import Outbox
 from protocol.messages import Message, Ping
 from protocol.names import ClusterId, Term
 
-PATIENCE_S = 10.0
+WAIT_TIMEOUT_S = 10.0
 
 
 def ping(seq: int, padding: int = 0) -> Ping:
@@ -39,7 +39,7 @@ async def test_message_is_sent_immediately_without_sender_task() -> None:
     async with sending(got) as (_, outbox):
         outbox.put(ping(1))
 
-        assert await asyncio.wait_for(got.get(), PATIENCE_S) == ping(1)
+        assert await asyncio.wait_for(got.get(), WAIT_TIMEOUT_S) == ping(1)
         assert len(outbox) == 0
 
 
@@ -54,9 +54,9 @@ async def test_message_queues_behind_pending_ones_in_order() -> None:
         sent = asyncio.create_task(outbox.run())
         outbox.put(ping(-1 & 0xFFFF))
         outbox.close()
-        await asyncio.wait_for(sent, PATIENCE_S)
+        await asyncio.wait_for(sent, WAIT_TIMEOUT_S)
 
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             assert [await got.get() for _ in range(len(many) + 1)] == [*many, ping(0xFFFF)]
 
 
@@ -65,7 +65,7 @@ async def test_unencodable_message_raises_in_sender_task() -> None:
         outbox.put(ping(1, 5000))
 
         with pytest.raises(ProtocolError):
-            await asyncio.wait_for(outbox.run(), PATIENCE_S)
+            await asyncio.wait_for(outbox.run(), WAIT_TIMEOUT_S)
 
 
 async def test_closed_link_raises_in_sender_task() -> None:
@@ -74,4 +74,4 @@ async def test_closed_link_raises_in_sender_task() -> None:
         outbox.put(ping(1))
 
         with pytest.raises(PeerUnreachable):
-            await asyncio.wait_for(outbox.run(), PATIENCE_S)
+            await asyncio.wait_for(outbox.run(), WAIT_TIMEOUT_S)

@@ -14,7 +14,7 @@ from protocol.io.threads import WorkThread
 
 pytestmark = pytest.mark.skipif(not can_boost(), reason="real-time priority is not allowed here")
 
-USUAL, PATIENCE_S = 0, 10.0
+USUAL, WAIT_TIMEOUT_S = 0, 10.0
 UNPRIVILEGED = """
 import asyncio, os, resource
 from protocol.io.realtime import ProcessBoost, can_boost
@@ -48,7 +48,7 @@ async def thread() -> AsyncIterator[WorkThread]:
 
 @pytest.fixture
 async def haste() -> AsyncIterator[ProcessBoost]:
-    made = ProcessBoost(PATIENCE_S)
+    made = ProcessBoost(WAIT_TIMEOUT_S)
     yield made
     made.set_active(False)
 
@@ -74,7 +74,7 @@ async def test_boost_expires_despite_busy_thread_and_does_not_restart(
     haste, stop = ProcessBoost(0.001), threading.Event()
     haste.set_active(True)
     try:
-        await asyncio.wait_for(thread.run(work_while_in_haste), PATIENCE_S)
+        await asyncio.wait_for(thread.run(work_while_in_haste), WAIT_TIMEOUT_S)
         haste.set_active(True)
         assert precedence() == USUAL
     finally:

@@ -11,7 +11,7 @@ from protocol.iscsi.errors import DigestMismatch, IscsiError, PduTooBig
 from protocol.iscsi.parser import WINDOW_BYTES, PduParser
 from protocol.iscsi.pdus import Pdu, frame
 from protocol.iscsi.requests import DataOut, NopOut
-from tests.protocol.iscsi.building import PDUS
+from tests.protocol.iscsi.strategies import PDUS
 
 
 def fed(parser: PduParser, raw: bytes, cuts: Sequence[int]) -> list[Pdu]:

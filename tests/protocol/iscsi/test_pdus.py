@@ -8,7 +8,7 @@ from protocol.iscsi.errors import BadPdu
 from protocol.iscsi.pdus import Pdu, decode, frame
 from protocol.iscsi.requests import NO_TAG, ScsiCommand, UnknownPdu
 from protocol.iscsi.responses import DataIn
-from tests.protocol.iscsi.building import PDUS
+from tests.protocol.iscsi.strategies import PDUS
 
 
 def whole(pdu: Pdu) -> bytes:

@@ -34,12 +34,12 @@ class Serving:
 @contextlib.asynccontextmanager
 async def serving(state: Path, *more: str, size: str = "64MiB") -> AsyncIterator[Serving]:
     """Run a SAN on a free port for the duration of the context."""
-    words = ("--state-dir", str(state), "--portal", "127.0.0.1:0", "--lun", f"data={size}")
+    args = ("--state-dir", str(state), "--portal", "127.0.0.1:0", "--lun", f"data={size}")
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",
         "san",
-        *words,
+        *args,
         *more,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.DEVNULL,
@@ -55,12 +55,12 @@ async def serving(state: Path, *more: str, size: str = "64MiB") -> AsyncIterator
         await process.wait()
 
 
-async def told(*words: str, patience_s: float = 60.0) -> tuple[int, str]:
+async def run_tool(*args: str, patience_s: float = 60.0) -> tuple[int, str]:
     """Run a program and return its exit code and output."""
     process = await asyncio.create_subprocess_exec(
-        *words, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+        *args, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )
     async with asyncio.timeout(patience_s):
-        said, _ = await process.communicate()
+        output, _ = await process.communicate()
     assert process.returncode is not None
-    return process.returncode, said.decode(errors="replace")
+    return process.returncode, output.decode(errors="replace")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.san.io.serving import TARGET, serving, told
+from tests.san.io.serving import TARGET, run_tool, serving
 
 pytestmark = [
     pytest.mark.slow,
@@ -31,16 +31,16 @@ DOCS = Path(__file__).parents[3] / "docs/concepts/san.md"
 TEST = re.compile(r"^(Suite: (?P<suite>\S+)|  Test: (?P<test>\S+) \.\.\.)", re.MULTILINE)
 
 
-def outcomes(said: str) -> dict[str, str]:
+def outcomes(output: str) -> dict[str, str]:
     """`suite.test` to passed, skipped or failed."""
     found: dict[str, str] = {}
     suite = ""
-    marks = list(TEST.finditer(said))
+    marks = list(TEST.finditer(output))
     for mark, after in zip(marks, [*marks[1:], None], strict=True):
         if mark["suite"]:
             suite = mark["suite"]
             continue
-        text = said[mark.end() : after.start() if after else len(said)]
+        text = output[mark.end() : after.start() if after else len(output)]
         text = text.partition("Run Summary")[0]
         word = "passed" if re.search(r"^\s*passed|passed$", text, re.MULTILINE) else "failed"
         if word == "passed" and "[SKIPPED]" in text:
@@ -57,20 +57,20 @@ def documented() -> dict[str, str]:
 async def test_the_conformance_suite_passes_but_for_what_is_documented(tmp_path: Path) -> None:
     wanted = ",".join(f"ALL.{family}" for family in FAMILIES)
     async with serving(tmp_path) as san:
-        _, said = await told("iscsi-test-cu", "-d", "-v", "-t", wanted, san.url, san.url)
+        _, output = await run_tool("iscsi-test-cu", "-d", "-v", "-t", wanted, san.url, san.url)
         assert await san.stop() == 0
 
-    found = outcomes(said)
-    assert len(found) >= 140, said[-2000:]
+    found = outcomes(output)
+    assert len(found) >= 140, output[-2000:]
     assert {name: word for name, word in found.items() if word != "passed"} == documented()
 
 
 async def test_the_tools_of_libiscsi_see_the_disk(tmp_path: Path) -> None:
     async with serving(tmp_path) as san:
-        _, listed = await told("iscsi-ls", "-s", san.portal)
-        _, inquired = await told("iscsi-inq", san.url)
-        _, page = await told("iscsi-inq", "-e", "1", "-c", "128", san.url)
-        _, capacity = await told("iscsi-readcapacity16", san.url)
+        _, listed = await run_tool("iscsi-ls", "-s", san.portal)
+        _, inquired = await run_tool("iscsi-inq", san.url)
+        _, page = await run_tool("iscsi-inq", "-e", "1", "-c", "128", san.url)
+        _, capacity = await run_tool("iscsi-readcapacity16", san.url)
 
     assert TARGET in listed
     assert "Lun:0" in listed

@@ -111,9 +111,9 @@ def test_flush_and_fua_write_fail_after_file_is_removed(path: Path) -> None:
     with LunFile.open(path) as file:
         path.unlink()
 
-        for deed in (file.flush, lambda: file.write(0, [bytes(512)], fua=True)):
+        for operation in (file.flush, lambda: file.write(0, [bytes(512)], fua=True)):
             with pytest.raises(MediumFailed) as failed:
-                deed()
+                operation()
             assert failed.value.failure is Failure.GONE
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from protocol.errors import Refused
 from san.io.program import read_chap, unit_id
-from tests.san.io.serving import TARGET, serving, told
+from tests.san.io.serving import TARGET, run_tool, serving
 from tests.support.needs import needs_program
 
 
@@ -58,17 +58,17 @@ async def test_admin_socket_cuts_and_heals_connections(tmp_path: Path) -> None:
     assert "invalid request" in str(off["error"])
 
 
-async def refused(state: Path, *words: str) -> str:
-    code, said = await told(sys.executable, "-m", "san", "--state-dir", str(state), *words)
-    assert code in (1, 2), said
-    return said.strip().splitlines()[-1]
+async def refused(state: Path, *args: str) -> str:
+    code, output = await run_tool(sys.executable, "-m", "san", "--state-dir", str(state), *args)
+    assert code in (1, 2), output
+    return output.strip().splitlines()[-1]
 
 
 PORTAL = ("--portal", "127.0.0.1:0")
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "says"),
     [
         ((*PORTAL, "--lun", "data"), "NAME=SIZE"),
         ((*PORTAL, "--lun", "data=1000"), "multiple of 512"),
@@ -81,9 +81,9 @@ PORTAL = ("--portal", "127.0.0.1:0")
     ],
 )
 async def test_invalid_arguments_exit_with_error_message(
-    tmp_path: Path, words: tuple[str, ...], says: str
+    tmp_path: Path, args: tuple[str, ...], says: str
 ) -> None:
-    assert says in await refused(tmp_path, *words)
+    assert says in await refused(tmp_path, *args)
 
 
 async def test_a_disk_is_never_resized(tmp_path: Path) -> None:
@@ -93,15 +93,15 @@ async def test_a_disk_is_never_resized(tmp_path: Path) -> None:
     assert "1048576 bytes" in await refused(tmp_path, *PORTAL, "--lun", "data=2MiB")
 
 
-def chap_file(folder: Path, mode: int = 0o600, **words: str) -> Path:
+def chap_file(folder: Path, mode: int = 0o600, **fields: str) -> Path:
     path = folder / "chap.json"
-    path.write_text(json.dumps(words))
+    path.write_text(json.dumps(fields))
     path.chmod(mode)
     return path
 
 
 @pytest.mark.parametrize(
-    ("mode", "words", "says"),
+    ("mode", "fields", "says"),
     [
         (0o644, {"name": "a", "secret": "twelve bytes"}, "chmod 600"),
         (0o600, {"name": "a", "secret": "short"}, "at least 12"),
@@ -114,10 +114,10 @@ def chap_file(folder: Path, mode: int = 0o600, **words: str) -> Path:
     ],
 )
 def test_insecure_or_incomplete_chap_file_is_refused(
-    tmp_path: Path, mode: int, words: dict[str, str], says: str
+    tmp_path: Path, mode: int, fields: dict[str, str], says: str
 ) -> None:
     with pytest.raises(Refused, match=says):
-        read_chap(chap_file(tmp_path, mode, **words))
+        read_chap(chap_file(tmp_path, mode, **fields))
 
 
 @pytest.mark.parametrize(("secret", "enters"), [("twelve_bytes", True), ("other__bytes", False)])
@@ -128,9 +128,9 @@ async def test_libiscsi_logs_in_only_with_correct_chap_secret(
     path = chap_file(tmp_path, name="node1", secret="twelve_bytes")
     async with serving(tmp_path / "state", "--chap-file", str(path)) as san:
         url = san.url.replace("iscsi://", f"iscsi://node1%{secret}@")
-        code, said = await told("iscsi-inq", url)
+        code, output = await run_tool("iscsi-inq", url)
 
-    assert ("Vendor:HVLAB" in said) == enters, (code, said)
+    assert ("Vendor:HVLAB" in output) == enters, (code, output)
 
 
 async def test_control_characters_are_escaped_in_the_log():
@@ -139,7 +139,7 @@ async def test_control_characters_are_escaped_in_the_log():
         "structlog.get_logger().info('login-refused', reason='a\\x1b[2Jb', peer='c\\nd')"
     )
 
-    code, logged = await told(sys.executable, "-c", script)
+    code, logged = await run_tool(sys.executable, "-c", script)
 
     assert code == 0
     assert logged.rstrip("\n").isprintable()

@@ -16,7 +16,7 @@ from protocol.scsi.commands import (
 from protocol.scsi.persistent import InAction, Keys, Kind, OutAction, OutParameters, Reservation
 from protocol.scsi.status import Status
 from tests.san.io.serving import serving
-from tests.san.io.talking import connected, logged_in
+from tests.san.io.tcp_initiator import connected, logged_in
 
 NODE, OTHER = "iqn.2001-04.com.example:node1", "iqn.2001-04.com.example:node2"
 KEY = 0x1234_5678_9ABC_DE01
@@ -71,7 +71,7 @@ async def test_corrupted_header_closes_only_its_connection(tmp_path: Path) -> No
         raw[17] ^= 4
         node.writer.write(raw)
         with pytest.raises(ConnectionResetError):
-            await node.hear()
+            await node.receive()
         assert (await good.ask(TestUnitReady()))[0] == Status.CHECK_CONDITION
         assert (await good.ask(TestUnitReady()))[0] == Status.GOOD
         node.writer.close()
@@ -88,7 +88,7 @@ async def test_non_iscsi_traffic_closes_connection_and_target_keeps_serving(
         stranger = await connected(san)
         stranger.writer.write(raw)
         with pytest.raises(ConnectionResetError):
-            await stranger.hear()
+            await stranger.receive()
         stranger.writer.close()
         node = await logged_in(san, NODE)
         assert (await node.ask(TestUnitReady()))[0] == Status.CHECK_CONDITION

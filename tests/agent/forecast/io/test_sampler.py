@@ -46,7 +46,7 @@ def order(
 
 async def sampled(one: Machine, action: SampleWrites) -> messages.WritesForecast:
     Sampler(one.vms, one.feed, one.spawn).sample(action)
-    return (await one.heard(QueryAnswered)).answer
+    return (await one.wait_for(QueryAnswered)).answer
 
 
 def at(windows: tuple[Window, ...], seconds: float) -> Window:
@@ -98,14 +98,14 @@ async def test_migration_stops_sampling_and_partial_result_is_reported(tmp_path:
     async with machines(tmp_path) as (one, other):
         await with_guest(one, WRITER)
         other.target.reserve(reserve_order(WRITER))
-        await other.heard(ReserveDone)
+        await other.wait_for(ReserveDone)
         Sampler(one.vms, one.feed, one.spawn).sample(order(longest_s=20.0))
         one.source.connect(connect_order(other))
-        await one.heard(Connected)
+        await one.wait_for(Connected)
 
         one.source.send_round(SendRound(A, 0))
-        told = (await one.heard(QueryAnswered)).answer
-        await one.heard(RoundSent)
+        told = (await one.wait_for(QueryAnswered)).answer
+        await one.wait_for(RoundSent)
 
         assert told.windows, "what was seen until then is told"
         assert told.windows[-1].seconds < 15
@@ -120,7 +120,7 @@ async def test_destroying_vm_stops_sampling(tmp_path: Path) -> None:
         async with asyncio.timeout(5):
             await one.vms.destroy(VM)
 
-            assert (await one.heard(QueryAnswered)).answer.reason
+            assert (await one.wait_for(QueryAnswered)).answer.reason
 
 
 async def test_sampling_missing_vm_reports_reason(tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ from protocol.names import (
     ViewNumber,
 )
 
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 HERE, THERE = "127.88.6.1", "127.88.6.250"
 ENDPOINT = Endpoint(((NetworkName("lan"), HERE),), 1, 2)
 HELLO = Hello(
@@ -48,22 +48,22 @@ class Coordinator:
         await asyncio.Event().wait()
 
     async def link(self) -> Link:
-        return await asyncio.wait_for(self.links.get(), PATIENCE_S)
+        return await asyncio.wait_for(self.links.get(), WAIT_TIMEOUT_S)
 
 
 class Agent:
     def __init__(self, *addresses: tuple[str, str, int]) -> None:
-        self.heard: asyncio.Queue[Event] = asyncio.Queue()
+        self.received: asyncio.Queue[Event] = asyncio.Queue()
         self.link = ControlLink(addresses, self._heard)
         self.running = asyncio.create_task(self.link.run())
 
     def _heard(self, event: Event) -> None:
-        self.heard.put_nowait(event)
+        self.received.put_nowait(event)
         if isinstance(event, LinkUp):
             self.link.send(HELLO)
 
     async def next(self) -> Event:
-        return await asyncio.wait_for(self.heard.get(), PATIENCE_S)
+        return await asyncio.wait_for(self.received.get(), WAIT_TIMEOUT_S)
 
 
 @contextlib.asynccontextmanager
@@ -80,7 +80,7 @@ async def both(*before: tuple[str, str, int]) -> AsyncIterator[tuple[Agent, Coor
 
 
 async def said(link: Link) -> Message:
-    return await asyncio.wait_for(link.receive(), PATIENCE_S)
+    return await asyncio.wait_for(link.receive(), WAIT_TIMEOUT_S)
 
 
 async def test_link_binds_own_address_and_carries_messages_both_ways() -> None:
@@ -166,7 +166,7 @@ async def test_message_sent_without_link_is_dropped() -> None:
         link = await coordinator.link()
         assert await agent.next() == LinkUp()
         assert await said(link) == HELLO
-        assert agent.heard.empty()
+        assert agent.received.empty()
 
 
 class Turning(Coordinator):
@@ -215,5 +215,5 @@ async def test_unclustered_node_has_no_welcome_timeout() -> None:
             assert await agent.next() == LinkUp()
             assert await said(link) == HELLO
             with pytest.raises(TimeoutError):
-                await asyncio.wait_for(agent.heard.get(), 2 * WELCOME_TIMEOUT_S)
+                await asyncio.wait_for(agent.received.get(), 2 * WELCOME_TIMEOUT_S)
             assert coordinator.links.empty()

@@ -12,32 +12,32 @@ from protocol.errors import Refused
 from protocol.messages import Heartbeat, HeartbeatAnswer, HeartbeatMessage
 from protocol.names import ClusterId, Incarnation, NetworkName, NodeName, ViewNumber
 
-PATIENCE_S = 10.0
+WAIT_TIMEOUT_S = 10.0
 LAN, CSV = NetworkName("lan"), NetworkName("csv")
 HERE = {LAN: "127.88.2.1", CSV: "127.88.3.1"}
 THERE = {LAN: "127.88.2.2", CSV: "127.88.3.2"}
-NODE, LIFE = NodeName("node1"), Incarnation("node1-a")
+NODE, INCARNATION = NodeName("node1"), Incarnation("node1-a")
 
 
 def beat(seq: int) -> Heartbeat:
-    return Heartbeat(ClusterId("c"), NODE, LIFE, NodeName("node2"), seq, True, ViewNumber(1))
+    return Heartbeat(ClusterId("c"), NODE, INCARNATION, NodeName("node2"), seq, True, ViewNumber(1))
 
 
 class End:
     """One node's heartbeat sockets and the messages they received."""
 
     def __init__(self, log: Path | None = None) -> None:
-        self.heard: asyncio.Queue[tuple[NetworkName, HeartbeatMessage]] = asyncio.Queue()
+        self.received: asyncio.Queue[tuple[NetworkName, HeartbeatMessage]] = asyncio.Queue()
         self.beats = HeartbeatSockets(self.on_batch, log)
         self.batches = []
 
     def on_batch(self, batch):
         self.batches.append(batch)
         for event in batch:
-            self.heard.put_nowait((event.network, event.message))
+            self.received.put_nowait((event.network, event.message))
 
     async def next(self) -> tuple[NetworkName, HeartbeatMessage]:
-        return await asyncio.wait_for(self.heard.get(), PATIENCE_S)
+        return await asyncio.wait_for(self.received.get(), WAIT_TIMEOUT_S)
 
 
 @contextlib.asynccontextmanager
@@ -78,7 +78,7 @@ async def test_send_to_absent_peer_or_unknown_network_does_not_affect_later_send
         answer = HeartbeatAnswer(
             ClusterId("c"),
             NODE,
-            LIFE,
+            INCARNATION,
             NodeName("node2"),
             Incarnation("b"),
             4,
@@ -128,8 +128,8 @@ async def test_delayed_reads_deliver_all_networks_in_one_batch():
 
 async def test_an_echo_ends_the_delay_of_reads():
     async with two_ends() as (here, there):
-        here.beats.read_delay_s = 10 * PATIENCE_S
+        here.beats.read_delay_s = 10 * WAIT_TIMEOUT_S
         there.beats.send(LAN, HERE[LAN], here.beats.port, beat(1))
         await here.next()
 
-        assert await here.beats.echo(LAN, THERE[LAN], there.beats.port, PATIENCE_S) is not None
+        assert await here.beats.echo(LAN, THERE[LAN], there.beats.port, WAIT_TIMEOUT_S) is not None

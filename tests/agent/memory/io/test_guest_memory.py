@@ -27,7 +27,7 @@ def memory() -> Iterator[VmMemory]:
 
 
 @pytest.mark.parametrize(
-    ("memory_bytes", "error", "sentence"),
+    ("memory_bytes", "error", "message"),
     [
         (0, Refused, "size 0: expected a positive multiple of 4096"),
         (-4096, Refused, "size -4096"),
@@ -36,9 +36,9 @@ def memory() -> Iterator[VmMemory]:
     ],
 )
 def test_invalid_memory_size_is_refused_with_explanation(
-    memory_bytes: int, error: type[Exception], sentence: str
+    memory_bytes: int, error: type[Exception], message: str
 ) -> None:
-    with pytest.raises(error, match=sentence):
+    with pytest.raises(error, match=message):
         VmMemory.create("test", memory_bytes)
 
 
@@ -60,10 +60,10 @@ def test_whoever_maps_the_descriptor_sees_the_same_pages(memory: VmMemory) -> No
 
 def test_populate_allocates_all_pages_and_preserves_content(memory: VmMemory) -> None:
     memory.array[7, 7] = 7
-    heard: list[int] = []
-    assert memory.populate(lambda done: not heard.append(done))  # type: ignore[func-returns-value]
+    received: list[int] = []
+    assert memory.populate(lambda done: not received.append(done))  # type: ignore[func-returns-value]
 
-    assert heard == [MEMORY_BYTES]
+    assert received == [MEMORY_BYTES]
     assert os.fstat(memory.fd).st_blocks * 512 == MEMORY_BYTES
     assert memory.array.sum() == 7
     assert not memory.populate(lambda _: False)

@@ -48,13 +48,13 @@ async def left_behind(
         await with_guest(here, SPEC)
         await connected(here, there, SPEC)
         here.source.send_last_pages(SendLastPages(A, 0, Verify.OFF))
-        await here.heard(LastPagesSent)
-        await there.heard(RoundArrived)
+        await here.wait_for(LastPagesSent)
+        await there.wait_for(RoundArrived)
         for closing in (here.source.close(A), there.target.close(A)):
             assert closing is not None
             await closing
         await here.vms.destroy(VM, moved=True)
-        await here.heard(VmDestroyed)
+        await here.wait_for(VmDestroyed)
         memory_of(there).array[CHANGED] += np.uint64(5)
         yield here, there
 
@@ -72,12 +72,12 @@ async def comes_back(source: Machine, target: Machine, travel: MigrationOptions)
     if travel.encrypted:
         reserve, connect = encrypted(reserve, connect, source, target)
     target.target.reserve(reserve)
-    await target.heard(ReserveDone)
+    await target.wait_for(ReserveDone)
     source.source.connect(connect)
-    await source.heard(Connected)
+    await source.wait_for(Connected)
     source.source.send_round(SendRound(BACK, 0))
-    record = (await source.heard(RoundSent)).record
-    await target.heard(RoundArrived)
+    record = (await source.wait_for(RoundSent)).record
+    await target.wait_for(RoundArrived)
     assert np.array_equal(memory_of(source).array, memory_of(target).array)
     return record
 

@@ -16,7 +16,7 @@ from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import LatePagesArrived
 from protocol.codec import encode_frame
 from protocol.names import PAGE_BYTES, Workload
-from tests.agent.io.machine import PATIENCE_S, VM, A, Machine, machines, spec_of
+from tests.agent.io.machine import VM, WAIT_TIMEOUT_S, A, Machine, machines, spec_of
 from tests.agent.memory.io.test_mapping import huge_pages
 from tests.agent.migration.postcopy.io.test_target import GREETING, copied, named, needs_kernel
 
@@ -71,7 +71,7 @@ def test_punching_pinned_huge_page_fails_instead_of_leaving_zeros(memory: VmMemo
 
 def said_to(there: Machine, words: bytes) -> None:
     """Send `words` as the source would, then wait for the target to disconnect."""
-    with socket.create_connection((there.address, there.target.port), PATIENCE_S) as sock:
+    with socket.create_connection((there.address, there.target.port), WAIT_TIMEOUT_S) as sock:
         sock.sendall(encode_frame(GREETING))
         sock.recv(1 << 16)
         sock.sendall(words)
@@ -100,5 +100,5 @@ async def test_failed_discard_of_late_page_succeeds_when_resent(
 
         await asyncio.to_thread(said_to, there, late)
 
-        assert (await there.heard(LatePagesArrived)).pages == before + 1
+        assert (await there.wait_for(LatePagesArrived)).pages == before + 1
         assert 1500 in holes(memory), "its guest would read zeros there"

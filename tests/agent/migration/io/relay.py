@@ -10,13 +10,13 @@ RESET = struct.pack("ii", 1, 0)
 
 
 class Relay:
-    """Listens on `address` at the port of `to`. What a source sends is counted."""
+    """Listens on `address` at the port of `to`, and counts the bytes from the source."""
 
     def __init__(self, address: str, to: tuple[str, int]) -> None:
         self.address = address
         self.to = to
         self.passed_bytes = 0
-        self.heard: bytearray | None = None
+        self.received: bytearray | None = None
         """All that passes, both ways, for a test that listens on the wire."""
 
         self.cuts = 0
@@ -80,8 +80,8 @@ class Relay:
             writer.write_eof()
 
     def _listen(self, data: bytes) -> None:
-        if self.heard is not None:
-            self.heard += data
+        if self.received is not None:
+            self.received += data
 
     async def _back(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(64 * 1024):

@@ -40,11 +40,11 @@ async def test_an_encrypted_migration_with_several_streams_is_authenticated(tmp_
         connect = replace(connect_order(there), options=MigrationOptions(3, encrypted=True))
         reserve, connect = encrypted(reserve_order(SMALL), connect, here, there)
         there.target.reserve(reserve)
-        await there.heard(ReserveDone)
+        await there.wait_for(ReserveDone)
 
         here.source.connect(connect)
-        await there.heard(SourceConnected)
-        await here.heard(Connected)
+        await there.wait_for(SourceConnected)
+        await here.wait_for(Connected)
         await rounds(here, there, 1)
         await switched(here, there, 1)
 
@@ -58,11 +58,11 @@ async def test_cluster_secret_mismatch_is_rejected_despite_valid_token(
     client, server = LoggingAuth("client", client_secret), LoggingAuth("server", server_secret)
     async with machines(tmp_path, client, server) as (here, there):
         there.target.reserve(reserve_order(SMALL))
-        await there.heard(ReserveDone)
+        await there.wait_for(ReserveDone)
 
         here.source.connect(connect_order(there))
 
-        assert client_logs in (await here.heard(PeerLost)).reason
+        assert client_logs in (await here.wait_for(PeerLost)).reason
         assert client_logs in await client.only_reason()
         assert server_logs in await server.only_reason()
         assert there.events == []

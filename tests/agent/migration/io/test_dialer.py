@@ -25,7 +25,7 @@ THEIRS = dict(zip(NETWORKS, ("127.89.1.2", "127.89.2.2", "127.89.3.2"), strict=T
 async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[int]:
     """Accept handshakes on one port of each network; reject those on `refused`."""
     loop = asyncio.get_running_loop()
-    port, listeners, jobs, heard = 0, [], [], []
+    port, listeners, jobs, received = 0, [], [], []
     for name in networks:
         listener = socket.create_server((THEIRS[NetworkName(name)], port))
         listener.setblocking(False)
@@ -35,11 +35,11 @@ async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[i
     async def greet(listener: socket.socket, turns_away: bool) -> None:
         while True:
             sock, _ = await loop.sock_accept(listener)
-            heard.append(sock)
-            said = await handshake.receive_expected(sock, StreamHello)
-            away = Abandoned(said.attempt, "no room") if turns_away else None
+            received.append(sock)
+            reply = await handshake.receive_expected(sock, StreamHello)
+            away = Abandoned(reply.attempt, "no room") if turns_away else None
             await handshake.send_message(
-                sock, away or StreamAccepted(said.attempt, said.stream, ())
+                sock, away or StreamAccepted(reply.attempt, reply.stream, ())
             )
 
     for name, listener in zip(networks, listeners, strict=True):
@@ -50,7 +50,7 @@ async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[i
         for job in jobs:
             job.cancel()
         await asyncio.gather(*jobs, return_exceptions=True)
-        for sock in (*listeners, *heard):
+        for sock in (*listeners, *received):
             sock.close()
 
 

@@ -34,7 +34,7 @@ from protocol.names import PAGE_BYTES, AttemptId
 from tests.support.needs import needs_kernel_tracking
 
 PAGES = 96
-PATIENCE_S = 30.0
+WAIT_TIMEOUT_S = 30.0
 trackers = pytest.mark.parametrize("kind", [pytest.param(KERNEL, marks=needs_kernel_tracking), MAP])
 markings = pytest.mark.parametrize("marking", list(Marking))
 
@@ -169,15 +169,15 @@ class Guest:
 
     pid: int
     address: int
-    told: int
+    command_fd: int
     says: int
 
     def pause(self) -> None:
-        os.write(self.told, b"p")
+        os.write(self.command_fd, b"p")
         assert os.read(self.says, 1) == b"p"
 
     def end(self) -> None:
-        os.close(self.told)
+        os.close(self.command_fd)
         os.waitpid(self.pid, 0)
         os.close(self.says)
 
@@ -254,7 +254,7 @@ def test_memory_of_continuously_writing_guest_arrives_intact(
             guest.pause()
             records.append(run_round(RoundRequest(4, is_last=True), dirty, sender, stop))
             for _ in range(5 * streams):
-                assert isinstance(arrivals.get(timeout=PATIENCE_S), RoundReceived)
+                assert isinstance(arrivals.get(timeout=WAIT_TIMEOUT_S), RoundReceived)
             assert np.array_equal(source.array, target.array)
         for receiver in receivers:
             receiver.close()

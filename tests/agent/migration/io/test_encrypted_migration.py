@@ -20,10 +20,10 @@ from tests.agent.io.machine import (
     CLUSTER,
     HERE,
     LAN,
-    PATIENCE_S,
     THERE,
     TOKEN,
     VM,
+    WAIT_TIMEOUT_S,
     A,
     E,
     Machine,
@@ -48,7 +48,7 @@ async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[b
     async with machines(tmp_path) as (here, there):
         await with_guest(here, SMALL)
         async with Relay("127.88.11.3", (there.address, there.target.port)) as relay:
-            relay.heard = bytearray()
+            relay.received = bytearray()
             reserve, connect = reserve_order(SMALL), connect_order(there)
             endpoint = replace(connect.target.endpoint, addresses=((LAN, relay.address),))
             target = replace(connect.target, endpoint=endpoint)
@@ -56,33 +56,33 @@ async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[b
             if travel.encrypted:
                 reserve, connect = encrypted(reserve, connect, here, there)
             there.target.reserve(reserve)
-            await there.heard(ReserveDone)
+            await there.wait_for(ReserveDone)
             here.source.connect(connect)
-            await there.heard(SourceConnected)
-            await here.heard(Connected)
+            await there.wait_for(SourceConnected)
+            await here.wait_for(Connected)
             await rounds(here, there, 2)
             await switched(here, there, 2)
 
             assert np.array_equal(pages(here), pages(there))
-            return pages(there)[-1].tobytes(), bytes(relay.heard)
+            return pages(there)[-1].tobytes(), bytes(relay.received)
 
 
 @pytest.mark.parametrize("streams", [1, 2])
 async def test_encrypted_traffic_contains_neither_pages_nor_token(
     tmp_path: Path, streams: int
 ) -> None:
-    page, heard = await heard_on_the_wire(tmp_path, MigrationOptions(streams, encrypted=True))
+    page, received = await heard_on_the_wire(tmp_path, MigrationOptions(streams, encrypted=True))
 
-    assert len(heard) > SMALL.memory_bytes
-    assert page not in heard
-    assert TOKEN.encode() not in heard
+    assert len(received) > SMALL.memory_bytes
+    assert page not in received
+    assert TOKEN.encode() not in received
 
 
 async def test_unencrypted_traffic_contains_pages_and_token(tmp_path: Path) -> None:
-    page, heard = await heard_on_the_wire(tmp_path, MigrationOptions())
+    page, received = await heard_on_the_wire(tmp_path, MigrationOptions())
 
-    assert page in heard
-    assert TOKEN.encode() in heard
+    assert page in received
+    assert TOKEN.encode() in received
 
 
 # ---- strangers
@@ -95,38 +95,38 @@ async def reserved(here: Machine, there: Machine) -> Connect:
     await with_guest(here, SMALL)
     reserve, connect = encrypted(reserve_order(SMALL), connect_order(there), here, there)
     there.target.reserve(reserve)
-    await there.heard(ReserveDone)
+    await there.wait_for(ReserveDone)
     return connect
 
 
 async def still_moves(here: Machine, there: Machine, connect: Connect) -> None:
     here.source.connect(connect)
-    await there.heard(SourceConnected)
-    await here.heard(Connected)
+    await there.wait_for(SourceConnected)
+    await here.wait_for(Connected)
     await rounds(here, there, 1)
 
 
 async def refused(here: Machine, connect: Connect) -> str:
     here.source.connect(connect)
-    reason = (await here.heard(PeerLost)).reason
+    reason = (await here.wait_for(PeerLost)).reason
     closing_it = here.source.close(A)
     assert closing_it is not None
     await closing_it
     return reason
 
 
-def answer_to(words: bytes, there: Machine) -> bytes:
+def answer_to(first_message: bytes, there: Machine) -> bytes:
     with closing(socket.create_connection((there.address, there.target.port))) as sock:
-        sock.settimeout(PATIENCE_S)
-        said = b""
+        sock.settimeout(WAIT_TIMEOUT_S)
+        reply = b""
         try:
-            sock.sendall(words)
+            sock.sendall(first_message)
             sock.shutdown(socket.SHUT_WR)
             while part := sock.recv(4096):
-                said += part
+                reply += part
         except OSError:  # hung up on
             pass
-        return said
+        return reply
 
 
 async def test_source_rejects_target_with_wrong_certificate(tmp_path: Path) -> None:
@@ -157,9 +157,9 @@ async def test_plaintext_source_is_rejected_when_encryption_is_required(
     async with machines(tmp_path) as (here, there):
         connect = await reserved(here, there)
 
-        said = await asyncio.to_thread(answer_to, encode_frame(GREETING), there)
+        reply = await asyncio.to_thread(answer_to, encode_frame(GREETING), there)
 
-        answer = decode(said[LENGTH.size :])
+        answer = decode(reply[LENGTH.size :])
         assert isinstance(answer, Abandoned)
         assert "not encrypted" in answer.reason
         await still_moves(here, there, connect)
@@ -172,7 +172,7 @@ async def test_encrypted_source_is_rejected_when_plaintext_is_expected(
         await with_guest(here, SMALL)
         reserve, plain = reserve_order(SMALL), connect_order(there)
         there.target.reserve(reserve)
-        await there.heard(ReserveDone)
+        await there.wait_for(ReserveDone)
 
         await refused(here, encrypted(reserve, plain, here, there)[1])
         assert "no encrypted migration is expected" in capfd.readouterr().err
@@ -180,7 +180,7 @@ async def test_encrypted_source_is_rejected_when_plaintext_is_expected(
 
 
 @pytest.mark.parametrize(
-    "words",
+    "first_message",
     [
         b"\x16\x03",
         b"\x16\x03\x01\x00\x05" + b"hello",
@@ -190,14 +190,14 @@ async def test_encrypted_source_is_rejected_when_plaintext_is_expected(
     ids=["an end", "no hello", "too long", "an empty hello"],
 )
 async def test_malformed_tls_handshake_does_not_affect_migration(
-    tmp_path: Path, words: bytes
+    tmp_path: Path, first_message: bytes
 ) -> None:
     async with machines(tmp_path) as (here, there):
         connect = await reserved(here, there)
 
-        said = await asyncio.to_thread(answer_to, words, there)
+        reply = await asyncio.to_thread(answer_to, first_message, there)
 
-        assert TOKEN.encode() not in said
+        assert TOKEN.encode() not in reply
         await still_moves(here, there, connect)
 
 

@@ -10,7 +10,7 @@ from protocol.errors import BadFrame, FrameTooBig, FrameTruncated, ProtocolError
 from protocol.messages import Abandoned, StreamAccepted
 from protocol.names import AttemptId
 
-PATIENCE_S = 10.0
+WAIT_TIMEOUT_S = 10.0
 GREETED = StreamAccepted(AttemptId(1), 2, ("zero-pages",))
 Pair = tuple[socket.socket, socket.socket]
 
@@ -39,7 +39,7 @@ async def test_handshake_accepts_bytewise_delivery(pair: Pair) -> None:
     for number in encode_frame(GREETED):
         here.send(bytes([number]))
         await asyncio.sleep(0)
-    assert await asyncio.wait_for(hearing, PATIENCE_S) == GREETED
+    assert await asyncio.wait_for(hearing, WAIT_TIMEOUT_S) == GREETED
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ async def test_invalid_handshake_frame_raises_protocol_error(
     here.sendall(data)
     here.shutdown(socket.SHUT_WR)
     with pytest.raises(error):
-        await asyncio.wait_for(handshake.receive_expected(there, StreamAccepted), PATIENCE_S)
+        await asyncio.wait_for(handshake.receive_expected(there, StreamAccepted), WAIT_TIMEOUT_S)
 
 
 def test_common_capabilities_are_the_intersection() -> None:

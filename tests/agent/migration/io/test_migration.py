@@ -39,10 +39,10 @@ from protocol.names import AttemptId, Epoch, Hold, Verify, VmName, VolumeName, W
 from tests.agent.io.machine import (
     CLUSTER,
     HERE,
-    PATIENCE_S,
     THERE,
     TOKEN,
     VM,
+    WAIT_TIMEOUT_S,
     A,
     E,
     Machine,
@@ -61,17 +61,17 @@ NEXT = Epoch(4)
 async def rounds(here: Machine, there: Machine, count: int) -> None:
     for number in range(count):
         here.source.send_round(SendRound(A, number))
-        await here.heard(RoundSent)
-        assert (await there.heard(RoundArrived)).round == number
+        await here.wait_for(RoundSent)
+        assert (await there.wait_for(RoundArrived)).round == number
 
 
 async def switched(here: Machine, there: Machine, number: int) -> LastPagesSent:
     """Pause the guest and send the last pages (steps S8 and S9)."""
     here.vms.set_holds(VM, E, Hold.ATTEMPT)
-    await here.heard(GuestPaused)
+    await here.wait_for(GuestPaused)
     here.source.send_last_pages(SendLastPages(A, number, Verify.FULL))
-    sent = await here.heard(LastPagesSent)
-    await there.heard(RoundArrived)
+    sent = await here.wait_for(LastPagesSent)
+    await there.wait_for(RoundArrived)
     return sent
 
 
@@ -88,7 +88,7 @@ def steps(machine: Machine) -> int:
 
 
 async def until(happened: Callable[[], bool]) -> None:
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(WAIT_TIMEOUT_S):
         while not happened():  # noqa: ASYNC110 - workers set no event of this loop
             await asyncio.sleep(0)
 
@@ -110,7 +110,7 @@ async def test_memory_arrives_byte_identical_under_a_guest_that_writes_50_mb_a_s
         (seen,) = here.vms.observe()
         sent = await switched(here, there, 4)
         there.target.digest(DigestMemory(A, Verify.FULL))
-        digested = await there.heard(MemoryDigested)
+        digested = await there.wait_for(MemoryDigested)
 
         assert seen.dirty_bytes_per_s >= RATE_BYTES_PER_S
         assert sent.record.dirty_pages_at_end == 0
@@ -119,10 +119,10 @@ async def test_memory_arrives_byte_identical_under_a_guest_that_writes_50_mb_a_s
         assert check_wave(pages(there)) is None
 
         there.vms.set_holds(VM, NEXT, Hold.NONE)
-        await there.heard(GuestResumed)
+        await there.wait_for(GuestResumed)
         await works(there)
         there.vms.set_holds(VM, NEXT, Hold.OPERATOR)
-        paused = await there.heard(GuestPaused)
+        paused = await there.wait_for(GuestPaused)
         assert paused.steps > steps(here)
         assert check_wave(pages(there)) is None
 
@@ -135,8 +135,8 @@ async def test_control_stream_carries_messages_both_ways(tmp_path: Path) -> None
         here.source.send(A, RoundEnded(A, 0, 5))
         there.target.send(A, Abandoned(A, "no more"))
 
-        assert (await there.heard(PeerMessageReceived)).message == RoundEnded(A, 0, 5)
-        assert (await here.heard(PeerMessageReceived)).message == Abandoned(A, "no more")
+        assert (await there.wait_for(PeerMessageReceived)).message == RoundEnded(A, 0, 5)
+        assert (await here.wait_for(PeerMessageReceived)).message == Abandoned(A, "no more")
 
 
 @pytest.mark.parametrize("rounds_before", [0, 1, 3])
@@ -152,12 +152,12 @@ async def test_peer_loss_is_reported_and_guest_keeps_running(
 
         gone.close(A)
 
-        assert (await left.heard(ConnectionBroken)).attempt == A
+        assert (await left.wait_for(ConnectionBroken)).attempt == A
         await works(here)
         here.source.close(A)
         there.target.close(A)
         await there.vms.destroy(VM)
-        await there.heard(VmDestroyed)
+        await there.wait_for(VmDestroyed)
         assert there.vms.get(VM) is None
 
 
@@ -172,11 +172,11 @@ async def test_target_disconnect_mid_round_ends_round_and_guest_keeps_running(
         await until(lambda: bool(pages(there)[:, 511].any()))
         there.target.close(A)
 
-        await here.heard(ConnectionBroken)
+        await here.wait_for(ConnectionBroken)
         assert not any(isinstance(event, RoundSent) for event in here.events)
         await works(here)
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
         assert check_wave(pages(here)) is None
 
 
@@ -194,9 +194,9 @@ async def test_worker_death_mid_round_fails_only_the_attempt(
         await until(lambda: bool(pages(there)[:, 511].any()))
         here.warm.kill(worker.pid)
 
-        assert "killed by SIGKILL" in (await here.heard(VmFailed)).reason
+        assert "killed by SIGKILL" in (await here.wait_for(VmFailed)).reason
         here.source.send_round(SendRound(A, 1))
-        lost = (await here.heard(PeerLost)).reason
+        lost = (await here.wait_for(PeerLost)).reason
         assert lost.startswith(("dirty page tracking failed", "the VM no longer exists"))
 
 
@@ -207,7 +207,7 @@ async def test_connect_failure_is_reported_as_peer_lost_with_network_name(tmp_pa
         nobody = replace(order.target.endpoint, migration_port=1)
         here.source.connect(replace(order, target=replace(order.target, endpoint=nobody)))
 
-        lost = await here.heard(PeerLost)
+        lost = await here.wait_for(PeerLost)
         assert lost.reason.startswith("cannot connect to node2 (migration: ")
 
 
@@ -215,7 +215,7 @@ async def test_closing_while_connecting_leaves_nothing_open(tmp_path: Path) -> N
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         there.target.reserve(reserve_order())
-        await there.heard(ReserveDone)
+        await there.wait_for(ReserveDone)
         for _ in range(5):
             here.source.connect(connect_order(there))
             await asyncio.sleep(0)
@@ -242,21 +242,21 @@ STRANGERS = {
 }
 
 
-@pytest.mark.parametrize("words", STRANGERS.values(), ids=STRANGERS)
+@pytest.mark.parametrize("first_message", STRANGERS.values(), ids=STRANGERS)
 async def test_invalid_connection_to_migration_port_does_not_disturb_migration(
-    tmp_path: Path, words: bytes
+    tmp_path: Path, first_message: bytes
 ) -> None:
     async with machines(tmp_path) as (here, there):
         await with_guest(here, spec_of(8 << 20, Workload("wave", 80_000_000)))
         await connected(here, there, here.vms[VM].spec)
         await rounds(here, there, 1)
 
-        said = await asyncio.to_thread(answer_to, words, there)
+        reply = await asyncio.to_thread(answer_to, first_message, there)
 
-        assert said == b"" or isinstance(decoded(said), Abandoned)
+        assert reply == b"" or isinstance(decoded(reply), Abandoned)
         here.source.send_round(SendRound(A, 1))
-        await here.heard(RoundSent)
-        await there.heard(RoundArrived)
+        await here.wait_for(RoundSent)
+        await there.wait_for(RoundArrived)
         await switched(here, there, 2)
         assert np.array_equal(pages(here), pages(there))
         assert not any(isinstance(event, PeerLost) for event in (*here.events, *there.events))
@@ -266,12 +266,12 @@ async def test_source_can_connect_after_abandoning_partial_handshake(tmp_path: P
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         there.target.reserve(reserve_order())
-        await there.heard(ReserveDone)
+        await there.wait_for(ReserveDone)
         for stream in (0, 1):
-            words = encode_frame(replace(GREETING, stream=stream))
-            await asyncio.to_thread(greet_and_leave, words, there)
+            first_message = encode_frame(replace(GREETING, stream=stream))
+            await asyncio.to_thread(greet_and_leave, first_message, there)
 
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(WAIT_TIMEOUT_S):
             while True:  # until the target has noticed
                 here.source.connect(connect_order(there))
                 if isinstance(await either(here), Connected):
@@ -283,7 +283,7 @@ async def test_source_can_connect_after_abandoning_partial_handshake(tmp_path: P
 
 
 async def either(machine: Machine) -> object:
-    ended = [asyncio.create_task(machine.heard(kind)) for kind in (Connected, PeerLost)]
+    ended = [asyncio.create_task(machine.wait_for(kind)) for kind in (Connected, PeerLost)]
     done, left = await asyncio.wait(ended, return_when=asyncio.FIRST_COMPLETED)
     for task in left:
         task.cancel()
@@ -291,28 +291,28 @@ async def either(machine: Machine) -> object:
     return done.pop().result()
 
 
-def greet_and_leave(words: bytes, machine: Machine) -> None:
+def greet_and_leave(first_message: bytes, machine: Machine) -> None:
     with closing(socket.create_connection((machine.address, machine.target.port))) as sock:
-        sock.sendall(words)
+        sock.sendall(first_message)
         assert isinstance(decoded(sock.recv(4096)), StreamAccepted)
 
 
-def answer_to(words: bytes, machine: Machine) -> bytes:
+def answer_to(first_message: bytes, machine: Machine) -> bytes:
     with closing(socket.create_connection((machine.address, machine.target.port))) as sock:
-        sock.settimeout(PATIENCE_S)
-        said = b""
+        sock.settimeout(WAIT_TIMEOUT_S)
+        reply = b""
         try:
-            sock.sendall(words)
+            sock.sendall(first_message)
             sock.shutdown(socket.SHUT_WR)
             while part := sock.recv(4096):
-                said += part
+                reply += part
         except OSError:  # hung up on, which may come before all was said
             return b""
-        return said
+        return reply
 
 
-def decoded(said: bytes) -> object:
-    return decode(said[LENGTH.size :])
+def decoded(reply: bytes) -> object:
+    return decode(reply[LENGTH.size :])
 
 
 # ---- what cannot be done on the target
@@ -322,7 +322,7 @@ async def test_reserve_without_enough_memory_fails_and_leaves_no_state(tmp_path:
     async with machines(tmp_path) as (_, there):
         there.target.reserve(reserve_order(spec_of(1 << 50, Workload("idle"))))
 
-        failed = await there.heard(ReserveFailed)
+        failed = await there.wait_for(ReserveFailed)
 
         assert "more memory than this machine has free" in failed.reason
         assert there.vms.get(VM) is None
@@ -352,7 +352,7 @@ async def test_vm_config_is_written_at_reserve_and_removed_when_worker_dies(
         assert worker.pid is not None
 
         os.kill(worker.pid, signal.SIGKILL)
-        await there.heard(VmFailed)
+        await there.wait_for(VmFailed)
 
         assert not configuration.exists()
 
@@ -362,12 +362,12 @@ async def test_storage_that_cannot_be_opened_is_reported_with_its_reason(tmp_pat
         await with_guest(here)
         await connected(here, there)
         there.target.open_storage(OpenStorage(A, VM, E))
-        await there.heard(StorageReady)
+        await there.wait_for(StorageReady)
 
         there.vms[VM].spec = replace(there.vms[VM].spec, home=VolumeName("Volume1"))
         there.target.open_storage(OpenStorage(A, VM, E))
 
-        assert f"{VM} needs volume Volume1" in (await there.heard(StorageFailed)).reason
+        assert f"{VM} needs volume Volume1" in (await there.wait_for(StorageFailed)).reason
         there.target.close_storage(VM)
         await works(here)
 
@@ -380,7 +380,7 @@ async def test_target_with_dead_worker_does_not_report_storage_ready(tmp_path: P
         assert vm.worker is not None
         assert vm.worker.pid is not None
         os.kill(vm.worker.pid, signal.SIGKILL)
-        await there.heard(VmFailed)
+        await there.wait_for(VmFailed)
 
         await there.target._open_storage(OpenStorage(A, VM, E), incoming)
 

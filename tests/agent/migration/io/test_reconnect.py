@@ -39,10 +39,10 @@ from tests.agent.io.machine import (
     CLUSTER,
     HERE,
     LAN,
-    PATIENCE_S,
     THERE,
     TOKEN,
     VM,
+    WAIT_TIMEOUT_S,
     A,
     E,
     Machine,
@@ -98,37 +98,37 @@ class Lab:
     async def connected(self, travel: MigrationOptions, *networks: NetworkName) -> None:
         reserve, connect = self.orders(travel, *networks)
         self.there.target.reserve(reserve)
-        await self.there.heard(ReserveDone)
+        await self.there.wait_for(ReserveDone)
         self.here.source.connect(connect)
-        await self.there.heard(SourceConnected)
-        assert (await self.here.heard(Connected)).network == LAN
+        await self.there.wait_for(SourceConnected)
+        assert (await self.here.wait_for(Connected)).network == LAN
 
     async def sent(self, number: int) -> RoundRecord:
         self.here.source.send_round(SendRound(A, number))
-        record = (await self.here.heard(RoundSent)).record
-        assert (await self.there.heard(RoundArrived)).round == number
+        record = (await self.here.wait_for(RoundSent)).record
+        assert (await self.there.wait_for(RoundArrived)).round == number
         return record
 
     async def broken(self, number: int, after_bytes: int) -> None:
         """Send a round and cut its connection after `after_bytes`."""
         self.relay.cut_after(after_bytes)
         self.here.source.send_round(SendRound(A, number))
-        await self.here.heard(ConnectionBroken)
+        await self.here.wait_for(ConnectionBroken)
 
     async def again(self, number: int, broken: NetworkName = LAN) -> NetworkName:
         self.here.forget(ConnectionBroken)
         self.here.forget(RoundSent)  # all may have lain in buffers when the wire was cut
         self.here.source.reconnect(Reconnect(A, number, broken))
-        network = (await self.here.heard(Reconnected)).network
-        assert (await self.there.heard(SourceReconnected)).round == number
+        network = (await self.here.wait_for(Reconnected)).network
+        assert (await self.there.wait_for(SourceReconnected)).round == number
         return network
 
     async def switched(self, number: int) -> None:
         self.here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await self.here.heard(GuestPaused)
+        await self.here.wait_for(GuestPaused)
         self.here.source.send_last_pages(SendLastPages(A, number, Verify.OFF))
-        await self.here.heard(LastPagesSent)
-        while (await self.there.heard(RoundArrived)).round != number:
+        await self.here.wait_for(LastPagesSent)
+        while (await self.there.wait_for(RoundArrived)).round != number:
             pass
         here, there = self.here.vms[VM].memory, self.there.vms[VM].memory
         assert here is not None
@@ -201,7 +201,7 @@ async def test_completed_round_is_not_resent_after_reconnect(lab: Lab) -> None:
     whole = await lab.sent(0)
 
     lab.relay.cut()
-    await lab.here.heard(ConnectionBroken)
+    await lab.here.wait_for(ConnectionBroken)
     await lab.again(0)
     record = await lab.sent(0)
 
@@ -214,7 +214,7 @@ async def test_connection_break_between_rounds_loses_no_page(lab: Lab) -> None:
     await lab.sent(0)
 
     lab.relay.cut()
-    await lab.here.heard(ConnectionBroken)
+    await lab.here.wait_for(ConnectionBroken)
     await lab.again(1)
     await lab.sent(1)
 
@@ -227,12 +227,12 @@ async def test_reconnect_is_retried_until_network_is_back(lab: Lab) -> None:
 
     lab.relay.is_down = True
     lab.here.source.reconnect(Reconnect(A, 0, LAN))
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(WAIT_TIMEOUT_S):
         while lab.relay.turned_away < 3:  # noqa: ASYNC110 - the relay sets no event
             await asyncio.sleep(0)
     lab.relay.is_down = False
-    await lab.here.heard(Reconnected)
-    await lab.there.heard(SourceReconnected)
+    await lab.here.wait_for(Reconnected)
+    await lab.there.wait_for(SourceReconnected)
     await lab.sent(0)
 
     await lab.switched(1)
@@ -242,12 +242,12 @@ async def test_reconnect_to_target_that_closed_attempt_reports_peer_lost(lab: La
     await lab.connected(PLAIN)
     lab.there.is_patient = False
     await lab.broken(0, 20 * MIB)
-    await lab.there.heard(ConnectionBroken)
+    await lab.there.wait_for(ConnectionBroken)
     lab.there.target.close(A)
 
     lab.here.source.reconnect(Reconnect(A, 0, LAN))
 
-    assert "unknown attempt" in (await lab.here.heard(PeerLost)).reason
+    assert "unknown attempt" in (await lab.here.wait_for(PeerLost)).reason
     await lab.there.vms.destroy(VM)
     assert lab.there.vms.get(VM) is None
 
@@ -272,23 +272,23 @@ async def test_closing_while_reconnecting_leaves_nothing_open(lab: Lab) -> None:
 GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
 
 
-async def answer(lab: Lab, words: StreamHello) -> object:
-    return await asyncio.to_thread(_answer, lab.there, words)
+async def answer(lab: Lab, first_message: StreamHello) -> object:
+    return await asyncio.to_thread(_answer, lab.there, first_message)
 
 
-def _answer(there: Machine, words: StreamHello) -> object:
+def _answer(there: Machine, first_message: StreamHello) -> object:
     with closing(socket.create_connection(("127.88.1.2", there.target.port))) as sock:
         sock.settimeout(10)
-        sock.sendall(encode_frame(words))
-        said = b""
+        sock.sendall(encode_frame(first_message))
+        reply = b""
         with contextlib.suppress(OSError):
             while part := sock.recv(4096):
-                said += part
-        return decode(said[LENGTH.size :])
+                reply += part
+        return decode(reply[LENGTH.size :])
 
 
 @pytest.mark.parametrize(
-    ("words", "why"),
+    ("first_message", "why"),
     [
         (replace(GREETING, token="x" * 32, generation=9), "wrong token"),
         (replace(GREETING, source_incarnation=THERE, generation=9), "epoch or incarnation"),
@@ -297,20 +297,20 @@ def _answer(there: Machine, words: StreamHello) -> object:
     ids=["token", "life", "the same turn"],
 )
 async def test_invalid_hello_does_not_displace_connected_source(
-    lab: Lab, words: StreamHello, why: str
+    lab: Lab, first_message: StreamHello, why: str
 ) -> None:
     await lab.connected(PLAIN)
 
-    said = await answer(lab, words)
+    reply = await answer(lab, first_message)
 
-    assert isinstance(said, Abandoned)
-    assert why in said.reason
+    assert isinstance(reply, Abandoned)
+    assert why in reply.reason
     await lab.sent(0)
     await lab.switched(1)
 
 
 @pytest.mark.parametrize(
-    ("words", "why"),
+    ("first_message", "why"),
     [
         (GREETING, "generation 0 is stale"),
         (replace(GREETING, generation=50, round=5), "is not the interrupted round"),
@@ -319,18 +319,18 @@ async def test_invalid_hello_does_not_displace_connected_source(
     ids=["an old turn", "another round", "another number of streams"],
 )
 async def test_reconnect_with_wrong_generation_round_or_stream_count_is_refused(
-    lab: Lab, words: StreamHello, why: str
+    lab: Lab, first_message: StreamHello, why: str
 ) -> None:
     await lab.connected(PLAIN)
     await lab.sent(0)
     lab.relay.cut()
-    await lab.here.heard(ConnectionBroken)
-    await lab.there.heard(ConnectionBroken)
+    await lab.here.wait_for(ConnectionBroken)
+    await lab.there.wait_for(ConnectionBroken)
 
-    said = await answer(lab, words)
+    reply = await answer(lab, first_message)
 
-    assert isinstance(said, Abandoned)
-    assert why in said.reason
+    assert isinstance(reply, Abandoned)
+    assert why in reply.reason
 
 
 async def test_newer_connection_generation_replaces_live_one(lab: Lab) -> None:

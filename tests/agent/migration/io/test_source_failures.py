@@ -22,7 +22,7 @@ async def test_error_in_a_round_is_reported_and_the_guest_keeps_running(tmp_path
 
         here.source.send_round(SendRound(A, 0))
 
-        assert str(error) in (await here.heard(SourceFailed)).reason
+        assert str(error) in (await here.wait_for(SourceFailed)).reason
         await here.vms[VM].worker.wait_resumed()
         assert here.vms[VM].worker.state is WorkerState.RUNNING
         assert here.failures == []

@@ -65,7 +65,7 @@ from protocol.messages import (
     StorageOpened,
 )
 from protocol.names import Hold, Step, Verify
-from tests.agent.ground import VM, here
+from tests.agent.builders import VM, here
 from tests.agent.migration.test_source import (
     COMMITTED,
     ENDED_WELL,
@@ -188,10 +188,12 @@ def test_pause_waits_for_leader_without_extra_round() -> None:
 def test_source_falls_back_to_precopy_when_target_cannot_do_postcopy(
     linked: bool,
 ) -> None:
-    trip = replace(TRIP, post_copy=True, stop_reason="1 round is over.")
+    progress = replace(TRIP, post_copy=True, stop_reason="1 round is over.")
     cannot = PeerMessageReceived(A, DiscardReply(A, 0, "its kernel cannot."))
 
-    state, actions = step(PreparingPostcopy(trip, 1.0), cannot, AFTER_ONE, here(linked=linked), 1.5)
+    state, actions = step(
+        PreparingPostcopy(progress, 1.0), cannot, AFTER_ONE, here(linked=linked), 1.5
+    )
     if not linked:
         state, actions = step(state, LeaderConnected(), AFTER_ONE, here(), 2.0)
     assert isinstance(state, Pausing)

@@ -44,7 +44,7 @@ from protocol.messages import (
     StorageOpened,
 )
 from protocol.names import Epoch, Hold
-from tests.agent.ground import VM, here
+from tests.agent.builders import VM, here
 from tests.agent.migration.test_target import CAME, COMMITTED, DEVICE, NAMED, ORDER, A, E
 
 MORE = MissingPages(A, 16, b"\x01")
@@ -206,14 +206,14 @@ def test_source_loss_loses_vm_and_reports_missing_page_count(state: State, event
     after, actions = step(state, event, ORDER, here(), 40.0)  # type: ignore[arg-type]
 
     assert isinstance(after, Done)
-    close, lose, told = actions
+    close, lose, notification = actions
     assert close == CloseAttempt(A)
     assert isinstance(lose, LoseVm)
     assert (lose.vm, lose.epoch) == (VM, Epoch(5))
     assert lose.reason.startswith("Lost the source with 7 pages still missing (")
     assert lose.reason.endswith(f"The memory of {VM} is lost.")
-    assert isinstance(told, SendToCoordinator)
-    assert isinstance(told.message, Ended)
+    assert isinstance(notification, SendToCoordinator)
+    assert isinstance(notification.message, Ended)
 
 
 def test_fetching_continues_when_source_leaves_view() -> None:

@@ -58,7 +58,7 @@ class Machine:
 
 
 @dataclass
-class Story:
+class RunLog:
     """The level chosen for each batch and the time at which it was sent."""
 
     levels: list[int | None] = field(default_factory=list)
@@ -68,8 +68,8 @@ class Story:
         return (last - first) * BATCH_BYTES / (self.ends[last - 1] - self.ends[first - 1])
 
 
-def run(machine: Machine, compression: AdaptiveCompression, batches: int) -> Story:
-    story = Story()
+def run(machine: Machine, compression: AdaptiveCompression, batches: int) -> RunLog:
+    run_log = RunLog()
     for _ in range(batches):
         raw, wire, packed_s = BATCH_BYTES, 0, 0.0
         if (level := compression.level_to_probe()) is not None:
@@ -82,19 +82,19 @@ def run(machine: Machine, compression: AdaptiveCompression, batches: int) -> Sto
             packed, took_s = machine.pack(compression.level, raw)
             compression.on_compressed(compression.level, raw, packed, took_s)
             wire, packed_s = wire + packed, packed_s + took_s
-        story.levels.append(compression.level)
+        run_log.levels.append(compression.level)
         compression.on_sent(BATCH_BYTES, wire, packed_s, machine.send(wire))
-        story.ends.append(machine.now)
-    return story
+        run_log.ends.append(machine.now)
+    return run_log
 
 
-def fixed(machine: Machine, level: int | None, batches: int) -> Story:
-    story = Story()
+def fixed(machine: Machine, level: int | None, batches: int) -> RunLog:
+    run_log = RunLog()
     for _ in range(batches):
         wire = BATCH_BYTES if level is None else machine.pack(level, BATCH_BYTES)[0]
         machine.send(wire)
-        story.ends.append(machine.now)
-    return story
+        run_log.ends.append(machine.now)
+    return run_log
 
 
 TEXT: Speeds = {
@@ -119,65 +119,65 @@ class TestOnManyWires:
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
         batches, settled = 300, 60
-        story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), batches)
+        run_log = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), batches)
         best = max(
             fixed(Machine(wire, content, buffer_bytes), level, batches).bytes_per_s(
                 settled, batches
             )
             for level in (None, *LEVELS)
         )
-        assert story.bytes_per_s(settled, batches) >= 0.86 * best
+        assert run_log.bytes_per_s(settled, batches) >= 0.86 * best
 
     def test_adaptive_is_no_slower_than_uncompressed_apart_from_probes(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
-        story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
+        run_log = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
         plain = fixed(Machine(wire, content, buffer_bytes), None, 300)
         # The first try alone is worth many batches where the wire is as fast as memory.
         tries_s = 0.01 + 0.02 * plain.ends[-1]
-        assert story.ends[-1] <= plain.ends[-1] + tries_s
+        assert run_log.ends[-1] <= plain.ends[-1] + tries_s
 
     def test_level_changes_at_most_16_times(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
-        story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
-        assert sum(a != b for a, b in itertools.pairwise(story.levels)) <= 16
+        run_log = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
+        assert sum(a != b for a, b in itertools.pairwise(run_log.levels)) <= 16
 
 
 def test_text_on_gigabit_link_is_compressed_within_20_batches() -> None:
-    story = run(Machine(118e6, TEXT), AdaptiveCompression(), 100)
-    assert story.levels[20] is not None
+    run_log = run(Machine(118e6, TEXT), AdaptiveCompression(), 100)
+    assert run_log.levels[20] is not None
     plain = fixed(Machine(118e6, TEXT), None, 100)
-    assert plain.ends[-1] >= 2.5 * story.ends[-1]
+    assert plain.ends[-1] >= 2.5 * run_log.ends[-1]
 
 
 @pytest.mark.parametrize("seed", range(8))
 def test_compression_stays_effective_under_cpu_jitter(seed: int) -> None:
     machine = Machine(118e6, TEXT, hiccups=random.Random(seed))
-    story = run(machine, AdaptiveCompression(118e6), 400)
+    run_log = run(machine, AdaptiveCompression(118e6), 400)
     calm = fixed(Machine(118e6, TEXT, hiccups=random.Random(seed)), LZ4, 400)
-    assert story.ends[-1] <= 1.15 * calm.ends[-1]
-    assert sum(a != b for a, b in itertools.pairwise(story.levels)) <= 16
+    assert run_log.ends[-1] <= 1.15 * calm.ends[-1]
+    assert sum(a != b for a, b in itertools.pairwise(run_log.levels)) <= 16
 
 
 @pytest.mark.parametrize("seed", range(8))
 def test_overloaded_cpu_is_at_most_6_percent_slower_than_uncompressed(seed: int) -> None:
     busy = (2.0, 2.0, 3.0, 5.0, 20.0)
     machine = Machine(118e6, TEXT, hiccups=random.Random(seed), delays=busy)
-    story = run(machine, AdaptiveCompression(118e6), 1000)
-    assert story.ends[-1] <= 1.06 * fixed(Machine(118e6, TEXT), None, 1000).ends[-1]
+    run_log = run(machine, AdaptiveCompression(118e6), 1000)
+    assert run_log.ends[-1] <= 1.06 * fixed(Machine(118e6, TEXT), None, 1000).ends[-1]
 
 
 def test_random_pages_stay_uncompressed_with_under_3_percent_overhead() -> None:
-    story = run(Machine(118e6, RANDOM), AdaptiveCompression(), 200)
-    assert set(story.levels) == {None}
-    assert story.ends[-1] <= 1.03 * fixed(Machine(118e6, RANDOM), None, 200).ends[-1]
+    run_log = run(Machine(118e6, RANDOM), AdaptiveCompression(), 200)
+    assert set(run_log.levels) == {None}
+    assert run_log.ends[-1] <= 1.03 * fixed(Machine(118e6, RANDOM), None, 200).ends[-1]
 
 
 def test_configured_rate_overrides_throughput_inflated_by_buffering() -> None:
     machine = Machine(12e6, TEXT, buffer_bytes=64 * MIB)
-    story = run(machine, AdaptiveCompression(rate_bytes_per_s=12e6), 20)
-    assert story.levels[8] is not None
+    run_log = run(machine, AdaptiveCompression(rate_bytes_per_s=12e6), 20)
+    assert run_log.levels[8] is not None
 
 
 def test_later_rounds_do_not_probe_in_first_8_batches() -> None:
@@ -197,8 +197,8 @@ def test_compression_is_disabled_when_link_becomes_fast() -> None:
     run(machine, compression, 100)
     assert compression.level is not None
     machine.wire_bytes_per_s = 2.5e9
-    story = run(machine, compression, 4000)
-    assert story.levels[-1] is None
+    run_log = run(machine, compression, 4000)
+    assert run_log.levels[-1] is None
 
 
 def test_compression_is_enabled_when_link_becomes_slow() -> None:

@@ -90,7 +90,7 @@ def test_the_end_of_a_round_is_a_header_and_nothing_more() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "sentence"),
+    ("fields", "message"),
     [
         ((b"HTTP", batches.VERSION, 1, 7, 0, 1, PAGE_BYTES, 0), "magic"),
         ((batches.MAGIC, 1, 1, 7, 0, 1, PAGE_BYTES, 0), "version 1"),
@@ -112,14 +112,14 @@ def test_the_end_of_a_round_is_a_header_and_nothing_more() -> None:
     ],
 )
 def test_a_header_that_breaks_a_bound_is_refused_before_its_body_is_read(
-    fields: tuple[bytes, int, int, int, int, int, int, int], sentence: str
+    fields: tuple[bytes, int, int, int, int, int, int, int], message: str
 ) -> None:
-    with pytest.raises(BadBatch, match=sentence):
+    with pytest.raises(BadBatch, match=message):
         decode_header(HEADER.pack(*fields))
 
 
 @pytest.mark.parametrize(
-    ("bad", "kind", "sentence"),
+    ("bad", "kind", "message"),
     [
         (runs((VM_PAGES, 1)), Kind.PAGES, "the VM has 64"),
         (runs((VM_PAGES - 1, 2)), Kind.PAGES, "the VM has 64"),
@@ -133,12 +133,12 @@ def test_a_header_that_breaks_a_bound_is_refused_before_its_body_is_read(
         (runs((VM_PAGES, 1)), Kind.KEPT, "the VM has 64"),
     ],
 )
-def test_invalid_runs_are_refused(bad: Runs, kind: Kind, sentence: str) -> None:
+def test_invalid_runs_are_refused(bad: Runs, kind: Kind, message: str) -> None:
     payload_bytes = PAGE_BYTES if kind is Kind.PAGES else 0
     header = Header(kind, ATTEMPT, 0, len(bad), payload_bytes)
     data = bad.starts.astype("<u4").tobytes() + bad.counts.astype("<u4").tobytes()
 
-    with pytest.raises(BadBatch, match=sentence):
+    with pytest.raises(BadBatch, match=message):
         decode_runs(header, data, VM_PAGES)
 
 

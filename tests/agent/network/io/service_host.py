@@ -1,8 +1,7 @@
-"""A host with the guest of a service: `python -m tests.agent.network.io.service_host MEMORY_FD
-ADDRESS`.
+"""Hosts a service guest: `python -m tests.agent.network.io.service_host MEMORY_FD ADDRESS`.
 
-It makes the adapter and says so, then obeys lines: `in` lets the guest run, `out` makes it stand,
-and `idle` keeps it connected without running, like a throttle.
+It creates the adapter, reports that, and then reads commands: `in` runs the guest, `out` pauses
+it, and `idle` keeps it connected without running it, as throttling does.
 """
 
 import os

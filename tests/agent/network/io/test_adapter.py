@@ -30,7 +30,7 @@ from tests.live.wires import made, needs_rights
 
 pytestmark = needs_rights
 ADDRESS, PORT = "10.0.1.254", 7
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 HOSTS = """
 name: {name}
 networks: {{wire: {{subnet: 10.0.1.0/24}}}}
@@ -61,16 +61,16 @@ class Host:
             )
 
         self.process = run_in_namespace(namespace, start)
-        self.hear("made")
+        self.receive("made")
 
     def order(self, word: str) -> None:
         """`in` runs the guest here; `out` pauses it and saves connections to its memory."""
         assert self.process.stdin is not None
         self.process.stdin.write(f"{word}\n")
         self.process.stdin.flush()
-        self.hear(word)
+        self.receive(word)
 
-    def hear(self, word: str) -> None:
+    def receive(self, word: str) -> None:
         assert self.process.stdout is not None
         assert self.process.stdout.readline() == f"{word}\n"
 
@@ -84,22 +84,22 @@ class Talk:
     """A client's connection, which checks every answer."""
 
     sock: socket.socket
-    heard: bytes = b""
+    received: bytes = b""
     lines: int = 0
 
-    def say(self, text: bytes) -> None:
+    def send(self, text: bytes) -> None:
         self.sock.sendall(text)
-        self.heard += text
+        self.received += text
 
     def check(self) -> None:
         self.lines += 1
-        right = b"%d %d %08x\n" % (self.lines, len(self.heard), zlib.crc32(self.heard))
-        said = b""
-        while not said.endswith(b"\n"):
+        right = b"%d %d %08x\n" % (self.lines, len(self.received), zlib.crc32(self.received))
+        reply = b""
+        while not reply.endswith(b"\n"):
             got = self.sock.recv(4096)
             assert got, "the guest hung up"
-            said += got
-        assert said == right
+            reply += got
+        assert reply == right
 
 
 @pytest.fixture
@@ -129,10 +129,10 @@ def host(layout: Layout, node: str, memory: VmMemory) -> Iterator[Host]:
 
 def client(layout: Layout) -> Talk:
     """Connect a client, retrying because new links drop traffic at first."""
-    until_s = time.monotonic() + PATIENCE_S
+    until_s = time.monotonic() + WAIT_TIMEOUT_S
     while True:
         sock = run_in_namespace(layout.namespaces["clients"], socket.socket)
-        sock.settimeout(PATIENCE_S)
+        sock.settimeout(WAIT_TIMEOUT_S)
         try:
             sock.connect((ADDRESS, PORT))
         except OSError:
@@ -150,20 +150,22 @@ def test_tcp_connections_survive_host_change_without_loss_or_duplication(
         first.order("in")
         talks = [client(wire) for _ in range(20)]
         for talk in talks:
-            talk.say(b"at the first host\n")
+            talk.send(b"at the first host\n")
             talk.check()
-            talk.say(b"half a li")
+            talk.send(b"half a li")
         first.order("out")
         for talk in talks[::2]:
-            talk.say(b"ne, said to nobody\n")  # the kernel keeps it, since it was told to hold back
+            talk.send(
+                b"ne, said to nobody\n"
+            )  # the kernel keeps it, since it was told to hold back
         second.order("in")
         first.end()
         for talk in talks[1::2]:
-            talk.say(b"ne, said to the second\n")
+            talk.send(b"ne, said to the second\n")
         for talk in talks:
             talk.check()
         newcomer = client(wire)
-        newcomer.say(b"hello\n")
+        newcomer.send(b"hello\n")
         newcomer.check()
         for talk in (*talks, newcomer):
             talk.sock.close()
@@ -173,15 +175,15 @@ def test_unread_tcp_data_moves_with_guest(wire: Layout, memory: VmMemory) -> Non
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
         talk = client(wire)
-        talk.say(b"first\n")
+        talk.send(b"first\n")
         talk.check()
         first.process.send_signal(signal.SIGSTOP)
-        talk.say(bytes(100_000) + b"\n")  # more than its kernel takes of it
+        talk.send(bytes(100_000) + b"\n")  # more than its kernel takes of it
         assert first.process.stdin is not None
         first.process.stdin.write("out\n")
         first.process.stdin.flush()
         first.process.send_signal(signal.SIGCONT)
-        first.hear("out")
+        first.receive("out")
         second.order("in")
         first.end()
         talk.check()
@@ -193,7 +195,7 @@ def test_connections_survive_pause_and_resume_on_same_host(wire: Layout, memory:
         first.order("in")
         talk = client(wire)
         for word in (b"before\n", b"after one\n", b"after another\n"):
-            talk.say(word)
+            talk.send(word)
             talk.check()
             first.order("out")
             first.order("in")
@@ -211,11 +213,11 @@ def test_old_connection_fails_after_guest_restarts_on_other_host(
         second.order("in")
         with pytest.raises((ConnectionError, AssertionError)):
             for _ in range(2):
-                talk.say(b"are you there?\n")
+                talk.send(b"are you there?\n")
                 talk.check()
         talk.sock.close()
         newcomer = client(wire)
-        newcomer.say(b"hello\n")
+        newcomer.send(b"hello\n")
         newcomer.check()
         newcomer.sock.close()
 
@@ -228,7 +230,7 @@ def test_slot_of_connection_lost_in_migration_is_reset_for_next_client(
     with host(wire, "n1", memory) as first:
         first.order("in")
         newcomer = client(wire)
-        newcomer.say(b"hello\n")
+        newcomer.send(b"hello\n")
         newcomer.check()
         newcomer.sock.close()
 
@@ -238,12 +240,12 @@ def test_frozen_host_stops_accepting_connections(wire: Layout, memory: VmMemory)
         first.order("in")
         talk = client(wire)
         first.process.send_signal(signal.SIGSTOP)
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + WAIT_TIMEOUT_S
         while answers(wire):
             assert time.monotonic() < until_s
         second.order("in")
         newcomer = client(wire)
-        newcomer.say(b"hello\n")
+        newcomer.send(b"hello\n")
         newcomer.check()
         for one in (talk, newcomer):
             one.sock.close()
@@ -265,7 +267,7 @@ def test_connection_reset_just_before_the_pause_is_dropped_alone(wire, memory) -
         first.order("in")
         leaves, stays = client(wire), client(wire)
         for talk in (leaves, stays):
-            talk.say(b"hello\n")
+            talk.send(b"hello\n")
             talk.check()
         first.order("idle")
         leaves.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
@@ -275,5 +277,5 @@ def test_connection_reset_just_before_the_pause_is_dropped_alone(wire, memory) -
             first.order("out")
             first.order("in")
 
-            stays.say(b"again\n")
+            stays.send(b"again\n")
             stays.check()

@@ -44,21 +44,21 @@ def written(folder: Path, text: str, name: str = "mine.py") -> Path:
 
 
 def test_policies_from_file_are_found_by_name(tmp_path: Path) -> None:
-    shelf = load_policies([written(tmp_path, GOOD)])
+    registry = load_policies([written(tmp_path, GOOD)])
 
-    assert shelf.find("lab.two-rounds:rounds=5").__dict__ == {"rounds": 5}
-    assert set(BUILT_IN.known) < set(shelf.known)
+    assert registry.find("lab.two-rounds:rounds=5").__dict__ == {"rounds": 5}
+    assert set(BUILT_IN.known) < set(registry.known)
 
 
-@pytest.mark.parametrize(("text", "sentence"), BAD.items(), ids=lambda words: words[:40])
+@pytest.mark.parametrize(("text", "message"), BAD.items(), ids=lambda words: words[:40])
 def test_invalid_policy_file_is_refused_with_one_line_error(
-    tmp_path: Path, text: str, sentence: str
+    tmp_path: Path, text: str, message: str
 ) -> None:
     with pytest.raises(Refused) as refused:
         load_policies([written(tmp_path, text)])
 
     said = str(refused.value)
-    assert sentence in said
+    assert message in said
     assert said.startswith(f"Policy file {tmp_path / 'mine.py'}")
     assert "\n" not in said
 
@@ -89,25 +89,25 @@ def test_broken_entry_point_disables_only_its_own_policy(
     written(told, f"[{loader.ENTRY_POINTS}]\n{lines}\n", "entry_points.txt")
     assert len(metadata.entry_points(group=loader.ENTRY_POINTS)) == 3
 
-    shelf = load_policies([])
+    registry = load_policies([])
 
-    assert shelf.why_not("lab.two-rounds") is None
+    assert registry.why_not("lab.two-rounds") is None
     assert "cannot be used: package_of_policies:Gone cannot be loaded: " in str(
-        shelf.why_not("lab.gone")
+        registry.why_not("lab.gone")
     )
-    assert "is not a subclass of" in str(shelf.why_not("lab.none"))
+    assert "is not a subclass of" in str(registry.why_not("lab.none"))
 
 
 def test_agent_exits_without_traceback_on_invalid_policy_file(tmp_path: Path) -> None:
     path = written(tmp_path, "def decide(:")
-    words = [
+    args = [
         *("--node", "node1", "--state-dir", str(tmp_path / "state")),
         *("--network", "lan=127.0.0.1", "--coordinator", "127.0.0.1:1"),
         *("--memory-bytes", "65536", "--policy-file", str(path)),
     ]
 
     ended = subprocess.run(
-        [sys.executable, "-m", "agent", *words], capture_output=True, text=True, timeout=60
+        [sys.executable, "-m", "agent", *args], capture_output=True, text=True, timeout=60
     )
 
     assert ended.returncode == 1

@@ -13,13 +13,13 @@ from agent.storage.csv.client_events import ClientAction, ClientEvent
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from protocol.disks import VolumeAccess, VolumeMode
 from protocol.names import Epoch
-from tests.agent.storage.csv.client_story import (
+from tests.agent.storage.csv.client_model import (
     BLOCKS,
     CUT,
     FILE,
     ME,
     THIRD,
-    Story,
+    ClientModel,
     found,
     place,
     usable,
@@ -354,14 +354,14 @@ def test_routing_matches_phase_after_any_event_in_any_state(state: str, event: C
 @settings(max_examples=100, deadline=None)
 @given(st.integers(0, 2**32))
 def test_no_acknowledged_write_is_lost_whatever_happens_to_paths_and_owners(seed: int) -> None:
-    story = Story(random.Random(seed))
-    story.feed(client_events.PlacementChanged(place(1)))
-    story.feed(FILE)
-    story.feed(usable(1))
-    story.relink()
+    model = ClientModel(random.Random(seed))
+    model.feed(client_events.PlacementChanged(place(1)))
+    model.feed(FILE)
+    model.feed(usable(1))
+    model.relink()
 
     for _ in range(300):
-        story.step()
-        story.check()
+        model.step()
+        model.check()
 
-    story.end_well()
+    model.end_well()

@@ -20,7 +20,7 @@ from protocol.names import ClusterId, Epoch, Incarnation, VolumeName
 
 CLUSTER = ClusterId("c1")
 ME, B, C = (Incarnation(f"{name}-1") for name in "abc")
-KEY, KEY_B, KEY_C = (registration_key(CLUSTER, life, 1) for life in (ME, B, C))
+KEY, KEY_B, KEY_C = (registration_key(CLUSTER, incarnation, 1) for incarnation in (ME, B, C))
 VOLUME = VolumeName("Volume1")
 WRITE = messages.WriteFile(1, 7, 0, True, 512)
 OPEN = messages.OpenFile(2, "/x", False, "", Epoch(0))  # type: ignore[arg-type]
@@ -41,14 +41,14 @@ def owned(volume: str = VOLUME) -> VolumeOwner:
     return owner
 
 
-def with_client(life: Incarnation = B) -> VolumeOwner:
+def with_client(incarnation: Incarnation = B) -> VolumeOwner:
     owner = owned()
-    owner.handle(owner_events.ClientAttached(life))
+    owner.handle(owner_events.ClientAttached(incarnation))
     return owner
 
 
-def denied(owner: VolumeOwner, life: Incarnation, request: VolumeRequest) -> str:
-    refusal = owner.check_request(life, request, has_lease=True)
+def denied(owner: VolumeOwner, incarnation: Incarnation, request: VolumeRequest) -> str:
+    refusal = owner.check_request(incarnation, request, has_lease=True)
     return "" if refusal is None else refusal.code
 
 
@@ -279,8 +279,8 @@ def test_owner_invariants_hold_after_any_event_in_any_phase(
 def test_keys_to_fence_selects_target_keys_up_to_their_generation() -> None:
     older, newer = registration_key(CLUSTER, C, 1), registration_key(CLUSTER, C, 2)
     stranger = RegistrationKey(b"backup0\x00")
-    lives = (FenceTarget(B, GENERATION_LAST), FenceTarget(C, 1))
+    incarnations = (FenceTarget(B, GENERATION_LAST), FenceTarget(C, 1))
 
-    found = keys_to_fence(CLUSTER, lives, (KEY, KEY_B, older, newer, stranger))
+    found = keys_to_fence(CLUSTER, incarnations, (KEY, KEY_B, older, newer, stranger))
     assert found == [KEY_B, older]
-    assert keys_to_fence(ClusterId("c2"), lives, (KEY_B, older)) == []
+    assert keys_to_fence(ClusterId("c2"), incarnations, (KEY_B, older)) == []

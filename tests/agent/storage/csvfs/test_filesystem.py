@@ -16,7 +16,7 @@ from agent.storage.errors import (
     VolumeError,
     WrongKind,
 )
-from tests.agent.storage.csvfs.ground import Image, carry_out, formatted, owned, shown
+from tests.agent.storage.csvfs.disk_image import Image, carry_out, formatted, owned, visible_state
 
 
 @pytest.fixture
@@ -96,13 +96,13 @@ REFUSALS = [
 def test_refused_operation_changes_nothing(
     asked: object, kind: type[VolumeError], filesystem: Filesystem, image: Image
 ) -> None:
-    before = shown(image, filesystem)
+    before = visible_state(image, filesystem)
 
     with pytest.raises(kind) as refused:
         asked(filesystem)  # type: ignore[operator]
 
     assert refused.value.definite
-    assert shown(image, filesystem) == before
+    assert visible_state(image, filesystem) == before
     assert not filesystem.commit()
 
 

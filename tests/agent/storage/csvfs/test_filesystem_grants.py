@@ -5,7 +5,7 @@ from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.transaction import Write, Zero
 from agent.storage.errors import BadRange, FileInUse, NoSuchFile, NoSuchGrant, StaleEpoch
-from tests.agent.storage.csvfs.ground import Image, carry_out, formatted, owned
+from tests.agent.storage.csvfs.disk_image import Image, carry_out, formatted, owned
 
 SIZE = 8 * BLOCK_BYTES
 

@@ -9,8 +9,8 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from agent.storage.errors import FileInUse, StaleEpoch, VolumeError, VolumeFull
-from tests.agent.storage.csvfs.ground import (
-    assert_sound,
+from tests.agent.storage.csvfs.disk_image import (
+    assert_consistent,
     carry_out,
     content,
     formatted,
@@ -191,8 +191,8 @@ class Volume(RuleBasedStateMachine):
     def every_mount_shows_what_the_dict_has(self) -> None:
         found: Any = mounted(self.image, self.epoch).filesystem
         assert found.read_only_reason is None
-        assert_sound(found)
-        assert_sound(self.filesystem)
+        assert_consistent(found)
+        assert_consistent(self.filesystem)
         seen = {}
         folders = {""}
         for folder in sorted(self.folders):

@@ -6,7 +6,7 @@ from agent.storage.csvfs.directory import Grant, Node, Quarantine
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.fsck import check, check_mounted
-from tests.agent.storage.csvfs.ground import (
+from tests.agent.storage.csvfs.disk_image import (
     SMALL,
     Image,
     carry_out,
@@ -76,7 +76,7 @@ def badly_named(filesystem: Filesystem) -> None:
 
 
 @pytest.mark.parametrize(
-    ("hurt", "kind"),
+    ("corrupt", "kind"),
     [
         (double, "double"),
         (outside, "out-of-range"),
@@ -87,10 +87,10 @@ def badly_named(filesystem: Filesystem) -> None:
     ],
 )
 def test_inconsistent_metadata_is_found_and_mounts_read_only(
-    hurt: object, kind: str, image: Image
+    corrupt: object, kind: str, image: Image
 ) -> None:
     filesystem = owned(image, 2)
-    hurt(filesystem)  # type: ignore[operator]
+    corrupt(filesystem)  # type: ignore[operator]
     kept(image, filesystem)
 
     assert kind in kinds(image)

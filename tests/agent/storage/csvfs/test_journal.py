@@ -2,7 +2,7 @@ from dataclasses import replace
 
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.journal import RECORD, Frame, Journal, decode_frame, encode_frame
-from tests.agent.storage.csvfs.ground import SMALL
+from tests.agent.storage.csvfs.disk_image import SMALL
 
 UUID = SMALL.uuid
 FRAME = Frame(5, 2, 77, 3, b"payload")

@@ -8,7 +8,7 @@ from agent.storage.csvfs.journal_records import KINDS, decode, encode
 from agent.storage.errors import Damaged
 
 EXTENTS = (Extent(40, 2), Extent(50, 3))
-LIFE = [
+INCARNATION = [
     journal_records.FolderCreated(2, 1, "VM1"),
     journal_records.FileCreated(3, 2, "disk", 5 * 4096, EXTENTS),
     journal_records.Granted(1, 3, "n1", True, "vm1", 4),
@@ -26,9 +26,9 @@ REST = [journal_records.Fenced("n1"), journal_records.LeaksRepaired()]
 
 
 def test_every_change_type_round_trips() -> None:
-    assert {type(change) for change in LIFE + REST} == set(KINDS)
+    assert {type(change) for change in INCARNATION + REST} == set(KINDS)
 
-    assert decode(b"".join(map(encode, LIFE + REST))) == LIFE + REST
+    assert decode(b"".join(map(encode, INCARNATION + REST))) == INCARNATION + REST
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_malformed_change_raises_damaged(values: object) -> None:
 
 def test_checkpoint_round_trips_and_stays_within_estimated_size() -> None:
     metadata = Metadata()
-    for change in LIFE:
+    for change in INCARNATION:
         metadata.apply(change)
         assert len(checkpoint.encode(metadata)) <= metadata.cost_bytes
 
@@ -79,7 +79,7 @@ def test_malformed_checkpoint_raises_damaged(content: bytes) -> None:
 )
 def test_record_inconsistent_with_metadata_raises_damaged(wrong: journal_records.Change) -> None:
     metadata = Metadata()
-    for change in LIFE:
+    for change in INCARNATION:
         metadata.apply(change)
 
     with pytest.raises(Damaged):

@@ -4,7 +4,7 @@ from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import DISK_BLOCKS_MIN, HEAD_BLOCKS
 from agent.storage.csvfs.mkfs import format_volume
 from agent.storage.errors import BadName, Deposed, DiskTooSmall, ForeignContent
-from tests.agent.storage.csvfs.ground import carry_out, formatted, mounted, owned, parts
+from tests.agent.storage.csvfs.disk_image import carry_out, formatted, mounted, owned, parts
 
 EMPTY = bytes(HEAD_BLOCKS * BLOCK_BYTES)
 UUID = b"fedcba9876543210"

@@ -17,16 +17,16 @@ from agent.storage.errors import (
     NotMountable,
     VolumeReadOnly,
 )
-from tests.agent.storage.csvfs.ground import (
+from tests.agent.storage.csvfs.disk_image import (
     SMALL,
     Image,
     carry_out,
-    cuts,
+    crash_images,
     formatted,
     mounted,
     owned,
     parts,
-    shown,
+    visible_state,
 )
 
 RECORD = b"HVJR"
@@ -60,7 +60,7 @@ def used_bytes(image: Image) -> list[int]:
 @pytest.mark.slow
 def test_any_single_corrupted_byte_is_recovered_from_other_copy() -> None:
     image = lived_in()
-    expected = shown(image, mounted(image, 4).filesystem)
+    expected = visible_state(image, mounted(image, 4).filesystem)
     chance = random.Random(1)
     places = used_bytes(image)
     assert len(places) > 2000
@@ -70,7 +70,7 @@ def test_any_single_corrupted_byte_is_recovered_from_other_copy() -> None:
         image[place] ^= chance.randrange(1, 256)
         found = mounted(image, 4)
         assert found.filesystem.read_only_reason is None, place
-        assert shown(image, found.filesystem) == expected, place
+        assert visible_state(image, found.filesystem) == expected, place
         image[place] = kept
 
 
@@ -103,7 +103,7 @@ def test_a_record_with_one_broken_copy_has_two_again_after_the_mount() -> None:
     filesystem = owned(image, 3)
     filesystem.create("/a")
     carry_out(image, filesystem.commit())
-    expected = shown(image, filesystem)
+    expected = visible_state(image, filesystem)
     first, second = newest_records(image)[-1][1]
 
     image[first + 50] ^= 1
@@ -112,7 +112,7 @@ def test_a_record_with_one_broken_copy_has_two_again_after_the_mount() -> None:
     image[second + 50] ^= 1
 
     assert found.repairs == ("1 journal record had one damaged copy",)
-    assert shown(image, mounted(image, 5).filesystem) == expected
+    assert visible_state(image, mounted(image, 5).filesystem) == expected
 
 
 def test_gap_in_journal_mounts_read_only_with_reason() -> None:
@@ -169,9 +169,9 @@ def test_two_broken_superblocks_are_refused() -> None:
         mount(bytes(broken), area, 4, blocks)
 
 
-@pytest.mark.parametrize(("byte", "said"), [(0, "nothing"), (7, "not a volume")])
-def test_a_disk_without_a_volume_is_refused(byte: int, said: str) -> None:
-    with pytest.raises(ForeignContent, match=said):
+@pytest.mark.parametrize(("byte", "fragment"), [(0, "nothing"), (7, "not a volume")])
+def test_a_disk_without_a_volume_is_refused(byte: int, fragment: str) -> None:
+    with pytest.raises(ForeignContent, match=fragment):
         mount(bytes([byte]) * HEAD_BLOCKS * BLOCK_BYTES, b"", 4, 1000)
 
 
@@ -251,12 +251,12 @@ def test_metadata_that_was_read_short_is_refused() -> None:
 @pytest.mark.parametrize("block", [*SUPERBLOCK_LOCATIONS, *SMALL.slots])
 def test_crash_during_repair_preserves_intact_copy(block: int) -> None:
     image = lived_in()
-    expected = shown(image, mounted(image, 4).filesystem)
+    expected = visible_state(image, mounted(image, 4).filesystem)
     image[block * BLOCK_BYTES + 50] ^= 1
     transaction = mounted(image, 4).transaction
 
-    for part in cuts(image, transaction, every=31):
-        assert shown(part, mounted(part, 9).filesystem) == expected
+    for part in crash_images(image, transaction, every=31):
+        assert visible_state(part, mounted(part, 9).filesystem) == expected
 
 
 @pytest.mark.parametrize("slot", [0, 1])
@@ -271,26 +271,28 @@ def test_either_checkpoint_suffices_after_every_mount(slot: int) -> None:
         records = filesystem.commit().stages[:1]
         carry_out(image, Transaction(records))
 
-        hurt = bytearray(image)
-        hurt[(SMALL.slots[slot]) * BLOCK_BYTES + 50] ^= 1
-        assert shown(hurt, mounted(hurt, 99).filesystem) == shown(image, filesystem)
+        corrupted = bytearray(image)
+        corrupted[(SMALL.slots[slot]) * BLOCK_BYTES + 50] ^= 1
+        assert visible_state(corrupted, mounted(corrupted, 99).filesystem) == visible_state(
+            image, filesystem
+        )
         if epoch % 12 == 0:
-            image = hurt
+            image = corrupted
 
 
 @pytest.mark.parametrize("slot", [0, 1])
 def test_same_checkpoint_slot_may_be_corrupted_before_every_mount(slot: int) -> None:
     """The journal must keep covering the intact slot although it is always the older."""
     image = formatted()
-    expected = shown(image, mounted(image, 1).filesystem)
+    expected = visible_state(image, mounted(image, 1).filesystem)
     a_quarter = SMALL.journal_blocks // 4
     for epoch in range(2, 14):
         found = mounted(image, epoch)
-        assert shown(image, found.filesystem) == expected, epoch
+        assert visible_state(image, found.filesystem) == expected, epoch
         carry_out(image, found.transaction)
         filesystem = found.filesystem
         for number in range(max(1, a_quarter - 1)):
             filesystem.create(f"/{epoch}-{number}")
             carry_out(image, filesystem.commit())
-        expected = shown(image, filesystem)
+        expected = visible_state(image, filesystem)
         image[SMALL.slots[slot] * BLOCK_BYTES + 50] ^= 1

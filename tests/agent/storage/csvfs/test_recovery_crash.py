@@ -8,16 +8,16 @@ from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.transaction import Transaction, Write
 from agent.storage.errors import VolumeFull
-from tests.agent.storage.csvfs.ground import (
+from tests.agent.storage.csvfs.disk_image import (
     Image,
-    assert_sound,
+    assert_consistent,
     carry_out,
-    cuts,
+    crash_images,
     formatted,
     mounted,
     owned,
     sectors_lost,
-    shown,
+    visible_state,
 )
 
 Step = Callable[[Filesystem, Image], None]
@@ -39,7 +39,7 @@ def together(filesystem: Filesystem, image: Image) -> None:
     filesystem.rename("/Many/b", "/Many/c")
 
 
-STORY: list[Step] = [
+STEPS: list[Step] = [
     lambda fs, _: fs.make_folder("/VM1") and None,
     lambda fs, _: fs.create("/vm1/disk.vhd", 6 * BLOCK_BYTES + 512) and None,
     lambda fs, _: fs.open("/vm1/disk.vhd", "n1", True, "vm1", 3) and None,
@@ -60,25 +60,25 @@ STORY: list[Step] = [
 ]
 
 
-def told(story: list[Step] = STORY) -> Iterator[tuple[Image, Image, Transaction]]:
+def told(steps: list[Step] = STEPS) -> Iterator[tuple[Image, Image, Transaction]]:
     """For each step: the disk before it, the disk after it, and the transaction between."""
     image = formatted()
     filesystem = owned(image, 1)
-    for step in story:
+    for step in steps:
         step(filesystem, image)
         before = bytearray(image)  # with what a client wrote itself
         transaction = filesystem.commit()
         assert transaction
         carry_out(image, transaction)
-        assert_sound(filesystem)
+        assert_consistent(filesystem)
         yield before, bytearray(image), transaction
 
 
 def view(image: Image, epoch: int = 9) -> object:
     found = mounted(image, epoch).filesystem
     assert found.read_only_reason is None
-    assert_sound(found)
-    return shown(image, found)
+    assert_consistent(found)
+    return visible_state(image, found)
 
 
 @pytest.mark.slow
@@ -86,7 +86,7 @@ def test_crash_at_any_byte_leaves_old_or_new_state() -> None:
     tried = 0
     for before, after, transaction in told():
         allowed = [view(before), view(after)]
-        for image in cuts(before, transaction):
+        for image in crash_images(before, transaction):
             assert view(image) in allowed
             tried += 1
         assert view(image) == allowed[1], "the last one is what was answered"
@@ -104,10 +104,10 @@ def test_lost_sectors_in_any_mixture_leave_the_state_before_or_after() -> None:
 @pytest.mark.slow
 def test_crash_during_mount_loses_nothing() -> None:
     for before, after, transaction in list(told())[1::4]:
-        for image in list(cuts(before, transaction, every=401)):
+        for image in list(crash_images(before, transaction, every=401)):
             expected = view(image)
             second = mounted(image, 2).transaction
-            for again in cuts(image, second, every=809):
+            for again in crash_images(image, second, every=809):
                 assert view(again) == expected
         carry_out(before, transaction)
         assert view(before) == view(after)
@@ -115,7 +115,7 @@ def test_crash_during_mount_loses_nothing() -> None:
 
 def test_volume_is_writable_and_consistent_after_crash_recovery() -> None:
     for before, _, transaction in told():
-        for image in list(cuts(before, transaction, every=311)):
+        for image in list(crash_images(before, transaction, every=311)):
             filesystem = owned(image, 5)
             filesystem.make_folder("/after")
             carry_out(image, filesystem.commit())
@@ -125,7 +125,7 @@ def test_volume_is_writable_and_consistent_after_crash_recovery() -> None:
             again = mounted(image, 6)
 
             assert again.repairs == ()
-            assert shown(image, again.filesystem) == shown(image, filesystem)
+            assert visible_state(image, again.filesystem) == visible_state(image, filesystem)
 
 
 def test_state_is_recovered_after_journal_wraps_repeatedly() -> None:
@@ -142,7 +142,7 @@ def test_state_is_recovered_after_journal_wraps_repeatedly() -> None:
             for name in [entry.name for entry in filesystem.list("/")]:
                 filesystem.delete(f"/{name}")
             carry_out(image, filesystem.commit())
-        assert view(image) == shown(image, filesystem)
+        assert view(image) == visible_state(image, filesystem)
 
 
 def test_a_full_volume_refuses_and_changes_nothing() -> None:
@@ -150,7 +150,7 @@ def test_a_full_volume_refuses_and_changes_nothing() -> None:
     filesystem = owned(image, 1)
     filesystem.create("/all", filesystem.free_bytes)
     carry_out(image, filesystem.commit())
-    before = shown(image, filesystem)
+    before = visible_state(image, filesystem)
 
     for refused in (
         lambda: filesystem.create("/one", 1),
@@ -160,7 +160,7 @@ def test_a_full_volume_refuses_and_changes_nothing() -> None:
             refused()
 
     assert not filesystem.commit()
-    assert shown(image, filesystem) == before
+    assert visible_state(image, filesystem) == before
     filesystem.delete("/all")
     carry_out(image, filesystem.commit())
     assert filesystem.free_bytes == filesystem.size_bytes
@@ -177,7 +177,7 @@ def test_full_metadata_area_refuses_create_but_allows_delete() -> None:
             carry_out(image, filesystem.commit())
 
     assert len(made) > 10
-    assert view(image) == shown(image, filesystem)
+    assert view(image) == visible_state(image, filesystem)
     for number in made:
         filesystem.delete(f"/{number}-{'x' * 200}")
         carry_out(image, filesystem.commit())
@@ -209,7 +209,9 @@ def test_crash_model_detects_missing_write_barrier() -> None:
     transaction = filesystem.commit()
 
     def leaks(transaction: Transaction) -> bool:
-        return any(b"ss" in str(view(part)).encode() for part in cuts(image, transaction, 999))
+        return any(
+            b"ss" in str(view(part)).encode() for part in crash_images(image, transaction, 999)
+        )
 
     assert not leaks(transaction)
     assert leaks(broken(transaction))
@@ -217,7 +219,7 @@ def test_crash_model_detects_missing_write_barrier() -> None:
 
 def test_record_is_lost_only_when_both_mirrors_are_corrupted() -> None:
     """With a single copy, one corrupted byte would lose an acknowledged operation."""
-    *_, (_, after, transaction) = told(STORY[:1])
+    *_, (_, after, transaction) = told(STEPS[:1])
     records = [
         step
         for step in transaction.stages[-1]

@@ -6,7 +6,7 @@ from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.removal import remove_file, remove_folder
 from agent.storage.errors import BatchFull
 from protocol.names import Epoch, VmName
-from tests.agent.storage.csvfs.ground import Image, carry_out, formatted, owned
+from tests.agent.storage.csvfs.disk_image import Image, carry_out, formatted, owned
 
 VM = VmName("sql01")
 

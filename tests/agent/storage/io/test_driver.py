@@ -12,15 +12,15 @@ from protocol import messages
 from protocol.disks import DiskContent, DiskRole, VolumeAccess, VolumeMode
 from protocol.names import Epoch
 from tests.agent.storage.memory_san import DISK
-from tests.agent.storage.volume_ground import CLUSTER, TERM, VM, VOLUME, Ground, Node
+from tests.agent.storage.volume_cluster import CLUSTER, TERM, VM, VOLUME, Node, VolumeCluster
 
 MIB = 1024 * 1024
 PATH = "/vm1/disk.vhd"
 
 
 @pytest.fixture
-async def ground(tmp_path: Path) -> AsyncIterator[Ground]:
-    async with Ground(tmp_path) as made:
+async def cluster(tmp_path: Path) -> AsyncIterator[VolumeCluster]:
+    async with VolumeCluster(tmp_path) as made:
         await made.format(made.nodes["a"])
         yield made
 
@@ -39,14 +39,14 @@ async def settled(node: Node, access: VolumeAccess) -> None:
     await node.until(lambda: node.access is access)
 
 
-async def test_direct_write_on_one_node_is_read_directly_on_another(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_direct_write_on_one_node_is_read_directly_on_another(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     on_b = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await on_b.write(8192, [memoryview(pattern(1)), memoryview(pattern(2))], fua=True)
     await on_b.flush()
     assert b.access is VolumeAccess.DIRECT
-    assert ground.there.accepted[-1][0] == b.lun.key
+    assert cluster.there.accepted[-1][0] == b.lun.key
     await on_b.close()
 
     on_a = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(2))
@@ -56,8 +56,8 @@ async def test_direct_write_on_one_node_is_read_directly_on_another(ground: Grou
     await on_a.close()
 
 
-async def test_open_with_stale_vm_epoch_is_refused(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_open_with_stale_vm_epoch_is_refused(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(3))
 
@@ -68,9 +68,9 @@ async def test_open_with_stale_vm_epoch_is_refused(ground: Ground) -> None:
 
 
 async def test_path_loss_redirects_io_and_heal_restores_direct_io(
-    ground: Ground,
+    cluster: VolumeCluster,
 ) -> None:
-    b = ground.nodes["b"]
+    b = cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
@@ -79,23 +79,23 @@ async def test_path_loss_redirects_io_and_heal_restores_direct_io(
     b.lun.cut()
     await disk.write(4096, [pattern(2)], fua=True)
     assert b.access is VolumeAccess.REDIRECTED
-    assert first_key not in ground.there.keys.values()
-    assert ground.there.accepted[-1][0] == ground.nodes["a"].lun.key
+    assert first_key not in cluster.there.keys.values()
+    assert cluster.there.accepted[-1][0] == cluster.nodes["a"].lun.key
     assert await read(disk, 0, 8192) == pattern(1) + pattern(2)
 
     b.lun.heal()
-    await ground.grant(b)
+    await cluster.grant(b)
     await settled(b, VolumeAccess.DIRECT)
     assert b.lun.key[-1] == first_key[-1] + 1
     await disk.write(8192, [pattern(3)], fua=True)
 
-    assert ground.there.accepted[-1][0] == b.lun.key
+    assert cluster.there.accepted[-1][0] == b.lun.key
     assert await read(disk, 0, 12288) == pattern(1) + pattern(2) + pattern(3)
     await disk.close()
 
 
-async def test_writes_survive_planned_owner_moves(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_writes_survive_planned_owner_moves(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
 
@@ -104,9 +104,9 @@ async def test_writes_survive_planned_owner_moves(ground: Ground) -> None:
             await disk.write(number * 4096, [pattern(number)], fua=True)
 
     writing = asyncio.create_task(keep_writing())
-    await ground.move(b)
-    await ground.move(a)
-    await ground.move(b)
+    await cluster.move(b)
+    await cluster.move(a)
+    await cluster.move(b)
     await writing
 
     whole = await read(disk, 0, 200 * 4096)
@@ -114,13 +114,13 @@ async def test_writes_survive_planned_owner_moves(ground: Ground) -> None:
     await disk.close()
 
 
-async def test_writes_are_queued_after_owner_death_until_takeover(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_writes_are_queued_after_owner_death_until_takeover(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
 
-    await ground.kill(a)
+    await cluster.kill(a)
     await settled(b, VolumeAccess.QUEUED)
     waiting = [
         asyncio.create_task(disk.write(number * 4096, [pattern(number)], fua=True))
@@ -128,8 +128,8 @@ async def test_writes_are_queued_after_owner_death_until_takeover(ground: Ground
     ]
     await asyncio.sleep(0)
     assert not any(task.done() for task in waiting)
-    await ground.fence(a, by=b)
-    await ground.take_over(b)
+    await cluster.fence(a, by=b)
+    await cluster.take_over(b)
     await asyncio.gather(*waiting)
 
     assert await read(disk, 4096, 8 * 4096) == b"".join(pattern(n) for n in range(1, 9))
@@ -137,19 +137,19 @@ async def test_writes_are_queued_after_owner_death_until_takeover(ground: Ground
 
 
 async def test_redirected_io_survives_owner_failover(tmp_path: Path) -> None:
-    async with Ground(tmp_path, "abc") as ground:
-        a, b, c = (ground.nodes[name] for name in "abc")
-        await ground.format(a)
+    async with VolumeCluster(tmp_path, "abc") as cluster:
+        a, b, c = (cluster.nodes[name] for name in "abc")
+        await cluster.format(a)
         await c.volumes.make_vhd(VOLUME, PATH, MIB)
         disk = await c.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
         c.lun.cut()
         await disk.write(0, [pattern(1)], fua=True)
 
-        await ground.kill(a)
+        await cluster.kill(a)
         await settled(c, VolumeAccess.QUEUED)
         waiting = asyncio.create_task(disk.write(4096, [pattern(2)], fua=True))
-        await ground.fence(a, by=b)
-        await ground.take_over(b)
+        await cluster.fence(a, by=b)
+        await cluster.take_over(b)
         await waiting
 
         assert c.access is VolumeAccess.REDIRECTED
@@ -158,28 +158,28 @@ async def test_redirected_io_survives_owner_failover(tmp_path: Path) -> None:
 
 
 async def test_fenced_node_cannot_write_and_reports_disk_lost(
-    ground: Ground,
+    cluster: VolumeCluster,
 ) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
     key = b.lun.key
 
-    await ground.fence(b, by=a)
-    accepted = len(ground.there.accepted)
+    await cluster.fence(b, by=a)
+    accepted = len(cluster.there.accepted)
     with pytest.raises(Conflict):
         await disk.write(0, [pattern(2)], fua=True)
 
-    lost = await b.heard(messages.DiskLost)
+    lost = await b.wait_for(messages.DiskLost)
     assert isinstance(lost, messages.DiskLost)
     assert lost.key == key
     assert b.report.disks[0].is_lost
-    assert all(who != key for who, _, _ in ground.there.accepted[accepted:])
-    await ground_use_again(ground, b)
+    assert all(who != key for who, _, _ in cluster.there.accepted[accepted:])
+    await register_again(cluster, b)
 
 
-async def ground_use_again(ground: Ground, node: Node) -> None:
+async def register_again(cluster: VolumeCluster, node: Node) -> None:
     before = node.lun.registrations
     await asyncio.sleep(0)
     for _ in range(2):
@@ -188,29 +188,29 @@ async def ground_use_again(ground: Ground, node: Node) -> None:
     assert node.lun.registrations == before, "what was lost is never registered again"
 
 
-async def test_fenced_node_cannot_write_through_redirection(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_fenced_node_cannot_write_through_redirection(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     b.lun.cut()
     await disk.write(0, [pattern(1)], fua=True)
 
-    await ground.fence(b, by=a)
-    accepted = len(ground.there.accepted)
+    await cluster.fence(b, by=a)
+    accepted = len(cluster.there.accepted)
     waiting = asyncio.create_task(disk.write(0, [pattern(2)], fua=True))
     await settled(b, VolumeAccess.QUEUED)
 
     assert not waiting.done()
     on_a = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(2))
     assert await read(on_a, 0, 4096) == pattern(1)
-    assert len(ground.there.accepted) - accepted < 20
+    assert len(cluster.there.accepted) - accepted < 20
     waiting.cancel()
     await asyncio.wait({waiting})
     await on_a.close()
 
 
-async def test_redirected_io_is_queued_while_owner_has_no_lease(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_redirected_io_is_queued_while_owner_has_no_lease(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     b.lun.cut()
@@ -227,39 +227,43 @@ async def test_redirected_io_is_queued_while_owner_has_no_lease(ground: Ground) 
     await disk.close()
 
 
-async def test_redirected_access_by_an_operator_keeps_the_registration(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_redirected_access_by_an_operator_keeps_the_registration(
+    cluster: VolumeCluster,
+) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     key = b.lun.key
-    ground.mode = VolumeMode.REDIRECTED
-    ground.place()
+    cluster.mode = VolumeMode.REDIRECTED
+    cluster.place()
     await settled(b, VolumeAccess.REDIRECTED)
     await disk.write(0, [pattern(1)], fua=True)
 
-    assert ground.there.accepted[-1][0] == a.lun.key
+    assert cluster.there.accepted[-1][0] == a.lun.key
     assert a.access is VolumeAccess.DIRECT
-    ground.mode = VolumeMode.DIRECT
-    ground.place()
+    cluster.mode = VolumeMode.DIRECT
+    cluster.place()
     await settled(b, VolumeAccess.DIRECT)
     assert b.lun.key == key
     await disk.close()
 
 
-async def test_an_owner_that_loses_its_path_gives_the_volume_up_at_once(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_an_owner_that_loses_its_path_gives_the_volume_up_at_once(
+    cluster: VolumeCluster,
+) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
 
     a.lun.cut()
-    given = await a.heard(messages.DiskReleased, 1)
+    given = await a.wait_for(messages.DiskReleased, 1)
     assert isinstance(given, messages.DiskReleased)
     assert not given.is_clean
     assert given.generation == 1
     writing = asyncio.create_task(disk.write(4096, [pattern(2)], fua=True))
-    await ground.fence(a, by=b, generation=given.generation)
-    await ground.take_over(b)
+    await cluster.fence(a, by=b, generation=given.generation)
+    await cluster.take_over(b)
     await writing
 
     assert a.access is VolumeAccess.REDIRECTED
@@ -267,8 +271,8 @@ async def test_an_owner_that_loses_its_path_gives_the_volume_up_at_once(ground: 
     await disk.close()
 
 
-async def test_redirected_io_fails_over_to_another_network(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_redirected_io_fails_over_to_another_network(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     b.lun.cut()
@@ -280,19 +284,19 @@ async def test_redirected_io_fails_over_to_another_network(ground: Ground) -> No
     assert await read(disk, 0, 8192) == pattern(1) + pattern(2)
     assert not [
         volume
-        for said in b.said
-        if isinstance(said, messages.DiskReport)
-        for volume in said.volumes
+        for message in b.sent
+        if isinstance(message, messages.DiskReport)
+        for volume in message.volumes
         if volume.access is VolumeAccess.QUEUED and "unreachable:" in volume.reason
     ]
     await disk.close()
 
 
 async def test_redirected_write_is_visible_to_later_direct_read(
-    ground: Ground,
+    cluster: VolumeCluster,
 ) -> None:
     """The owner converted unwritten extents without notifying the node."""
-    b = ground.nodes["b"]
+    b = cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
@@ -300,7 +304,7 @@ async def test_redirected_write_is_visible_to_later_direct_read(
     await disk.write(2 * MIB, [pattern(2)], fua=True)
 
     b.lun.heal()
-    await ground.grant(b)
+    await cluster.grant(b)
     await settled(b, VolumeAccess.DIRECT)
 
     assert await read(disk, 2 * MIB, 4096) == pattern(2)
@@ -308,9 +312,9 @@ async def test_redirected_write_is_visible_to_later_direct_read(
 
 
 async def test_open_at_new_epoch_waits_for_redirected_writes_of_old_epoch(
-    ground: Ground,
+    cluster: VolumeCluster,
 ) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
@@ -318,7 +322,7 @@ async def test_open_at_new_epoch_waits_for_redirected_writes_of_old_epoch(
     await disk.write(0, [pattern(2)], fua=True)
     slow = a.lun.stalled = asyncio.Event()
     writing = asyncio.create_task(disk.write(0, [pattern(3)], fua=True))
-    service = ground_service(a)
+    service = service_of(a)
     async with asyncio.timeout(5):
         for _ in iter(lambda: bool(service.writes), True):
             await asyncio.sleep(0)
@@ -340,7 +344,7 @@ async def test_open_at_new_epoch_waits_for_redirected_writes_of_old_epoch(
     await on_a.close()
 
 
-def ground_service(node: Node) -> VolumeService:
+def service_of(node: Node) -> VolumeService:
     ownership = node.disks.owner_driver(DISK)
     assert ownership is not None
     assert ownership.service is not None
@@ -348,14 +352,14 @@ def ground_service(node: Node) -> VolumeService:
 
 
 async def test_interrupted_mount_writes_nothing_after_path_returns(
-    ground: Ground,
+    cluster: VolumeCluster,
 ) -> None:
     """Otherwise it would write at its old epoch after another node took ownership."""
-    a, b = ground.nodes["a"], ground.nodes["b"]
-    a.tell(messages.ReleaseDisk(CLUSTER, TERM, a.me, DISK, Epoch(1)))
-    await a.heard(messages.DiskReleased, 1)
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
+    a.deliver(messages.ReleaseDisk(CLUSTER, TERM, a.me, DISK, Epoch(1)))
+    await a.wait_for(messages.DiskReleased, 1)
     slow = b.lun.stalled = asyncio.Event()
-    b.tell(
+    b.deliver(
         messages.OwnDisk(
             CLUSTER, TERM, b.me, DISK, Epoch(2), DiskRole.CSV, VOLUME, VolumeMode.DIRECT
         )
@@ -364,31 +368,31 @@ async def test_interrupted_mount_writes_nothing_after_path_returns(
         await asyncio.sleep(0)
 
     b.lun.cut()
-    given = await b.heard(messages.DiskReleased, 2)
+    given = await b.wait_for(messages.DiskReleased, 2)
     assert isinstance(given, messages.DiskReleased)
     assert not given.is_clean
-    accepted = len(ground.there.accepted)
+    accepted = len(cluster.there.accepted)
     b.lun.stalled = None
     b.lun.heal()
     slow.set()
     for _ in range(50):
         await asyncio.sleep(0)
 
-    assert len(ground.there.accepted) == accepted
+    assert len(cluster.there.accepted) == accepted
 
 
-async def test_preempted_owner_reports_disk_lost(ground: Ground) -> None:
+async def test_preempted_owner_reports_disk_lost(cluster: VolumeCluster) -> None:
     """Releasing the volume is not enough: its guests must fail over."""
-    a = ground.nodes["a"]
+    a = cluster.nodes["a"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [pattern(1)], fua=True)
-    del ground.there.keys["a"]
+    del cluster.there.keys["a"]
 
     with pytest.raises(Conflict):
         await disk.write(0, [pattern(2)], fua=True)
 
-    await a.heard(messages.DiskLost)
+    await a.wait_for(messages.DiskLost)
     assert a.report.disks[0].is_lost
 
 
@@ -396,13 +400,15 @@ async def test_preempted_owner_reports_disk_lost(ground: Ground) -> None:
 
 
 async def test_new_owner_reports_current_disk_content_before_ownership(tmp_path: Path) -> None:
-    async with Ground(tmp_path) as ground:
-        a, b = ground.nodes["a"], ground.nodes["b"]
-        await ground.format(a)
+    async with VolumeCluster(tmp_path) as cluster:
+        a, b = cluster.nodes["a"], cluster.nodes["b"]
+        await cluster.format(a)
         assert b.report.disks[0].content is not DiskContent.OURS
 
-        await ground.move(b)
+        await cluster.move(b)
 
-        owned = [type(said) for said in b.said].index(messages.DiskOwned)
-        *_, before = (said for said in b.said[:owned] if isinstance(said, messages.DiskReport))
+        owned = [type(message) for message in b.sent].index(messages.DiskOwned)
+        *_, before = (
+            message for message in b.sent[:owned] if isinstance(message, messages.DiskReport)
+        )
         assert before.disks[0].content is DiskContent.OURS

@@ -11,18 +11,29 @@ from agent.storage.errors import StaleEpoch
 from protocol import messages
 from protocol.disks import DiskRole, VolumeAccess
 from protocol.names import Epoch
-from tests.agent.storage.volume_ground import CLUSTER, CSV, OTHER, TERM, VM, VOLUME, Ground, Node
+from tests.agent.storage.volume_cluster import (
+    CLUSTER,
+    CSV,
+    OTHER,
+    TERM,
+    VM,
+    VOLUME,
+    Node,
+    VolumeCluster,
+)
 
 PATH = "/vm1/disk.vhd"
 SIZE = 1024 * 1024
 
 
-class Private(Ground):
+class Private(VolumeCluster):
     """Only the owner learns the volume's location; the others are told it has no owner."""
 
     async def _own(self, owner: Node) -> None:
-        owner.said = [said for said in owner.said if not isinstance(said, messages.DiskOwned)]
-        owner.tell(
+        owner.sent = [
+            message for message in owner.sent if not isinstance(message, messages.DiskOwned)
+        ]
+        owner.deliver(
             messages.OwnDisk(
                 CLUSTER,
                 TERM,
@@ -34,7 +45,7 @@ class Private(Ground):
                 self.mode,
             )
         )
-        done = await owner.heard(messages.DiskOwned, self.epoch)
+        done = await owner.wait_for(messages.DiskOwned, self.epoch)
         assert isinstance(done, messages.DiskOwned)
         assert not done.reason, done.reason
         self.owner = owner
@@ -43,7 +54,7 @@ class Private(Ground):
     def place(self) -> None:
         for node in self.nodes.values():
             owner = node.member if node is self.owner else None
-            node.tell(
+            node.deliver(
                 messages.VolumeLocation(
                     CLUSTER,
                     TERM,
@@ -60,7 +71,7 @@ class Private(Ground):
 
 
 @pytest.fixture
-async def ground(tmp_path: Path) -> AsyncIterator[Private]:
+async def cluster(tmp_path: Path) -> AsyncIterator[Private]:
     made = Private(tmp_path, "ab")
     async with made:
         await made.format(made.nodes["a"])
@@ -78,24 +89,24 @@ def labels_in(folder: Path) -> list[Path]:
     return list(folder.rglob("volume.json"))
 
 
-def holders(node: Node, ground: Ground) -> dict[Any, Any]:
-    ownership = node.disks.owner_driver(ground.disk)
+def holders(node: Node, cluster: VolumeCluster) -> dict[Any, Any]:
+    ownership = node.disks.owner_driver(cluster.disk)
     assert ownership is not None
     assert ownership.service is not None
     return dict(ownership.service.mount.filesystem.holders())
 
 
 async def test_the_target_waits_for_the_disk_and_reads_what_the_source_wrote(
-    ground: Private,
+    cluster: Private,
 ) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     source = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await source.write(0, [b"a" * 4096], fua=True)
 
     opening = asyncio.create_task(b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(2)))
     await asyncio.sleep(0)
     assert not opening.done(), "nobody serves it there"
-    await ground.move(b)
+    await cluster.move(b)
     target = await opening
 
     assert await read(target) == b"a" * 4096
@@ -104,12 +115,12 @@ async def test_the_target_waits_for_the_disk_and_reads_what_the_source_wrote(
 
 
 async def test_source_reopens_at_next_epoch_when_disk_returns_after_abort(
-    ground: Private,
+    cluster: Private,
 ) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     source = await a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await source.write(0, [b"a" * 4096], fua=True)
-    await ground.move(b)
+    await cluster.move(b)
     target = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(2))
     waiting = asyncio.create_task(source.write(0, [b"b" * 4096], fua=True))
     again = asyncio.create_task(a.volumes.open_vhd(VOLUME, PATH, VM, Epoch(2)))
@@ -117,7 +128,7 @@ async def test_source_reopens_at_next_epoch_when_disk_returns_after_abort(
     assert not waiting.done(), "the guest's disk is elsewhere"
 
     await target.close()
-    await ground.move(a)
+    await cluster.move(a)
     with pytest.raises(StaleEpoch):
         await waiting
     disk = await again
@@ -125,18 +136,18 @@ async def test_source_reopens_at_next_epoch_when_disk_returns_after_abort(
     assert await read(disk) == b"b" * 4096
 
 
-async def test_grants_of_previous_owners_are_revoked(ground: Private) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_grants_of_previous_owners_are_revoked(cluster: Private) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     for epoch in range(1, 6):
         node, other = (a, b) if epoch % 2 else (b, a)
         await node.volumes.open_vhd(VOLUME, PATH, VM, Epoch(epoch))
-        await ground.move(other)
+        await cluster.move(other)
 
-    last = ground.owner
+    last = cluster.owner
     assert last is not None
     await last.volumes.open_vhd(VOLUME, PATH, VM, Epoch(6))
-    assert list(holders(last, ground)) == [last.me]
+    assert list(holders(last, cluster)) == [last.me]
 
 
-async def test_private_disk_has_no_cluster_storage_folder(ground: Private, tmp_path: Path) -> None:
+async def test_private_disk_has_no_cluster_storage_folder(cluster: Private, tmp_path: Path) -> None:
     assert not labels_in(tmp_path)

@@ -10,16 +10,16 @@ from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SILENCE_TIMEOUT_S
 from agent.storage.errors import Conflict
 from protocol.disks import VolumeAccess
 from protocol.names import Epoch
-from tests.agent.storage.io.ground import Relay
-from tests.agent.storage.volume_ground import CSV, OTHER, VM, VOLUME, Ground
+from tests.agent.storage.io.iscsi_targets import Relay
+from tests.agent.storage.volume_cluster import CSV, OTHER, VM, VOLUME, VolumeCluster
 
 PATH = "/vm1/disk.vhd"
 FIRST, SECOND = b"1" * 4096, b"2" * 4096
 
 
 @pytest.fixture
-async def ground(tmp_path):
-    async with Ground(tmp_path) as made:
+async def cluster(tmp_path):
+    async with VolumeCluster(tmp_path) as made:
         await made.format(made.nodes["a"])
         await made.nodes["b"].volumes.make_vhd(VOLUME, PATH, 1 << 20)
         yield made
@@ -39,8 +39,8 @@ async def open_redirected(node):
     return disk
 
 
-async def test_redirected_io_leaves_a_network_whose_proxy_swallows_replies(ground):
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_redirected_io_leaves_a_network_whose_proxy_swallows_replies(cluster):
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     driver, relay = b.disks.client_driver(VOLUME), Relay()
     proxied = (b.addresses[CSV], "127.0.0.1", await relay.listen(a.server.port))
     other = (b.addresses[OTHER], a.addresses[OTHER], a.server.port)
@@ -59,8 +59,8 @@ async def test_redirected_io_leaves_a_network_whose_proxy_swallows_replies(groun
         await relay.close()
 
 
-async def test_owner_with_a_slow_disk_keeps_the_connection(ground):
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_owner_with_a_slow_disk_keeps_the_connection(cluster):
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     disk = await open_redirected(b)
     link = b.disks.client_driver(VOLUME)._link
     frames = link._connection.protocol
@@ -76,16 +76,16 @@ async def test_owner_with_a_slow_disk_keeps_the_connection(ground):
     await disk.close()
 
 
-async def test_fenced_node_writes_again_with_its_next_key_but_not_through_old_handles(ground):
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_fenced_node_writes_again_with_its_next_key_but_not_through_old_handles(cluster):
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     old = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await old.write(0, [FIRST], fua=True)
     key = b.lun.key
-    await ground.fence(b, by=a, generation=key[-1])
+    await cluster.fence(b, by=a, generation=key[-1])
     with pytest.raises(Conflict):
         await old.write(0, [SECOND], fua=True)
 
-    await ground.grant(b)
+    await cluster.grant(b)
     await b.until(lambda: b.access is VolumeAccess.DIRECT)
 
     assert b.lun.key[-1] == key[-1] + 1

@@ -5,7 +5,7 @@ from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_LOCATIONS
 from agent.storage.iscsi.content import check_geometry, classify_content
 from agent.witness.lun_layout import encode_slot
 from protocol.disks import DiskContent
-from tests.agent.storage.csvfs.ground import BLOCKS, formatted
+from tests.agent.storage.csvfs.disk_image import BLOCKS, formatted
 
 HEAD_BYTES = HEAD_BLOCKS * BLOCK_BYTES
 NOTHING = bytes(HEAD_BYTES)

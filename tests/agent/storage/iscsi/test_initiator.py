@@ -51,8 +51,8 @@ def answer(step: int, **more: object) -> LoginResponse:
     """Return the target's response to the first or second login request."""
     data = write_text([("TargetPortalGroupTag", "1")]) if step == 0 else write_text(ANSWERS)
     nsg = 1 if step == 0 else 3
-    words: dict[str, object] = {"csg": step, "nsg": nsg, "transit": True, "data": data} | more
-    return LoginResponse(ISID, 0 if step == 0 else 7, 0, step, 1, 4, **words)  # type: ignore[arg-type]
+    fields: dict[str, object] = {"csg": step, "nsg": nsg, "transit": True, "data": data} | more
+    return LoginResponse(ISID, 0 if step == 0 else 7, 0, step, 1, 4, **fields)  # type: ignore[arg-type]
 
 
 def logged_in() -> Session:

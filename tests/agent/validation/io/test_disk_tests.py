@@ -19,7 +19,7 @@ from lab.bench.tgtd import TARGET
 from protocol.disks import NO_EPOCH, NO_KEY, DiskContent, DiskId
 from protocol.messages.validations import DiskInventory, DiskTest, DiskTestOp, DiskTestOutcome
 from protocol.names import NodeName
-from tests.agent.storage.io.ground import DISK_BYTES, own
+from tests.agent.storage.io.iscsi_targets import DISK_BYTES, own
 
 NODES = tuple(map(NodeName, ("node1", "node2", "node3")))
 
@@ -106,14 +106,14 @@ async def test_leftover_keys_of_aborted_validation_are_cleaned_by_next(
 ) -> None:
     machines = Machines(*target)
     disk, one, two = await machines.disk(), *NODES[:2]
-    for deed in (DiskTestOp.REGISTER, DiskTestOp.RESERVE):
-        (tried,) = await machines.ways[two].run_tests(two, [DiskTest(disk, deed)])
+    for operation in (DiskTestOp.REGISTER, DiskTestOp.RESERVE):
+        (tried,) = await machines.ways[two].run_tests(two, [DiskTest(disk, operation)])
         assert tried.outcome is DiskTestOutcome.DONE
 
     assert (await machines.look(disk)).keys == 0, "a validation's own keys do not count"
-    for deed in (DiskTestOp.CLEAN, DiskTestOp.REGISTER, DiskTestOp.RESERVE, DiskTestOp.LEAVE):
-        (tried,) = await machines.ways[one].run_tests(one, [DiskTest(disk, deed)])
-        assert (deed, tried.outcome) == (deed, DiskTestOutcome.DONE), tried
+    for operation in (DiskTestOp.CLEAN, DiskTestOp.REGISTER, DiskTestOp.RESERVE, DiskTestOp.LEAVE):
+        (tried,) = await machines.ways[one].run_tests(one, [DiskTest(disk, operation)])
+        assert (operation, tried.outcome) == (operation, DiskTestOutcome.DONE), tried
     await machines.end()
 
 

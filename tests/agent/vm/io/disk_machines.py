@@ -40,8 +40,8 @@ from protocol.names import (
 )
 from protocol.workload import LOG_BLOCKS
 from tests.agent.io.machine import (
-    PATIENCE_S,
     VM,
+    WAIT_TIMEOUT_S,
     E,
     Machine,
     connected,
@@ -62,7 +62,7 @@ TRACKERS = sorted({choose_tracker()[0], MAP})
 async def nodes(
     tmp_path: Path, tracker: str = TRACKERS[0], volume: ModelVolume | None = None
 ) -> AsyncIterator[tuple[Machine, Machine, ModelVolume]]:
-    """Two nodes that share a volume, and have a loop for disks each."""
+    """Two nodes that share a volume, each with its own event loop for disk I/O."""
     volume, loops = volume or ModelVolume(), (DiskLoop(), DiskLoop())
     machines = []
     for number, disks in enumerate(loops, start=1):
@@ -93,7 +93,7 @@ def steps(machine: Machine) -> int:
 
 
 async def until(happened: Callable[[], bool]) -> None:
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(WAIT_TIMEOUT_S):
         while not happened():  # noqa: ASYNC110 - workers set no event of this loop
             await asyncio.sleep(0)
 
@@ -106,14 +106,14 @@ async def more(machine: Machine, count: int) -> None:
 
 async def with_guest(machine: Machine, spec: VmSpec, epoch: Epoch = E) -> None:
     machine.vms.create(VM, epoch, spec, Hold.NONE)
-    await machine.heard(VmCreated)
+    await machine.wait_for(VmCreated)
 
 
-async def stood(machine: Machine, epoch: Epoch, holds: Hold = Hold.ATTEMPT) -> GuestPaused:
+async def pause_guest(machine: Machine, epoch: Epoch, holds: Hold = Hold.ATTEMPT) -> GuestPaused:
     machine.vms.set_holds(VM, epoch, holds)
-    paused = await machine.heard(GuestPaused)
+    paused = await machine.wait_for(GuestPaused)
     if paused.unanswered:
-        await machine.heard(GuestIoDrained)
+        await machine.wait_for(GuestIoDrained)
     return paused
 
 
@@ -128,7 +128,7 @@ async def stalled(machine: Machine, volume: ModelVolume) -> None:
 
 
 async def stalled_in_reads(machine: Machine, volume: ModelVolume) -> None:
-    """As `stalled`, and the database waits for pages that its buffers do not have."""
+    """Like `stalled`, with the database waiting for pages that are not in its buffers."""
     memory, queue = pages(machine), DiskQueue(pages(machine))
     worker = machine.vms[VM].worker
     assert worker is not None
@@ -144,7 +144,7 @@ async def stalled_in_reads(machine: Machine, volume: ModelVolume) -> None:
         return wanted.operation is DiskOp.READ and bytes(queue.buffer(wanted.slot)[:4096]) != found
 
     def is_full() -> bool:
-        """The log is: nothing is begun any more, before a flush."""
+        """Whether the log is full, so that no transaction starts before a flush."""
         begun, flushed = (int(memory[0, word]) for word in (disk_guest.NEXT, disk_guest.FIRST))
         return begun - flushed > LOG_BLOCKS
 
@@ -153,11 +153,11 @@ async def stalled_in_reads(machine: Machine, volume: ModelVolume) -> None:
         await until(lambda: len(asked()) == SLOTS or is_full())
         if any(is_news(wanted) for wanted in asked()):
             return
-        let_flow(machine, volume)
+        unstall(machine, volume)
         await more(machine, 10)
 
 
-def let_flow(machine: Machine, volume: ModelVolume) -> None:
+def unstall(machine: Machine, volume: ModelVolume) -> None:
     thread = machine.storage.thread
     assert thread is not None
     thread.loop.call_soon_threadsafe(volume.flows.set)
@@ -177,14 +177,14 @@ async def moved(
     for number in range(rounds):
         await more(here, 5)
         here.source.send_round(SendRound(attempt, number))
-        await here.heard(RoundSent)
-        await there.heard(RoundArrived)
-    stands = await stood(here, epoch)
+        await here.wait_for(RoundSent)
+        await there.wait_for(RoundArrived)
+    stands = await pause_guest(here, epoch)
     here.source.send_last_pages(SendLastPages(attempt, rounds, Verify.FULL))
-    await here.heard(LastPagesSent)
-    await there.heard(RoundArrived)
+    await here.wait_for(LastPagesSent)
+    await there.wait_for(RoundArrived)
     there.target.open_storage(OpenStorage(attempt, VM, Epoch(epoch + 1)))
-    await there.heard(StorageReady)
+    await there.wait_for(StorageReady)
     different = np.flatnonzero((pages(here) != pages(there)).any(axis=1)).tolist()
     assert not different, "these pages were written, and not found"
 
@@ -192,5 +192,5 @@ async def moved(
     await here.vms.destroy(VM)
     there.target.close(attempt)
     there.vms.set_holds(VM, Epoch(epoch + 1), Hold.NONE)
-    await there.heard(GuestResumed)
+    await there.wait_for(GuestResumed)
     await until(lambda: steps(there) >= stands.steps + 20)

@@ -45,16 +45,16 @@ from tests.agent.vm.io.disk_machines import (
     NEXT,
     TRACKERS,
     WORK,
-    let_flow,
     more,
     moved,
     nodes,
     on_disk,
     pages,
+    pause_guest,
     stalled,
     stalled_in_reads,
     steps,
-    stood,
+    unstall,
     with_guest,
 )
 
@@ -63,13 +63,13 @@ async def test_a_ledger_writes_disk_and_memory_in_lockstep(tmp_path: Path) -> No
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 200)
-        paused = await stood(here, E, Hold.OPERATOR)
+        paused = await pause_guest(here, E, Hold.OPERATOR)
 
-        told, stable = read_entries(pages(here), WORK), on_disk(volume)
-        assert told[-1].sequence >= paused.steps >= 200
-        assert all(stable[entry.sequence].checksum == entry.checksum for entry in told)
-        assert len(stable) - len(told) <= 8, "no more than a window is ahead of memory"
-        assert {entry.epoch for entry in told} == {E}
+        acknowledged, stable = read_entries(pages(here), WORK), on_disk(volume)
+        assert acknowledged[-1].sequence >= paused.steps >= 200
+        assert all(stable[entry.sequence].checksum == entry.checksum for entry in acknowledged)
+        assert len(stable) - len(acknowledged) <= 8, "no more than a window is ahead of memory"
+        assert {entry.epoch for entry in acknowledged} == {E}
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
@@ -81,11 +81,11 @@ async def test_a_ledger_that_is_moved_to_and_fro_has_no_gap_and_no_entry_twice(
         for number in range(6):
             await moved(here, there, LEDGER, Epoch(E + number), AttemptId(A + number))
             here, there = there, here
-        await stood(here, Epoch(E + 6), Hold.OPERATOR)
+        await pause_guest(here, Epoch(E + 6), Hold.OPERATOR)
 
-        told, stable = read_entries(pages(here), WORK), on_disk(volume)
-        written = [stable[sequence] for sequence in range(1, told[-1].sequence + 1)]
-        assert written[-len(told) :] == told, "memory keeps the newest"
+        acknowledged, stable = read_entries(pages(here), WORK), on_disk(volume)
+        written = [stable[sequence] for sequence in range(1, acknowledged[-1].sequence + 1)]
+        assert written[-len(acknowledged) :] == acknowledged, "memory keeps the newest"
         epochs = [entry.epoch for entry in written]
         assert epochs == sorted(epochs)
         assert set(epochs) == set(range(E, E + 7))
@@ -120,19 +120,19 @@ async def test_what_a_disk_fills_in_while_the_guest_stands_still_is_found_too(
         await stalled_in_reads(here, volume)
         for number in range(2):
             here.source.send_round(SendRound(A, number))
-            await here.heard(RoundSent)
-            await there.heard(RoundArrived)
+            await here.wait_for(RoundSent)
+            await there.wait_for(RoundArrived)
         before = pages(here).copy()
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await here.heard(GuestPaused)
-        let_flow(here, volume)
-        await here.heard(GuestIoDrained)
+        await here.wait_for(GuestPaused)
+        unstall(here, volume)
+        await here.wait_for(GuestIoDrained)
         filled = np.flatnonzero(
             (pages(here) != before)[BUFFERS_PAGE:FIRST_PRIVATE_PAGE].any(axis=1)
         )
         here.source.send_last_pages(SendLastPages(A, 2, Verify.FULL))
-        await here.heard(LastPagesSent)
-        await there.heard(RoundArrived)
+        await here.wait_for(LastPagesSent)
+        await there.wait_for(RoundArrived)
 
         assert len(filled), "some of what was asked for were reads"
         assert np.array_equal(pages(here), pages(there))
@@ -145,10 +145,10 @@ async def test_at_the_pause_answers_are_awaited_and_brought_into_the_pages(tmp_p
         await stalled(here, volume)
 
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        paused = await here.heard(GuestPaused)
+        paused = await here.wait_for(GuestPaused)
         writes = volume.writes
-        let_flow(here, volume)
-        await here.heard(GuestIoDrained)
+        unstall(here, volume)
+        await here.wait_for(GuestIoDrained)
 
         assert paused.unanswered > 0
         assert volume.writes == writes + paused.unanswered
@@ -165,11 +165,11 @@ async def test_a_disk_that_fails_is_a_delay_and_not_an_error(tmp_path: Path) -> 
         await with_guest(here, LEDGER)
         await more(here, 20)
         volume.broken = "The volume is gone."
-        stuck = await here.heard(VmDiskStalled)
+        stuck = await here.wait_for(VmDiskStalled)
         here.vms.set_holds(VM, E, Hold.FAULT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
         volume.broken = ""
-        await here.heard(VmDiskRecovered)
+        await here.wait_for(VmDiskRecovered)
         here.vms.set_holds(VM, E, Hold.NONE)
         await more(here, 20)
 
@@ -183,12 +183,12 @@ async def test_a_guest_that_a_fault_holds_says_all_the_same_that_it_stands_for_a
         await with_guest(here, LEDGER)
         await stalled(here, volume)
         here.vms.set_holds(VM, E, Hold.FAULT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
         here.vms.set_holds(VM, E, Hold.FAULT | Hold.ATTEMPT)
 
-        assert (await here.heard(GuestPaused)).unanswered > 0
-        let_flow(here, volume)
-        await here.heard(GuestIoDrained)
+        assert (await here.wait_for(GuestPaused)).unanswered > 0
+        unstall(here, volume)
+        await here.wait_for(GuestIoDrained)
 
 
 async def test_after_an_aborted_attempt_the_source_goes_on_under_the_next_epoch(
@@ -198,19 +198,19 @@ async def test_after_an_aborted_attempt_the_source_goes_on_under_the_next_epoch(
         await with_guest(here, LEDGER)
         await connected(here, there, LEDGER)
         await more(here, 20)
-        await stood(here, E)
+        await pause_guest(here, E)
         there.target.open_storage(OpenStorage(A, VM, NEXT))
-        await there.heard(StorageReady)
+        await there.wait_for(StorageReady)
         assert volume.open_count == 2, "the source keeps its own until the outcome"
 
         there.target.close(A)
         await there.vms.destroy(VM)
         here.source.close(A)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
-        await here.heard(GuestResumed)
+        await here.wait_for(GuestResumed)
         await more(here, 50)
 
-        await stood(here, NEXT, Hold.OPERATOR)
+        await pause_guest(here, NEXT, Hold.OPERATOR)
         assert read_entries(pages(here), WORK)[-1].epoch == NEXT
         assert volume.open_count == 1
         assert not [event for event in here.events if isinstance(event, VmDiskLost)]
@@ -223,17 +223,17 @@ async def test_a_guest_whose_disk_is_not_back_after_an_aborted_attempt_is_held_u
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)
-        await stood(here, E)
+        await pause_guest(here, E)
         volume.serves.clear()
         here.vms.set_holds(VM, NEXT, Hold.NONE)
-        await here.heard(VmDiskStalled)
+        await here.wait_for(VmDiskStalled)
         here.vms.set_holds(VM, NEXT, Hold.FAULT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
 
         thread = here.storage.thread
         assert thread is not None
         thread.loop.call_soon_threadsafe(volume.serves.set)
-        await here.heard(VmDiskRecovered)
+        await here.wait_for(VmDiskRecovered)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         await more(here, 20)
         assert not [event for event in here.events if isinstance(event, VmDiskLost)]
@@ -249,7 +249,7 @@ async def test_a_ledger_that_boots_elsewhere_has_every_acknowledged_entry(tmp_pa
         await more(there, 1)
         booted = steps(there)
         await more(there, 50)
-        await stood(there, NEXT, Hold.OPERATOR)
+        await pause_guest(there, NEXT, Hold.OPERATOR)
 
         stable = on_disk(volume)
         assert booted >= acked > 250
@@ -261,7 +261,7 @@ async def test_a_ledger_that_boots_elsewhere_has_every_acknowledged_entry(tmp_pa
 async def test_a_ledger_without_a_disk_is_no_vm(tmp_path: Path) -> None:
     async with nodes(tmp_path) as (here, _, _volume):
         here.vms.create(VmName("sql02"), E, replace(LEDGER, disks=()), Hold.NONE)
-        failed = await here.heard(VmFailed)
+        failed = await here.wait_for(VmFailed)
 
         assert "the VM has none" in failed.reason
 
@@ -269,7 +269,7 @@ async def test_a_ledger_without_a_disk_is_no_vm(tmp_path: Path) -> None:
 async def test_a_ledger_in_too_small_a_vm_is_told_so_by_its_worker(tmp_path: Path) -> None:
     async with nodes(tmp_path) as (here, _, _volume):
         here.vms.create(VM, E, replace(LEDGER, memory_bytes=64 << 10), Hold.NONE)
-        failed = await here.heard(VmFailed)
+        failed = await here.wait_for(VmFailed)
 
         assert "needs a VM of at least 1MiB" in failed.reason
 
@@ -297,7 +297,7 @@ async def test_a_disk_that_is_lost_for_this_life_of_the_node_is_told_as_gone(
         await more(here, 20)
         volume.lost = "The registration was preempted."
 
-        gone = await here.heard(VmDiskLost)
+        gone = await here.wait_for(VmDiskLost)
 
         assert gone == VmDiskLost(VM, "The registration was preempted.")
         assert not [event for event in here.events if isinstance(event, VmDiskStalled)]
@@ -312,7 +312,7 @@ async def test_a_disk_that_a_newer_epoch_has_opened_elsewhere_is_told_as_gone(
         await more(here, 20)
         volume.epochs[VM] = Epoch(E + 9)
 
-        gone = await here.heard(VmDiskLost)
+        gone = await here.wait_for(VmDiskLost)
 
         assert "is over" in gone.reason
         await here.vms.destroy(VM)
@@ -338,7 +338,7 @@ async def test_what_is_asked_while_the_guest_stands_for_an_attempt_is_refused_an
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)
-        await stood(here, E)
+        await pause_guest(here, E)
         worker = here.vms[VM].worker
         assert worker is not None
         ring = worker.ring
@@ -348,7 +348,7 @@ async def test_what_is_asked_while_the_guest_stands_for_an_attempt_is_refused_an
             ring.submit(slot, DiskOp.WRITE_THROUGH, 0, 4096, E)
         os.eventfd_write(worker.doorbell_fd, 1)
 
-        refused = await here.heard(VmDiskRequestRejected)
+        refused = await here.wait_for(VmDiskRequestRejected)
         os.eventfd_write(worker.doorbell_fd, 1)
         await here.vms.destroy(VM)
 

@@ -37,7 +37,7 @@ async def test_a_vm_is_created_observed_and_destroyed(tmp_path: Path) -> None:
 
         await one.vms.destroy(VM)
 
-        await one.heard(VmDestroyed)
+        await one.wait_for(VmDestroyed)
         assert list(one.vms.observe()) == []
         assert not any(isinstance(event, VmFailed) for event in one.events)
 
@@ -64,7 +64,7 @@ async def test_an_idle_guest_is_observed_again_only_when_its_holds_or_the_lease_
 async def test_destroying_what_is_not_there_is_done_at_once(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         await one.vms.destroy(VM)
-        assert (await one.heard(VmDestroyed)).vm == VM
+        assert (await one.wait_for(VmDestroyed)).vm == VM
 
 
 async def test_a_vm_destroyed_while_it_is_filled_was_never_created(tmp_path: Path) -> None:
@@ -78,7 +78,7 @@ async def test_a_vm_destroyed_while_it_is_filled_was_never_created(tmp_path: Pat
         one.vms.set_holds(VM, Epoch(4), Hold.OPERATOR)
         await one.vms.destroy(VM)
 
-        await one.heard(VmDestroyed)
+        await one.wait_for(VmDestroyed)
         assert one.vms.get(VM) is None
         assert not any(isinstance(event, VmCreated | VmFailed) for event in one.events)
 
@@ -112,7 +112,7 @@ async def test_observe_skips_vm_that_is_being_destroyed(
 async def test_vm_too_large_for_host_fails_with_reason(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         one.vms.create(VM, E, spec_of(1 << 50, Workload("idle")), Hold.NONE)
-        assert "more memory than this machine has" in (await one.heard(VmFailed)).reason
+        assert "more memory than this machine has" in (await one.wait_for(VmFailed)).reason
         assert one.vms.get(VM) is None
 
 
@@ -121,14 +121,14 @@ async def test_a_worker_that_is_killed_fails_its_vm_alone(tmp_path: Path) -> Non
     async with machine(tmp_path) as one:
         await with_guest(one, BUSY)
         one.vms.create(other, E, BUSY, Hold.NONE)
-        await one.heard(VmCreated)
+        await one.wait_for(VmCreated)
         worker = one.vms[VM].worker
         assert worker is not None
         assert worker.pid is not None
 
         one.warm.kill(worker.pid)
 
-        assert "killed by SIGKILL" in (await one.heard(VmFailed)).reason
+        assert "killed by SIGKILL" in (await one.wait_for(VmFailed)).reason
         assert [seen.vm for seen in one.vms.observe()] == [other]
 
 
@@ -148,8 +148,8 @@ async def test_failure_of_old_instance_is_not_reported_for_new_vm_of_same_name(
         await one.vms.destroy(VM)
         one.vms.create(VM, Epoch(4), BUSY, Hold.NONE)
 
-        await one.heard(VmDestroyed)
-        await one.heard(VmCreated)
+        await one.wait_for(VmDestroyed)
+        await one.wait_for(VmCreated)
         await asyncio.gather(*one.jobs)
         assert not any(isinstance(event, VmFailed) for event in one.events)
         assert one.vms[VM] is not dead
@@ -162,11 +162,11 @@ async def test_holds_pause_with_the_first_and_resume_with_the_last(
     async with machine(tmp_path) as one:
         await with_guest(one, spec_of(4 << 20, Workload(workload)))
         one.vms.set_holds(VM, E, Hold.ATTEMPT)
-        assert (await one.heard(GuestPaused)).pause_s < 5
+        assert (await one.wait_for(GuestPaused)).pause_s < 5
         one.vms.set_holds(VM, E, Hold.ATTEMPT | Hold.OPERATOR)
         one.vms.set_holds(VM, Epoch(4), Hold.OPERATOR)
         one.vms.set_holds(VM, Epoch(4), Hold.NONE)
-        assert (await one.heard(GuestResumed)).vm == VM
+        assert (await one.wait_for(GuestResumed)).vm == VM
         assert not any(isinstance(event, GuestPaused) for event in one.events)
 
 
@@ -196,7 +196,7 @@ async def test_throttle_is_not_inherited_by_recreated_vm(tmp_path: Path) -> None
         await one.vms.destroy(VM)
         one.vms.set_throttle(VM, 0.5)
         one.vms.set_throttle(VmName("never-there"), 0.5)
-        await one.heard(VmDestroyed)
+        await one.wait_for(VmDestroyed)
         await with_guest(one, BUSY)
 
         again = one.vms[VM].worker

@@ -34,16 +34,16 @@ async def stood(one: Machine) -> tuple[int, bytes]:
         while vm.worker.steps < 50:  # noqa: ASYNC110 - a worker sets no event
             await asyncio.sleep(0)
     one.vms.set_holds(VM, E, Hold.OPERATOR)
-    await one.heard(GuestPaused)
+    await one.wait_for(GuestPaused)
     return vm.worker.steps, vm.memory.digest(sampled=False)
 
 
 async def saved(one: Machine) -> tuple[int, bytes]:
     was = await stood(one)
     one.vms.save(VM, E)
-    await one.heard(StateWritten)
+    await one.wait_for(StateWritten)
     await one.vms.destroy(VM)
-    await one.heard(VmDestroyed)
+    await one.wait_for(VmDestroyed)
     return was
 
 
@@ -54,12 +54,12 @@ async def test_restore_reproduces_memory_and_guest_resumes(tmp_path: Path) -> No
         steps, digest = await saved(one)
 
         one.vms.create(VM, NEXT, SAVED, Hold.OPERATOR)
-        await one.heard(VmCreated)
+        await one.wait_for(VmCreated)
         vm = one.vms[VM]
         assert vm.memory is not None
         assert vm.memory.digest(sampled=False) == digest
         one.vms.set_holds(VM, NEXT, Hold.NONE)
-        await one.heard(GuestResumed)
+        await one.wait_for(GuestResumed)
         assert vm.worker is not None
         assert vm.worker.steps >= steps
 
@@ -104,13 +104,13 @@ async def test_damaged_saved_state_fails_restore_and_is_kept(
     try:
         await with_guest(one, replace(WAVE, workload=Workload("idle"), fill=Fill.RANDOM))
         one.vms.save(VM, E)
-        await one.heard(StateWritten)
+        await one.wait_for(StateWritten)
         await one.vms.destroy(VM)
         spoil(tmp_path, what)
 
         one.vms.create(VM, NEXT, SAVED, Hold.OPERATOR)
 
-        assert why in (await one.heard(VmFailed)).reason
+        assert why in (await one.wait_for(VmFailed)).reason
         assert one.vms.get(VM) is None
         assert files(tmp_path), "it is for an operator to give up"
     finally:
@@ -129,9 +129,9 @@ async def test_state_is_saved_on_home_volume_and_guest_survives_full_volume(
         await stood(one)
         volume.broken = "The volume is full."
         one.vms.save(VM, E)
-        assert (await one.heard(StateNotWritten)).reason == "The volume is full."
+        assert (await one.wait_for(StateNotWritten)).reason == "The volume is full."
         one.vms.set_holds(VM, E, Hold.NONE)
-        await one.heard(GuestResumed)
+        await one.wait_for(GuestResumed)
 
         volume.broken = ""
         await saved(one)

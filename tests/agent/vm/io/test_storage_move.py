@@ -26,7 +26,7 @@ from tests.agent.vm.io.disk_machines import (
     nodes,
     on_disk,
     pages,
-    stood,
+    pause_guest,
     until,
     with_guest,
 )
@@ -74,18 +74,20 @@ async def ledger(tmp_path: Path) -> AsyncIterator[tuple[Machine, Machine, TwoVol
 
 
 def assert_has_all(here: Machine, volumes: TwoVolumes, path: str) -> None:
-    told, stable = read_entries(pages(here), WORK), on_disk(volumes, path)
-    assert [entry.sequence for entry in told] == list(range(1, told[-1].sequence + 1))
-    assert all(stable[entry.sequence] == entry for entry in told)
+    acknowledged, stable = read_entries(pages(here), WORK), on_disk(volumes, path)
+    assert [entry.sequence for entry in acknowledged] == list(
+        range(1, acknowledged[-1].sequence + 1)
+    )
+    assert all(stable[entry.sequence] == entry for entry in acknowledged)
 
 
 async def test_both_places_have_every_entry_until_one_is_left(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        copied = await here.heard(MirrorProgressed)
-        await here.heard(MirrorSynced)
+        copied = await here.wait_for(MirrorProgressed)
+        await here.wait_for(MirrorSynced)
         await more(here, 100)
-        await stood(here, E, Hold.OPERATOR)
+        await pause_guest(here, E, Hold.OPERATOR)
 
         assert (copied.move, copied.total_bytes) == (1, DISK_BYTES)
         assert volumes.disks[DATA] == volumes.disks[NEW]
@@ -96,12 +98,12 @@ async def test_both_places_have_every_entry_until_one_is_left(tmp_path: Path) ->
 async def test_after_the_switch_the_guest_goes_on_in_the_new_place_alone(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(MirrorSynced)
+        await here.wait_for(MirrorSynced)
         here.vms.switch_storage(VM, 1, THERE)
         await until(lambda: volumes.open_count == 1)
         before = bytes(volumes.disks[DATA])
         await more(here, 200)
-        await stood(here, E, Hold.OPERATOR)
+        await pause_guest(here, E, Hold.OPERATOR)
 
         assert bytes(volumes.disks[DATA]) == before
         assert_has_all(here, volumes, NEW)
@@ -114,11 +116,11 @@ async def test_a_place_that_is_left_is_closed_and_the_guest_goes_on_in_the_old_o
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
         if late:
-            await here.heard(MirrorSynced)
+            await here.wait_for(MirrorSynced)
         here.vms.leave_mirror(VM, 1)
         await more(here, 200)
         await until(lambda: volumes.open_count == 1)
-        await stood(here, E, Hold.OPERATOR)
+        await pause_guest(here, E, Hold.OPERATOR)
 
         assert_has_all(here, volumes, DATA)
 
@@ -129,11 +131,11 @@ async def test_a_place_that_cannot_be_made_is_told_of_and_the_next_move_may_succ
     async with ledger(tmp_path) as (here, _, volumes):
         volumes.full = "Volume2 is full."
         here.vms.mirror(MOVE)
-        assert await here.heard(MirrorFailed) == MirrorFailed(VM, 1, "Volume2 is full.")
+        assert await here.wait_for(MirrorFailed) == MirrorFailed(VM, 1, "Volume2 is full.")
         here.vms.leave_mirror(VM, 1)
         volumes.full = ""
         here.vms.mirror(replace(MOVE, move=2))
-        assert await here.heard(MirrorSynced) == MirrorSynced(VM, 2)
+        assert await here.wait_for(MirrorSynced) == MirrorSynced(VM, 2)
         here.vms.leave_mirror(VM, 2)
         await until(lambda: volumes.open_count == 1)
 
@@ -142,7 +144,7 @@ async def test_the_folder_of_another_vm_is_not_touched(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         volumes.texts[f"{V2}/{VM}/{VM}.json"] = '{"name": "sql01", "seed": 8}'
         here.vms.mirror(MOVE)
-        failed = await here.heard(MirrorFailed)
+        failed = await here.wait_for(MirrorFailed)
 
         assert FILE_IN_THE_WAY in failed.reason
         assert NEW not in volumes.disks
@@ -151,7 +153,7 @@ async def test_the_folder_of_another_vm_is_not_touched(tmp_path: Path) -> None:
 async def test_a_vm_that_ends_while_its_files_move_leaves_nothing_open(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(MirrorSynced)
+        await here.wait_for(MirrorSynced)
         await here.vms.destroy(VM)
 
         assert volumes.open_count == 0
@@ -160,11 +162,11 @@ async def test_a_vm_that_ends_while_its_files_move_leaves_nothing_open(tmp_path:
 async def test_what_was_switched_migrates_live_from_its_new_place(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, there, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(MirrorSynced)
+        await here.wait_for(MirrorSynced)
         here.vms.switch_storage(VM, 1, THERE)
         await until(lambda: volumes.open_count == 1)
         await moved(here, there, THERE, E, AttemptId(A))
-        await stood(there, NEXT, Hold.OPERATOR)
+        await pause_guest(there, NEXT, Hold.OPERATOR)
 
         assert_has_all(there, volumes, NEW)
 
@@ -174,12 +176,12 @@ async def test_an_epoch_that_comes_while_files_move_counts_once_it_is_decided(
 ) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(MirrorSynced)
+        await here.wait_for(MirrorSynced)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         here.vms.switch_storage(VM, 1, THERE)
-        await here.heard(VmDiskRecovered)
+        await here.wait_for(VmDiskRecovered)
         await until(lambda: volumes.open_count == 1)
         await more(here, 100)
-        await stood(here, NEXT, Hold.OPERATOR)
+        await pause_guest(here, NEXT, Hold.OPERATOR)
 
         assert_has_all(here, volumes, NEW)

@@ -22,17 +22,17 @@ def test_paths_do_not_reach_the_command_line():
 
 
 def test_kernel_arguments_stay_one_word():
-    plain, words = arguments(LinuxGuest()), arguments(LinuxGuest(append="a,b -device 'x'"))
+    plain, args = arguments(LinuxGuest()), arguments(LinuxGuest(append="a,b -device 'x'"))
 
     at = plain.index("-append") + 1
-    assert words == [*plain[:at], f"{plain[at]} a,b -device 'x'", *plain[at + 1 :]]
+    assert args == [*plain[:at], f"{plain[at]} a,b -device 'x'", *plain[at + 1 :]]
 
 
 def test_commas_add_no_properties():
-    words = arguments(LinuxGuest(machine="pc,firmware=/x"))
+    args = arguments(LinuxGuest(machine="pc,firmware=/x"))
     model = cpu_model(replace(PROCESSORS["Xeon 5500"], name="a,+avx"))
 
-    assert words[words.index("-machine") + 1].startswith("type=pc,,firmware=/x,")
+    assert args[args.index("-machine") + 1].startswith("type=pc,,firmware=/x,")
     assert "+avx" not in model.split(",")
 
 
@@ -41,13 +41,13 @@ def test_target_differs_only_in_waiting_for_a_state():
 
 
 def test_guest_cannot_address_the_device_state():
-    words = arguments(LinuxGuest())
+    args = arguments(LinuxGuest())
 
-    assert words[words.index("-m") + 1] == f"{255 << 20}B"
+    assert args[args.index("-m") + 1] == f"{255 << 20}B"
 
 
 def test_processor_model_has_vendor_and_features():
-    words = cpu_model(PROCESSORS["Opteron 6200"]).split(",")
+    args = cpu_model(PROCESSORS["Opteron 6200"]).split(",")
 
-    assert {"vendor=AuthenticAMD", "family=21", "+sse4a", "+xsave", "+xsaveopt"} <= {*words}
-    assert "+3dnow" not in words
+    assert {"vendor=AuthenticAMD", "family=21", "+sse4a", "+xsave", "+xsaveopt"} <= {*args}
+    assert "+3dnow" not in args

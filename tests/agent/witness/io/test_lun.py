@@ -23,7 +23,7 @@ from lab.bench.tgtd import TARGET
 from protocol.disks import WITNESS_BYTES_MIN, DiskId
 from protocol.errors import NotReady, PeerUnreachable
 from protocol.names import Incarnation
-from tests.agent.storage.io.ground import Relay
+from tests.agent.storage.io.iscsi_targets import Relay
 from tests.agent.witness import copy_port, witness_port
 from tests.agent.witness.copy_port import CopyPortContract, copy_of
 from tests.agent.witness.witness_port import WitnessPortContract, record
@@ -44,22 +44,22 @@ class San:
 
     def begin(self) -> None:
         ready_fd, told_fd = os.pipe()
-        words = [sys.executable, "-m", "san", "--name", "san", "--state-dir", str(self.folder)]
-        words += ["--target", TARGET, "--ready-fd", str(told_fd)]
+        args = [sys.executable, "-m", "san", "--name", "san", "--state-dir", str(self.folder)]
+        args += ["--target", TARGET, "--ready-fd", str(told_fd)]
         for number, size in enumerate(self._sizes):
-            words += ["--lun", f"lun{number}={size}"]
+            args += ["--lun", f"lun{number}={size}"]
         for port in self.ports:
-            words += ["--portal", f"127.0.0.1:{port}"]
+            args += ["--portal", f"127.0.0.1:{port}"]
         log = (self.folder.parent / "san.log").open("ab")
-        self._process = subprocess.Popen(words, pass_fds=(told_fd,), stdout=log, stderr=log)
+        self._process = subprocess.Popen(args, pass_fds=(told_fd,), stdout=log, stderr=log)
         os.close(told_fd)
         log.close()
-        with os.fdopen(ready_fd) as told:
-            line = told.readline()
+        with os.fdopen(ready_fd) as ready_file:
+            line = ready_file.readline()
         assert line.startswith("ready "), (self.folder.parent / "san.log").read_text()
-        said = json.loads(line.removeprefix("ready "))
-        self.ports = [int(portal.rpartition(":")[2]) for portal in said["portals"]]
-        self.disks = [DiskId(naa) for naa in said["luns"].values()]
+        ready_info = json.loads(line.removeprefix("ready "))
+        self.ports = [int(portal.rpartition(":")[2]) for portal in ready_info["portals"]]
+        self.disks = [DiskId(naa) for naa in ready_info["luns"].values()]
 
     def image(self, number: int) -> Path:
         return self.folder / "luns" / f"lun{number}.img"
@@ -102,12 +102,14 @@ class Way:
         self._nodes = itertools.count()
         self._made: list[WitnessDisks] = []
 
-    def node(self, name: str = "", life: int = 1, ports: list[int] | None = None) -> WitnessLun:
+    def node(
+        self, name: str = "", boot_count: int = 1, ports: list[int] | None = None
+    ) -> WitnessLun:
         name = name or f"node{next(self._nodes)}"
         portals = [Portal("127.0.0.1", port) for port in ports or self.san.ports]
         account = Account(f"iqn.2026-01.test:{name}", TARGET)
         disks = WitnessDisks(self.thread, portals, account)
-        disks.start(Incarnation(f"{name}#{life}"))
+        disks.start(Incarnation(f"{name}#{boot_count}"))
         self._made.append(disks)
         return disks.at(self.disk)
 

@@ -36,8 +36,8 @@ def lab(api):
     return api
 
 
-def argv(lab, *words):
-    return [sys.executable, "-m", "cli", "shell", "--api", lab.url, *words]
+def argv(lab, *args):
+    return [sys.executable, "-m", "cli", "shell", "--api", lab.url, *args]
 
 
 def test_each_kind_of_object_gets_a_table_even_before_exit(lab):
@@ -46,32 +46,32 @@ def test_each_kind_of_object_gets_a_table_even_before_exit(lab):
         'text'; [pscustomobject]@{Second = 2}; Get-Item /nothing; exit 7
     """
 
-    said = call(lab.url, "shell", "--node", "NODE2", "-Command", script)
+    result = call(lab.url, "shell", "--node", "NODE2", "-Command", script)
 
-    assert said.code == 7
-    assert said.out.split() == ["First", "-----", "node2", "text", "Second", "------", "2"]
-    assert "WARNING: careful" in said.err
-    assert "line 3" in said.err
-    assert "PathNotFound,Get-Item" in said.err
+    assert result.code == 7
+    assert result.out.split() == ["First", "-----", "node2", "text", "Second", "------", "2"]
+    assert "WARNING: careful" in result.err
+    assert "line 3" in result.err
+    assert "PathNotFound,Get-Item" in result.err
 
 
 def test_json_has_only_the_result_on_standard_output(lab):
-    said = call(lab.url, "shell", "--json", "-Command", "Write-Host hello; $env:COMPUTERNAME")
+    result = call(lab.url, "shell", "--json", "-Command", "Write-Host hello; $env:COMPUTERNAME")
 
-    assert (said.code, said.data) == (EXIT_OK, {"output": ["node1"], "errors": []})
-    assert said.err == "hello\n"
+    assert (result.code, result.data) == (EXIT_OK, {"output": ["node1"], "errors": []})
+    assert result.err == "hello\n"
 
 
 def test_syntax_error_runs_nothing(lab, tmp_path):
-    said = call(lab.url, "shell", "--json", "-Command", f"1 > {tmp_path}/ran\nif (")
+    result = call(lab.url, "shell", "--json", "-Command", f"1 > {tmp_path}/ran\nif (")
 
-    assert (said.code, said.data["error"]["code"]) == (EXIT_USAGE, "bad-script")
-    assert "line 2" in said.data["error"]["message"]
+    assert (result.code, result.data["error"]["code"]) == (EXIT_USAGE, "bad-script")
+    assert "line 2" in result.data["error"]["message"]
     assert not (tmp_path / "ran").exists()
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "names"),
+    ("args", "code", "names"),
     [
         (("-File", "/nothing.ps1"), EXIT_USAGE, "/nothing.ps1"),
         (("-File", "a", "-Command", "b"), EXIT_USAGE, "-File"),
@@ -80,11 +80,11 @@ def test_syntax_error_runs_nothing(lab, tmp_path):
         (("--node", "nod1", "-Command", "1"), EXIT_FAILED, "node1"),
     ],
 )
-def test_bad_arguments_are_refused(lab, words, code, names):
-    said = call(lab.url, "shell", *words)
+def test_bad_arguments_are_refused(lab, args, code, names):
+    result = call(lab.url, "shell", *args)
 
-    assert said.code == code
-    assert names in said.err
+    assert result.code == code
+    assert names in result.err
 
 
 def test_file_keeps_its_path_parameters_and_line_numbers_in_any_encoding(lab, tmp_path):
@@ -102,20 +102,20 @@ def test_file_keeps_its_path_parameters_and_line_numbers_in_any_encoding(lab, tm
     )
     arguments = ("-Node", "$(1); 'x", "5", "-Force", "-Quiet:$false")
 
-    said = call(lab.url, "shell", "--json", "-File", str(script), "--", *arguments)
+    result = call(lab.url, "shell", "--json", "-File", str(script), "--", *arguments)
 
     expected = ["$(1); 'x", 5, True, False, str(script), "é", *["Größe"] * len(encodings), 4]
-    assert said.data["output"] == expected
-    assert said.code == EXIT_FAILED
+    assert result.data["output"] == expected
+    assert result.code == EXIT_FAILED
 
 
 def test_file_of_any_name_gets_unbound_arguments_and_exits_with_its_code(lab, tmp_path):
     script = tmp_path / "script.txt"
     script.write_text("param($First)\n$First, $args[0], $args.Count; exit 6")
 
-    said = call(lab.url, "shell", "--json", "-File", str(script), "--", "a", "b")
+    result = call(lab.url, "shell", "--json", "-File", str(script), "--", "a", "b")
 
-    assert (said.code, said.data) == (6, {"output": ["a", "b", 1], "errors": []})
+    assert (result.code, result.data) == (6, {"output": ["a", "b", 1], "errors": []})
 
 
 def test_piped_lines_share_variables_and_enter_remote_sessions(lab):
@@ -143,10 +143,10 @@ def test_piped_lines_share_variables_and_enter_remote_sessions(lab):
 def test_script_is_never_asked_for_a_missing_parameter(lab, monkeypatch):
     monkeypatch.setattr(sys, "stdin", io.StringIO("typed\n"))
 
-    said = call(lab.url, "shell", "--json", "-Command", "Get-Item; Read-Host")
+    result = call(lab.url, "shell", "--json", "-Command", "Get-Item; Read-Host")
 
-    assert said.data["output"] == ["typed"]
-    assert "-Path" in said.data["errors"][0]["message"]
+    assert result.data["output"] == ["typed"]
+    assert "-Path" in result.data["errors"][0]["message"]
 
 
 def test_interrupt_stops_the_script_and_runs_its_finally(lab):

@@ -19,7 +19,7 @@ from tests.etcd_server import running_etcd
 from tests.support.needs import needs_program
 
 NEWEST = RECENT_MAX + 250
-PATIENCE_S = 60.0
+WAIT_TIMEOUT_S = 60.0
 DAY_S = 86_400
 
 
@@ -49,12 +49,12 @@ async def eventually(what, probe):
     async def look():
         return await probe() or None
 
-    return await until(what, look, PATIENCE_S)
+    return await until(what, look, WAIT_TIMEOUT_S)
 
 
 @contextlib.asynccontextmanager
 async def leading(store, agents):
-    async with coordinator(store, PATIENCE_S) as bench:
+    async with coordinator(store, WAIT_TIMEOUT_S) as bench:
         await eventually("the store was not read", lambda: is_loaded(bench))
         await bench.join(*agents)
 
@@ -74,7 +74,7 @@ async def age(store):
 
     Attempt 2 is the only one of `quiet`. The first 100 ended three days ago.
     """
-    agents = [ScriptedAgent("a", consents=False), ScriptedAgent("b")]
+    agents = [ScriptedAgent("a", requests_commit=False), ScriptedAgent("b")]
     async with leading(store, agents) as bench:
         formed = await bench.post("/cluster", name="lab", nodes=["a", "b"], threshold=120)
         assert formed[0] == 201, formed

@@ -106,7 +106,7 @@ async def test_a_subscriber_that_reads_nothing_holds_up_nobody_and_loses_no_even
 
 async def test_progress_is_told_with_the_live_state_of_its_attempt() -> None:
     async with coordinator() as bench:
-        source, target = ScriptedAgent("node1", consents=False), ScriptedAgent("node2")
+        source, target = ScriptedAgent("node1", requests_commit=False), ScriptedAgent("node2")
         await bench.form(source, target)
         await bench.post("/vms", name="sql01", memory="1MiB", node="node1")
         await bench.until("/vms/sql01", state="Online")
@@ -118,7 +118,7 @@ async def test_progress_is_told_with_the_live_state_of_its_attempt() -> None:
             attempts.Attempt.model_validate(progress)
             assert progress["live"]["pages_total"] == 100
             assert progress["rounds"][0]["dirty_pages_at_end"] == 5
-            order = next(m for m in source.heard if isinstance(m, Migrate))
+            order = next(m for m in source.received if isinstance(m, Migrate))
             assert order.vm == VmName("sql01")
             await source.give_up(order, "the link broke")
             while (event := await stream.next("event"))["id"] != 21502:
@@ -128,14 +128,14 @@ async def test_progress_is_told_with_the_live_state_of_its_attempt() -> None:
 
 async def test_progress_that_comes_faster_than_it_is_told_is_told_as_it_is_at_last() -> None:
     async with coordinator() as bench:
-        source = ScriptedAgent("node1", consents=False)
+        source = ScriptedAgent("node1", requests_commit=False)
         await bench.form(source, ScriptedAgent("node2"))
         await bench.post("/vms", name="sql01", memory="1MiB", node="node1")
         await bench.until("/vms/sql01", state="Online")
         async with bench.events() as stream:
             await bench.post("/vms/sql01/migrate")
             await stream.next("progress")
-            order = next(m for m in source.heard if isinstance(m, Migrate))
+            order = next(m for m in source.received if isinstance(m, Migrate))
             for sent in range(500):
                 await source.report(order, sent)
 
@@ -163,10 +163,10 @@ async def test_one_subscriber_too_many_is_refused() -> None:
         for _ in range(SUBSCRIBERS_MAX):
             await listening.acquire()
 
-        status, said = await bench.call("GET", "/events")
+        status, body = await bench.call("GET", "/events")
         done.set()
 
-    assert (status, said["error"]["code"]) == (503, "too-many-subscribers")
+    assert (status, body["error"]["code"]) == (503, "too-many-subscribers")
 
 
 class Unreadable(InstantStore):
@@ -188,10 +188,10 @@ async def test_a_log_that_cannot_be_read_ends_the_stream_with_where_to_resume() 
 
         async with bench.events("?after=2") as stream:
             gap = await stream.next("gap")
-            status, said = await bench.call("GET", "/log?after=0")
+            status, body = await bench.call("GET", "/log?after=0")
 
     assert gap == {"after": 2}
-    assert (status, said["error"]["code"]) == (503, "store-failed")
+    assert (status, body["error"]["code"]) == (503, "store-failed")
 
 
 async def test_every_stream_ends_when_the_server_does() -> None:

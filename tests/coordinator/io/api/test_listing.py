@@ -19,7 +19,7 @@ from protocol.errors import StoreError
 from protocol.names import VmDisk
 from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.io.scripted import Stream
-from tests.coordinator.status.large import StagedApi
+from tests.coordinator.status.large import LargeClusterApi
 
 SMALL, LARGE = 300, 1200
 
@@ -53,7 +53,7 @@ class Lines:
 
 @pytest.fixture(scope="module")
 def sizes():
-    return StagedApi(SMALL), StagedApi(LARGE)
+    return LargeClusterApi(SMALL), LargeClusterApi(LARGE)
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ async def test_work_after_a_change_does_not_grow_with_the_cluster(
     for api in sizes:
         await api.read("statusSummary")
         await api.read(operation, path, **query)
-        api.stage.vm("vm0002", settings=StoredSettings(notes="changed"))
+        api.harness.vm("vm0002", settings=StoredSettings(notes="changed"))
         with Lines().counted() as lines:
             assert (await api.read(operation, path, **query))[0] == status
         work.append(lines.count)
@@ -102,7 +102,7 @@ async def scrape(api):
 async def test_the_longest_step_of_a_full_list_does_not_grow_with_the_cluster(operation):
     longest = []
     for size in (SMALL, 3 * SMALL):
-        api, steps = StagedApi(size), []
+        api, steps = LargeClusterApi(size), []
         with Lines().counted() as lines:
             reading = asyncio.create_task(
                 scrape(api) if operation == "metrics" else api.read(operation)
@@ -118,10 +118,10 @@ async def test_the_longest_step_of_a_full_list_does_not_grow_with_the_cluster(op
 
 
 async def test_filters():
-    api = StagedApi(12)
-    api.stage.vm("Web [1]", "b", live=False, failed="it crashed")
-    api.stage.vm("vm0003", "a", live=False, on=False, clustered=False)
-    api.stage.die("c")
+    api = LargeClusterApi(12)
+    api.harness.vm("Web [1]", "b", live=False, failed="it crashed")
+    api.harness.vm("vm0003", "a", live=False, on=False, clustered=False)
+    api.harness.die("c")
 
     assert await api.names("vms", node="A") == vms(0, 1, 2, 3)
     assert await api.names("vms", state="failed") == ["Web [1]"]
@@ -151,7 +151,7 @@ async def test_filters():
 )
 @pytest.mark.parametrize("limit", [1, 64])
 async def test_pages_add_up_to_the_whole_list(operation, query, key, limit):
-    api, found, cursor = StagedApi(130 if limit > 1 else 9, "abcdefghij"), [], {}
+    api, found, cursor = LargeClusterApi(130 if limit > 1 else 9, "abcdefghij"), [], {}
     while True:
         _, page = await api.read(operation, limit=limit, **query, **cursor)
         found += page
@@ -166,14 +166,14 @@ async def test_pages_add_up_to_the_whole_list(operation, query, key, limit):
 
 
 async def test_virtual_disks_are_filtered_and_paged_by_volume_and_path():
-    api = StagedApi(70)
+    api = LargeClusterApi(70)
     for number, volume in ((1, "Volume9"), (2, "Volume10")):
         row = DiskRow(f"lun{number}", number, 2**30, role=DiskRole.CSV, volume=volume)
-        api.stage.put(disk_key(row.id), row.data())
+        api.harness.put(disk_key(row.id), row.data())
     for name, places in (("vm0001", ("Volume10/a", "Volume9/z")), ("vm0069", ("Volume9/b",))):
-        vm = api.stage.row(name)
+        vm = api.harness.row(name)
         disks = tuple(VmDisk(*place.split("/"), 4096) for place in places)
-        api.stage.put(vm_key(name), replace(vm, spec=replace(vm.spec, disks=disks)).data())
+        api.harness.put(vm_key(name), replace(vm, spec=replace(vm.spec, disks=disks)).data())
 
     async def paths(**query):
         return [row["path"] for row in (await api.read("vhds", **query))[1]]
@@ -188,11 +188,11 @@ async def test_virtual_disks_are_filtered_and_paged_by_volume_and_path():
 
 
 async def test_a_list_has_each_lasting_vm_once_while_others_come_and_go():
-    api = StagedApi(SMALL)
+    api = LargeClusterApi(SMALL)
     reading, number = asyncio.create_task(api.names("vms")), 0
     while not reading.done():
-        api.stage.put(vm_key(f"vm{number:04}"), None)
-        api.stage.vm(f"a{number}")
+        api.harness.put(vm_key(f"vm{number:04}"), None)
+        api.harness.vm(f"a{number}")
         number += 1
         await asyncio.sleep(0)
 
@@ -203,18 +203,18 @@ async def test_a_list_has_each_lasting_vm_once_while_others_come_and_go():
 
 
 async def test_a_list_that_loses_its_cluster_is_an_error_and_not_short():
-    api = StagedApi(SMALL)
+    api = LargeClusterApi(SMALL)
     await api.read("statusSummary")
     reading = asyncio.create_task(api.read("vms"))
     await asyncio.sleep(0)
-    api.stage.state.cache = StoreCache()
+    api.harness.state.cache = StoreCache()
 
     with pytest.raises(StoreError, match="retry"):
         await reading
 
 
 async def test_bad_filters_name_the_cause():
-    async with StagedApi(3).served() as http:
+    async with LargeClusterApi(3).served() as http:
         for query, status, named in (
             ("vms?node=nowhere", 404, "'nowhere'"),
             ("resources?group=vm0001x", 404, "did you mean 'vm0001'"),
@@ -230,7 +230,7 @@ async def test_bad_filters_name_the_cause():
 
 
 async def test_long_answers_arrive_whole_over_http():
-    api = StagedApi(700)
+    api = LargeClusterApi(700)
     async with api.served() as http:
         async with http.get("/api/v1/vms") as answer:
             assert answer.headers["X-Content-Type-Options"] == "nosniff"
@@ -248,7 +248,7 @@ async def test_long_answers_arrive_whole_over_http():
 
 
 async def test_each_subscriber_gets_the_status_in_the_form_it_asked_for():
-    api = StagedApi(600)
+    api = LargeClusterApi(600)
     async with api.served() as http, asyncio.TaskGroup() as group:
         publisher = group.create_task(api.stream.run())
         async with (
@@ -257,7 +257,7 @@ async def test_each_subscriber_gets_the_status_in_the_form_it_asked_for():
             http.get("/api/v1/events") as whole,
         ):
             assert len((await Stream(whole).next("state"))["groups"]) == 600
-            api.stage.vm("vm0007", live=False, failed="it crashed")
+            api.harness.vm("vm0007", live=False, failed="it crashed")
             api.stream.on_change()
             while not (summary := await Stream(short).next("state"))["problems"]:
                 pass

@@ -14,15 +14,15 @@ from coordinator.status.snapshot import StatusSnapshot
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Decision, Outcome
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator
-from tests.coordinator.stage import WEB, Stage
+from tests.coordinator.plan_harness import WEB, PlanHarness
 from tests.coordinator.status.snapshots import build_snapshot
 
 API = Path(__file__).parents[4] / "docs/reference/api.md"
 ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
 
 
-def picture(stage: Stage, phase: Phase = Phase.LEADING) -> StatusSnapshot:
-    return build_snapshot(stage.state, phase, {})
+def picture(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapshot:
+    return build_snapshot(harness.state, phase, {})
 
 
 def told(picture: StatusSnapshot, **events: int) -> dict[str, Metric]:
@@ -42,8 +42,8 @@ def value(family: Metric, suffix: str = "", **labels: str) -> float:
     return float(found)
 
 
-def ended(stage: Stage, outcome: Outcome, **fields: Any) -> None:
-    stage.attempt(
+def ended(harness: PlanHarness, outcome: Outcome, **fields: Any) -> None:
+    harness.attempt(
         decision=Decision.COMMITTED if outcome is Outcome.COMPLETED else Decision.ABORTED,
         outcome=outcome,
         ended_at=101.5,
@@ -53,12 +53,12 @@ def ended(stage: Stage, outcome: Outcome, **fields: Any) -> None:
 
 
 def test_nodes_votes_and_vms_are_those_of_the_picture() -> None:
-    stage = Stage()
-    stage.vm()
-    stage.vm(WEB, owner="c", on=False, live=False)
-    stage.die("b")
+    harness = PlanHarness()
+    harness.vm()
+    harness.vm(WEB, owner="c", on=False, live=False)
+    harness.die("b")
 
-    metrics = told(picture(stage))
+    metrics = told(picture(harness))
 
     assert value(metrics["hvlab_nodes"], state="Up") == 2
     assert value(metrics["hvlab_nodes"], state="Down") == 1
@@ -70,12 +70,12 @@ def test_nodes_votes_and_vms_are_those_of_the_picture() -> None:
 
 
 def test_a_migration_is_counted_by_its_outcome_and_measured_if_it_completed() -> None:
-    stage = Stage()
-    stage.vm()
-    ended(stage, Outcome.COMPLETED, parts=(("pause", 0.001), ("commit", 0.004)))
-    total_s = picture(stage).attempts[0]["total_s"]
+    harness = PlanHarness()
+    harness.vm()
+    ended(harness, Outcome.COMPLETED, parts=(("pause", 0.001), ("commit", 0.004)))
+    total_s = picture(harness).attempts[0]["total_s"]
 
-    metrics = told(picture(stage))
+    metrics = told(picture(harness))
 
     assert value(metrics["hvlab_migrations"], "_total", outcome="completed") == 1
     assert value(metrics["hvlab_migrations"], "_total", outcome="failed") == 0
@@ -87,44 +87,44 @@ def test_a_migration_is_counted_by_its_outcome_and_measured_if_it_completed() ->
 
 
 def test_one_that_failed_is_counted_and_not_measured() -> None:
-    stage = Stage()
-    stage.vm()
-    ended(stage, Outcome.FAILED)
+    harness = PlanHarness()
+    harness.vm()
+    ended(harness, Outcome.FAILED)
 
-    metrics = told(picture(stage))
+    metrics = told(picture(harness))
 
     assert value(metrics["hvlab_migrations"], "_total", outcome="failed") == 1
     assert value(metrics["hvlab_migration_seconds"], "_count") == 0
 
 
 def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
-    stage = Stage()
-    stage.vm()
-    row = stage.attempt()
+    harness = PlanHarness()
+    harness.vm()
+    row = harness.attempt()
     under_way = {row.id: ActiveAttempt(Transferring(), 98.0, pages_sent=1000)}
 
-    metrics = told(build_snapshot(stage.state, Phase.LEADING, under_way))
+    metrics = told(build_snapshot(harness.state, Phase.LEADING, under_way))
 
     assert value(metrics["hvlab_migration_sent_bytes"], vm="sql01") == 1000 * PAGE_BYTES
     assert value(metrics["hvlab_migration_sent_bytes_per_second"]) == 500 * PAGE_BYTES
 
 
 def test_one_that_follows_leaves_all_that_could_be_counted_twice_to_the_leader() -> None:
-    seen = picture(Stage(), Phase.DEPOSED)
+    seen = picture(PlanHarness(), Phase.DEPOSED)
     seen = seen.with_parts(overview={**seen.overview, "followers": ["c2"]})
 
     assert sorted(told(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
 
 
 def test_events_are_counted_by_level() -> None:
-    events = told(picture(Stage()), info=7, critical=1)["hvlab_events"]
+    events = told(picture(PlanHarness()), info=7, critical=1)["hvlab_events"]
 
     assert value(events, "_total", level="info") == 7
     assert value(events, "_total", level="error") == 0
 
 
 @pytest.mark.parametrize(
-    "family", [*collect_metrics(picture(Stage()), {})], ids=lambda family: family.name
+    "family", [*collect_metrics(picture(PlanHarness()), {})], ids=lambda family: family.name
 )
 def test_every_metric_is_documented(family: Metric) -> None:
     name = f"{family.name}_total" if family.type == "counter" else family.name

@@ -20,9 +20,10 @@ def check_shape(kind: Any, body: Any) -> None:
     assert adapter.dump_python(adapter.validate_python(body), mode="json") == body
 
 
-async def bench_of_two(bench: Bench, *, consents: bool = True) -> None:
+async def bench_of_two(bench: Bench, *, requests_commit: bool = True) -> None:
     await bench.form(
-        ScriptedAgent("node1", consents=consents), ScriptedAgent("node2", consents=consents)
+        ScriptedAgent("node1", requests_commit=requests_commit),
+        ScriptedAgent("node2", requests_commit=requests_commit),
     )
     status, body = await bench.post("/vms", name="sql01", memory="1MiB", node="node1")
     assert status == 201, body
@@ -128,7 +129,7 @@ async def test_a_migration_leaves_its_record() -> None:
 
 async def test_a_running_migration_shows_how_far_it_is_and_can_be_cancelled() -> None:
     async with coordinator() as bench:
-        await bench_of_two(bench, consents=False)
+        await bench_of_two(bench, requests_commit=False)
         _, asked = await bench.post("/vms/sql01/migrate")
         path = f"/attempts/{asked['attempt']}"
         while (going := await bench.get(path))["live"]["step"] != "S5":
@@ -232,11 +233,11 @@ async def test_invalid_body_returns_422_naming_the_field(path: str, body: Any, w
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
 
-        status, said = await bench.call("POST", path, json=body)
+        status, reply = await bench.call("POST", path, json=body)
 
         assert status == 422
-        assert wrong in said["error"]["message"]
-        assert said["error"]["message"].endswith(".")
+        assert wrong in reply["error"]["message"]
+        assert reply["error"]["message"].endswith(".")
         assert await bench.get("/vms") == []
 
 
@@ -245,10 +246,10 @@ async def test_malformed_json_returns_422(body: str) -> None:
     async with coordinator() as bench:
         headers = {"Content-Type": "application/json"}
 
-        status, said = await bench.call("POST", "/vms", data=body, headers=headers)
+        status, reply = await bench.call("POST", "/vms", data=body, headers=headers)
 
     assert status == 422
-    assert "is not valid JSON" in said["error"]["message"]
+    assert "is not valid JSON" in reply["error"]["message"]
 
 
 @pytest.mark.parametrize(
@@ -268,10 +269,10 @@ async def test_malformed_json_returns_422(body: str) -> None:
 )
 async def test_invalid_query_parameter_returns_422(path: str, wrong: str) -> None:
     async with coordinator() as bench:
-        status, said = await bench.call("GET", path)
+        status, reply = await bench.call("GET", path)
 
     assert status == 422
-    assert wrong in said["error"]["message"]
+    assert wrong in reply["error"]["message"]
 
 
 async def test_unknown_path_returns_404_and_wrong_method_returns_405() -> None:
@@ -284,11 +285,11 @@ async def test_unknown_path_returns_404_and_wrong_method_returns_405() -> None:
             ("/attempts/x", "unknown-attempt"),
             ("/nothing", "not-found"),
         ):
-            status, said = await bench.call("GET", path)
-            assert (status, said["error"]["code"]) == (404, code)
-        status, said = await bench.call("PUT", "/vms")
-        assert (status, said["error"]["code"]) == (405, "method-not-allowed")
-        assert "GET, POST" in said["error"]["message"]
+            status, reply = await bench.call("GET", path)
+            assert (status, reply["error"]["code"]) == (404, code)
+        status, reply = await bench.call("PUT", "/vms")
+        assert (status, reply["error"]["code"]) == (405, "method-not-allowed")
+        assert "GET, POST" in reply["error"]["message"]
         assert (await bench.post("/vms/ghost/start"))[0] == 404
         assert (await bench.post("/nodes/ghost/pause"))[0] == 404
 
@@ -311,9 +312,9 @@ async def test_foreign_host_origin_or_form_content_type_is_refused(
         await bench.form(ScriptedAgent("node1"))
         headers = {"Content-Type": "application/json", **headers}
 
-        got, said = await bench.call("POST", "/nodes/node1/pause", data="{}", headers=headers)
+        got, reply = await bench.call("POST", "/nodes/node1/pause", data="{}", headers=headers)
 
-        assert (got, said["error"]["code"]) == (status, code)
+        assert (got, reply["error"]["code"]) == (status, code)
         assert (await bench.get("/status"))["nodes"][0]["state"] == "Up"
 
 
@@ -327,9 +328,9 @@ async def test_ip_address_and_localhost_are_accepted_as_host(host: str) -> None:
 
 async def test_a_body_beyond_the_limit_is_refused() -> None:
     async with coordinator() as bench:
-        status, said = await bench.post("/vms", name="a" * BODY_BYTES_MAX, memory=4096)
+        status, reply = await bench.post("/vms", name="a" * BODY_BYTES_MAX, memory=4096)
 
-    assert (status, said["error"]["code"]) == (413, "too-large")
+    assert (status, reply["error"]["code"]) == (413, "too-large")
 
 
 async def test_request_timeout_returns_unknown_outcome() -> None:
@@ -338,9 +339,9 @@ async def test_request_timeout_returns_unknown_outcome() -> None:
         deaf.answers = lambda message: []  # type: ignore[method-assign]
         await bench.join(deaf)
 
-        status, said = await bench.post("/cluster", name="lab", nodes=["node1"])
+        status, reply = await bench.post("/cluster", name="lab", nodes=["node1"])
 
-    assert (status, said["error"]["code"]) == (504, "unknown-outcome")
+    assert (status, reply["error"]["code"]) == (504, "unknown-outcome")
 
 
 async def test_pending_request_gets_504_when_coordinator_stops() -> None:

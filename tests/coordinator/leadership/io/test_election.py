@@ -14,7 +14,7 @@ from coordinator.store.io.etcd import EtcdStore
 from protocol.io.clock import boottime
 from tests.etcd_server import Etcd, running_etcd
 
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 
 
 @pytest.fixture(scope="module")
@@ -29,11 +29,11 @@ class Candidate:
 
     election: Election
     task: asyncio.Task[None]
-    told: asyncio.Queue[str]
+    notifications: asyncio.Queue[str]
     seen: asyncio.Queue[Rival | None]
 
     async def next(self) -> str:
-        return await asyncio.wait_for(self.told.get(), PATIENCE_S)
+        return await asyncio.wait_for(self.notifications.get(), WAIT_TIMEOUT_S)
 
     async def leave(self) -> None:
         self.task.cancel()
@@ -66,13 +66,13 @@ async def test_follower_sees_leader_and_takes_over_when_it_exits(etcd: Etcd) -> 
         assert await first.next() == "begin"
         first.election.feed(QuorumChanged(True))
         async with candidate(etcd, "leaving", "c2") as second:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WAIT_TIMEOUT_S):
                 while await second.seen.get() != Rival("c1", "http://c1"):
                     pass  # it looked before the other had won
-            assert second.told.empty()
+            assert second.notifications.empty()
             await first.leave()
             assert await second.next() == "begin"
-            assert first.told.empty()
+            assert first.notifications.empty()
 
 
 async def test_deposed_leader_steps_down_and_follower_is_elected(etcd: Etcd) -> None:

@@ -127,9 +127,9 @@ async def test_a_second_cluster_is_formed_and_has_an_api_of_its_own() -> None:
         assert (await lab.form("C1", "node1"))[0] == 201
         await lab.free("node2", "node3")
 
-        status, said = await lab.form("C2", "node2")
+        status, body = await lab.form("C2", "node2")
 
-        assert (status, said["cluster"], said["leader"]) == (201, "C2", "here/2")
+        assert (status, body["cluster"], body["leader"]) == (201, "C2", "here/2")
         assert await lab.members() == {"C1": ["node1"], "C2": ["node2"]}
         assert (await lab.get("/status"))["cluster"] == "C1", "the first is as it was"
         assert (await lab.get("/clusters/c2/status"))["available"] == ["node3"]
@@ -144,9 +144,9 @@ async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> N
         await lab.form("C1", "node1")
         await lab.form("C2", "node2", "node3", "node4")
 
-        status, said = await lab.post("/nodes", node="node4")
-        assert (status, said["error"]["code"]) == (409, "node-taken")
-        assert "cluster C2" in said["error"]["message"]
+        status, body = await lab.post("/nodes", node="node4")
+        assert (status, body["error"]["code"]) == (409, "node-taken")
+        assert "cluster C2" in body["error"]["message"]
         again = await lab.form("c1", "node4")
         assert (again[0], again[1]["error"]["code"]) == (409, "cluster-exists")
 
@@ -204,11 +204,11 @@ async def test_who_hangs_up_while_a_cluster_is_formed_leaves_no_node_between_two
                 async with asyncio.timeout(wait_s):
                     await lab.form("C2", "node2")
 
-        status, said = await lab.post("/nodes", node="node2")
+        status, body = await lab.post("/nodes", node="node2")
 
         found = await lab.members()
         assert sum("node2" in nodes for nodes in found.values()) == 1, found
-        assert status == 201 or said["error"]["code"] == "node-taken"
+        assert status == 201 or body["error"]["code"] == "node-taken"
 
 
 async def test_nodes_that_never_heard_that_they_are_a_cluster_find_it_after_a_crash() -> None:
@@ -240,5 +240,5 @@ async def test_how_a_node_is_set_up_is_told_and_changed_from_every_cluster() -> 
             *(("node1", True), ("node2", True), ("node3", False)),
         ]
         where = "/nodes/node2/installation"
-        status, said = await lab.call("PATCH", where, json={"failover_clustering": False})
-        assert (status, said["error"]["code"]) == (409, "node-in-cluster")
+        status, body = await lab.call("PATCH", where, json={"failover_clustering": False})
+        assert (status, body["error"]["code"]) == (409, "node-in-cluster")

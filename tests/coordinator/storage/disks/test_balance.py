@@ -12,39 +12,39 @@ from coordinator.store.rows import CLUSTER
 from protocol.disks import DiskContent, DiskId, DiskStatus, registration_key
 from protocol.messages import DiskReport
 from protocol.names import NodeName, Personality, Term
-from tests.coordinator.stage import LAB, Stage, life
+from tests.coordinator.plan_harness import LAB, PlanHarness, incarnation_of
 
 
-def owned_by(nodes: str, personality: Personality = Personality.R2012) -> Stage:
+def owned_by(nodes: str, personality: Personality = Personality.R2012) -> PlanHarness:
     """A disk for each letter, owned by that node; all nodes reach all of them."""
-    stage = Stage()
-    cluster = stage.state.cache.cluster
+    harness = PlanHarness()
+    cluster = harness.state.cache.cluster
     assert cluster is not None
-    stage.put(CLUSTER, replace(cluster, personality=personality).data())
+    harness.put(CLUSTER, replace(cluster, personality=personality).data())
     for name in "abc":
-        stage.state.regroup.confirmed.add(life(name))
+        harness.state.regroup.confirmed.add(incarnation_of(name))
     disks = [DiskId(f"600{number}") for number in range(len(nodes))]
-    lives = tuple(Registrant(life(name), 1) for name in "abc")
+    incarnations = tuple(Registrant(incarnation_of(name), 1) for name in "abc")
     for number, (disk, node) in enumerate(zip(disks, nodes, strict=True), start=1):
-        row = DiskRow(disk, number, 1 << 30, state=DiskState.ONLINE, registrants=lives)
-        row = replace(row, owner=NodeName(node), owner_incarnation=life(node))
-        stage.put(disk_key(disk), row.data())
+        row = DiskRow(disk, number, 1 << 30, state=DiskState.ONLINE, registrants=incarnations)
+        row = replace(row, owner=NodeName(node), owner_incarnation=incarnation_of(node))
+        harness.put(disk_key(disk), row.data())
     for name in "abc":
-        key = registration_key(LAB, life(name), 1)
+        key = registration_key(LAB, incarnation_of(name), 1)
         seen = tuple(
             DiskStatus(
                 d, 1 << 30, 512, "", 2, 2, DiskContent.OURS, key=key, registrations=1, granted=1
             )
             for d in disks
         )
-        stage.agent(name).storage = DiskReport(LAB, Term(3), life(name), seen, ())
-    return stage
+        harness.agent(name).storage = DiskReport(LAB, Term(3), incarnation_of(name), seen, ())
+    return harness
 
 
 def test_disk_moves_from_node_with_most_disks_to_node_with_fewest() -> None:
-    stage = owned_by("aaab")
+    harness = owned_by("aaab")
 
-    assert balance.next_move(stage.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
+    assert balance.next_move(harness.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
 
 
 @pytest.mark.parametrize("nodes", ["", "a", "ab", "abc", "aabc", "aabbcc", "aabbc"])
@@ -57,20 +57,22 @@ def test_2008r2_does_not_rebalance_disks() -> None:
 
 
 def test_an_operators_move_suspends_balancing_until_the_members_change() -> None:
-    stage = owned_by("aaab")
-    stage.write(MoveDisk(RequestId(1), "6003", NodeName("a")))
-    row = stage.state.cache.disks[DiskId("6003")]
-    row = replace(row, state=DiskState.ONLINE, owner=row.move_to, owner_incarnation=life("a"))
-    stage.put(disk_key(row.id), row.data())
-    assert balance.next_move(stage.state) is None
+    harness = owned_by("aaab")
+    harness.write(MoveDisk(RequestId(1), "6003", NodeName("a")))
+    row = harness.state.cache.disks[DiskId("6003")]
+    row = replace(
+        row, state=DiskState.ONLINE, owner=row.move_to, owner_incarnation=incarnation_of("a")
+    )
+    harness.put(disk_key(row.id), row.data())
+    assert balance.next_move(harness.state) is None
 
-    stage.node("b", paused=True)
-    assert balance.next_move(stage.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
+    harness.node("b", paused=True)
+    assert balance.next_move(harness.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
 
 
 def test_no_rebalancing_while_a_disk_is_being_released() -> None:
-    stage = owned_by("aaab")
-    row = stage.state.cache.disks[DiskId("6003")]
-    stage.put(disk_key(row.id), replace(row, state=DiskState.RELEASING).data())
+    harness = owned_by("aaab")
+    row = harness.state.cache.disks[DiskId("6003")]
+    harness.put(disk_key(row.id), replace(row, state=DiskState.RELEASING).data())
 
-    assert balance.next_move(stage.state) is None
+    assert balance.next_move(harness.state) is None

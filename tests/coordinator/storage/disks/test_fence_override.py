@@ -4,8 +4,7 @@ from coordinator.requests import Accepted, CreateVm, Declined, ForceDisk
 from protocol.disks import DiskId
 from protocol.names import NodeName
 from tests.coordinator.driver import World
-from tests.coordinator.storage.san import San
-from tests.coordinator.storage.stories import (
+from tests.coordinator.storage.clusters import (
     DETECTED_S,
     SQL,
     disk_row,
@@ -13,6 +12,7 @@ from tests.coordinator.storage.stories import (
     owner_of,
     shared,
 )
+from tests.coordinator.storage.san import San
 
 
 def unfenced() -> tuple[World, San, DiskId, str]:
@@ -29,14 +29,14 @@ def unfenced() -> tuple[World, San, DiskId, str]:
 
 def test_unfenced_disk_stays_offline_without_confirmation() -> None:
     world, _, disk, owner = unfenced()
-    life = world[owner].incarnation
+    incarnation = world[owner].incarnation
 
     assert disk_row(world, disk)["state"] == "Offline"
     assert world.row("vm/sql01")["live"] is False
     refusal = world.ask(ForceDisk("Volume1", False))
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "oath-missing")
-    assert f"The keys of {life} have not been removed from Cluster Disk 1" in refusal.message
+    assert f"The keys of {incarnation} have not been removed from Cluster Disk 1" in refusal.message
     assert disk_row(world, disk)["state"] == "Offline"
     assert 9075 not in world.events()
 

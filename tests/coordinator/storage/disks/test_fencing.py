@@ -17,9 +17,9 @@ from coordinator.store.rows import VIEW, ViewRow
 from protocol.disks import GENERATION_LAST, DiskId, FenceTarget, key_prefix
 from protocol.names import NodeName, VmName
 from tests.coordinator.driver import World, another
-from tests.coordinator.stage import Stage, life
+from tests.coordinator.plan_harness import PlanHarness, incarnation_of
+from tests.coordinator.storage.clusters import on_volume, shared
 from tests.coordinator.storage.san import San
-from tests.coordinator.storage.stories import on_volume, shared
 
 DISK = DiskId("6001")
 
@@ -35,7 +35,7 @@ class Watched:
         self.watch()
 
     def watch(self) -> None:
-        self.world.spoil = self.judged
+        self.world.intercept_txn = self.judged
 
     def judged(self, action: Transact, honest: Callable[[], Result]) -> Result:
         before = {put.key: self.world.store.get(put.key).value for put in action.txn.puts}
@@ -65,12 +65,12 @@ class Watched:
         cluster = next(iter(self.world.agents.values())).known
         keys = {key[:7] for key in self.san.luns[of].keys}
         return {
-            str(life)
-            for (life, disk), use in self.san.uses.items()
+            str(incarnation_of)
+            for (incarnation_of, disk), use in self.san.uses.items()
             if disk == of
             and use.granted
-            and life not in members
-            and key_prefix(cluster, life) in keys
+            and incarnation_of not in members
+            and key_prefix(cluster, incarnation_of) in keys
         }
 
     def owners(self) -> list[str]:
@@ -78,9 +78,11 @@ class Watched:
         cluster = next(iter(self.world.agents.values())).known
         keys = {key[:7] for key in self.san.luns[self.disk].keys}
         return [
-            life
-            for (life, disk), use in self.san.uses.items()
-            if disk == self.disk and use.owns is not None and key_prefix(cluster, life) in keys
+            incarnation_of
+            for (incarnation_of, disk), use in self.san.uses.items()
+            if disk == self.disk
+            and use.owns is not None
+            and key_prefix(cluster, incarnation_of) in keys
         ]
 
     # ---- what befalls it
@@ -91,8 +93,8 @@ class Watched:
             case "die" if agent.name in world.links:
                 world.die(name)
             case "return" if agent.name not in world.links:
-                agent.reborn()
-                world.all_hear_all()
+                agent.restart()
+                world.make_all_reachable()
                 world.connect(name)
             case "cut" if agent.name in world.links:
                 world.disconnect(name)
@@ -118,7 +120,7 @@ class Watched:
         self.world = another(old, f"c{old.core.term + 1}")
         for name, agent in self.world.agents.items():
             agent.storage = self.san
-            agent.hears = set(old.agents[name].hears)
+            agent.reachable = set(old.agents[name].reachable)
         self.watch()
         self.world.begin()
         self.world.connect(*old.links)
@@ -137,13 +139,13 @@ steps = st.tuples(
 
 
 @settings(max_examples=40, deadline=None)
-@given(story=st.lists(steps, max_size=12))
+@given(script=st.lists(steps, max_size=12))
 @pytest.mark.slow
 def test_nothing_is_reassigned_while_removed_incarnation_can_write(
-    story: list[tuple[str, str, float]],
+    script: list[tuple[str, str, float]],
 ) -> None:
     watched = Watched()
-    for word, name, seconds in story:
+    for word, name, seconds in script:
         watched.play(word, name)
         watched.world.after(seconds)
         assert len(watched.owners()) <= 1
@@ -158,7 +160,7 @@ def test_nothing_is_reassigned_while_removed_incarnation_can_write(
         if not use.registered and use.registrations:
             use.generation += 1
         watched.san.report(watched.world[name])
-    watched.world.all_hear_all()
+    watched.world.make_all_reachable()
     watched.world.drain()
     watched.world.after(60)
     assert watched.world.row(f"disk/{watched.disk}")["state"] == "Online"
@@ -168,62 +170,75 @@ def test_nothing_is_reassigned_while_removed_incarnation_can_write(
 # ---- the plans
 
 
-def staged(*registrants: Registrant, **fields: Any) -> Stage:
-    stage = Stage()
-    facts: dict[str, Any] = {"owner": NodeName("a"), "owner_incarnation": life("a"), "epoch": 3}
+def staged(*registrants: Registrant, **fields: Any) -> PlanHarness:
+    harness = PlanHarness()
+    facts: dict[str, Any] = {
+        "owner": NodeName("a"),
+        "owner_incarnation": incarnation_of("a"),
+        "epoch": 3,
+    }
     row = DiskRow(DISK, 1, 1 << 30, registrants=registrants, **{**facts, **fields})
-    stage.put(disk_key(DISK), row.data())
-    return stage
+    harness.put(disk_key(DISK), row.data())
+    return harness
 
 
 def test_non_members_and_marked_generations_are_pending_fences() -> None:
-    stage = staged(
-        Registrant(life("a"), 2), Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3)
+    harness = staged(
+        Registrant(incarnation_of("a"), 2),
+        Registrant(incarnation_of("b", 7), 1),
+        Registrant(incarnation_of("c"), 1, 3),
     )
-    row = stage.state.cache.disks[DISK]
+    row = harness.state.cache.disks[DISK]
 
-    assert fencing.pending_fences(stage.state, row) == [
-        FenceTarget(life("b", 7), GENERATION_LAST),
-        FenceTarget(life("c"), 3),
+    assert fencing.pending_fences(harness.state, row) == [
+        FenceTarget(incarnation_of("b", 7), GENERATION_LAST),
+        FenceTarget(incarnation_of("c"), 3),
     ]
-    assert not fencing.may_move(stage.state, row)
+    assert not fencing.may_move(harness.state, row)
 
 
 def test_fence_must_cover_marked_generation_and_removes_only_non_members() -> None:
-    stage = staged(Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3))
+    harness = staged(Registrant(incarnation_of("b", 7), 1), Registrant(incarnation_of("c"), 1, 3))
 
-    assert RecordFence(DISK, (FenceTarget(life("c"), 2),)).prepare(stage.state) is None
-    stage.write(RecordFence(DISK, (FenceTarget(life("c"), 3), FenceTarget(life("a")))))
-    registrants = stage.state.cache.disks[DISK].registrants
-    assert registrants == (Registrant(life("b", 7), 1), Registrant(life("c"), 1))
-    stage.write(RecordFence(DISK, (FenceTarget(life("b", 7)),)))
-    assert stage.state.cache.disks[DISK].registrants == (Registrant(life("c"), 1),)
+    assert RecordFence(DISK, (FenceTarget(incarnation_of("c"), 2),)).prepare(harness.state) is None
+    harness.write(
+        RecordFence(DISK, (FenceTarget(incarnation_of("c"), 3), FenceTarget(incarnation_of("a"))))
+    )
+    registrants = harness.state.cache.disks[DISK].registrants
+    assert registrants == (
+        Registrant(incarnation_of("b", 7), 1),
+        Registrant(incarnation_of("c"), 1),
+    )
+    harness.write(RecordFence(DISK, (FenceTarget(incarnation_of("b", 7)),)))
+    assert harness.state.cache.disks[DISK].registrants == (Registrant(incarnation_of("c"), 1),)
 
 
 def test_registration_is_recorded_only_for_members_and_compares_view() -> None:
-    stage = staged()
+    harness = staged()
 
-    assert RecordRegistration(DISK, life("a", 2), 1).prepare(stage.state) is None
-    assert VIEW in stage.compared(RecordRegistration(DISK, life("a"), 1))
-    stage.write(RecordRegistration(DISK, life("a"), 1))
-    assert RecordRegistration(DISK, life("a"), 1).prepare(stage.state) is None
-    stage.write(RecordRegistration(DISK, life("a"), 2))
-    assert stage.state.cache.disks[DISK].registrants == (Registrant(life("a"), 2),)
+    assert RecordRegistration(DISK, incarnation_of("a", 2), 1).prepare(harness.state) is None
+    assert VIEW in harness.compared(RecordRegistration(DISK, incarnation_of("a"), 1))
+    harness.write(RecordRegistration(DISK, incarnation_of("a"), 1))
+    assert RecordRegistration(DISK, incarnation_of("a"), 1).prepare(harness.state) is None
+    harness.write(RecordRegistration(DISK, incarnation_of("a"), 2))
+    assert harness.state.cache.disks[DISK].registrants == (Registrant(incarnation_of("a"), 2),)
 
 
 def test_node_awaiting_fence_cannot_register_again() -> None:
-    stage = staged(Registrant(life("a"), 1))
-    stage.write(MarkForFencing(DISK, life("a")))
+    harness = staged(Registrant(incarnation_of("a"), 1))
+    harness.write(MarkForFencing(DISK, incarnation_of("a")))
 
-    assert RecordRegistration(DISK, life("a"), 2).prepare(stage.state) is None
-    assert fencing.pending_fences(stage.state, stage.state.cache.disks[DISK]) == [
-        FenceTarget(life("a"))
+    assert RecordRegistration(DISK, incarnation_of("a"), 2).prepare(harness.state) is None
+    assert fencing.pending_fences(harness.state, harness.state.cache.disks[DISK]) == [
+        FenceTarget(incarnation_of("a"))
     ]
 
 
 @pytest.mark.parametrize("state", list(DiskState))
 def test_disk_row_round_trips(state: DiskState) -> None:
-    row = DiskRow(DISK, 4, 5, state=state, registrants=(Registrant(life("a"), 2, 9),), leaving=True)
+    row = DiskRow(
+        DISK, 4, 5, state=state, registrants=(Registrant(incarnation_of("a"), 2, 9),), leaving=True
+    )
 
     assert DiskRow.read(row.data()) == row
 
@@ -232,7 +247,7 @@ def test_invariant_checker_detects_unfenced_incarnation() -> None:
     watched = Watched()
     owner = watched.world.row(f"disk/{watched.disk}")["owner"]
     watched.world.die(owner)
-    watched.world.spoil = None
+    watched.world.intercept_txn = None
     san: San = watched.san
     san.silent |= set("abc")
     watched.world.after(20)

@@ -20,10 +20,10 @@ from protocol.disks import WITNESS_BYTES_MIN, DiskContent, DiskId, DiskRole
 from protocol.messages import UseDisks, WitnessStatus
 from protocol.names import NodeName, QuorumMode, Witness, WitnessKind, WitnessState
 from tests.coordinator.agent import Register
+from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World
-from tests.coordinator.ground import TIMING
+from tests.coordinator.storage.clusters import clustered, disk_row, owner_of, shared
 from tests.coordinator.storage.san import San, with_san
-from tests.coordinator.storage.stories import clustered, disk_row, owner_of, shared
 
 DISK = WitnessKind.DISK
 
@@ -41,7 +41,7 @@ def reached(world: World) -> None:
 
 
 def used(world: World, name: str) -> set[DiskId]:
-    orders = [said for said in world[name].heard if isinstance(said, UseDisks)]
+    orders = [message for message in world[name].received if isinstance(message, UseDisks)]
     return {use.disk for use in orders[-1].disks}
 
 
@@ -199,7 +199,7 @@ def test_cluster_forms_with_witness_disk_before_disks_are_reported() -> None:
     disk = DiskId("6000000000000001")
     world = World("abc")
     reached(world)
-    world.all_hear_all()
+    world.make_all_reachable()
     world.begin()
     world.connect()
     witness, mode = Witness("quorum1", DISK, f"lun:{disk}"), QuorumMode.NODE_AND_DISK

@@ -17,8 +17,7 @@ from coordinator.store.disk_rows import DiskRow
 from protocol.messages import DiskLost, FenceDisk, GrantDisk, OwnDisk, RequestRefused, UseDisks
 from protocol.names import Epoch, NodeName
 from tests.coordinator.driver import another, formed
-from tests.coordinator.storage.san import San, with_san
-from tests.coordinator.storage.stories import (
+from tests.coordinator.storage.clusters import (
     DETECTED_S,
     SQL,
     clustered,
@@ -28,6 +27,7 @@ from tests.coordinator.storage.stories import (
     owners_on,
     shared,
 )
+from tests.coordinator.storage.san import San, with_san
 
 
 def test_a_disk_that_all_nodes_see_becomes_available_storage_and_has_one_owner() -> None:
@@ -159,7 +159,9 @@ def test_another_member_fences_if_the_owner_does_not_answer() -> None:
     world.die(dead)
     world.after(DETECTED_S)
 
-    assert [life for life, of, _ in san.fences if of == disk] == [world[third].incarnation]
+    assert [incarnation for incarnation, of, _ in san.fences if of == disk] == [
+        world[third].incarnation
+    ]
 
 
 def test_live_owner_is_fenced_after_unclean_release() -> None:
@@ -222,7 +224,7 @@ def test_node_that_lost_its_key_loses_the_disk_and_its_vms() -> None:
     use = san.use(owner, disk)
     use.lost, use.owns = True, None
     san.report(owner)
-    owner.say(DiskLost(owner.known, owner.term, owner.incarnation, disk, key, "it was preempted"))
+    owner.send(DiskLost(owner.known, owner.term, owner.incarnation, disk, key, "it was preempted"))
     world.drain()
     world.after(6)
 
@@ -305,7 +307,7 @@ def test_repeated_request_refused_report_is_logged_once() -> None:
     head = agent.known, agent.term, agent.incarnation
 
     for _ in range(3):
-        agent.say(RequestRefused(*head, SQL, Epoch(4), "write"))
+        agent.send(RequestRefused(*head, SQL, Epoch(4), "write"))
     world.drain()
 
     assert world.events().count(9076) == 1

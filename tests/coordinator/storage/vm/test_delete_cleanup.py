@@ -17,8 +17,7 @@ from protocol.disks import DiskId
 from protocol.messages import FilesRemoved
 from protocol.names import NO_VOLUME, Epoch, Incarnation
 from tests.coordinator.driver import World, another
-from tests.coordinator.storage.san import San
-from tests.coordinator.storage.stories import (
+from tests.coordinator.storage.clusters import (
     DETECTED_S,
     SQL,
     A,
@@ -28,6 +27,7 @@ from tests.coordinator.storage.stories import (
     owner_of,
     shared,
 )
+from tests.coordinator.storage.san import San
 
 
 def with_deleted(cannot_remove: str = "") -> tuple[World, San, DiskId]:
@@ -118,7 +118,7 @@ def test_file_removal_survives_death_of_volume_owner() -> None:
     world.after(DETECTED_S + 10)
 
     assert left(world).files == ()
-    assert [life for life, _, _, _ in san.removed] != [world[before].incarnation]
+    assert [incarnation for incarnation, _, _, _ in san.removed] != [world[before].incarnation]
 
 
 def test_file_removal_continues_under_new_leader() -> None:
@@ -141,17 +141,17 @@ def test_stale_foreign_or_failed_removal_report_is_ignored() -> None:
     owner, epoch = Incarnation(str(row["owner_incarnation"])), Epoch(int(str(row["epoch"])))
     state = world.core._context.state
 
-    for said in (
+    for message in (
         RecordFilesRemoved(disk, SQL, Epoch(0), owner, epoch),
         RecordFilesRemoved(disk, SQL, Epoch(1), Incarnation("x-1"), epoch),
         RecordFilesRemoved(disk, SQL, Epoch(1), owner, Epoch(epoch - 1)),
         RecordFilesRemoved(DiskId("other"), SQL, Epoch(1), owner, epoch),
     ):
-        assert said.prepare(state) is None, said
+        assert message.prepare(state) is None, message
     assert RecordFilesRemoved(disk, SQL, Epoch(1), owner, epoch).prepare(state) is not None
     agent = world[str(row["owner"])]
     head = agent.known, agent.term, agent.incarnation
-    agent.say(FilesRemoved(*head, disk, epoch, SQL, Epoch(1), "no"))
+    agent.send(FilesRemoved(*head, disk, epoch, SQL, Epoch(1), "no"))
     world.drain()
     assert left(world).files == (disk,)
 

@@ -27,11 +27,11 @@ from protocol.messages import (
     VolumeLocation,
 )
 from protocol.names import AttemptId, NodeName, Step, Verify, VmDisk, VmName, VmSpec, VolumeName
-from tests.coordinator.agent import Scripted
+from tests.coordinator.agent import FakeAgent
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import World, another
-from tests.coordinator.ground import spec
+from tests.coordinator.storage.clusters import DETECTED_S, SQL, A, B, clustered, owners_on
 from tests.coordinator.storage.san import San
-from tests.coordinator.storage.stories import DETECTED_S, SQL, A, B, clustered, owners_on
 
 DISK = "Cluster Disk 1"
 FIRST = AttemptId(1)
@@ -65,10 +65,10 @@ def where(world: World, disk: DiskId) -> tuple[str | None, str | None]:
     return at, str(vm["owner"]) if vm["live"] else None
 
 
-def at_s10(world: World, disk: DiskId, to: str = "b") -> Scripted:
+def at_s10(world: World, disk: DiskId, to: str = "b") -> FakeAgent:
     """Migrate up to the storage step (S10), with the guest paused on node a."""
     source = world["a"]
-    source.consents = False
+    source.requests_commit = False
     assert isinstance(world.ask(MigrateVm(SQL, NodeName(to), "", Verify.OFF)), Accepted)
     assert where(world, disk) == ("a", "a"), "it does not move before"
     stands_still(source)
@@ -76,16 +76,16 @@ def at_s10(world: World, disk: DiskId, to: str = "b") -> Scripted:
     return source
 
 
-def stands_still(source: Scripted) -> None:
+def stands_still(source: FakeAgent) -> None:
     (order,) = source.sources.values()
     head = (source.known, source.term, source.incarnation)
-    source.say(Progress(*head, FIRST, Step.STORAGE, order.networks[0], 1000, 1000, None))
+    source.send(Progress(*head, FIRST, Step.STORAGE, order.networks[0], 1000, 1000, None))
 
 
-def consents(world: World) -> None:
+def requests_commit(world: World) -> None:
     source = world["a"]
     (order,) = source.sources.values()
-    source.consent(order)
+    source.request_commit(order)
     world.drain()
     world.after(2)
 
@@ -120,7 +120,7 @@ def test_other_nodes_get_no_owner_or_root_for_group_disk() -> None:
 
     told = {
         world.links[NodeName(name)]: [
-            m for m in world[name].heard if isinstance(m, VolumeLocation) and m.disk == disk
+            m for m in world[name].received if isinstance(m, VolumeLocation) and m.disk == disk
         ]
         for name in "abc"
     }
@@ -211,7 +211,7 @@ def test_node_death_fences_it_and_fails_over_disk_and_vm_together() -> None:
     at, runs = where(world, disk)
     assert at == runs
     assert at in ("b", "c")
-    assert any(of == disk and "a-1" in lives for _, of, lives in san.fences)
+    assert any(of == disk and "a-1" in incarnations for _, of, incarnations in san.fences)
     assert world.row(f"disk/{disk}")["epoch"] > 1
 
 
@@ -249,7 +249,7 @@ def test_disk_moves_at_storage_step_and_vm_at_commit() -> None:
 
     at_s10(world, disk)
     assert where(world, disk) == ("b", "a")
-    consents(world)
+    requests_commit(world)
 
     assert where(world, disk) == ("b", "b")
     assert world.running()["b"] == ["sql01"]
@@ -261,7 +261,7 @@ def test_migration_fails_if_target_cannot_own_the_disk() -> None:
     san.fails_to_own["b"] = "its key was refused"
     at_s10(world, disk)
 
-    consents(world)
+    requests_commit(world)
     world.after(3)
     assert world.attempt(1)["outcome"] == "failed"
     assert where(world, disk) == ("a", "a")
@@ -280,10 +280,10 @@ def test_abort_after_disk_handover_returns_disk_to_source(who: str) -> None:
             head = (agent.known, agent.term, agent.incarnation)
             is_source = agent is source
             epoch = world.row(f"vm/{SQL}")["epoch"]
-            said = AttemptAbandoned(
+            message = AttemptAbandoned(
                 *head, FIRST, SQL, epoch, is_source, Step.STORAGE, "it was too slow"
             )
-            agent.say(said)
+            agent.send(message)
             world.drain()
     world.after(4)
 
@@ -329,7 +329,7 @@ def test_node_death_during_handover_leaves_vm_and_disk_on_one_node(
     assert at == runs, (world.row(f"disk/{disk}"), world.row(f"vm/{SQL}"))
     assert at not in (None, dies)
     assert sum(len(vms) for name, vms in world.running().items() if name != dies) == 1
-    assert any(f"{dies}-1" in lives for _, of, lives in san.fences if of == disk)
+    assert any(f"{dies}-1" in incarnations for _, of, incarnations in san.fences if of == disk)
 
 
 @pytest.mark.parametrize("commits", [True, False])
@@ -350,10 +350,10 @@ def test_new_leader_resumes_disk_handover(point: object, commits: bool) -> None:
     source = later["a"]
     (order,) = source.sources.values()
     if commits:
-        source.consent(order)
+        source.request_commit(order)
     else:
         head = (source.known, source.term, source.incarnation)
-        source.say(
+        source.send(
             AttemptAbandoned(*head, FIRST, SQL, order.epoch, True, Step.STORAGE, "it took too long")
         )
     later.drain()
@@ -372,7 +372,7 @@ def test_storage_progress_after_decision_does_not_move_disk() -> None:
     world.after(4)
     releases = len(world.sent(ReleaseDisk))
 
-    source.say(
+    source.send(
         Progress(
             source.known,
             source.term,

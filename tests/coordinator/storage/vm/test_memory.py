@@ -18,7 +18,7 @@ from protocol.messages import Decided, Ended, SaveVm, VmNotSaved, VmStopped
 from protocol.messages import StartVm as StartOrder
 from protocol.names import Verify
 from tests.coordinator.operating import accepted, add_vm, group, placement, resource
-from tests.coordinator.storage.stories import DETECTED_S, shared
+from tests.coordinator.storage.clusters import DETECTED_S, shared
 
 SAVING = [StopGroup("vm"), MoveGroup("vm", "b", MoveType.QUICK), StopNode("a"), StopCluster()]
 
@@ -36,15 +36,15 @@ def fates(world):
 
 def intercept(agent, kind, reply=lambda head, order: None):
     """Make the scripted agent answer orders of `kind` with `reply`, by default not at all."""
-    hear = agent.hear
+    receive = agent.receive
 
     def intercepting(order):
         if not isinstance(order, kind):
-            hear(order)
+            receive(order)
         elif message := reply((agent.known, agent.term, agent.incarnation), order):
-            agent.say(message)
+            agent.send(message)
 
-    agent.hear = intercepting
+    agent.receive = intercepting
 
 
 @pytest.mark.parametrize("operation", SAVING)

@@ -31,10 +31,10 @@ from protocol.messages import (
     StorageProgress,
 )
 from protocol.names import Epoch, Outcome, Verify, VmName, VolumeName
-from tests.coordinator.agent import Scripted
+from tests.coordinator.agent import FakeAgent
 from tests.coordinator.driver import World, another
+from tests.coordinator.storage.clusters import DETECTED_S, SQL, V1, A, B, on_volume, shared
 from tests.coordinator.storage.san import San
-from tests.coordinator.storage.stories import DETECTED_S, SQL, V1, A, B, on_volume, shared
 
 V2 = VolumeName("Volume2")
 
@@ -60,14 +60,16 @@ def row(world: World) -> VmRow:
     return VmRow.read(world.row(f"vm/{SQL}"))
 
 
-def heard(agent: Scripted, kind: type) -> list[MoveStorage | StorageDecided]:
-    orders = [said for said in agent.heard if isinstance(said, MoveStorage | StorageDecided)]
+def heard(agent: FakeAgent, kind: type) -> list[MoveStorage | StorageDecided]:
+    orders = [
+        message for message in agent.received if isinstance(message, MoveStorage | StorageDecided)
+    ]
     return [order for order in orders if isinstance(order, kind)]
 
 
 def says(world: World, name: str, kind: Callable[..., FromAgent], *more: object) -> None:
     agent = world[name]
-    agent.say(kind(agent.known, agent.term, agent.incarnation, SQL, row(world).epoch, *more))
+    agent.send(kind(agent.known, agent.term, agent.incarnation, SQL, row(world).epoch, *more))
     world.drain()
 
 
@@ -143,9 +145,9 @@ def test_abort_before_commit_keeps_old_files_and_removes_new_ones(
 
 
 def test_failover_during_move_uses_the_committed_volume() -> None:
-    for consents, volume in ((False, V1), (True, V2)):
+    for requests_commit, volume in ((False, V1), (True, V2)):
         world, san, disks = moving()
-        if consents:
+        if requests_commit:
             says(world, "a", StorageMirrored, 1)
         world.die("a")
         world.after(DETECTED_S)
@@ -154,7 +156,7 @@ def test_failover_during_move_uses_the_committed_volume() -> None:
         after = row(world)
         assert (after.owner != A, after.live, after.spec.volumes) == (True, True, (volume,))
         assert not after.is_moving_storage
-        left = disks[0] if consents else disks[1]
+        left = disks[0] if requests_commit else disks[1]
         assert {disk for _, disk, _, _ in san.removed} == {left}
 
 
@@ -176,7 +178,7 @@ def followed(world: World, san: San, leader: str) -> World:
     """Return a new coordinator on the same store, with the agents' inboxes cleared."""
     heir = another(world, leader)
     for agent in heir.agents.values():
-        agent.storage, agent.heard = san, []
+        agent.storage, agent.received = san, []
     heir.begin()
     heir.connect("a", "b", "c")
     heir.after(10)
@@ -198,7 +200,7 @@ def test_new_leader_resumes_storage_move() -> None:
 
 def test_mirrored_report_from_other_node_or_move_is_ignored() -> None:
     world, _, _ = moving()
-    world["b"].say(
+    world["b"].send(
         StorageMirrored(world["b"].known, world["b"].term, world["b"].incarnation, SQL, Epoch(1), 1)
     )
     world.drain()
@@ -210,7 +212,7 @@ def test_mirrored_report_from_other_node_or_move_is_ignored() -> None:
 
 def test_a_move_and_a_live_migration_exclude_each_other() -> None:
     world, _, _ = with_two_volumes()
-    world["a"].consents = False
+    world["a"].requests_commit = False
     assert isinstance(world.ask(MigrateVm(SQL, B, "", Verify.OFF)), Accepted)
     refused = world.ask(MoveVmStorage(SQL, "Volume2"))
     assert isinstance(refused, Declined)

@@ -5,7 +5,7 @@ from coordinator.store.interface import Put, Txn
 from coordinator.store.move_rows import OrphanedFilesRow, orphaned_files_key
 from protocol.names import Epoch
 from tests.coordinator.driver import another
-from tests.coordinator.storage.stories import SQL, shared
+from tests.coordinator.storage.clusters import SQL, shared
 
 
 def test_a_new_leader_whose_clock_is_ahead_waits_for_the_whole_grace_period():

@@ -25,88 +25,100 @@ from protocol.disks import (
 )
 from protocol.messages import DiskReport
 from protocol.names import Epoch, NodeName, Term, VmName, VolumeName
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import LAB, A, B, Stage, life
+from tests.coordinator.builders import spec
+from tests.coordinator.plan_harness import LAB, A, B, PlanHarness, incarnation_of
 
 DISK, V1 = DiskId("6001"), VolumeName("Volume1")
 STORED = replace(spec(), home=V1)
 
 
-def staged(**fields: Any) -> Stage:
-    stage = Stage()
-    lives = tuple(Registrant(life(name), 1) for name in "abc")
-    row = DiskRow(DISK, 1, 1 << 30, DiskRole.CSV, DiskState.ONLINE, volume=V1, registrants=lives)
-    row = replace(row, owner=NodeName("a"), owner_incarnation=life("a"), epoch=Epoch(3))
-    stage.put(disk_key(DISK), replace(row, **fields).data())
+def staged(**fields: Any) -> PlanHarness:
+    harness = PlanHarness()
+    incarnations = tuple(Registrant(incarnation_of(name), 1) for name in "abc")
+    row = DiskRow(
+        DISK, 1, 1 << 30, DiskRole.CSV, DiskState.ONLINE, volume=V1, registrants=incarnations
+    )
+    row = replace(row, owner=NodeName("a"), owner_incarnation=incarnation_of("a"), epoch=Epoch(3))
+    harness.put(disk_key(DISK), replace(row, **fields).data())
     for name in "abc":
-        reports(stage, name, VolumeAccess.DIRECT)
-    return stage
+        reports(harness, name, VolumeAccess.DIRECT)
+    return harness
 
 
-def reports(stage: Stage, name: str, access: VolumeAccess, epoch: int = 3, **fields: Any) -> None:
-    key = registration_key(LAB, life(name), 1)
+def reports(
+    harness: PlanHarness, name: str, access: VolumeAccess, epoch: int = 3, **fields: Any
+) -> None:
+    key = registration_key(LAB, incarnation_of(name), 1)
     seen = DiskStatus(
         DISK, 1 << 30, 512, "", 2, 2, DiskContent.OURS, key=key, registrations=1, granted=1
     )
     volume = VolumeStatus(DISK, V1, Epoch(epoch), access, **fields)
-    stage.agent(name).storage = DiskReport(LAB, Term(3), life(name), (seen,), (volume,))
+    harness.agent(name).storage = DiskReport(LAB, Term(3), incarnation_of(name), (seen,), (volume,))
 
 
 def test_vm_without_volume_files_has_no_storage_requirements() -> None:
-    stage = staged(state=DiskState.OFFLINE)
+    harness = staged(state=DiskState.OFFLINE)
 
-    assert requirements.start_blocker(stage.state, spec()) == ""
-    assert requirements.may_run(stage.state, A, spec())
+    assert requirements.start_blocker(harness.state, spec()) == ""
+    assert requirements.may_run(harness.state, A, spec())
 
 
 @pytest.mark.parametrize(
-    ("fields", "words"),
+    ("fields", "fragment"),
     [
         ({"state": DiskState.OFFLINE, "reason": "it is gone"}, "has no owner: it is gone"),
         ({"maintenance": True}, "in maintenance mode"),
         ({"volume": VolumeName("Data")}, "there is no shared volume Volume1"),
-        ({"registrants": (Registrant(life("b", 9), 1),)}, "b-9 may still write to Volume1"),
-        ({"registrants": (Registrant(life("b"), 1, 2),)}, "b-1 may still write to Volume1"),
+        (
+            {"registrants": (Registrant(incarnation_of("b", 9), 1),)},
+            "b-9 may still write to Volume1",
+        ),
+        (
+            {"registrants": (Registrant(incarnation_of("b"), 1, 2),)},
+            "b-1 may still write to Volume1",
+        ),
     ],
 )
-def test_start_blocker_names_the_cause(fields: dict[str, Any], words: str) -> None:
-    stage = staged(**fields)
+def test_start_blocker_names_the_cause(fields: dict[str, Any], fragment: str) -> None:
+    harness = staged(**fields)
 
-    assert words in requirements.start_blocker(stage.state, STORED)
-    assert not requirements.may_run(stage.state, A, STORED)
+    assert fragment in requirements.start_blocker(harness.state, STORED)
+    assert not requirements.may_run(harness.state, A, STORED)
 
 
 @pytest.mark.parametrize("access", list(VolumeAccess))
 def test_vm_may_run_only_with_direct_or_redirected_access(access: VolumeAccess) -> None:
-    stage = staged()
-    reports(stage, "b", access)
+    harness = staged()
+    reports(harness, "b", access)
 
     usable = access in (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
-    assert requirements.may_run(stage.state, B, STORED) is usable
-    assert requirements.may_run(stage.state, A, STORED)
+    assert requirements.may_run(harness.state, B, STORED) is usable
+    assert requirements.may_run(harness.state, A, STORED)
 
 
 def test_stale_epoch_or_read_only_volume_does_not_allow_running() -> None:
-    stage = staged()
-    reports(stage, "a", VolumeAccess.DIRECT, epoch=2)
-    reports(stage, "b", VolumeAccess.DIRECT, is_read_only=True)
+    harness = staged()
+    reports(harness, "a", VolumeAccess.DIRECT, epoch=2)
+    reports(harness, "b", VolumeAccess.DIRECT, is_read_only=True)
 
-    assert not requirements.may_run(stage.state, A, STORED)
-    assert not requirements.may_run(stage.state, B, STORED)
+    assert not requirements.may_run(harness.state, A, STORED)
+    assert not requirements.may_run(harness.state, B, STORED)
 
 
 def test_direct_access_requires_recorded_registration() -> None:
-    stage = staged(registrants=(Registrant(life("a"), 1), Registrant(life("c"), 1)))
+    harness = staged(
+        registrants=(Registrant(incarnation_of("a"), 1), Registrant(incarnation_of("c"), 1))
+    )
 
-    assert not requirements.has_access(stage.state, B, STORED)
-    reports(stage, "b", VolumeAccess.REDIRECTED)
-    assert requirements.has_access(stage.state, B, STORED)
+    assert not requirements.has_access(harness.state, B, STORED)
+    reports(harness, "b", VolumeAccess.REDIRECTED)
+    assert requirements.has_access(harness.state, B, STORED)
 
 
 SQL, Q1 = VmName("sql01"), RequestId(1)
 OFF = VmRow(SQL, STORED, owner=A, epoch=Epoch(2))
 ON = replace(OFF, on=True)
-RUNNING = replace(ON, live=True, owner_incarnation=life("a"))
+RUNNING = replace(ON, live=True, owner_incarnation=incarnation_of("a"))
 
 
 @pytest.mark.parametrize(
@@ -115,16 +127,16 @@ RUNNING = replace(ON, live=True, owner_incarnation=life("a"))
         (None, Create(Q1, CreateVm(SQL, STORED, A, start=True))),
         (OFF, TurnOn(Q1, SQL)),
         (ON, PlaceVm(SQL)),
-        (RUNNING, RecordStopped(SQL, life("a"), Epoch(2), "it crashed")),
+        (RUNNING, RecordStopped(SQL, incarnation_of("a"), Epoch(2), "it crashed")),
     ],
 )
 def test_every_placement_has_the_vms_disks_in_its_read_set(vm: VmRow | None, plan: Plan) -> None:
-    stage = staged()
+    harness = staged()
     if vm is not None:
-        stage.put(vm_key(SQL), vm.data())
+        harness.put(vm_key(SQL), vm.data())
 
-    write_set = plan.prepare(stage.state)
+    write_set = plan.prepare(harness.state)
 
     assert isinstance(write_set, WriteSet), write_set
-    assert dict(write_set.puts)[vm_key(SQL)]["owner_incarnation"] == life("a")
+    assert dict(write_set.puts)[vm_key(SQL)]["owner_incarnation"] == incarnation_of("a")
     assert disk_key(DISK) in write_set.read_set

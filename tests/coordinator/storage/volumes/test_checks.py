@@ -6,7 +6,7 @@ from coordinator.requests import Accepted, CheckSharedVolume
 from protocol.messages import CheckVolume, VolumeChecked
 from protocol.names import Epoch
 from tests.coordinator.driver import World
-from tests.coordinator.storage.stories import owner_of, shared
+from tests.coordinator.storage.clusters import owner_of, shared
 
 
 def asked() -> tuple[World, CheckVolume, str]:
@@ -21,7 +21,7 @@ def asked() -> tuple[World, CheckVolume, str]:
 def say(world: World, name: str, order: CheckVolume, epoch: Epoch) -> None:
     agent = world[name]
     head = agent.known, agent.term, agent.incarnation
-    agent.say(VolumeChecked(*head, order.disk, epoch, order.check, 3, ()))
+    agent.send(VolumeChecked(*head, order.disk, epoch, order.check, 3, ()))
     world.drain()
 
 

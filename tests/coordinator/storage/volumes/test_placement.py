@@ -11,39 +11,39 @@ from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from protocol.disks import DiskId, DiskRole, VolumeAccess, VolumeStatus
 from protocol.messages import DiskReport
 from protocol.names import NO_VOLUME, Epoch, NodeName, Term, VmDisk, VmName, VmSpec, VolumeName
+from tests.coordinator.builders import spec
 from tests.coordinator.driver import formed
-from tests.coordinator.ground import spec
-from tests.coordinator.stage import LAB, Stage, life
-from tests.coordinator.storage.stories import SQL, A, shared
+from tests.coordinator.plan_harness import LAB, PlanHarness, incarnation_of
+from tests.coordinator.storage.clusters import SQL, A, shared
 
 MIB = 1 << 20
 WITH_DISK = replace(spec(), disks=(VmDisk(NO_VOLUME, "sql01/disk1.vhd", 8 * MIB),))
 
 
-def volume(stage: Stage, number: int, free_bytes: int, **fields: Any) -> VolumeStatus:
+def volume(harness: PlanHarness, number: int, free_bytes: int, **fields: Any) -> VolumeStatus:
     disk, name = DiskId(f"600{number}"), VolumeName(f"Volume{number}")
     row = DiskRow(disk, number, 1 << 30, DiskRole.CSV, DiskState.ONLINE, volume=name)
-    row = replace(row, owner=NodeName("a"), owner_incarnation=life("a"), epoch=Epoch(3))
-    row = replace(row, registrants=(Registrant(life("a"), 1),))
-    stage.put(disk_key(disk), replace(row, **fields).data())
+    row = replace(row, owner=NodeName("a"), owner_incarnation=incarnation_of("a"), epoch=Epoch(3))
+    row = replace(row, registrants=(Registrant(incarnation_of("a"), 1),))
+    harness.put(disk_key(disk), replace(row, **fields).data())
     return VolumeStatus(
         disk, name, Epoch(3), VolumeAccess.DIRECT, size_bytes=1 << 30, free_bytes=free_bytes
     )
 
 
-def staged(*free_bytes: int, **fields: Any) -> Stage:
+def staged(*free_bytes: int, **fields: Any) -> PlanHarness:
     """Return volumes with these amounts of free space; `fields` apply to the last."""
-    stage = Stage()
+    harness = PlanHarness()
     statuses = [
-        volume(stage, number, free, **(fields if number == len(free_bytes) else {}))
+        volume(harness, number, free, **(fields if number == len(free_bytes) else {}))
         for number, free in enumerate(free_bytes, start=1)
     ]
-    stage.agent("a").storage = DiskReport(LAB, Term(3), life("a"), (), tuple(statuses))
-    return stage
+    harness.agent("a").storage = DiskReport(LAB, Term(3), incarnation_of("a"), (), tuple(statuses))
+    return harness
 
 
-def chosen(stage: Stage, wanted: VmSpec = WITH_DISK) -> str:
-    found = assign_volume(stage.state, wanted)
+def chosen(harness: PlanHarness, wanted: VmSpec = WITH_DISK) -> str:
+    found = assign_volume(harness.state, wanted)
     assert isinstance(found, VmSpec), found
     assert {disk.volume for disk in found.disks} <= {found.home}
     return found.home

@@ -21,8 +21,7 @@ from protocol.disks import DiskContent, VolumeAccess, VolumeMode
 from protocol.messages import VolumeLocation
 from protocol.names import VmDisk, VolumeName
 from tests.coordinator.driver import formed
-from tests.coordinator.storage.san import with_san
-from tests.coordinator.storage.stories import (
+from tests.coordinator.storage.clusters import (
     SQL,
     V1,
     A,
@@ -32,6 +31,7 @@ from tests.coordinator.storage.stories import (
     owner_of,
     shared,
 )
+from tests.coordinator.storage.san import with_san
 
 
 def test_enabling_shared_volumes_is_idempotent_and_irreversible() -> None:

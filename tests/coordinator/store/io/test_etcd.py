@@ -207,8 +207,8 @@ async def test_unreachable_etcd_raises_store_error() -> None:
 
 
 @asynccontextmanager
-async def answering(said: bytes) -> AsyncIterator[str]:
-    """Run a server that reads one request, sends `said` and closes the connection."""
+async def answering(reply: bytes) -> AsyncIterator[str]:
+    """Run a server that reads one request, sends `reply` and closes the connection."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = await reader.readuntil(b"\r\n\r\n")
@@ -218,7 +218,7 @@ async def answering(said: bytes) -> AsyncIterator[str]:
             if line.lower().startswith(b"content-length")
         )
         await reader.readexactly(length)
-        writer.write(said)
+        writer.write(reply)
         writer.close()
 
     server = await asyncio.start_server(serve, "127.93.4.1", 0)
@@ -234,7 +234,7 @@ def http(status: str, body: str) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("said", "words"),
+    ("reply", "fragment"),
     [
         (b"", "did not respond"),
         (http("503 Busy", '{"error": "etcdserver: request timed out"}'), "did not confirm"),
@@ -243,8 +243,10 @@ def http(status: str, body: str) -> bytes:
         (http("200 OK", "[1]"), "not an etcd response"),
     ],
 )
-async def test_ambiguous_etcd_response_is_indefinite(etcd: Etcd, said: bytes, words: str) -> None:
-    async with opened(etcd, a_prefix()) as real, answering(said) as url:
+async def test_ambiguous_etcd_response_is_indefinite(
+    etcd: Etcd, reply: bytes, fragment: str
+) -> None:
+    async with opened(etcd, a_prefix()) as real, answering(reply) as url:
         term = await real.take_term(0, "c1")
         content = await real.term_content(term)
         assert isinstance(content, bytes)
@@ -255,12 +257,12 @@ async def test_ambiguous_etcd_response_is_indefinite(etcd: Etcd, said: bytes, wo
         finally:
             await broken.close()
     assert isinstance(result, Indefinite)
-    assert words in result.reason
+    assert fragment in result.reason
 
 
 async def test_etcd_rejection_is_a_definite_error(etcd: Etcd) -> None:
-    said = http("429 Later", '{"error": "etcdserver: mvcc: database space exceeded"}')
-    async with answering(said) as url:
+    reply = http("429 Later", '{"error": "etcdserver: mvcc: database space exceeded"}')
+    async with answering(reply) as url:
         store = EtcdStore(Gateway([url]), "x")
         store.cache_term(1, b"anything")
         try:

@@ -9,8 +9,8 @@ from coordinator.requests import Accepted, EvictNode, FormCluster
 from coordinator.store.interface import Applied, Put, StoreFull, Txn
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.sqlite import SqliteStore
+from tests.coordinator.builders import TIMING, A, B, C
 from tests.coordinator.driver import World
-from tests.coordinator.ground import TIMING, A, B, C
 from tests.coordinator.txn.test_large_plans import owners, seed, stopped_vms
 from tests.etcd_server import running_etcd
 
@@ -54,7 +54,7 @@ def test_a_node_with_more_vms_than_fit_a_transaction_is_evicted(backend, etcd, t
         )
         try:
             world = World(store=Blocking(run, store))
-            world.all_hear_all()
+            world.make_all_reachable()
             world.begin()
             world.connect()
             world.ask(FormCluster("test", (A, B, C), TIMING))

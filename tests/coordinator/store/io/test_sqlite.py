@@ -101,7 +101,7 @@ async def test_locked_store_error_names_holder_pid(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("script", "words"),
+    ("script", "fragment"),
     [
         (
             f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {SCHEMA + 1}",
@@ -112,13 +112,13 @@ async def test_locked_store_error_names_holder_pid(tmp_path: Path) -> None:
     ],
 )
 async def test_foreign_or_newer_database_is_refused_and_unmodified(
-    tmp_path: Path, script: str, words: str
+    tmp_path: Path, script: str, fragment: str
 ) -> None:
     with closing(sqlite3.connect(tmp_path / "db")) as db:
         db.executescript(script)
     before = (tmp_path / "db").read_bytes()
 
-    with pytest.raises(StoreError, match=words):
+    with pytest.raises(StoreError, match=fragment):
         await SqliteStore.open(tmp_path / "db")
 
     assert (tmp_path / "db").read_bytes() == before
@@ -194,11 +194,11 @@ async def test_watch_sees_writes_of_cancelled_transactions(
             asking.cancel()
         await store.transact(Txn(term, puts=(Put("vm/last", {}),)))
 
-        heard = [await anext(watch)]
-        while heard[-1].key != "vm/last":
-            heard.append(await anext(watch))
+        received = [await anext(watch)]
+        while received[-1].key != "vm/last":
+            received.append(await anext(watch))
 
-        assert tuple(heard) == await store.range("vm/")
+        assert tuple(received) == await store.range("vm/")
 
 
 @pytest.mark.parametrize("killed_after", [1, 57, 311])

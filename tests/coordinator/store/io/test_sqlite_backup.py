@@ -131,16 +131,16 @@ async def test_backup_and_restore_errors_print_one_line_and_exit_1(
     await made(tmp_path)
     (tmp_path / "letter").write_text("dear reader")
     state, none = ["--state-dir", str(tmp_path)], ["--state-dir", str(tmp_path / "none")]
-    for args, words in (
+    for args, fragment in (
         (["backup", *none, "--to", str(tmp_path / "x")], "there is no store"),
         (["backup", *state, "--to", str(tmp_path / "letter")], "already exists"),
         (["restore", *state, "--from", str(tmp_path / "x")], "there is no backup"),
         (["restore", *state, "--from", str(tmp_path / "letter")], "not a database"),
     ):
         assert main(args) == 1
-        said = capsys.readouterr().err
-        assert said.startswith("coordinator: ")
-        assert words in said
-        assert said.count("\n") == 1
+        stderr = capsys.readouterr().err
+        assert stderr.startswith("coordinator: ")
+        assert fragment in stderr
+        assert stderr.count("\n") == 1
     assert main(["backup", *state, "--to", str(tmp_path / "kept")]) == 0
     assert "cluster 'one', term 1" in capsys.readouterr().out

@@ -63,13 +63,13 @@ def without_its_head(content: bytes) -> bytes:
     return bytes(100) + content[100:]
 
 
-@pytest.mark.parametrize("hurt", [cut_in_half, with_pages_of_noise, without_its_head])
+@pytest.mark.parametrize("corrupt", [cut_in_half, with_pages_of_noise, without_its_head])
 async def test_a_damaged_store_is_refused_and_left_alone(
-    tmp_path: Path, hurt: Callable[[bytes], bytes]
+    tmp_path: Path, corrupt: Callable[[bytes], bytes]
 ) -> None:
     path = tmp_path / "db"
     await filled(path, crashed=False)
-    path.write_bytes(hurt(path.read_bytes()))
+    path.write_bytes(corrupt(path.read_bytes()))
     before = files(path)
 
     with pytest.raises(StoreError, match=r"the store .* (cannot be read|is damaged).*restore"):

@@ -44,17 +44,17 @@ def test_guest_args_are_pages_per_tick_and_working_set_pages() -> None:
 
 
 def test_qemu_argv_has_memory_kernel_and_qmp_socket() -> None:
-    words = argv(
+    args = argv(
         "qemu",
         ("1024", "memory-backend-ram,id=ram0"),
         ("-kernel", "k"),
         {"beats": "b", "qmp": "q"},
     )
 
-    assert words[words.index("-m") + 1] == "size=1024B"
-    assert "pc,memory-backend=ram0" in words
-    assert words[words.index("-kernel") + 1] == "k"
-    assert "unix:q,server=on,wait=off" in words
+    assert args[args.index("-m") + 1] == "size=1024B"
+    assert "pc,memory-backend=ram0" in args
+    assert args[args.index("-kernel") + 1] == "k"
+    assert "unix:q,server=on,wait=off" in args
 
 
 def test_gap_is_from_last_source_heartbeat_to_first_target_heartbeat() -> None:

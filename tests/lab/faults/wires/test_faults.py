@@ -44,7 +44,7 @@ def test_cut_without_a_network_covers_all_shared_networks(lab: LabRecord) -> Non
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("fields", "fragment"),
     [
         ({"network": "cvs"}, "csv"),
         ({"kind": "heartbeats"}, "heartbeat"),
@@ -54,10 +54,10 @@ def test_cut_without_a_network_covers_all_shared_networks(lab: LabRecord) -> Non
     ],
 )
 def test_invalid_cut_is_rejected_before_it_is_applied(
-    lab: LabRecord, words: dict[str, str], said: str
+    lab: LabRecord, fields: dict[str, str], fragment: str
 ) -> None:
-    with pytest.raises(LabError, match=said):
-        build_cuts(lab, "n1", **words)  # type: ignore[arg-type]
+    with pytest.raises(LabError, match=fragment):
+        build_cuts(lab, "n1", **fields)  # type: ignore[arg-type]
 
 
 def test_unknown_host_error_lists_the_known_hosts(lab: LabRecord) -> None:

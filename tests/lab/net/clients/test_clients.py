@@ -21,19 +21,19 @@ def answered(
     ours.setblocking(False)
 
     def serve() -> None:
-        heard, lines = b"", 0
+        received, lines = b"", 0
         with theirs:
             while line := theirs.recv(4096):
-                heard, lines = heard + line, lines + 1
-                theirs.send(answer(lines, heard))
+                received, lines = received + line, lines + 1
+                theirs.send(answer(lines, received))
 
     thread = threading.Thread(target=serve)
     thread.start()
     return (Client(ours, words),), thread
 
 
-def right(lines: int, heard: bytes) -> bytes:
-    return b"%d %d %08x\n" % (lines, len(heard), zlib.crc32(heard))
+def right(lines: int, received: bytes) -> bytes:
+    return b"%d %d %08x\n" % (lines, len(received), zlib.crc32(received))
 
 
 def test_load_verifies_replies_and_reports_the_longest_wait() -> None:
@@ -62,10 +62,10 @@ def test_load_ends_when_the_stop_event_is_set() -> None:
 def test_http_replies_are_verified_regardless_of_epoch() -> None:
     memory = np.zeros((1, PAGE_WORDS), np.uint64)
 
-    def page(requests: int, heard: bytes) -> bytes:
-        request = parse_request(heard)
+    def page(requests: int, received: bytes) -> bytes:
+        request = parse_request(received)
         assert request is not None
-        known = ReceivedTotals(requests, len(heard), zlib.crc32(heard))
+        known = ReceivedTotals(requests, len(received), zlib.crc32(received))
         return request.respond(RequestContext(known, requests, 0, KeyValueStore(memory)))
 
     clients, thread = answered(page, WEB)
@@ -89,7 +89,7 @@ def test_closed_connection_is_an_error_and_other_clients_continue() -> None:
 
 
 def test_byte_missed_by_the_guest_is_an_error() -> None:
-    clients, thread = answered(lambda lines, heard: right(lines, heard[lines // 3 :]))
+    clients, thread = answered(lambda lines, received: right(lines, received[lines // 3 :]))
     seen = run_load(clients, 1.0)
     close(clients)
     thread.join()

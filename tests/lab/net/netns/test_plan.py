@@ -76,18 +76,18 @@ def test_ports_are_found_by_names_without_a_plan() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "more", "said"),
+    ("words", "more", "fragment"),
     [
         (", rate: 1Gbit/s, duplex: half", "", "half duplex"),
         (", rate: 40Gbit/s", "", "rates above 34Gbit/s"),
     ],
 )
 def test_unsupported_topology_is_rejected_and_loopback_suggested(
-    words: str, more: str, said: str
+    words: str, more: str, fragment: str
 ) -> None:
     refused = unsupported_reason(tiny(words, more))
     assert refused is not None
-    assert said in refused
+    assert fragment in refused
     assert "loopback" in refused
 
 

@@ -94,10 +94,10 @@ def test_rate_fault_never_raises_the_rate_and_keeps_traffic_classes() -> None:
     assert len(shape.classes) == len(TrafficClass) + 1
 
 
-@pytest.mark.parametrize("words", [{"kind": "migration"}, {"port": 6600}])
-def test_class_rate_limit_affects_only_that_class(words: dict[str, str]) -> None:
+@pytest.mark.parametrize("fields", [{"kind": "migration"}, {"port": 6600}])
+def test_class_rate_limit_affects_only_that_class(fields: dict[str, str]) -> None:
     cut = Cut.from_dict(
-        {"host": "n1", "network": "lan", "way": "out", "rate_bytes_per_s": 10**6, **words}
+        {"host": "n1", "network": "lan", "way": "out", "rate_bytes_per_s": 10**6, **fields}
     )
     (shape,) = changed(cut).values()
     assert shape is not None

@@ -41,9 +41,9 @@ def test_faults_on_a_path_combine_and_classes_inherit_the_common_ones() -> None:
         Cut(host="a", network="lan", way="out", share=0.1, kind="heartbeat"),
     ]
     faults = [fault for cut in cuts for fault in faults_of(cut, DOORS)]
-    hurt = impairments_by_path(faults, [THERE, BACK])[THERE]
-    assert hurt.all_classes == Impairment(delay_s=0.03)
-    assert hurt.by_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
+    impairments = impairments_by_path(faults, [THERE, BACK])[THERE]
+    assert impairments.all_classes == Impairment(delay_s=0.03)
+    assert impairments.by_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
 
 
 def test_faults_round_trip_through_serialization() -> None:

@@ -73,7 +73,7 @@ class Client:
     def __init__(self, port: Port, text: bytes) -> None:
         self.number, self.port = port.add_client(ECHO_PORT), port
         self.end = port.ends[self.number]
-        self.text, self.heard, self.is_over = text, b"", False
+        self.text, self.received, self.is_over = text, b"", False
 
     def talk(self, most: int) -> None:
         said, self.text = self.text[:most], self.text[most:]
@@ -82,7 +82,7 @@ class Client:
         elif not self.text:
             self.end.write_eof()
         while (data := self.end.read(7)) is not None and not self.is_over:
-            self.heard += data
+            self.received += data
             if not data:
                 self.is_over = True
                 self.end.close()
@@ -121,14 +121,14 @@ def talk(
             port.on_message(one)
         if all(client.is_over for client in clients) and not port.ends:
             return length - cable.left
-    raise AssertionError(f"they never came to an end: {[client.heard for client in clients]}")
+    raise AssertionError(f"they never came to an end: {[client.received for client in clients]}")
 
 
 def check(cut: Callable[[Vm], None], lengths: Iterator[int]) -> int:
     port, vm = Port(), Vm()
     clients = [Client(port, text) for text in TEXTS]
     used = talk(port, vm, clients, lengths, cut)
-    assert [client.heard for client in clients] == list(map(right_answers, TEXTS))
+    assert [client.received for client in clients] == list(map(right_answers, TEXTS))
     return used
 
 
@@ -173,7 +173,7 @@ def test_reboot_drops_established_clients_and_serves_new_ones() -> None:
     old.talk(9)
     exchange(port, vm)
     old.talk(9)
-    assert old.heard == right_answers(b"one\n")
+    assert old.received == right_answers(b"one\n")
     port.unplug()
     new = Client(port, b"two\n")
     new.talk(9)
@@ -181,7 +181,7 @@ def test_reboot_drops_established_clients_and_serves_new_ones() -> None:
     assert plugged(port, vm) == (old.number,)
     exchange(port, vm)
     new.talk(9)
-    assert new.heard == right_answers(b"two\n")
+    assert new.received == right_answers(b"two\n")
 
 
 def test_client_that_disconnects_during_migration_is_cleaned_up() -> None:
@@ -208,13 +208,13 @@ def test_clients_beyond_the_connection_limit_are_dropped_and_others_served() -> 
         clients.append(Client(port, b"one\n"))
         clients[-1].talk(9)
     plugged(port, vm)
-    while not all(client.heard or client.is_over for client in clients):
+    while not all(client.received or client.is_over for client in clients):
         exchange(port, vm)
         for client in clients:
             client.talk(9)
-    answered = [client for client in clients if client.heard]
+    answered = [client for client in clients if client.received]
     assert len(answered) == CONNECTION_SLOTS < len(clients)
-    assert {client.heard for client in answered} == {right_answers(b"one\n")}
+    assert {client.received for client in answered} == {right_answers(b"one\n")}
 
 
 def test_adapter_with_stale_epoch_or_expired_lease_is_rejected() -> None:

@@ -41,11 +41,11 @@ def test_concurrent_faults_never_lose_quorum(mode: str) -> None:
     for seed in range(5):
         ends: dict[str, str] = {}
         for text in made(seed, terms, seen):
-            words = parse_schedule_line(text).text
-            ends.pop(words, None)
-            if undone_by := undo_commands(words):
-                who = next((one for one in words.split() if one.startswith("node")), "")
-                ends[undone_by[0]] = who or words.split()[0]
+            fragments = parse_schedule_line(text).text
+            ends.pop(fragments, None)
+            if undone_by := undo_commands(fragments):
+                who = next((one for one in fragments.split() if one.startswith("node")), "")
+                ends[undone_by[0]] = who or fragments.split()[0]
             away = set(ends.values())
             most = max(most, len(away))
             assert has_quorum(terms, away, seen), text
@@ -92,16 +92,18 @@ def test_nodes_left_paused_or_stopped_are_restored_at_the_end() -> None:
     assert not maker.is_over
 
 
-@pytest.mark.parametrize("deed", [*FAULTS, *OPERATIONS], ids=lambda deed: deed.command)
+@pytest.mark.parametrize(
+    "operation", [*FAULTS, *OPERATIONS], ids=lambda operation: operation.command
+)
 def test_every_action_is_a_valid_scenario_command_with_a_known_undo(
-    deed: ChaosAction,
+    operation: ChaosAction,
 ) -> None:
     names = {"NODE": "node1", "PEER": "node2", "VM": "vm1", "VOLUME": "Volume1"}
-    does, undoes = deed.render(names)
+    does, undoes = operation.render(names)
     made_of = "with nodes 3 volumes 1 mode NodeAndDiskMajority"
     head = (made_of, "0 vm vm1 on node2", "1 migrate vm1 to node3")
     script = Schedule(head, (f"2 {does}", *((f"3 {undoes}",) if undoes else ()))).script()
 
     assert find_error(script) is None
     assert (undoes in undo_commands(does)) is bool(undoes)
-    assert check_live_support(script) is None or not deed.supports_live
+    assert check_live_support(script) is None or not operation.supports_live

@@ -44,7 +44,7 @@ def test_schedule_round_trips_and_converts_step_triggers_to_times() -> None:
     assert [*as_timed_lines(LINES, 2.0)][1] == "6.000000 kill node2"
 
 
-def life(trouble: str) -> ChaosResult:
+def chaos_run(trouble: str) -> ChaosResult:
     return ChaosResult(1, "simulated", Schedule(HEAD, LINES).text(), failure=trouble)
 
 
@@ -53,7 +53,7 @@ def test_shrinking_keeps_only_lines_that_reproduce_the_same_failure() -> None:
         killed = any("kill node3" in line for line in schedule.lines)
         return "vm2 runs on node1" if killed else "not well: vm1 is off"
 
-    found = asyncio.run(shrink_schedule(life("vm1 runs on node3"), trouble_of, 100))
+    found = asyncio.run(shrink_schedule(chaos_run("vm1 runs on node3"), trouble_of, 100))
 
     assert found is not None
     assert found.lines == ("4.500000 kill node3", "7.000000 revive node3")
@@ -67,8 +67,8 @@ def test_shrinking_skips_unreproducible_failures_and_limits_its_tries() -> None:
         tries += 1
         return "vm1 runs on node3" if tries > 100 else ""
 
-    assert asyncio.run(shrink_schedule(life("vm1 runs on node3"), trouble_of, 100)) is None
+    assert asyncio.run(shrink_schedule(chaos_run("vm1 runs on node3"), trouble_of, 100)) is None
     tries = 100
-    found = asyncio.run(shrink_schedule(life("vm1 runs on node3"), trouble_of, 2))
+    found = asyncio.run(shrink_schedule(chaos_run("vm1 runs on node3"), trouble_of, 2))
     assert 100 < tries <= 102
     assert found is not None

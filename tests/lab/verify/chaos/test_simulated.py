@@ -29,13 +29,13 @@ def moves(log: list[str]) -> list[str]:
 @pytest.mark.parametrize("seed", range(3))
 def test_replayed_schedule_gives_the_same_outcomes(seed: int) -> None:
     chaos = SimChaos(seed, LASTS_S)
-    life = chaos.run()
+    chaos_run = chaos.run()
     again = SimScenarioRunner(parse_schedule(chaos.text).script(), is_coded=False)
     again.run()
 
-    assert life.verdict is Verdict.PASS, life.failure
+    assert chaos_run.verdict is Verdict.PASS, chaos_run.failure
     assert moves(again.log) == moves(chaos.runner.log)
-    assert life.stats.outcomes["completed"] > 5
+    assert chaos_run.stats.outcomes["completed"] > 5
 
 
 Mutant = Callable[[], contextlib.AbstractContextManager[None]]
@@ -47,17 +47,17 @@ def test_mutant_failure_is_found_shrunk_and_saved_as_a_scenario(
     mutant: Mutant, tmp_path: Path
 ) -> None:
     with mutant():
-        lives = (run_seed(seed, LASTS_S) for seed in range(60))
-        life = next(life for life in lives if life.failure)
-        found, _ = asyncio.run(campaign.shrink_failure(life, None, None))
-        path = campaign.save_schedule(tmp_path, life, found)
+        chaos_runs = (run_seed(seed, LASTS_S) for seed in range(60))
+        chaos_run = next(chaos_run for chaos_run in chaos_runs if chaos_run.failure)
+        found, _ = asyncio.run(campaign.shrink_failure(chaos_run, None, None))
+        path = campaign.save_schedule(tmp_path, chaos_run, found)
         verdict = run_simulated(path).result.verdict
 
-    assert len(found.lines) < len(parse_schedule(life.schedule).lines) / 4
+    assert len(found.lines) < len(parse_schedule(chaos_run.schedule).lines) / 4
     assert verdict is Verdict.FAIL
     assert run_simulated(path).result.verdict is not Verdict.FAIL, "it is the mutant that fails"
-    assert summarize([life])["broken"][0]["seed"] == life.seed
-    assert format_summary(summarize([life]))[-1].startswith("fail")
+    assert summarize([chaos_run])["broken"][0]["seed"] == chaos_run.seed
+    assert format_summary(summarize([chaos_run]))[-1].startswith("fail")
 
 
 def test_scripts_use_standard_spellings_and_json_keeps_the_old_keys() -> None:

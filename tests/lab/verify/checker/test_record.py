@@ -28,7 +28,7 @@ def test_the_last_line_may_be_torn() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "fragment"),
     [
         ([], "empty"),
         (["nonsense\n"], "line 1 is not valid JSON"),
@@ -42,6 +42,6 @@ def test_the_last_line_may_be_torn() -> None:
         ),
     ],
 )
-def test_invalid_record_is_rejected_with_the_line_number(text: list[str], said: str) -> None:
-    with pytest.raises(InvalidRecord, match=said):
+def test_invalid_record_is_rejected_with_the_line_number(text: list[str], fragment: str) -> None:
+    with pytest.raises(InvalidRecord, match=fragment):
         read_record(text)

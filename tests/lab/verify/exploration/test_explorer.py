@@ -33,11 +33,11 @@ def calm() -> bytes:
 
 
 @pytest.mark.parametrize("fault", ONE_OF)
-@pytest.mark.parametrize("story", SCENARIOS, ids=lambda story: story.name)
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.name)
 @pytest.mark.slow
-def test_one_fault_at_any_point_leaves_one_running_copy(story, fault):
-    explorer = Explorer(lambda world: story.allows_faults(world) and not _only_beats(world))
-    explorer.explore(story.begin(), ONE_OF[fault])
+def test_one_fault_at_any_point_leaves_one_running_copy(scenario, fault):
+    explorer = Explorer(lambda world: scenario.allows_faults(world) and not _only_beats(world))
+    explorer.explore(scenario.begin(), ONE_OF[fault])
     tally = explorer.stats
     assert tally.violations == []
     assert tally.is_complete
@@ -104,9 +104,9 @@ def test_each_deviation_leads_to_another_state(calm):
 
 def test_explorer_catches_guests_that_ignore_their_lease(monkeypatch):
     monkeypatch.setattr(guests, "may_run", lambda held, end_s, now: not held)
-    story = next(story for story in SCENARIOS if story.name == "hand-over")
-    explorer = Explorer(story.allows_faults, stops_at_first=True)
-    explorer.explore(story.begin(), ONE_OF["lost lease"])
+    scenario = next(scenario for scenario in SCENARIOS if scenario.name == "hand-over")
+    explorer = Explorer(scenario.allows_faults, stops_at_first=True)
+    explorer.explore(scenario.begin(), ONE_OF["lost lease"])
     (words, trail), *_ = explorer.stats.violations
     assert "copies run" in words or "a copy runs on" in words or "has a lease" in words
     assert "freeze" in trail[0]

@@ -72,7 +72,7 @@ def test_matrix_has_both_committed_and_aborted_migrations(played: dict[Cell, Cel
 
 
 def test_every_fault_that_the_simulation_knows_has_a_row() -> None:
-    rows = {hurt.fault for hurt in ROWS.values()}
+    rows = {injected.fault for injected in ROWS.values()}
 
     assert {*FAULTS, *STORAGE_FAULTS} - rows == set()
 

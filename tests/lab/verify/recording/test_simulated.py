@@ -17,7 +17,7 @@ from lab.verify.simulation.cluster import SimCluster
 from lab.verify.simulation.invariants.checker import Checker
 from lab.verify.simulation.invariants.votes import Violation
 from lab.verify.simulation.runners import seeds, storage_seeds
-from tests import drills, mutants, vote_drills
+from tests import directed_scenarios, mutants, vote_scenarios
 from tests.mutants import instead
 
 EARS = (
@@ -77,41 +77,45 @@ def recording() -> Iterator[Callable[[], CheckResult]]:
 
 
 CAUGHT: list[tuple[Callable[[], AbstractContextManager[None]], Callable[[], SimCluster], str]] = [
-    (mutants.resume_the_source_after_the_commit, drills.migration, "I9"),
-    (mutants.let_a_worker_outlive_its_lease, drills.owner_cut_off, "I1"),
-    (mutants.skip_the_epoch_check, drills.stale_start, "I1"),
-    (mutants.keep_the_throttle, drills.throttled_and_cancelled, "I10"),
-    (mutants.admit_two_migrations, drills.two_migrations_of_one_node, "I12"),
-    (mutants.acknowledge_a_view_before_promises_ran_out, drills.grantor_loses_the_route, "I17"),
-    (mutants.count_the_witness_twice, vote_drills.holder_alone_with_the_coordinator, "I7"),
+    (mutants.resume_the_source_after_the_commit, directed_scenarios.migration, "I9"),
+    (mutants.let_a_worker_outlive_its_lease, directed_scenarios.owner_cut_off, "I1"),
+    (mutants.skip_the_epoch_check, directed_scenarios.stale_start, "I1"),
+    (mutants.keep_the_throttle, directed_scenarios.throttled_and_cancelled, "I10"),
+    (mutants.admit_two_migrations, directed_scenarios.two_migrations_of_one_node, "I12"),
+    (
+        mutants.acknowledge_a_view_before_promises_ran_out,
+        directed_scenarios.grantor_loses_the_route,
+        "I17",
+    ),
+    (mutants.count_the_witness_twice, vote_scenarios.holder_alone_with_the_coordinator, "I7"),
 ]
 
 
 @pytest.mark.parametrize(
-    ("mutant", "drill", "identity"), CAUGHT, ids=lambda one: getattr(one, "__name__", one)
+    ("mutant", "scenario", "identity"), CAUGHT, ids=lambda one: getattr(one, "__name__", one)
 )
 def test_mutant_is_caught_from_the_record_alone(
     mutant: Callable[[], AbstractContextManager[None]],
-    drill: Callable[[], SimCluster],
+    scenario: Callable[[], SimCluster],
     identity: str,
 ) -> None:
     with recording() as judge:
         with mutant(), unchecked():
             with contextlib.suppress(AssertionError):  # it does not end well, either
-                drill()
+                scenario()
             found = judge()
 
     assert identity in broken(found)
 
 
 @pytest.mark.parametrize(
-    ("drill", "identity"), [(drill, identity) for _, drill, identity in CAUGHT]
+    ("scenario", "identity"), [(scenario, identity) for _, scenario, identity in CAUGHT]
 )
 def test_same_scenario_passes_without_the_mutant(
-    drill: Callable[[], SimCluster], identity: str
+    scenario: Callable[[], SimCluster], identity: str
 ) -> None:
     with recording() as judge:
-        drill()
+        scenario()
         found = judge()
 
     assert not broken(found)

@@ -39,9 +39,9 @@ def script_of(commands):
 
 
 def outcome(script):
-    story = SimScenarioRunner(script, is_coded=False)
-    log = [line for line in story.run().splitlines() if " # " not in line]
-    history = story.history()
+    runner = SimScenarioRunner(script, is_coded=False)
+    log = [line for line in runner.run().splitlines() if " # " not in line]
+    history = runner.history()
     return log, history.events, [replace(spell, text="") for spell in find_fault_periods(history)]
 
 

@@ -44,7 +44,7 @@ def test_conditions_are_joined_by_and_and_trailing_words_left_unparsed() -> None
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "fragment"),
     [
         ("blackuot < 1s", "did you mean 'blackout'"),
         ("blackout < 3", "a duration, such as 200ms"),
@@ -55,8 +55,8 @@ def test_conditions_are_joined_by_and_and_trailing_words_left_unparsed() -> None
         ("rounds = 3 and", "invalid condition 'nothing'"),
     ],
 )
-def test_invalid_condition_error_names_the_expected_form(text: str, said: str) -> None:
-    with pytest.raises(ValueError, match=said.replace("(", r"\(")):
+def test_invalid_condition_error_names_the_expected_form(text: str, fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment.replace("(", r"\(")):
         parse_conditions(text.split(), FIGURES)
 
 

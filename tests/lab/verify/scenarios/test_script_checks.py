@@ -9,7 +9,7 @@ LANGUAGE = Path(__file__).parents[4] / "docs/reference/scenarios.md"
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "fragment"),
     [
         ("5 dance node1", "unknown command 'dance node1'"),
         ("5 thow node1", "did you mean 'thaw'"),
@@ -39,8 +39,8 @@ LANGUAGE = Path(__file__).parents[4] / "docs/reference/scenarios.md"
         ("with volumes 1\n5 cut c1 san", "only nodes have paths to the SAN"),
     ],
 )
-def test_first_script_error_is_reported(text: str, said: str) -> None:
-    assert said in str(find_error(parse(text)))
+def test_first_script_error_is_reported(text: str, fragment: str) -> None:
+    assert fragment in str(find_error(parse(text)))
 
 
 def test_valid_script_has_no_error() -> None:

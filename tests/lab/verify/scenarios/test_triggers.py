@@ -58,7 +58,7 @@ def test_trigger_is_one_shot_unless_repeated() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "fragment"),
     [
         ("event 1 evry 2", "'evry' after a condition: did you mean 'every'"),
         ("event 1 every", "invalid bound ''"),
@@ -67,8 +67,8 @@ def test_trigger_is_one_shot_unless_repeated() -> None:
         ("blackout < 1s", "unknown metric 'blackout'"),
     ],
 )
-def test_invalid_trigger_error_names_the_problem(text: str, said: str) -> None:
-    with pytest.raises(ValueError, match=said):
+def test_invalid_trigger_error_names_the_problem(text: str, fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment):
         parse_trigger(text.split())
 
 

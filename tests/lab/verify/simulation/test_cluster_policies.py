@@ -77,16 +77,16 @@ def test_2008_r2_never_slows_the_guest() -> None:
     assert len(rounds(cluster)) == 11, "ten, and the last pages"
 
 
-@pytest.mark.parametrize("hurt", ["cancelled", "cut off", "source killed"])
-def test_throttle_is_removed_however_the_attempt_ends(hurt: str) -> None:
+@pytest.mark.parametrize("fault", ["cancelled", "cut off", "source killed"])
+def test_throttle_is_removed_however_the_attempt_ends(fault: str) -> None:
     cluster = lab()
     attempt = move(cluster, "auto-converge")
     until_throttled(cluster)
 
     cut = None
-    if hurt == "cancelled":
+    if fault == "cancelled":
         cluster.submit(CancelAttempt(attempt))
-    elif hurt == "cut off":
+    elif fault == "cut off":
         cut = cut_between(cluster, ONE, TWO)
         cut.inject()
     else:

@@ -201,7 +201,7 @@ def test_read_before_retry_gives_exactly_once_updates(seed: int) -> None:
 
 
 def test_store_noise_is_deterministic_and_produces_every_outcome() -> None:
-    def story() -> tuple[list[tuple[float, Result]], dict[Outcome, int]]:
+    def run_scenario() -> tuple[list[tuple[float, Result]], dict[Outcome, int]]:
         clock, store = a_store(ALL_TROUBLE, seed=7)
         answers: list[tuple[float, Result]] = []
         for _ in range(200):
@@ -209,21 +209,21 @@ def test_store_noise_is_deterministic_and_produces_every_outcome() -> None:
         clock.run()
         return answers, dict(store.outcomes)
 
-    answers, fates = story()
-    assert (answers, fates) == story()
+    answers, fates = run_scenario()
+    assert (answers, fates) == run_scenario()
     assert len(answers) == 200
     assert fates.keys() == set(Outcome) - {Outcome.CUT_OFF}
     assert sum(result == Applied(2) for _, result in answers) <= 1
 
 
 @pytest.mark.parametrize(
-    ("wrong", "words"),
+    ("wrong", "fragment"),
     [
         ({"answer_lost": 0.6, "request_lost": 0.6}, "between 0 and 1"),
         ({"request_late": -0.1}, "between 0 and 1"),
         ({"timeout_s": 0.1, "delay_s": (0.0, 0.2)}, "timeout_s"),
     ],
 )
-def test_invalid_request_noise_is_rejected(wrong: dict[str, Any], words: str) -> None:
-    with pytest.raises(ValueError, match=words):
+def test_invalid_request_noise_is_rejected(wrong: dict[str, Any], fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment):
         RequestNoise(**wrong)

@@ -22,15 +22,15 @@ def a_lab() -> tuple[SimCluster, SimAgent, list[Any]]:
     cluster.run(8.0)
     agent = cluster.machines[ONE].agent
     assert agent is not None
-    heard: list[Any] = []
-    agent.feed = listening(agent.feed, heard)  # type: ignore[method-assign, assignment]
-    return cluster, agent, heard
+    received: list[Any] = []
+    agent.feed = listening(agent.feed, received)  # type: ignore[method-assign, assignment]
+    return cluster, agent, received
 
 
-def listening(feed: Callable[[Any], None], heard: list[Any]) -> Callable[[Any], None]:
+def listening(feed: Callable[[Any], None], received: list[Any]) -> Callable[[Any], None]:
     def both(event: Any) -> None:
         if isinstance(event, events.VmFailed | events.VmDestroyed | events.VmCreated):
-            heard.append(event)
+            received.append(event)
         feed(event)
 
     return both
@@ -63,38 +63,38 @@ def test_worker_commands_stay_ordered_across_a_freeze() -> None:
 
 
 def test_worker_crash_is_reported_once_and_the_vm_restarts() -> None:
-    cluster, agent, heard = a_lab()
+    cluster, agent, received = a_lab()
 
     assert agent.vms.crash_worker(VM)
     assert not agent.vms.crash_worker(VM)
-    assert heard == []
+    assert received == []
     cluster.run(10.0)
 
-    assert sum(isinstance(event, events.VmFailed) for event in heard) == 1
+    assert sum(isinstance(event, events.VmFailed) for event in received) == 1
     assert cluster.settle(30.0) == []
     assert cluster.checker.vms[VM]["epoch"] == 2
 
 
 def test_destroy_right_after_a_crash_reports_only_destroyed() -> None:
-    cluster, agent, heard = a_lab()
+    cluster, agent, received = a_lab()
 
     agent.vms.crash_worker(VM)
     agent.vms.destroy(VM)
     cluster.run(1.0)
 
-    assert {type(event) for event in heard} == {events.VmDestroyed}
+    assert {type(event) for event in received} == {events.VmDestroyed}
 
 
 def test_destroy_waits_for_a_fork_in_progress() -> None:
-    cluster, agent, heard = a_lab()
+    cluster, agent, received = a_lab()
 
     agent.vms.create(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))
     agent.vms.destroy(OTHER)
     cluster.run(0.015)
-    assert heard == []
+    assert received == []
     cluster.run(1.0)
 
-    assert heard == [events.VmDestroyed(OTHER)]
+    assert received == [events.VmDestroyed(OTHER)]
     assert [worker.vm for worker in cluster.machines[ONE].workers] == [VM]
 
 

@@ -15,17 +15,17 @@ class Place:
         self.world = World(1)
         self.net = Network(self.world)
         self.witness = SimWitness(self.world, self.net, "/disk")
-        self.told: list[Any] = []
+        self.answers: list[Any] = []
 
     def read(self, node: str = "node1") -> None:
-        self.witness.read(node, self.told.append)
+        self.witness.read(node, self.answers.append)
 
     def write(self, version: int, record: str, node: str = "node1") -> None:
-        self.witness.write_if(node, version, record, self.told.append)
+        self.witness.write_if(node, version, record, self.answers.append)
 
     def run(self, seconds: float = 5.0) -> list[Any]:
         self.world.run(self.world.now + seconds)
-        told, self.told[:] = list(self.told), []
+        told, self.answers[:] = list(self.answers), []
         return told
 
 

@@ -65,13 +65,14 @@ class Pair:
     def __init__(self) -> None:
         self.world = World(1)
         self.net = Network(self.world, NetworkNoise(timeout_s=5.0))
-        self.heard: dict[str, list[Any]] = {"a": [], "b": []}
+        self.received: dict[str, list[Any]] = {"a": [], "b": []}
         self.ends = {
-            name: LinkEnd(name, self.heard[name].append, self.heard[name].append) for name in "ab"
+            name: LinkEnd(name, self.received[name].append, self.received[name].append)
+            for name in "ab"
         }
         self.link = Link(self.net, "lan", self.ends["a"], self.ends["b"])
 
-    def say(self, *text: str) -> None:
+    def send(self, *text: str) -> None:
         for word in text:
             self.link.send(self.ends["a"], word)
 
@@ -79,36 +80,36 @@ class Pair:
 def test_a_link_keeps_the_order() -> None:
     pair = Pair()
     words = [str(number) for number in range(20)]
-    pair.say(*words)
+    pair.send(*words)
 
     pair.world.run(1.0)
 
-    assert pair.heard["b"] == words
+    assert pair.received["b"] == words
 
 
 def test_messages_sent_during_a_short_cut_arrive_in_order_after_healing() -> None:
     pair = Pair()
     pair.net.cut(("lan", "a", "b"))
-    pair.say("one", "two")
+    pair.send("one", "two")
     pair.world.run(2.0)
-    assert pair.heard["b"] == []
+    assert pair.received["b"] == []
 
     pair.net.heal(("lan", "a", "b"))
     pair.world.run(3.0)
 
-    assert pair.heard == {"a": [], "b": ["one", "two"]}
+    assert pair.received == {"a": [], "b": ["one", "two"]}
 
 
 def test_long_cut_times_out_the_sender_first() -> None:
     pair = Pair()
     pair.net.cut(("lan", "a", "b"))
-    pair.say("lost")
+    pair.send("lost")
 
     pair.world.run(7.0)
-    assert pair.heard == {"a": ["timed out waiting for an acknowledgement"], "b": []}
+    assert pair.received == {"a": ["timed out waiting for an acknowledgement"], "b": []}
 
     pair.world.run(12.0)
-    assert pair.heard["b"] == ["timed out waiting for data"]
+    assert pair.received["b"] == ["timed out waiting for data"]
 
 
 def test_unrelated_heals_do_not_multiply_retries_of_a_blocked_link() -> None:
@@ -117,7 +118,7 @@ def test_unrelated_heals_do_not_multiply_retries_of_a_blocked_link() -> None:
     others = [("lan", "c", str(number)) for number in range(60)]
     for way in (("lan", "a", "b"), ("lan", "b", "a"), *others):
         pair.net.cut(way)
-    pair.say("one")
+    pair.send("one")
     pair.link.send(pair.ends["b"], "two")
     pair.world.run(1.0)
 
@@ -125,58 +126,58 @@ def test_unrelated_heals_do_not_multiply_retries_of_a_blocked_link() -> None:
         pair.net.heal(way)
     pair.world.run(2.0)
 
-    assert pair.heard == {"a": ["two"], "b": ["one"]}
+    assert pair.received == {"a": ["two"], "b": ["one"]}
 
 
 def test_close_is_delivered_after_pending_messages() -> None:
     pair = Pair()
-    pair.say("last words")
+    pair.send("last words")
     pair.link.close(pair.ends["a"], "done")
 
     pair.world.run(1.0)
 
-    assert pair.heard["b"] == ["last words", "done"]
+    assert pair.received["b"] == ["last words", "done"]
 
 
 def test_sending_to_a_closed_end_causes_a_reset() -> None:
     pair = Pair()
     pair.net.cut(("lan", "b", "a"))
     pair.link.close(pair.ends["b"], "killed")  # nobody hears of it
-    pair.say("are you there?")
+    pair.send("are you there?")
     pair.world.run(1.0)
-    assert pair.heard["a"] == []
+    assert pair.received["a"] == []
 
     pair.net.heal(("lan", "b", "a"))
     pair.world.run(2.0)
 
-    assert pair.heard["a"] == ["killed"]
+    assert pair.received["a"] == ["killed"]
 
 
 def test_cuts_nest_and_count_dropped_messages() -> None:
     world = World(1)
-    net, heard, way = Network(world), list[Any](), ("lan", "a", "b")
-    net.listen("b", lambda _, message: heard.append(message))
+    net, received, way = Network(world), list[Any](), ("lan", "a", "b")
+    net.listen("b", lambda _, message: received.append(message))
     net.cut(way)
     net.cut(way)
     net.heal(way)
     net.send("lan", "a", "b", "lost")
     world.run(1.0)
-    assert (heard, net.lost[way]) == ([], 1)
+    assert (received, net.lost[way]) == ([], 1)
 
     net.heal(way)
     net.send("lan", "a", "b", "heard")
     world.run(2.0)
 
-    assert heard == ["heard"]
+    assert received == ["heard"]
 
 
 def test_datagram_loss_and_duplication_follow_the_noise_settings() -> None:
     world = World(1)
-    net, heard = Network(world, NetworkNoise(loss=0.2, duplicates=0.3)), list[Any]()
-    net.listen("b", lambda _, message: heard.append(message))
+    net, received = Network(world, NetworkNoise(loss=0.2, duplicates=0.3)), list[Any]()
+    net.listen("b", lambda _, message: received.append(message))
     for number in range(1000):
         net.send("lan", "a", "b", number)
     world.run(10.0)
 
-    assert 750 < len(set(heard)) < 850
-    assert 250 < len(heard) - len(set(heard)) < 350
+    assert 750 < len(set(received)) < 850
+    assert 250 < len(received) - len(set(received)) < 350

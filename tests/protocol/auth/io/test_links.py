@@ -60,15 +60,15 @@ async def test_a_mismatch_is_logged_once_on_both_sides_and_delivers_nothing(
 async def test_a_recorded_connection_cannot_be_replayed():
     server = LoggingAuth("server")
     async with echo_server(server) as (address, received), Relay("127.88.31.3", address) as relay:
-        relay.heard = bytearray()
+        relay.received = bytearray()
         assert await round_trip((relay.address, address[1]), LoggingAuth("client")) == Echo(1)
         # The recording has both directions: leave out the challenge.
-        hello_end = 4 + int.from_bytes(relay.heard[:4], "big")
-        challenge_end = hello_end + 4 + int.from_bytes(relay.heard[hello_end:][:4], "big")
+        hello_end = 4 + int.from_bytes(relay.received[:4], "big")
+        challenge_end = hello_end + 4 + int.from_bytes(relay.received[hello_end:][:4], "big")
 
         reader, writer = await asyncio.open_connection(*address)
         with contextlib.closing(writer):
-            writer.write(relay.heard[:hello_end] + relay.heard[challenge_end:])
+            writer.write(relay.received[:hello_end] + relay.received[challenge_end:])
             await read_to_end(reader)
 
         assert "replayed" in await server.only_reason()

@@ -26,13 +26,13 @@ async def test_pages_in_second_bitmap_are_not_sent_during_pause(
         await named(here, there)
         await works(here)
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
 
         here.source.rescan_dirty(A)
         missing = await taken_out(here, there)
         here.source.send_late_pages(SendLatePages(A, 1, pages_max=0))
 
-        assert (await there.heard(LatePagesArrived)).pages == missing, (
+        assert (await there.wait_for(LatePagesArrived)).pages == missing, (
             "nothing else was left to name"
         )
         await resumed(here, there)
@@ -49,4 +49,4 @@ async def test_rescan_of_destroyed_vm_reports_peer_lost(tmp_path: Path) -> None:
 
         here.source.rescan_dirty(A)
 
-        assert "no longer exists on the source" in (await here.heard(PeerLost)).reason
+        assert "no longer exists on the source" in (await here.wait_for(PeerLost)).reason

@@ -26,7 +26,7 @@ from tests.agent.vm.io.disk_machines import (
     nodes,
     on_disk,
     pages,
-    stood,
+    pause_guest,
     with_guest,
 )
 from tests.support.needs import needs_kernel_tracking
@@ -35,30 +35,30 @@ from tests.support.needs import needs_kernel_tracking
 async def pulled(here: Machine, there: Machine, epoch: Epoch, attempt: AttemptId) -> None:
     await connected(here, there, LEDGER, attempt, epoch)
     here.source.send_round(SendRound(attempt, 0))
-    await here.heard(RoundSent)
-    await there.heard(RoundArrived)
+    await here.wait_for(RoundSent)
+    await there.wait_for(RoundArrived)
     await more(here, 20)
     here.source.open_postcopy(OpenPostcopy(attempt))
-    parts = (await here.heard(DiscardBitmapReady)).parts
+    parts = (await here.wait_for(DiscardBitmapReady)).parts
     for part in parts:
         here.source.send(attempt, part)
-        said = (await there.heard(PeerMessageReceived)).message
-        assert isinstance(said, MissingPages)
-        there.target.discard(DiscardPages(attempt, said.first, said.bitmap))
+        reply = (await there.wait_for(PeerMessageReceived)).message
+        assert isinstance(reply, MissingPages)
+        there.target.discard(DiscardPages(attempt, reply.first, reply.bitmap))
     there.target.finish_discard(attempt)
-    assert (await there.heard(PagesDiscarded)).reason == ""
-    stands = await stood(here, epoch)
+    assert (await there.wait_for(PagesDiscarded)).reason == ""
+    stands = await pause_guest(here, epoch)
     here.source.send_late_pages(SendLatePages(attempt, 1, pages_max=epoch % 2 * 10_000))
-    await there.heard(LatePagesArrived)
+    await there.wait_for(LatePagesArrived)
     there.target.open_storage(OpenStorage(attempt, VM, Epoch(epoch + 1)))
-    await there.heard(StorageReady)
+    await there.wait_for(StorageReady)
 
     here.vms.stop_guest(VM)
     there.target.fetch_pages(attempt)
     there.vms.set_holds(VM, Epoch(epoch + 1), Hold.NONE)
-    await there.heard(GuestResumed)
-    await there.heard(PostcopyDone)
-    await here.heard(PostcopyServed)
+    await there.wait_for(GuestResumed)
+    await there.wait_for(PostcopyDone)
+    await here.wait_for(PostcopyServed)
     for end in (here.source, there.target):
         closing = end.close(attempt)
         assert closing is not None
@@ -76,11 +76,11 @@ async def test_a_ledger_that_is_pulled_to_and_fro_has_no_gap_and_no_entry_twice(
         for number in range(4):
             await pulled(here, there, Epoch(E + number), AttemptId(A + number))
             here, there = there, here
-        await stood(here, Epoch(E + 4), Hold.OPERATOR)
+        await pause_guest(here, Epoch(E + 4), Hold.OPERATOR)
 
-        told, stable = read_entries(pages(here), WORK), on_disk(volume)
-        written = [stable[sequence] for sequence in range(1, told[-1].sequence + 1)]
-        assert written[-len(told) :] == told, "memory keeps the newest"
+        acknowledged, stable = read_entries(pages(here), WORK), on_disk(volume)
+        written = [stable[sequence] for sequence in range(1, acknowledged[-1].sequence + 1)]
+        assert written[-len(acknowledged) :] == acknowledged, "memory keeps the newest"
         epochs = [entry.epoch for entry in written]
         assert epochs == sorted(epochs)
         assert set(epochs) == set(range(E, E + 5))

@@ -22,8 +22,8 @@ from agent.migration.postcopy.events import LatePagesArrived, PostcopyDisconnect
 from protocol.codec import encode_frame
 from protocol.names import Hold, Verify, Workload
 from tests.agent.io.machine import (
-    PATIENCE_S,
     VM,
+    WAIT_TIMEOUT_S,
     A,
     E,
     machines,
@@ -50,7 +50,7 @@ class HeldTracker:
         self.goes_on = threading.Event()
 
     def look(self) -> Runs:
-        assert self.goes_on.wait(PATIENCE_S)
+        assert self.goes_on.wait(WAIT_TIMEOUT_S)
         return self._tracker.scan()
 
     def __getattr__(self, name: str) -> Any:
@@ -63,7 +63,7 @@ async def test_source_worker_is_not_killed_before_final_dirty_scan(tmp_path: Pat
         await copied(here, there)
         await named(here, there)
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
         worker, dirty = here.vms[VM].worker, here.source._attempts[A].dirty
         assert worker is not None
         assert dirty is not None
@@ -73,7 +73,7 @@ async def test_source_worker_is_not_killed_before_final_dirty_scan(tmp_path: Pat
         assert not worker._is_kill_requested, "its page table is yet to be read"
         held.goes_on.set()
 
-        await there.heard(LatePagesArrived)
+        await there.wait_for(LatePagesArrived)
         await worker.wait_destroyed()
         await resumed(here, there)
         await pulled_whole(there)
@@ -91,9 +91,9 @@ async def test_late_pages_are_fetched_when_discard_bitmap_was_empty(
         assert await named(here, there) == 0
         outgoing.dirty.remaining = unsent  # as if all of them had been written just now
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
         here.source.send_late_pages(SendLatePages(A, 1, 0))
-        assert (await there.heard(LatePagesArrived)).pages >= unsent.pages - 1
+        assert (await there.wait_for(LatePagesArrived)).pages >= unsent.pages - 1
 
         await resumed(here, there)
         await pulled_whole(there)
@@ -112,14 +112,14 @@ async def test_digests_on_both_ends_exclude_unsent_late_pages(
         await named(here, there)
         dirty.remaining = union(unsent, all_pages(2))
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
-        await here.heard(GuestPaused)
+        await here.wait_for(GuestPaused)
         here.source.send_late_pages(SendLatePages(A, 1, 0))
         here.source.digest(DigestMemory(A, verify))
-        assert (await there.heard(LatePagesArrived)).pages > 0
+        assert (await there.wait_for(LatePagesArrived)).pages > 0
 
         there.target.digest(DigestMemory(A, verify))
 
-        ours, theirs = await here.heard(MemoryDigested), await there.heard(MemoryDigested)
+        ours, theirs = await here.wait_for(MemoryDigested), await there.wait_for(MemoryDigested)
         assert ours.digest == theirs.digest
         await resumed(here, there)
         await pulled_whole(there)
@@ -139,7 +139,7 @@ async def test_late_batch_does_not_overwrite_running_guest(tmp_path: Path) -> No
         with socket.create_connection((there.address, there.target.port)) as sock:
             sock.sendall(encode_frame(GREETING))
             sock.sendall(batch(page=0, kind=wire.Kind.LATE) + batch(flip=0))
-            while "magic" not in (await there.heard(PostcopyDisconnected)).reason:
+            while "magic" not in (await there.wait_for(PostcopyDisconnected)).reason:
                 pass  # that was the end of the source's own connection
 
         assert pages(there)[0, 0] >= before[0], "its registers go on from where they were"
@@ -159,7 +159,7 @@ async def test_late_batch_before_discard_bitmap_writes_nothing(tmp_path: Path) -
 
 
 def until_hung_up(sock: socket.socket) -> None:
-    sock.settimeout(PATIENCE_S)
+    sock.settimeout(WAIT_TIMEOUT_S)
     with contextlib.suppress(ConnectionResetError):
         while sock.recv(4096):
             pass

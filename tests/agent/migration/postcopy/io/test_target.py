@@ -40,10 +40,10 @@ from protocol.names import AttemptId, Epoch, Hold, NetworkName, VmSpec, Workload
 from tests.agent.io.machine import (
     CLUSTER,
     HERE,
-    PATIENCE_S,
     THERE,
     TOKEN,
     VM,
+    WAIT_TIMEOUT_S,
     WAVE,
     A,
     E,
@@ -67,8 +67,8 @@ async def copied(
     await with_guest(here, spec)
     await connected(here, there, spec, is_encrypted=is_encrypted)
     here.source.send_round(SendRound(A, 0))
-    await here.heard(RoundSent)
-    await there.heard(RoundArrived)
+    await here.wait_for(RoundSent)
+    await there.wait_for(RoundArrived)
     if spec.workload.name != "idle":
         await works(here)
 
@@ -83,15 +83,15 @@ async def named(
 
 async def taken_out(here: Machine, there: Machine) -> int:
     """Deliver the pending bitmap to the target; return its count of missing pages."""
-    parts = (await here.heard(DiscardBitmapReady)).parts
+    parts = (await here.wait_for(DiscardBitmapReady)).parts
     for part in parts:
         here.source.send(A, part)
     for _ in parts:
-        said = (await there.heard(PeerMessageReceived)).message
-        assert isinstance(said, MissingPages)
-        there.target.discard(DiscardPages(A, said.first, said.bitmap))
+        reply = (await there.wait_for(PeerMessageReceived)).message
+        assert isinstance(reply, MissingPages)
+        there.target.discard(DiscardPages(A, reply.first, reply.bitmap))
     there.target.finish_discard(A)
-    counted = await there.heard(PagesDiscarded)
+    counted = await there.wait_for(PagesDiscarded)
     assert counted.reason == ""
     return counted.pages
 
@@ -105,9 +105,9 @@ async def switched(
     """Steps S7 to S9. Return the count of missing pages, including late ones."""
     missing = await named(here, there, rates)
     here.vms.set_holds(VM, E, Hold.ATTEMPT)
-    await here.heard(GuestPaused)
+    await here.wait_for(GuestPaused)
     here.source.send_late_pages(SendLatePages(A, 1, most_pages))
-    landed = await there.heard(LatePagesArrived)
+    landed = await there.wait_for(LatePagesArrived)
     assert landed.pages == missing if most_pages else landed.pages >= missing
     return landed.pages
 
@@ -117,14 +117,14 @@ async def resumed(here: Machine, there: Machine) -> None:
     here.vms.stop_guest(VM)
     there.target.fetch_pages(A)
     there.vms.set_holds(VM, NEXT, Hold.NONE)
-    await there.heard(GuestResumed)
+    await there.wait_for(GuestResumed)
 
 
 async def pulled_whole(there: Machine) -> None:
     """Wait for post-copy to finish (S14) and check that the memory is consistent."""
-    await there.heard(PostcopyDone)
+    await there.wait_for(PostcopyDone)
     there.vms.set_holds(VM, NEXT, Hold.OPERATOR)
-    await there.heard(GuestPaused)
+    await there.wait_for(GuestPaused)
     assert check_wave(pages(there)) is None
 
 
@@ -141,14 +141,14 @@ async def test_guest_resumes_with_missing_pages_and_memory_ends_consistent(
 
         await resumed(here, there)
         await works(there)
-        await there.heard(PostcopyDone)
+        await there.wait_for(PostcopyDone)
 
-        served = (await here.heard(PostcopyServed)).record
+        served = (await here.wait_for(PostcopyServed)).record
         assert served.round == 1
         assert served.pages > missing, "the registers travel in any case"
         await works(there)
         there.vms.set_holds(VM, NEXT, Hold.OPERATOR)
-        paused = await there.heard(GuestPaused)
+        paused = await there.wait_for(GuestPaused)
         assert paused.steps > steps(here)
         assert check_wave(pages(there)) is None
 
@@ -182,15 +182,15 @@ async def test_postcopy_completes_after_source_reconnects(
         gate = Gate(there)
         gate.shut()
         serving._sock.shutdown(socket.SHUT_RDWR)
-        await here.heard(PostcopyDisconnected)
+        await here.wait_for(PostcopyDisconnected)
 
         await resumed(here, there)
-        assert (await there.heard(PostcopyDisconnected)).left_pages > 100
+        assert (await there.wait_for(PostcopyDisconnected)).left_pages > 100
         worker = there.vms[VM].worker
         assert worker is not None
         gate.open()
 
-        await there.heard(PostcopyConnected)
+        await there.wait_for(PostcopyConnected)
         await pulled_whole(there)
 
 
@@ -224,7 +224,7 @@ async def test_source_loss_blocks_guest_instead_of_supplying_zero_pages(
         await closing
 
         await resumed(here, there)
-        broke = await there.heard(PostcopyDisconnected)
+        broke = await there.wait_for(PostcopyDisconnected)
         worker = there.vms[VM].worker
         assert worker is not None
         assert broke.left_pages == missing
@@ -236,7 +236,7 @@ async def test_source_loss_blocks_guest_instead_of_supplying_zero_pages(
         held = os.fstat(worker.memory.fd).st_blocks * 512
         assert held <= worker.memory.memory_bytes - missing * 4096, "nobody was given a zero page"
         await there.vms.destroy(VM)
-        await there.heard(VmDestroyed)
+        await there.wait_for(VmDestroyed)
 
 
 @needs_kernel
@@ -256,7 +256,7 @@ async def test_guest_blocked_on_missing_page_exits_with_its_agent(tmp_path: Path
 
         there.warm.close()  # as the kernel does when the agent's process is gone
 
-        assert select.select([waits], [], [], PATIENCE_S)[0], "the worker lives on"
+        assert select.select([waits], [], [], WAIT_TIMEOUT_S)[0], "the worker lives on"
         os.close(waits)
 
 
@@ -266,12 +266,12 @@ async def test_target_abort_is_reported_to_source_as_final(tmp_path: Path) -> No
         await copied(here, there, spec_of(256 << 20, Workload("wave", 400_000_000)))
         await switched(here, there)
         there.target.fetch_pages(A)
-        await there.heard(PostcopyConnected)
+        await there.wait_for(PostcopyConnected)
         closing = there.target.close(A)
         assert closing is not None
         await closing
 
-        while not (broke := await here.heard(PostcopyDisconnected)).is_final:
+        while not (broke := await here.wait_for(PostcopyDisconnected)).is_final:
             pass
         assert "aborted" in broke.reason
 
@@ -285,7 +285,7 @@ async def test_an_idle_vm_gets_its_pages_without_a_worker(tmp_path: Path) -> Non
         assert await switched(here, there) == (8 << 20) // 4096 - 1
 
         await resumed(here, there)
-        await there.heard(PostcopyDone)
+        await there.wait_for(PostcopyDone)
         assert np.array_equal(pages(here), pages(there))
 
 
@@ -299,8 +299,8 @@ async def test_postcopy_respects_network_rate_limit(tmp_path: Path) -> None:
         await switched(here, there, tuple((name, 40_000_000) for name in outgoing.order.networks))
 
         await resumed(here, there)
-        await there.heard(PostcopyDone)
-        served = (await here.heard(PostcopyServed)).record
+        await there.wait_for(PostcopyDone)
+        served = (await here.wait_for(PostcopyServed)).record
         assert served.seconds > 0.15, "8 MiB at 40 MB/s"
 
 
@@ -315,7 +315,7 @@ async def test_discard_without_userfaultfd_is_refused_and_leaves_memory_intact(
         there.target.discard(DiscardPages(A, 8, b"\xff"))
         there.target.finish_discard(A)
 
-        counted = await there.heard(PagesDiscarded)
+        counted = await there.wait_for(PagesDiscarded)
         assert "cannot block a guest" in counted.reason
         assert (counted.pages, counted.is_intact) == (0, True)
         assert not there.vms[VM].has_missing_pages, "its pages come before the switch"
@@ -330,7 +330,7 @@ async def test_invalid_discard_bitmap_is_reported(tmp_path: Path, bad: tuple[int
         there.target.discard(DiscardPages(A, *bad))
         there.target.finish_discard(A)
 
-        counted = await there.heard(PagesDiscarded)
+        counted = await there.wait_for(PagesDiscarded)
         assert "map" in counted.reason
         assert not counted.is_intact
 
@@ -339,10 +339,12 @@ def batch(
     attempt: AttemptId = A, page: int = 9, flip: int = -1, kind: wire.Kind = wire.Kind.PAGES
 ) -> bytes:
     payload = np.full((1, 512), 7, np.uint64)
-    words = bytearray(wire.encode(attempt, kind, np.array([page]), payload) + payload.tobytes())
+    first_message = bytearray(
+        wire.encode(attempt, kind, np.array([page]), payload) + payload.tobytes()
+    )
     if flip >= 0:
-        words[flip] ^= 1
-    return bytes(words)
+        first_message[flip] ^= 1
+    return bytes(first_message)
 
 
 LIES = {
@@ -356,9 +358,9 @@ LIES = {
 
 
 @needs_kernel
-@pytest.mark.parametrize(("words", "why"), LIES.values(), ids=LIES)
+@pytest.mark.parametrize(("first_message", "why"), LIES.values(), ids=LIES)
 async def test_invalid_batch_disconnects_without_delivering_pages(
-    tmp_path: Path, words: bytes, why: str
+    tmp_path: Path, first_message: bytes, why: str
 ) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
@@ -367,15 +369,15 @@ async def test_invalid_batch_disconnects_without_delivering_pages(
         assert closing is not None
         await closing
         await resumed(here, there)
-        await there.heard(PostcopyDisconnected)
+        await there.wait_for(PostcopyDisconnected)
 
         with socket.create_connection((there.address, there.target.port)) as sock:
             sock.sendall(encode_frame(GREETING))
-            await there.heard(PostcopyConnected)
+            await there.wait_for(PostcopyConnected)
             with contextlib.suppress(OSError):  # it hangs up as soon as it has seen the lie
-                sock.sendall(words)
+                sock.sendall(first_message)
                 sock.shutdown(socket.SHUT_WR)
-            broke = await there.heard(PostcopyDisconnected)
+            broke = await there.wait_for(PostcopyDisconnected)
 
         assert why in broke.reason
         assert broke.left_pages == missing
@@ -389,11 +391,11 @@ STRANGERS = {
 }
 
 
-@pytest.mark.parametrize("words", STRANGERS.values(), ids=STRANGERS)
-async def test_invalid_postcopy_hello_is_rejected(tmp_path: Path, words: bytes) -> None:
+@pytest.mark.parametrize("first_message", STRANGERS.values(), ids=STRANGERS)
+async def test_invalid_postcopy_hello_is_rejected(tmp_path: Path, first_message: bytes) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(64 * 4096, Workload("wave", 1_000_000)))
 
-        said = await asyncio.to_thread(answer_to, words, there)
+        reply = await asyncio.to_thread(answer_to, first_message, there)
 
-        assert said == b"" or type(decoded(said)).__name__ == "Abandoned"
+        assert reply == b"" or type(decoded(reply)).__name__ == "Abandoned"

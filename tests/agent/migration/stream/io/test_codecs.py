@@ -24,7 +24,7 @@ from protocol.names import PAGE_BYTES, AttemptId
 from tests.agent.migration.stream.contents import empty, half_random, random_pages, text_pages
 
 ATTEMPT = AttemptId(7)
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 VM_PAGES = 1000
 HOT = np.arange(100, 500, 2)
 MIB = 1024 * 1024
@@ -48,7 +48,7 @@ class Way:
             rate_bytes_per_s=self.rate_bytes_per_s,
         )
         for _ in range(self.streams):
-            arrival = self.arrivals.get(timeout=PATIENCE_S)
+            arrival = self.arrivals.get(timeout=WAIT_TIMEOUT_S)
             assert isinstance(arrival, RoundReceived), arrival
         return sent
 

@@ -26,8 +26,8 @@ from agent.migration.stream.io.sender import RoundStats
 from protocol.errors import BadBatch
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
-from tests.agent.migration.stream.io.page_ground import (
-    PATIENCE_S,
+from tests.agent.migration.stream.io.page_harness import (
+    WAIT_TIMEOUT_S,
     Path,
     SocketPair,
     path,
@@ -201,7 +201,7 @@ def written_on_the_way(
                 stop=threading.Event(),
                 written=lambda _: runs_from_numbers(np.array(told, np.int64)),
             )
-            give_up_at = time.monotonic() + PATIENCE_S
+            give_up_at = time.monotonic() + WAIT_TIMEOUT_S
             while way.sender.moved_pages < 600 and time.monotonic() < give_up_at:
                 os.sched_yield()
             way.source.array[wrote] += np.uint64(1)

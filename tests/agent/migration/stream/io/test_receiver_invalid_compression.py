@@ -25,7 +25,7 @@ from protocol.names import PAGE_BYTES, AttemptId
 from tests.agent.migration.stream.contents import half_random, random_pages
 
 ATTEMPT = AttemptId(7)
-PATIENCE_S = 20.0
+WAIT_TIMEOUT_S = 20.0
 VM_PAGES = 64
 SOME = runs_from_numbers(np.array([2, 3, 9]))
 HERE = half_random(3, 5)
@@ -63,7 +63,7 @@ def hit(data: bytes) -> tuple[StreamEvent, Content]:
             with contextlib.suppress(OSError):  # it hangs up as soon as it has seen the lie
                 here.sendall(data)
                 here.shutdown(socket.SHUT_WR)
-            arrival = arrivals.get(timeout=PATIENCE_S)
+            arrival = arrivals.get(timeout=WAIT_TIMEOUT_S)
         assert not receiver.is_running
         return arrival, memory.array.copy()
 

@@ -22,11 +22,17 @@ from agent.migration.stream.batches import (
 from agent.migration.stream.io.receiver import RoundReceived
 from protocol.errors import BadBatch, PeerUnreachable
 from protocol.names import PAGE_BYTES
-from tests.agent.migration.stream.io.page_ground import ATTEMPT, PATIENCE_S, batch, failure, hostile
+from tests.agent.migration.stream.io.page_harness import (
+    ATTEMPT,
+    WAIT_TIMEOUT_S,
+    batch,
+    exposed_receiver,
+    failure,
+)
 
 
 @pytest.mark.parametrize(
-    ("data", "sentence"),
+    ("data", "message"),
     [
         (batch(Kind.PAGES, 8, 0, 0, 1), "attempt 8"),
         (batch(Kind.PAGES, 7, 1, 0, 1), "round 1"),
@@ -40,13 +46,13 @@ from tests.agent.migration.stream.io.page_ground import ATTEMPT, PATIENCE_S, bat
         (batch(Kind.KEPT, 7, 0, 0, 1, checksum=5), "KEPT"),
     ],
 )
-def test_a_hostile_batch_ends_the_stream_and_writes_nothing(data: bytes, sentence: str) -> None:
-    with hostile() as (peer, arrivals, target, _):
+def test_a_hostile_batch_ends_the_stream_and_writes_nothing(data: bytes, message: str) -> None:
+    with exposed_receiver() as (peer, arrivals, target, _):
         peer.sendall(data + b"\xff" * PAGE_BYTES)
 
         error = failure(arrivals)
         assert isinstance(error, BadBatch)
-        assert sentence in str(error)
+        assert message in str(error)
         assert not target.array.any()
 
 
@@ -55,9 +61,9 @@ def test_header_checksum_mismatch_ends_stream(numbers: list[int]) -> None:
     runs = runs_from_numbers(np.array(numbers))
     content = np.random.default_rng(1).integers(0, 9, (len(numbers), 512), np.uint64)
     head = encode(Kind.PAGES, ATTEMPT, 0, runs, checksum=page_checksum(content))
-    with hostile() as (peer, arrivals, _, _):
+    with exposed_receiver() as (peer, arrivals, _, _):
         peer.sendall(head + content.tobytes() + encode(Kind.END, ATTEMPT, 0, no_runs()))
-        assert isinstance(arrivals.get(timeout=PATIENCE_S), RoundReceived)
+        assert isinstance(arrivals.get(timeout=WAIT_TIMEOUT_S), RoundReceived)
 
         content[-1, 511] ^= np.uint64(1 << 63)
         peer.sendall(head.replace(struct.pack("<QI", 7, 0), struct.pack("<QI", 7, 1)))
@@ -76,9 +82,9 @@ def test_trailer_checksum_mismatch_ends_stream(
     pieces = [content[at : at + PIECE_PAGES] for at in range(0, len(content), PIECE_PAGES)]
     behind = encode_checksums([page_checksum(piece) for piece in pieces])
     end = encode(Kind.END, ATTEMPT, 0, no_runs())
-    with hostile(vm_pages=512) as (peer, arrivals, target, _):
+    with exposed_receiver(vm_pages=512) as (peer, arrivals, target, _):
         peer.sendall(encode(Kind.SUMMED, ATTEMPT, 0, runs) + content.tobytes() + behind + end)
-        arrival = arrivals.get(timeout=PATIENCE_S)
+        arrival = arrivals.get(timeout=WAIT_TIMEOUT_S)
         assert isinstance(arrival, RoundReceived)
         assert arrival.pages == len(numbers)
         assert np.array_equal(target.array[numbers], content)
@@ -93,7 +99,7 @@ def test_trailer_checksum_mismatch_ends_stream(
 def test_too_many_checksum_mismatches_end_stream() -> None:
     runs = runs_from_numbers(np.arange(12))
     wrong = encode(Kind.LIVE, ATTEMPT, 0, runs) + bytes(12 * PAGE_BYTES) + encode_checksums([7])
-    with hostile() as (peer, arrivals, _, _):
+    with exposed_receiver() as (peer, arrivals, _, _):
         peer.sendall(wrong)
         assert decode_reply(peer.recv(REPLY_BYTES), 12) == [0]
         peer.sendall(wrong)
@@ -108,7 +114,7 @@ def test_too_many_checksum_mismatches_end_stream() -> None:
 def test_garbage_at_any_point_of_a_stream_ends_in_a_typed_error(
     garbage: bytes, mid_stream: bool
 ) -> None:
-    with hostile() as (peer, arrivals, target, _):
+    with exposed_receiver() as (peer, arrivals, target, _):
         if mid_stream:
             peer.sendall(batch(Kind.PAGES, 7, 0, 2, 1) + b"\x01" * PAGE_BYTES)
         peer.sendall(garbage)

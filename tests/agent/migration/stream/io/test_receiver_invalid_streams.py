@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from agent.migration.stream.batches import Kind
 from protocol.names import PAGE_BYTES
-from tests.fuzz.lies import VM_PAGES, bomb, header, hear_out
+from tests.fuzz.invalid_streams import VM_PAGES, bomb, header, receive_invalid
 from tests.fuzz.pages import batches_from
 
 quick = settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -29,16 +29,16 @@ batches = st.builds(
 
 @quick
 @given(st.lists(batches, max_size=5), st.integers(0, 200))
-def test_generated_batches_end_in_typed_error(said: list[bytes], cut: int) -> None:
-    whole = b"".join(said)
-    assert hear_out(whole[: max(0, len(whole) - cut)])
+def test_generated_batches_end_in_typed_error(stream: list[bytes], cut: int) -> None:
+    whole = b"".join(stream)
+    assert receive_invalid(whole[: max(0, len(whole) - cut)])
 
 
 @quick
 @given(st.binary(max_size=600))
 def test_random_bytes_end_in_typed_error(data: bytes) -> None:
-    assert hear_out(data)
-    assert hear_out(batches_from(data))
+    assert receive_invalid(data)
+    assert receive_invalid(batches_from(data))
 
 
 def one(start: int, count: int) -> bytes:
@@ -49,7 +49,7 @@ FULL = header(Kind.PAGES, 0, 1, VM_PAGES * PAGE_BYTES, 0) + one(0, VM_PAGES)
 
 
 @pytest.mark.parametrize(
-    ("said", "sentence"),
+    ("stream", "message"),
     [
         (header(Kind.PAGES, 0, 1, 2 * PAGE_BYTES, 0) + one(0, 1), "does not match 1 page"),
         (header(Kind.PAGES, 0, 1, PAGE_BYTES, 0) + one(VM_PAGES, 1), "the VM has 16"),
@@ -61,5 +61,5 @@ FULL = header(Kind.PAGES, 0, 1, VM_PAGES * PAGE_BYTES, 0) + one(0, VM_PAGES)
         (header(Kind.END, 0, 0, 0, 0) * 2, "round 0 during round 1"),
     ],
 )
-def test_invalid_stream_error_names_the_violation(said: bytes, sentence: str) -> None:
-    assert sentence in hear_out(said)
+def test_invalid_stream_error_names_the_violation(stream: bytes, message: str) -> None:
+    assert message in receive_invalid(stream)

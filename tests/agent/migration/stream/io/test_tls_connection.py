@@ -15,14 +15,14 @@ from agent.migration.stream.io.pages import build_iovecs
 from agent.migration.stream.io.tls_connection import EncryptedStream, create_stream
 from agent.migration.stream.io.tls_socket import CHUNK_BYTES, EncryptedSocket
 from protocol.errors import PeerUnreachable
-from tests.agent.migration.stream.io.encrypted_ground import shaken
-from tests.agent.migration.stream.io.page_ground import PATIENCE_S, Memory, path, tcp_pair
+from tests.agent.migration.stream.io.page_harness import WAIT_TIMEOUT_S, Memory, path, tcp_pair
+from tests.agent.migration.stream.io.tls_pair import tls_pair
 
 SILENCE_S = 0.3
 
 
 def pair() -> tuple[EncryptedSocket, EncryptedSocket]:
-    return asyncio.run(shaken(tcp_pair()))
+    return asyncio.run(tls_pair(tcp_pair()))
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ def test_pieces_of_any_length_arrive_whole(ends: tuple[Stream, Stream], count: i
     sending = threading.Thread(target=here.send, args=(data,))
     sending.start()
     there.receive_into(memoryview(target))
-    sending.join(PATIENCE_S)
+    sending.join(WAIT_TIMEOUT_S)
     assert target == data
 
 
@@ -81,14 +81,14 @@ def test_progress_timeout_applies_to_transfer_but_not_to_idle_wait(
     began_s = time.monotonic()
     with pytest.raises(PeerUnreachable, match=r"no progress for 0\.3 s"):
         there.receive_into(memoryview(bytearray(100)))
-    assert SILENCE_S * 0.9 <= time.monotonic() - began_s < PATIENCE_S
+    assert SILENCE_S * 0.9 <= time.monotonic() - began_s < WAIT_TIMEOUT_S
 
     waiting = threading.Thread(target=there.wait_readable)
     waiting.start()
     waiting.join(2 * SILENCE_S)
     assert waiting.is_alive()
     here.send(b"a round")
-    waiting.join(PATIENCE_S)
+    waiting.join(WAIT_TIMEOUT_S)
     assert not waiting.is_alive()
 
 
@@ -111,7 +111,7 @@ def test_send_times_out_when_peer_does_not_read(ends: tuple[Stream, Stream]) -> 
 
 def test_interrupt_from_other_thread_ends_receive(ends: tuple[Stream, Stream]) -> None:
     here, there = pair()
-    here_stream, patient = create_stream(here, SILENCE_S), create_stream(there, PATIENCE_S)
+    here_stream, patient = create_stream(here, SILENCE_S), create_stream(there, WAIT_TIMEOUT_S)
     ended: list[BaseException] = []
 
     def receive() -> None:
@@ -124,7 +124,7 @@ def test_interrupt_from_other_thread_ends_receive(ends: tuple[Stream, Stream]) -
         receiving = threading.Thread(target=receive)
         receiving.start()
         patient.interrupt()
-        receiving.join(PATIENCE_S)
+        receiving.join(WAIT_TIMEOUT_S)
     assert len(ended) == 1
 
 

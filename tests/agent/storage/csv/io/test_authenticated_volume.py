@@ -71,5 +71,5 @@ def test_altered_or_replayed_file_data_is_not_delivered(slice_bytes, fault):
 
     ends.feed(good + done + (good if fault == "replayed" else altered), slice_bytes)
 
-    assert ends.heard == [(WRITE, DATA), (messages.Done(1), None)]
+    assert ends.received == [(WRITE, DATA), (messages.Done(1), None)]
     assert ends.closed

@@ -17,7 +17,7 @@ from protocol import messages
 from protocol.disks import RegistrationKey
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
 from tests.agent.storage.memory_san import MemoryDisk, MemoryLun
-from tests.agent.storage.volume_ground import VM, VOLUME, Ground
+from tests.agent.storage.volume_cluster import VM, VOLUME, VolumeCluster
 
 MIB = 1024 * 1024
 OLD, NEW = b"\xaa" * BLOCK_BYTES, b"\x55" * BLOCK_BYTES
@@ -167,12 +167,12 @@ async def test_a_new_owner_shows_what_was_written_and_zeros_around_it(
 async def test_sequential_first_writes_need_few_journal_records(
     tmp_path: Path,
 ) -> None:
-    async with Ground(tmp_path) as ground:
-        await ground.format(ground.nodes["a"])
-        a, b = ground.nodes["a"], ground.nodes["b"]
+    async with VolumeCluster(tmp_path) as cluster:
+        await cluster.format(cluster.nodes["a"])
+        a, b = cluster.nodes["a"], cluster.nodes["b"]
         await b.volumes.make_vhd(VOLUME, "/vm1/disk.vhd", 12 * MIB)
         disk = await b.volumes.open_vhd(VOLUME, "/vm1/disk.vhd", VM, Epoch(1))
-        ownership = a.disks.owner_driver(ground.there.disk)
+        ownership = a.disks.owner_driver(cluster.there.disk)
         assert ownership is not None
         assert ownership.service is not None
         before = ownership.service.mount.filesystem.committer.journal.sequence

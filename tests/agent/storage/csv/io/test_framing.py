@@ -17,14 +17,14 @@ class Ends:
     """Records what one FrameProtocol receives; `feed` plays the network."""
 
     def __init__(self) -> None:
-        self.heard: list[tuple[object, bytes | None]] = []
+        self.received: list[tuple[object, bytes | None]] = []
         self.lost: list[str] = []
         self.wire = FrameProtocol(self._said, self._place, self.lost.append)
         self.closed = False
         self.wire.connection_made(self)  # type: ignore[arg-type]
 
     def _said(self, message: object, payload: memoryview | None) -> None:
-        self.heard.append((message, None if payload is None else bytes(payload)))
+        self.received.append((message, None if payload is None else bytes(payload)))
 
     def _place(self, message: messages.FileRead | messages.WriteFile) -> memoryview:
         return memoryview(bytearray(message.payload_bytes))
@@ -72,8 +72,8 @@ def test_frames_are_reassembled_from_any_fragmentation(slice_bytes: int) -> None
 
     ends.feed(sent, slice_bytes)
 
-    assert [payload for _, payload in ends.heard] == [None, DATA, DATA[:512], None, None]
-    assert [message for message, _ in ends.heard][3] == opened
+    assert [payload for _, payload in ends.received] == [None, DATA, DATA[:512], None, None]
+    assert [message for message, _ in ends.received][3] == opened
     assert not ends.closed
 
 
@@ -95,7 +95,7 @@ def test_invalid_frame_closes_connection(sent: bytes) -> None:
     ends.feed(sent, 1 << 16)
 
     assert ends.closed
-    assert ends.heard == []
+    assert ends.received == []
 
 
 async def test_frame_with_payload_crosses_tcp_connection() -> None:

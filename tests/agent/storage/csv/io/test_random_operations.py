@@ -10,7 +10,7 @@ from agent.storage.csv.io.volumes import VhdFile
 from protocol import messages
 from protocol.disks import VolumeAccess, VolumeMode
 from protocol.names import Epoch, VmName
-from tests.agent.storage.volume_ground import VOLUME, Ground, Node
+from tests.agent.storage.volume_cluster import VOLUME, Node, VolumeCluster
 
 BLOCKS = 32
 BLOCK_BYTES = 4096
@@ -56,27 +56,27 @@ def content(value: int) -> bytes:
 class Play:
     """One random sequence of faults and ownership moves."""
 
-    def __init__(self, ground: Ground, dice: random.Random) -> None:
-        self.ground = ground
+    def __init__(self, cluster: VolumeCluster, dice: random.Random) -> None:
+        self.cluster = cluster
         self.dice = dice
 
     @property
     def living(self) -> list[Node]:
-        return [node for node in self.ground.nodes.values() if not node.is_dead]
+        return [node for node in self.cluster.nodes.values() if not node.is_dead]
 
     async def deed(self) -> None:
-        others = [node for node in self.living if node is not self.ground.owner]
+        others = [node for node in self.living if node is not self.cluster.owner]
         match self.dice.choice(["move", "move", "cut", "heal", "heal", "mode", "net", "owner"]):
             case "move" if able := [node for node in others if node.lun.is_usable]:
-                await self.ground.move(self.dice.choice(able))
+                await self.cluster.move(self.dice.choice(able))
             case "cut" if len([node for node in others if node.lun.paths_up]) > 1:
                 self.dice.choice(others).lun.cut()
             case "heal":
                 await self.heal(self.dice.choice(self.living))
             case "mode":
                 modes = [VolumeMode.DIRECT, VolumeMode.REDIRECTED]
-                self.ground.mode = self.dice.choice(modes)
-                self.ground.place()
+                self.cluster.mode = self.dice.choice(modes)
+                self.cluster.place()
             case "net":
                 node = self.dice.choice(self.living)
                 for connection in list(node.server._connections):
@@ -88,18 +88,18 @@ class Play:
 
     async def lose_owner(self, heir: Node) -> None:
         """Cut the owner's path; it releases the volume, is fenced, and `heir` takes over."""
-        owner = self.ground.owner
+        owner = self.cluster.owner
         assert owner is not None
         owner.lun.cut()
-        given = await owner.heard(messages.DiskReleased, self.ground.epoch)
+        given = await owner.wait_for(messages.DiskReleased, self.cluster.epoch)
         assert isinstance(given, messages.DiskReleased)
-        await self.ground.fence(owner, by=heir, generation=given.generation)
-        await self.ground.take_over(heir)
+        await self.cluster.fence(owner, by=heir, generation=given.generation)
+        await self.cluster.take_over(heir)
 
     async def heal(self, node: Node) -> None:
         node.lun.heal()
         if node.lun.wanted:
-            await self.ground.grant(node)
+            await self.cluster.grant(node)
 
 
 @pytest.mark.parametrize("seed", range(6))
@@ -107,10 +107,10 @@ async def test_acknowledged_writes_survive_random_faults_and_owner_moves(
     seed: int, tmp_path: Path
 ) -> None:
     dice = random.Random(seed)
-    async with Ground(tmp_path, "abc") as ground:
-        await ground.format(ground.nodes["a"])
-        play, writers = Play(ground, dice), list[Writer]()
-        for name, node in ground.nodes.items():
+    async with VolumeCluster(tmp_path, "abc") as cluster:
+        await cluster.format(cluster.nodes["a"])
+        play, writers = Play(cluster, dice), list[Writer]()
+        for name, node in cluster.nodes.items():
             path = f"/vm-{name}/disk.vhd"
             await node.volumes.make_vhd(VOLUME, path, BLOCKS * BLOCK_BYTES)
             disk = await node.volumes.open_vhd(VOLUME, path, VmName(f"vm-{name}"), Epoch(1))
@@ -122,8 +122,8 @@ async def test_acknowledged_writes_survive_random_faults_and_owner_moves(
                 await asyncio.sleep(0)
             async with asyncio.timeout(10):
                 await play.deed()
-        ground.mode = VolumeMode.DIRECT
-        ground.place()
+        cluster.mode = VolumeMode.DIRECT
+        cluster.place()
         for node in play.living:
             await play.heal(node)
             await node.until(lambda node=node: node.access is VolumeAccess.DIRECT)  # type: ignore[misc]

@@ -12,15 +12,15 @@ from protocol import messages
 from protocol.disks import VolumeAccess
 from protocol.names import Epoch
 from tests.agent.storage.memory_san import DISK
-from tests.agent.storage.volume_ground import CLUSTER, TERM, VM, VOLUME, Ground, Node
+from tests.agent.storage.volume_cluster import CLUSTER, TERM, VM, VOLUME, Node, VolumeCluster
 
 MIB = 1024 * 1024
 PATH = "/vm1/disk.vhd"
 
 
 @pytest.fixture
-async def ground(tmp_path: Path) -> AsyncIterator[Ground]:
-    async with Ground(tmp_path) as made:
+async def cluster(tmp_path: Path) -> AsyncIterator[VolumeCluster]:
+    async with VolumeCluster(tmp_path) as made:
         await made.format(made.nodes["a"])
         yield made
 
@@ -29,19 +29,21 @@ async def settled(node: Node, access: VolumeAccess) -> None:
     await node.until(lambda: node.access is access)
 
 
-def ground_service(node: Node) -> VolumeService:
+def service_of(node: Node) -> VolumeService:
     ownership = node.disks.owner_driver(DISK)
     assert ownership is not None
     assert ownership.service is not None
     return ownership.service
 
 
-async def test_text_file_is_replaced_whole_and_path_traversal_is_refused(ground: Ground) -> None:
-    b = ground.nodes["b"]
+async def test_text_file_is_replaced_whole_and_path_traversal_is_refused(
+    cluster: VolumeCluster,
+) -> None:
+    b = cluster.nodes["b"]
     await b.volumes.write_text(VOLUME, "/vm1/vm1.json", '{"name": "vm1"}')
     await b.volumes.write_text(VOLUME, "/vm1/vm1.json", '{"name": "vm1", "more": "' + "x" * 999)
 
-    text = await ground.nodes["a"].volumes.read_text(VOLUME, "/vm1/vm1.json")
+    text = await cluster.nodes["a"].volumes.read_text(VOLUME, "/vm1/vm1.json")
     assert text is not None
     assert text.startswith('{"name": "vm1", "more"')
     assert [entry.name for entry in await b.volumes.entries(VOLUME, "/vm1")] == ["vm1.json"]
@@ -52,8 +54,8 @@ async def test_text_file_is_replaced_whole_and_path_traversal_is_refused(ground:
     assert await b.volumes.entries(VOLUME, "/") == ()
 
 
-async def test_volume_json_reports_owner_and_state(ground: Ground, tmp_path: Path) -> None:
-    await settled(ground.nodes["b"], VolumeAccess.DIRECT)
+async def test_volume_json_reports_owner_and_state(cluster: VolumeCluster, tmp_path: Path) -> None:
+    await settled(cluster.nodes["b"], VolumeAccess.DIRECT)
 
     label = (tmp_path / "b" / "ClusterStorage" / VOLUME / "volume.json").read_text()
 
@@ -61,41 +63,41 @@ async def test_volume_json_reports_owner_and_state(ground: Ground, tmp_path: Pat
     assert '"state": "direct"' in label
 
 
-async def test_a_check_of_a_volume_finds_nothing_wrong(ground: Ground) -> None:
-    a = ground.nodes["a"]
+async def test_a_check_of_a_volume_finds_nothing_wrong(cluster: VolumeCluster) -> None:
+    a = cluster.nodes["a"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
 
-    a.tell(messages.CheckVolume(CLUSTER, TERM, a.me, DISK, Epoch(ground.epoch), 7))
-    checked = await a.heard(messages.VolumeChecked, ground.epoch)
+    a.deliver(messages.CheckVolume(CLUSTER, TERM, a.me, DISK, Epoch(cluster.epoch), 7))
+    checked = await a.wait_for(messages.VolumeChecked, cluster.epoch)
 
     assert isinstance(checked, messages.VolumeChecked)
     assert (checked.check, checked.files, checked.findings, checked.reason) == (7, 1, (), "")
 
 
-async def removed(ground: Ground, node: Node, vm_epoch: int) -> str:
+async def removed(cluster: VolumeCluster, node: Node, vm_epoch: int) -> str:
     """Order the VM's files removed; return the failure reason, empty on success."""
-    node.said = [said for said in node.said if not isinstance(said, messages.FilesRemoved)]
+    node.sent = [message for message in node.sent if not isinstance(message, messages.FilesRemoved)]
     head = CLUSTER, TERM, node.me
-    node.tell(messages.RemoveFiles(*head, DISK, Epoch(ground.epoch), VM, Epoch(vm_epoch)))
-    done = await node.heard(messages.FilesRemoved, ground.epoch)
+    node.deliver(messages.RemoveFiles(*head, DISK, Epoch(cluster.epoch), VM, Epoch(vm_epoch)))
+    done = await node.wait_for(messages.FilesRemoved, cluster.epoch)
     assert isinstance(done, messages.FilesRemoved)
     assert (done.vm, done.vm_epoch) == (VM, vm_epoch)
     return done.reason
 
 
 async def test_open_files_are_removed_but_blocks_are_freed_only_after_fence(
-    ground: Ground,
+    cluster: VolumeCluster,
 ) -> None:
     """Blocks that a holder can still write are not reallocated until it is fenced."""
-    a, b = ground.nodes["a"], ground.nodes["b"]
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await a.volumes.make_vhd(VOLUME, PATH, MIB)
     await a.volumes.write_text(VOLUME, "/vm1/vm1.json", "{}")
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
-    service = ground_service(a)
+    service = service_of(a)
     before = service.mount.filesystem.free_bytes
 
-    assert await removed(ground, a, 1) == ""
-    assert await removed(ground, a, 1) == "", "nothing to remove is as good"
+    assert await removed(cluster, a, 1) == ""
+    assert await removed(cluster, a, 1) == "", "nothing to remove is as good"
     assert await b.volumes.entries(VOLUME, "/") == ()
     assert service.mount.filesystem.free_bytes - before < MIB
     await disk.close()
@@ -103,29 +105,29 @@ async def test_open_files_are_removed_but_blocks_are_freed_only_after_fence(
     assert service.mount.filesystem.free_bytes - before >= MIB
 
 
-async def test_removal_with_stale_vm_epoch_keeps_files_of_newer_vm(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_removal_with_stale_vm_epoch_keeps_files_of_newer_vm(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(5))
 
-    assert await removed(ground, a, 4) == ""
+    assert await removed(cluster, a, 4) == ""
     assert [entry.name for entry in await b.volumes.entries(VOLUME, "/vm1")] == ["disk.vhd"]
     await disk.write(0, [bytes(4096)], fua=True)
     await disk.close()
-    assert await removed(ground, a, 5) == ""
+    assert await removed(cluster, a, 5) == ""
     assert await b.volumes.entries(VOLUME, "/") == ()
 
 
-async def test_nobody_but_the_owner_removes_files(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_nobody_but_the_owner_removes_files(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, MIB)
 
-    assert "does not own" in await removed(ground, b, 9)
+    assert "does not own" in await removed(cluster, b, 9)
     assert len(await a.volumes.entries(VOLUME, "/")) == 1
 
 
-async def test_listing_has_disks_with_epochs_and_folders_with_seed_and_saved_state(ground):
-    volumes = ground.nodes["b"].volumes
+async def test_listing_has_disks_with_epochs_and_folders_with_seed_and_saved_state(cluster):
+    volumes = cluster.nodes["b"].volumes
     for path in (PATH, "/vm1/saved/memory.vhd", "/loose.vhd"):
         await volumes.make_vhd(VOLUME, path, MIB)
     await (await volumes.open_vhd(VOLUME, PATH, VM, Epoch(3))).close()
@@ -136,7 +138,7 @@ async def test_listing_has_disks_with_epochs_and_folders_with_seed_and_saved_sta
     await volumes.write_text(VOLUME, "/damaged/damaged.json", "[" * 5000)
     await volumes.write_text(VOLUME, "/unfinished/unfinished.json", "")
 
-    folders, vhds = await list_volume(ground_service(ground.nodes["a"]).mount)
+    folders, vhds = await list_volume(service_of(cluster.nodes["a"]).mount)
 
     assert folders == (
         messages.ListedFolder("damaged", None, 0),

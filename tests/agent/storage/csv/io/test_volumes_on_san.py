@@ -15,7 +15,7 @@ from agent.storage.iscsi.session_states import SessionTimeouts
 from agent.storage.machine import Storage
 from protocol.disks import DiskId, VolumeAccess
 from protocol.names import Epoch, Incarnation, VmName
-from tests.agent.storage.volume_ground import CSV, VM, VOLUME, Ground, Node
+from tests.agent.storage.volume_cluster import CSV, VM, VOLUME, Node, VolumeCluster
 from tests.san.io.serving import TARGET, Serving, serving
 
 MIB = 1024 * 1024
@@ -31,9 +31,9 @@ def luns_of(san: Serving, name: str) -> IscsiLuns:
     return IscsiLuns([Portal(host, int(port), LOCAL[name])], account, settings)
 
 
-async def hurt(san: Serving, **words: Any) -> dict[str, Any]:
+async def inject(san: Serving, **fields: Any) -> dict[str, Any]:
     reader, writer = await asyncio.open_unix_connection(str(san.state / "admin.sock"))
-    writer.write(json.dumps(words).encode() + b"\n")
+    writer.write(json.dumps(fields).encode() + b"\n")
     answer = json.loads(await reader.readline())
     writer.close()
     await writer.wait_closed()
@@ -48,9 +48,9 @@ async def san(tmp_path: Path) -> AsyncIterator[Serving]:
 
 
 @pytest.fixture
-async def ground(san: Serving, tmp_path: Path) -> AsyncIterator[Ground]:
+async def cluster(san: Serving, tmp_path: Path) -> AsyncIterator[VolumeCluster]:
     disk = DiskId(next(iter(san.ready["luns"].values())))
-    made = Ground(tmp_path, "ab", disk, lambda name: luns_of(san, name))
+    made = VolumeCluster(tmp_path, "ab", disk, lambda name: luns_of(san, name))
     async with made:
         await made.format(made.nodes["a"])
         yield made
@@ -66,8 +66,8 @@ async def settled(node: Node, access: VolumeAccess) -> None:
     await node.until(lambda: node.access is access)
 
 
-async def test_a_direct_write_on_one_node_is_read_on_the_other(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_a_direct_write_on_one_node_is_read_on_the_other(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(MIB - 512, [b"one " * 256], fua=True)
@@ -80,17 +80,17 @@ async def test_a_direct_write_on_one_node_is_read_on_the_other(ground: Ground) -
     await on_a.close()
 
 
-async def test_queued_write_completes_after_owner_failover(ground: Ground) -> None:
-    a, b = ground.nodes["a"], ground.nodes["b"]
+async def test_queued_write_completes_after_owner_failover(cluster: VolumeCluster) -> None:
+    a, b = cluster.nodes["a"], cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [b"a" * 4096], fua=True)
 
-    await ground.kill(a)
+    await cluster.kill(a)
     await settled(b, VolumeAccess.QUEUED)
     waiting = asyncio.create_task(disk.write(4096, [b"b" * 4096], fua=True))
-    await ground.fence(a, by=b)
-    await ground.take_over(b)
+    await cluster.fence(a, by=b)
+    await cluster.take_over(b)
     await waiting
 
     assert await read(disk, 0, 8192) == b"a" * 4096 + b"b" * 4096
@@ -98,18 +98,18 @@ async def test_queued_write_completes_after_owner_failover(ground: Ground) -> No
 
 
 async def test_path_cut_redirects_io_and_heal_restores_direct_io(
-    ground: Ground, san: Serving
+    cluster: VolumeCluster, san: Serving
 ) -> None:
-    b = ground.nodes["b"]
+    b = cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 4 * MIB)
     disk = await b.volumes.open_vhd(VOLUME, PATH, VM, Epoch(1))
     await disk.write(0, [b"a" * 4096], fua=True)
 
-    await hurt(san, do="cut", **{"from": LOCAL["b"]})
+    await inject(san, do="cut", **{"from": LOCAL["b"]})
     await disk.write(4096, [b"b" * 4096], fua=True)
     assert b.access is VolumeAccess.REDIRECTED
-    await hurt(san, do="heal", **{"from": LOCAL["b"]})
-    await ground.grant(b)
+    await inject(san, do="heal", **{"from": LOCAL["b"]})
+    await cluster.grant(b)
     await settled(b, VolumeAccess.DIRECT)
     await disk.write(8192, [b"c" * 4096], fua=True)
 
@@ -119,8 +119,8 @@ async def test_path_cut_redirects_io_and_heal_restores_direct_io(
     await disk.close()
 
 
-async def test_a_vhd_is_as_long_as_it_was_made_and_reads_zeros(ground: Ground) -> None:
-    b = ground.nodes["b"]
+async def test_a_vhd_is_as_long_as_it_was_made_and_reads_zeros(cluster: VolumeCluster) -> None:
+    b = cluster.nodes["b"]
     await b.volumes.make_vhd(VOLUME, PATH, 3 * MIB)
     await b.volumes.make_vhd(VOLUME, PATH, 3 * MIB)
 

@@ -16,7 +16,7 @@ from lab.bench.tgtd import TARGET
 from protocol.disks import RegistrationKey
 from protocol.iscsi.chap import Credentials
 from protocol.iscsi.negotiation import Preferences
-from tests.agent.storage.io.ground import (
+from tests.agent.storage.io.iscsi_targets import (
     DISK_BYTES,
     KEY_A,
     KEY_B,

@@ -62,7 +62,7 @@ class ModelVolume:
 
 
 class SameLoop:
-    """Disk I/O on the loop of the test."""
+    """Runs disk I/O on the test's event loop."""
 
     def __init__(self) -> None:
         self.loop: asyncio.AbstractEventLoop = asyncio.get_running_loop()

@@ -79,10 +79,10 @@ async def test_invalid_property_update_is_refused_and_changes_nothing(
         await three(bench)
         before = await bench.get("/cluster/properties")
 
-        got, said = await bench.call("PATCH", "/cluster/properties", json=body)
+        got, reply = await bench.call("PATCH", "/cluster/properties", json=body)
 
-        assert (got, wrong in said["error"]["message"]) == (status, True), said
-        assert said["error"]["message"].endswith(".")
+        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+        assert reply["error"]["message"].endswith(".")
         assert await bench.get("/cluster/properties") == before
 
 
@@ -165,9 +165,9 @@ async def test_invalid_quorum_mode_or_witness_is_refused(
         await three(bench)
         before = await bench.get("/quorum")
 
-        got, said = await bench.call("PUT", "/quorum", json=body)
+        got, reply = await bench.call("PUT", "/quorum", json=body)
 
-        assert (got, wrong in said["error"]["message"]) == (status, True), said
+        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
         assert await bench.get("/quorum") == before
 
 
@@ -181,12 +181,12 @@ async def test_a_cluster_is_formed_with_a_witness_and_a_personality(tmp_path: Pa
         await bench.join(ScriptedAgent("node1"), ScriptedAgent("node2"))
 
         unfit = {**wanted, "mode": "NodeMajority"}
-        status, said = await bench.call("POST", "/cluster", json=unfit)
-        assert status == 422, said
+        status, reply = await bench.call("POST", "/cluster", json=unfit)
+        assert status == 422, reply
 
-        status, said = await bench.call("POST", "/cluster", json=wanted)
+        status, reply = await bench.call("POST", "/cluster", json=wanted)
 
-        assert status == 201, said
+        assert status == 201, reply
         quorum = await bench.get("/quorum")
         check_shape(responses.QuorumInFull, quorum)
         assert (quorum["personality"], quorum["witness"]["path"]) == ("2012r2", str(tmp_path))
@@ -209,9 +209,9 @@ async def test_force_quorum_requires_nodes_confirmation_and_lost_quorum(
     async with coordinator() as bench:
         await three(bench)
 
-        got, said = await bench.call("POST", "/quorum/force", json=body)
+        got, reply = await bench.call("POST", "/quorum/force", json=body)
 
-        assert (got, wrong in said["error"]["message"]) == (status, True), said
+        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
 
 
 # ---- nodes
@@ -221,9 +221,9 @@ async def test_eviction_removes_node_and_its_vote() -> None:
     async with coordinator() as bench:
         await three(bench)
 
-        status, said = await bench.call("DELETE", "/nodes/node3")
+        status, reply = await bench.call("DELETE", "/nodes/node3")
 
-        assert (status, said) == (200, {"node": "node3"})
+        assert (status, reply) == (200, {"node": "node3"})
         assert [node["name"] for node in await bench.get("/nodes")] == ["node1", "node2"]
         assert (await bench.get("/quorum"))["votes"] == 2
 
@@ -232,9 +232,9 @@ async def test_the_last_node_cannot_be_evicted() -> None:
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
 
-        status, said = await bench.call("DELETE", "/nodes/node1")
+        status, reply = await bench.call("DELETE", "/nodes/node1")
 
-        assert (status, said["error"]["code"]) == (409, "last-node")
+        assert (status, reply["error"]["code"]) == (409, "last-node")
         assert len(await bench.get("/nodes")) == 1
 
 
@@ -275,9 +275,9 @@ async def test_invalid_node_or_network_request_is_refused_and_changes_nothing(
         await three(bench)
         before = [await bench.get(at) for at in ("/nodes", "/networks", "/migration-networks")]
 
-        got, said = await bench.call(method, path, json=body)
+        got, reply = await bench.call(method, path, json=body)
 
-        assert (got, said["error"]["code"]) == (status, code), said
+        assert (got, reply["error"]["code"]) == (status, code), reply
         after = [await bench.get(at) for at in ("/nodes", "/networks", "/migration-networks")]
         for rows in (*before, *after):
             for row in rows if isinstance(rows, list) else ():
@@ -307,10 +307,10 @@ async def test_migration_network_order_can_be_set_and_cleared() -> None:
         await three(bench)
         check_shape(responses.MigrationNetworks, await bench.get("/migration-networks"))
 
-        status, said = await bench.call(
+        status, reply = await bench.call(
             "PUT", "/migration-networks", json={"order": ["management"]}
         )
-        assert (status, said["order"], said["effective"]) == (200, ["management"], ["management"])
+        assert (status, reply["order"], reply["effective"]) == (200, ["management"], ["management"])
 
-        status, said = await bench.call("PUT", "/migration-networks", json={})
-        assert (status, said["order"]) == (200, [])
+        status, reply = await bench.call("PUT", "/migration-networks", json={})
+        assert (status, reply["order"]) == (200, [])

@@ -8,15 +8,15 @@ from coordinator.io.api.schemas import forecast
 from protocol.messages import FromAgent, SampleWrites
 from tests.coordinator.io.api.handlers.test_cluster import check_shape
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
-from tests.coordinator.migration.told import answer
+from tests.coordinator.migration.samples import answer
 
 
-def told(message: Any) -> list[FromAgent]:
+def respond(message: Any) -> list[FromAgent]:
     return [answer(message)] if isinstance(message, SampleWrites) else []
 
 
 async def with_vm(bench: Bench) -> ScriptedAgent:
-    one, two = ScriptedAgent("node1", storage=told), ScriptedAgent("node2")
+    one, two = ScriptedAgent("node1", storage=respond), ScriptedAgent("node2")
     await bench.form(one, two)
     body = {"name": "sql01", "memory": 2**26, "node": "node1"}
     assert (await bench.call("POST", "/vms", json=body))[0] == 201
@@ -28,38 +28,38 @@ async def test_estimate_passes_options_to_agent_and_matches_schema() -> None:
     async with coordinator() as bench:
         node = await with_vm(bench)
 
-        status, said = await bench.call(
+        status, reply = await bench.call(
             "POST",
             "/vms/sql01/estimate",
             json={"to": "node2", "rate": "118MB/s", "window": "2s", "marking": "round"},
         )
 
-        assert status == 200, said
-        check_shape(forecast.Estimate, said)
-        (order,) = [one for one in node.heard if isinstance(one, SampleWrites)]
+        assert status == 200, reply
+        check_shape(forecast.Estimate, reply)
+        (order,) = [one for one in node.received if isinstance(one, SampleWrites)]
         assert (order.longest_s, order.options.rate_bytes_per_s) == (2.0, 118_000_000)
         assert order.options.marking.value == "round"
-        assert said["target"] == "node2"
+        assert reply["target"] == "node2"
 
 
 async def test_estimate_without_body_chooses_target_automatically() -> None:
     async with coordinator() as bench:
         await with_vm(bench)
 
-        status, said = await bench.call("POST", "/vms/sql01/estimate")
+        status, reply = await bench.call("POST", "/vms/sql01/estimate")
 
-        assert (status, said["target"]) == (200, "node2")
+        assert (status, reply["target"]) == (200, "node2")
 
 
 async def test_drain_estimate_matches_schema() -> None:
     async with coordinator() as bench:
         await with_vm(bench)
 
-        status, said = await bench.call("POST", "/nodes/node1/estimate")
+        status, reply = await bench.call("POST", "/nodes/node1/estimate")
 
-        assert status == 200, said
-        check_shape(forecast.DrainEstimate, said)
-        assert said["order"] == ["sql01"]
+        assert status == 200, reply
+        check_shape(forecast.DrainEstimate, reply)
+        assert reply["order"] == ["sql01"]
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ async def test_invalid_estimate_request_is_refused(
     async with coordinator() as bench:
         await with_vm(bench)
 
-        got, said = await bench.call("POST", path, json=body)
+        got, reply = await bench.call("POST", path, json=body)
 
-        assert (got, wrong in said["error"]["message"]) == (status, True), said
-        assert said["error"]["message"].endswith(".")
+        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+        assert reply["error"]["message"].endswith(".")

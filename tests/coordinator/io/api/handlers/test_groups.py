@@ -68,9 +68,9 @@ async def test_resource_failure_injection_is_accepted() -> None:
     async with coordinator() as bench:
         await with_group(bench)
 
-        status, said = await bench.post(f"{VM}/fail")
+        status, reply = await bench.post(f"{VM}/fail")
 
-    assert (status, said["name"]) == (202, "Virtual Machine sql01")
+    assert (status, reply["name"]) == (202, "Virtual Machine sql01")
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ async def test_invalid_group_or_resource_request_is_refused_and_changes_nothing(
         await with_group(bench)
         before = await bench.get("/groups")
 
-        got, said = await bench.call(method, path, json=body)
+        got, reply = await bench.call(method, path, json=body)
 
-        assert (got, said["error"]["code"]) == (status, code), said
+        assert (got, reply["error"]["code"]) == (status, code), reply
         assert await bench.get("/groups") == before

@@ -63,8 +63,8 @@ async def test_invalid_installation_update_is_refused_and_changes_nothing() -> N
         before = await bench.get(WHERE)
 
         for body, wrong in WRONG:
-            status, said = await bench.call("PATCH", WHERE, json=body)
-            assert (status, wrong in said["error"]["message"]) == (422, True), said
+            status, reply = await bench.call("PATCH", WHERE, json=body)
+            assert (status, wrong in reply["error"]["message"]) == (422, True), reply
 
         assert await bench.get(WHERE) == before
 
@@ -73,7 +73,7 @@ async def test_a_node_that_is_not_connected_is_unknown() -> None:
     async with coordinator() as bench:
         await led(bench, ScriptedAgent("node1"))
 
-        status, said = await bench.call("GET", "/nodes/node9/installation")
+        status, reply = await bench.call("GET", "/nodes/node9/installation")
         changed, _ = await bench.call("PATCH", "/nodes/node9/installation", json={})
 
-        assert (status, said["error"]["code"], changed) == (404, "unknown-node", 409)
+        assert (status, reply["error"]["code"], changed) == (404, "unknown-node", 409)

@@ -7,8 +7,10 @@ import pytest
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
 
-async def three(bench: Bench, *, consents: bool = True) -> None:
-    await bench.form(*(ScriptedAgent(f"node{n}", consents=consents) for n in (1, 2, 3)))
+async def three(bench: Bench, *, requests_commit: bool = True) -> None:
+    await bench.form(
+        *(ScriptedAgent(f"node{n}", requests_commit=requests_commit) for n in (1, 2, 3))
+    )
     for name, node in (("sql01", "node1"), ("web01", "node3")):
         await bench.post("/vms", name=name, memory="1MiB", node=node)
         await bench.until(f"/vms/{name}", state="Online")
@@ -61,7 +63,7 @@ async def test_invalid_migration_option_is_refused(fields: dict[str, Any], says:
 
 async def test_queued_migration_is_shown_and_can_be_cancelled() -> None:
     async with coordinator() as bench:
-        await three(bench, consents=False)
+        await three(bench, requests_commit=False)
         await bench.post("/vms/sql01/migrate", to="node2")
 
         status, asked = await bench.post("/vms/web01/migrate", to="node2", priority="low")

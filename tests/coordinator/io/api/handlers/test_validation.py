@@ -8,10 +8,10 @@ from protocol.messages import FromAgent, Measure
 from protocol.names import NodeName
 from tests.coordinator.io.api.handlers.test_cluster import check_shape
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
-from tests.coordinator.validation.answering import Disks, measured
+from tests.coordinator.validation.fake_nodes import Disks, measured
 
 
-def told(message: Any) -> list[FromAgent]:
+def respond(message: Any) -> list[FromAgent]:
     return [measured(message, NodeName("node1"), DISKS)] if isinstance(message, Measure) else []
 
 
@@ -20,7 +20,7 @@ DISKS = Disks()
 
 async def validated(bench: Bench, body: dict[str, Any]) -> dict[str, Any]:
     """Run a validation and return its completed record."""
-    await bench.form(ScriptedAgent("node1", storage=told))
+    await bench.form(ScriptedAgent("node1", storage=respond))
     status, begun = await bench.call("POST", "/validations", json=body)
     assert status == 202, begun
     where = f"/validations/{begun['validation']}"
@@ -54,8 +54,8 @@ async def test_invalid_validation_request_is_refused() -> None:
             ("POST", "/validations", {"include": ["Netwrok"]}, 422, "did you mean 'Network'?"),
             ("POST", "/validations", {"nodes": "node1"}, 422, "Invalid field 'nodes'"),
         ):
-            got, said = await bench.call(method, path, json=body)
-            assert (got, wrong in said["error"]["message"]) == (status, True), said
+            got, reply = await bench.call(method, path, json=body)
+            assert (got, wrong in reply["error"]["message"]) == (status, True), reply
 
 
 def test_html_report_escapes_text_from_nodes() -> None:

@@ -29,6 +29,6 @@ async def test_why_of_unknown_vm_or_attempt_returns_404(path: str) -> None:
     async with coordinator() as bench:
         await bench_of_two(bench)
 
-        status, said = await bench.call("GET", f"{path}/why")
+        status, body = await bench.call("GET", f"{path}/why")
 
-    assert (status, repr(path.rpartition("/")[2]) in said["error"]["message"]) == (404, True)
+    assert (status, repr(path.rpartition("/")[2]) in body["error"]["message"]) == (404, True)

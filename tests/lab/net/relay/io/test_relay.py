@@ -35,7 +35,7 @@ def free_port(kind: socket.SocketKind) -> int:
             return int(port)
 
 
-class Ground:
+class RelayHarness:
     """A relay between two hosts, each with a datagram and a stream listener."""
 
     def __init__(self, words: str, folder: Path) -> None:
@@ -86,8 +86,8 @@ class Ground:
 
 
 @contextlib.asynccontextmanager
-async def ground(folder: Path, words: str = "") -> AsyncIterator[Ground]:
-    made = Ground(words, folder)
+async def running_relay(folder: Path, words: str = "") -> AsyncIterator[RelayHarness]:
+    made = RelayHarness(words, folder)
     await made.relay.open(made.control)
     try:
         async with asyncio.timeout(WITHIN_S):
@@ -127,7 +127,7 @@ async def carry(client: socket.socket, server: socket.socket, content: bytes) ->
     ],
 )
 async def test_bidirectional_streams_arrive_intact_on_any_link(tmp_path: Path, words: str) -> None:
-    async with ground(tmp_path, words) as made:
+    async with running_relay(tmp_path, words) as made:
         client, server = await made.pair()
         with client, server:
             there, back = os.urandom(3_000_000), os.urandom(2_000_000)
@@ -137,7 +137,7 @@ async def test_bidirectional_streams_arrive_intact_on_any_link(tmp_path: Path, w
 async def test_throughput_matches_the_configured_rate(tmp_path: Path) -> None:
     content, wanted_s = bytes(12_500_000), 0.5 * 1514 / 1448
     took_s: list[float] = []
-    async with ground(tmp_path, ", rate: 200Mbit/s") as made:
+    async with running_relay(tmp_path, ", rate: 200Mbit/s") as made:
         for _ in range(10):  # a busy machine, or its host, makes it slower, and never faster
             client, server = await made.pair()
             with client, server:
@@ -149,7 +149,7 @@ async def test_throughput_matches_the_configured_rate(tmp_path: Path) -> None:
 
 async def test_stream_and_datagram_latency_match_the_configured_delay(tmp_path: Path) -> None:
     streams, datagrams = [], []
-    async with ground(tmp_path, ", delay: 40ms") as made:
+    async with running_relay(tmp_path, ", delay: 40ms") as made:
         with made.ear(A) as a, made.ear(B) as b:
             for _ in range(5):  # a busy machine makes it later, and never sooner
                 client, server = await made.pair()
@@ -165,8 +165,8 @@ async def test_stream_and_datagram_latency_match_the_configured_delay(tmp_path: 
 
 
 async def test_loss_matches_the_configured_share_and_is_counted_by_class(tmp_path: Path) -> None:
-    async with ground(tmp_path, ", loss: 20%") as made:
-        heard = 0
+    async with running_relay(tmp_path, ", loss: 20%") as made:
+        received = 0
         with made.ear(A) as a, made.ear(B) as b:
             for number in range(1000):
                 a.sendto(b"%d" % number, (B, made.udp))
@@ -174,13 +174,15 @@ async def test_loss_matches_the_configured_share_and_is_counted_by_class(tmp_pat
                     told = await _until_counted(made, number + 1)
                     with contextlib.suppress(BlockingIOError):
                         while b.recv(100):
-                            heard += 1
+                            received += 1
         # Five standard deviations of the binomial law.
         assert abs(told["lost"] - 200) <= 5 * (1000 * 0.2 * 0.8) ** 0.5
-        assert heard == 1000 - told["lost"]
+        assert received == 1000 - told["lost"]
 
 
-async def _until_counted(made: Ground, offered: int, kind: str = "heartbeat") -> dict[str, int]:
+async def _until_counted(
+    made: RelayHarness, offered: int, kind: str = "heartbeat"
+) -> dict[str, int]:
     while True:
         answer = await send_request(made.control, {"do": "counters"})
         for row in answer["wires"]:
@@ -193,7 +195,7 @@ async def _until_counted(made: Ground, offered: int, kind: str = "heartbeat") ->
 async def test_one_way_class_cut_blocks_only_that_class_until_healed(
     tmp_path: Path,
 ) -> None:
-    async with ground(tmp_path) as made:
+    async with running_relay(tmp_path) as made:
         loop = asyncio.get_running_loop()
         client, server = await made.pair()
         cut = Fault("lan", "a", "b", Impairment(cut=True), (TrafficClass.MIGRATION,))
@@ -214,7 +216,7 @@ async def test_one_way_class_cut_blocks_only_that_class_until_healed(
 async def test_bytes_forwarded_by_the_kernel_on_a_clean_path_are_counted(
     tmp_path: Path,
 ) -> None:
-    async with ground(tmp_path) as made:
+    async with running_relay(tmp_path) as made:
         client, server = await made.pair()
         with client, server:
             await carry(client, server, bytes(1_000_000))
@@ -231,7 +233,7 @@ async def test_bytes_forwarded_by_the_kernel_on_a_clean_path_are_counted(
 async def test_connection_is_not_accepted_while_the_return_path_is_cut(
     tmp_path: Path,
 ) -> None:
-    async with ground(tmp_path) as made:
+    async with running_relay(tmp_path) as made:
         loop = asyncio.get_running_loop()
         with socket.socket() as listener, socket.socket() as client:
             for sock, address in (
@@ -253,7 +255,7 @@ async def test_connection_is_not_accepted_while_the_return_path_is_cut(
 
 
 async def test_connection_reset_is_propagated_to_the_peer(tmp_path: Path) -> None:
-    async with ground(tmp_path, ", delay: 1ms") as made:
+    async with running_relay(tmp_path, ", delay: 1ms") as made:
         loop = asyncio.get_running_loop()
         client, server = await made.pair()
         server.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
@@ -264,7 +266,7 @@ async def test_connection_reset_is_propagated_to_the_peer(tmp_path: Path) -> Non
 
 
 async def test_connection_is_reset_if_the_backend_is_not_listening(tmp_path: Path) -> None:
-    async with ground(tmp_path) as made:
+    async with running_relay(tmp_path) as made:
         loop = asyncio.get_running_loop()
         with socket.socket() as client:
             client.setblocking(False)
@@ -276,7 +278,7 @@ async def test_connection_is_reset_if_the_backend_is_not_listening(tmp_path: Pat
 
 async def test_invalid_control_requests_get_an_error_naming_the_problem(tmp_path: Path) -> None:
     (fault,) = dump([Fault("lan", "a", "", Impairment())])
-    async with ground(tmp_path) as made:
+    async with running_relay(tmp_path) as made:
         for request, says in (
             ({"do": "dance"}, "expected hurt or counters"),
             ({"do": "hurt", "faults": [{**fault, "impairment": {"loss": 2}}]}, "between 0 and 1"),
@@ -289,7 +291,7 @@ async def test_invalid_control_requests_get_an_error_naming_the_problem(tmp_path
 
 @needs_other_user
 async def test_other_user_at_a_hosts_address_is_not_forwarded(tmp_path: Path) -> None:
-    async with ground(tmp_path) as made:
+    async with running_relay(tmp_path) as made:
         with socket.create_server((backend_address(B), made.tcp)) as backend:
             backend.setblocking(False)
             request = (other_users_socket(), (B, made.tcp), b"hello", backend_address(A))

@@ -10,19 +10,21 @@ from lab.verify.scenarios.expectations import Verdict
 from san.io.write_log import KeysEntry, WriteEntry, WriteLogEntry
 
 A, B = "iqn.2026-01.hvlab:a,i,0x1", "iqn.2026-01.hvlab:b,i,0x1"
-LIFE_A, LIFE_B = b"aaaaaaa", b"bbbbbbb"
-KEY_A, KEY_B = (int.from_bytes(life + b"\x01", "big") for life in (LIFE_A, LIFE_B))
+INCARNATION_A, INCARNATION_B = b"aaaaaaa", b"bbbbbbb"
+KEY_A, KEY_B = (
+    int.from_bytes(incarnation + b"\x01", "big") for incarnation in (INCARNATION_A, INCARNATION_B)
+)
 LEDGER, HEAD_BLOCKS, FIRST_LBA = 0xABC, 16, 1000
 
 
-class Story:
+class FailoverHistory:
     """A owns the disk and runs the guest; then A is fenced, and B does."""
 
     def __init__(self) -> None:
         self.log: list[WriteLogEntry] = []
         self.entries: list[LedgerEntry] = []
         self.counted = {LEDGER: 6}
-        self.owners = [Ownership(0, 1, LIFE_A), Ownership(0, 2, LIFE_B)]
+        self.owners = [Ownership(0, 1, INCARNATION_A), Ownership(0, 2, INCARNATION_B)]
         self.keys((A, KEY_A), (B, KEY_B))
         self.write(A, KEY_A, 0)
         for number in (1, 2, 3):
@@ -50,65 +52,65 @@ class Story:
 
 
 def test_fenced_takeover_with_a_write_in_flight_passes() -> None:
-    story = Story()
-    story.append(7, 2, B, KEY_B)
-    story.append(8, 2, B, KEY_B)
+    history = FailoverHistory()
+    history.append(7, 2, B, KEY_B)
+    history.append(8, 2, B, KEY_B)
 
-    assert story.judged() == Findings((), ())
-    assert story.judged().verdict is Verdict.PASS
-
-
-def _write_without_a_registration(story: Story) -> None:
-    story.write(A, KEY_A, 500)
+    assert history.judged() == Findings((), ())
+    assert history.judged().verdict is Verdict.PASS
 
 
-def _write_with_anothers_key(story: Story) -> None:
-    story.write(A, KEY_B, 500)
+def _write_without_a_registration(history: FailoverHistory) -> None:
+    history.write(A, KEY_A, 500)
 
 
-def _deposed_owner_signs(story: Story) -> None:
-    story.keys((A, KEY_A), (B, KEY_B))
-    story.write(A, KEY_A, 1)
+def _write_with_anothers_key(history: FailoverHistory) -> None:
+    history.write(A, KEY_B, 500)
 
 
-def _stranger_signs(story: Story) -> None:
+def _deposed_owner_signs(history: FailoverHistory) -> None:
+    history.keys((A, KEY_A), (B, KEY_B))
+    history.write(A, KEY_A, 1)
+
+
+def _stranger_signs(history: FailoverHistory) -> None:
     key = int.from_bytes(b"ccccccc\x01", "big")
-    story.keys((B, KEY_B), ("c", key))
-    story.write("c", key, 1)
+    history.keys((B, KEY_B), ("c", key))
+    history.write("c", key, 1)
 
 
-def _acknowledged_entry_lost(story: Story) -> None:
-    del story.entries[4]
+def _acknowledged_entry_lost(history: FailoverHistory) -> None:
+    del history.entries[4]
 
 
-def _last_acknowledged_entry_lost(story: Story) -> None:
-    story.entries.pop()
+def _last_acknowledged_entry_lost(history: FailoverHistory) -> None:
+    history.entries.pop()
 
 
-def _entry_repeated(story: Story) -> None:
-    story.entries.append(replace(story.entries[2], lba=FIRST_LBA + 77))
+def _entry_repeated(history: FailoverHistory) -> None:
+    history.entries.append(replace(history.entries[2], lba=FIRST_LBA + 77))
 
 
-def _link_broken(story: Story) -> None:
-    story.entries[3] = replace(story.entries[3], link=99)
+def _link_broken(history: FailoverHistory) -> None:
+    history.entries[3] = replace(history.entries[3], link=99)
 
 
-def _epoch_goes_back(story: Story) -> None:
-    story.entries[5] = replace(story.entries[5], epoch=1)
+def _epoch_goes_back(history: FailoverHistory) -> None:
+    history.entries[5] = replace(history.entries[5], epoch=1)
 
 
-def _more_on_disk_than_may_be(story: Story) -> None:
+def _more_on_disk_than_may_be(history: FailoverHistory) -> None:
     for number in (7, 8, 9):
-        story.append(number, 2, B, KEY_B)
+        history.append(number, 2, B, KEY_B)
 
 
-def _old_epoch_taken_after_the_new_one(story: Story) -> None:
-    story.keys((A, KEY_A), (B, KEY_B))
-    story.write(A, KEY_A, FIRST_LBA + 3, 7003)
+def _old_epoch_taken_after_the_new_one(history: FailoverHistory) -> None:
+    history.keys((A, KEY_A), (B, KEY_B))
+    history.write(A, KEY_A, FIRST_LBA + 3, 7003)
 
 
 @pytest.mark.parametrize(
-    ("hurt", "says"),
+    ("corrupt", "says"),
     [
         (_write_without_a_registration, "unregistered key"),
         (_write_with_anothers_key, "unregistered key"),
@@ -123,45 +125,47 @@ def _old_epoch_taken_after_the_new_one(story: Story) -> None:
         (_old_epoch_taken_after_the_new_one, "entry 3 of ledger abc at epoch 1 after epoch 2"),
     ],
 )
-def test_wrong_evidence_fails(hurt: Callable[[Story], None], says: str) -> None:
-    story = Story()
-    hurt(story)
+def test_wrong_evidence_fails(corrupt: Callable[[FailoverHistory], None], says: str) -> None:
+    history = FailoverHistory()
+    corrupt(history)
 
-    found = story.judged()
+    found = history.judged()
 
     assert found.verdict is Verdict.FAIL
-    assert any(says in sentence for sentence in found.violations), found
+    assert any(says in message for message in found.violations), found
 
 
-def _no_log_of_an_entry(story: Story) -> None:
-    story.log = [seen for seen in story.log if getattr(seen, "xxh64", 0) != 7002]
+def _no_log_of_an_entry(history: FailoverHistory) -> None:
+    history.log = [seen for seen in history.log if getattr(seen, "xxh64", 0) != 7002]
 
 
-def _nobody_looked_at_the_guest(story: Story) -> None:
-    story.counted = {0x1: 1, LEDGER: 6}
-    story.entries.append(LedgerEntry(0x1, 1, 1, 0, 1, 0, FIRST_LBA + 50, 1))
+def _nobody_looked_at_the_guest(history: FailoverHistory) -> None:
+    history.counted = {0x1: 1, LEDGER: 6}
+    history.entries.append(LedgerEntry(0x1, 1, 1, 0, 1, 0, FIRST_LBA + 50, 1))
 
 
-def _no_registrations_logged(story: Story) -> None:
-    story.log = [seen for seen in story.log if isinstance(seen, WriteEntry)]
+def _no_registrations_logged(history: FailoverHistory) -> None:
+    history.log = [seen for seen in history.log if isinstance(seen, WriteEntry)]
 
 
 @pytest.mark.parametrize(
-    ("hurt", "says"),
+    ("corrupt", "says"),
     [
         (_no_log_of_an_entry, "entry 2 of ledger abc is missing"),
         (_nobody_looked_at_the_guest, "entry 1 of ledger 1 is missing"),
         (_no_registrations_logged, "no registrations"),
     ],
 )
-def test_missing_evidence_is_inconclusive(hurt: Callable[[Story], None], says: str) -> None:
-    story = Story()
-    hurt(story)
+def test_missing_evidence_is_inconclusive(
+    corrupt: Callable[[FailoverHistory], None], says: str
+) -> None:
+    history = FailoverHistory()
+    corrupt(history)
 
-    found = story.judged()
+    found = history.judged()
 
     assert found.verdict is Verdict.INCONCLUSIVE
-    assert any(says in sentence for sentence in found.inconclusive), found
+    assert any(says in message for message in found.inconclusive), found
 
 
 def test_run_without_writes_is_inconclusive() -> None:
@@ -169,10 +173,10 @@ def test_run_without_writes_is_inconclusive() -> None:
 
 
 def test_truncated_log_without_violation_is_inconclusive():
-    story = Story()
-    assert story.judged().verdict is Verdict.PASS
+    history = FailoverHistory()
+    assert history.judged().verdict is Verdict.PASS
 
-    arguments = story.log, story.entries, story.counted, story.owners, 2, HEAD_BLOCKS
+    arguments = history.log, history.entries, history.counted, history.owners, 2, HEAD_BLOCKS
     findings = check_storage(*arguments, is_truncated=True)
 
     assert findings.verdict is Verdict.INCONCLUSIVE

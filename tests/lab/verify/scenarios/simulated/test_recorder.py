@@ -6,8 +6,8 @@ from lab.verify.scenarios.simulated.runner import SimScenarioRunner
 
 
 def played(text: str) -> tuple[str, History]:
-    story = SimScenarioRunner(parse(text))
-    return story.run(), story.history()
+    runner = SimScenarioRunner(parse(text))
+    return runner.run(), runner.history()
 
 
 def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blackout() -> None:
@@ -49,7 +49,7 @@ def test_probabilistic_triggers_are_determined_by_the_seed() -> None:
 
 
 def test_fault_without_effect_is_reported() -> None:
-    story = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
-    story.run()
+    runner = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
+    runner.run()
 
-    assert [words for words, _ in story.ineffective_commands()] == ["line 2: kill node2"]
+    assert [words for words, _ in runner.ineffective_commands()] == ["line 2: kill node2"]

@@ -65,8 +65,8 @@ def test_a_fault_of_a_migration_takes_effect_and_heals(name: str) -> None:
     )
     cluster.submit(MigrateVm(VM, TWO, DEFAULT_POLICY, Verify.FULL))
     cluster.world.run_while(lambda: not attempts, cluster.world.now + 20.0, 0.001)
-    hurt = CancelMigration(cluster, attempts[0]) if name == "cancel" else None
-    fault = hurt or cut_between(cluster, ONE, TWO)
+    injected = CancelMigration(cluster, attempts[0]) if name == "cancel" else None
+    fault = injected or cut_between(cluster, ONE, TWO)
 
     assert fault.inject()
     cluster.run(20.0)

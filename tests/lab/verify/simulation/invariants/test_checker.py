@@ -39,7 +39,7 @@ class Machine:
     agent: None = None
 
 
-class Ground:
+class CheckerHarness:
     """A store, a checker and workers, without a coordinator or agents."""
 
     def __init__(self) -> None:
@@ -55,9 +55,12 @@ class Ground:
         self.truth.apply(Txn(self.term, puts=puts))
         self.checker.after_event()
 
-    def view(self, number: int, *lives: str, held: bool = True) -> None:
+    def view(self, number: int, *incarnations: str, held: bool = True) -> None:
         votes = {"index": 1, "votes": [[VOTER, 1]], "witness": None, "forced": False}
-        members = [{"node": life[:-2], "incarnation": life} for life in (*lives, f"{VOTER}-1")]
+        members = [
+            {"node": incarnation[:-2], "incarnation": incarnation}
+            for incarnation in (*incarnations, f"{VOTER}-1")
+        ]
         shown = {"members": members, "votes": votes}
         if held:
             self.acknowledge(number)
@@ -66,21 +69,21 @@ class Ground:
     def acknowledge(self, number: int) -> None:
         votes = VoteConfig(1, ((VOTER, 1),))
         self.voter.disk = NodeRecord(HOME, Term(1), ViewNumber(number), votes)
-        life = Incarnation(f"{VOTER}-1")
-        said = ViewAcked(HOME, Term(1), life, ViewNumber(number))
-        self.checker.on_agent_message(VOTER, life, said)
+        incarnation = Incarnation(f"{VOTER}-1")
+        message = ViewAcked(HOME, Term(1), incarnation, ViewNumber(number))
+        self.checker.on_agent_message(VOTER, incarnation, message)
 
-    def owner(self, life: str, epoch: int, live: bool = True) -> None:
-        row = {"owner_incarnation": life, "epoch": epoch, "live": live, "attempt": None}
+    def owner(self, incarnation: str, epoch: int, live: bool = True) -> None:
+        row = {"owner_incarnation": incarnation, "epoch": epoch, "live": live, "attempt": None}
         self.write(vm_vm1=row)
 
-    def worker(self, life: str, epoch: int, lease_s: float = 100.0) -> SimWorker:
+    def worker(self, incarnation: str, epoch: int, lease_s: float = 100.0) -> SimWorker:
         clock = Clock(self.world)
         made = SimWorker(
             self.world,
             clock,
             LeasePage(lease_s),
-            Incarnation(life),
+            Incarnation(incarnation),
             VM,
             Epoch(epoch),
             wave_vm(10),
@@ -104,10 +107,10 @@ def attempt(decision: str, ended: float | None = None) -> dict[str, Any]:
 
 
 def test_guest_may_run_on_its_owner() -> None:
-    ground = Ground()
-    ground.view(1, "a-1")
-    ground.owner("a-1", 1)
-    worker = ground.worker("a-1", 1)
+    harness = CheckerHarness()
+    harness.view(1, "a-1")
+    harness.owner("a-1", 1)
+    worker = harness.worker("a-1", 1)
 
     worker.update_run_state()
 
@@ -115,27 +118,27 @@ def test_guest_may_run_on_its_owner() -> None:
 
 
 def test_second_running_copy_is_detected_at_start() -> None:
-    ground = Ground()
-    ground.view(1, "a-1", "b-1")
-    ground.owner("a-1", 1)
-    ground.worker("a-1", 1).update_run_state()
-    second = ground.worker("a-1", 1)
+    harness = CheckerHarness()
+    harness.view(1, "a-1", "b-1")
+    harness.owner("a-1", 1)
+    harness.worker("a-1", 1).update_run_state()
+    second = harness.worker("a-1", 1)
 
     with pytest.raises(Violation, match=r"vm1 starts on a-1.* \(I1\)$"):
         second.update_run_state()
 
 
 def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
-    ground = Ground()
-    ground.view(1, "a-1", "b-1")
-    ground.owner("a-1", 1)
-    first = ground.worker("a-1", 1, lease_s=5.0)
+    harness = CheckerHarness()
+    harness.view(1, "a-1", "b-1")
+    harness.owner("a-1", 1)
+    first = harness.worker("a-1", 1, lease_s=5.0)
     first.update_run_state()
-    ground.world.run(6.0)
-    ground.view(2, "b-1")
-    ground.owner("b-1", 2)
+    harness.world.run(6.0)
+    harness.view(2, "b-1")
+    harness.owner("b-1", 2)
 
-    second = ground.worker("b-1", 2)
+    second = harness.worker("b-1", 2)
     second.update_run_state()
 
     assert second.is_running()
@@ -144,81 +147,81 @@ def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
 
 def test_guest_of_an_unknown_vm_is_a_violation() -> None:
     with pytest.raises(Violation, match="does not exist"):
-        Ground().worker("a-1", 1).update_run_state()
+        CheckerHarness().worker("a-1", 1).update_run_state()
 
 
 def test_committing_a_view_while_an_excluded_node_runs_is_a_violation() -> None:
-    ground = Ground()
-    ground.view(1, "a-1", "b-1")
-    ground.owner("a-1", 1)
-    ground.worker("a-1", 1).update_run_state()
+    harness = CheckerHarness()
+    harness.view(1, "a-1", "b-1")
+    harness.owner("a-1", 1)
+    harness.worker("a-1", 1).update_run_state()
 
     with pytest.raises(Violation, match=r"view 2 .* without a-1.* \(I19\)$"):
-        ground.view(2, "b-1")
+        harness.view(2, "b-1")
 
 
 def test_epoch_with_two_owners_or_decreasing_is_a_violation() -> None:
-    ground = Ground()
-    ground.view(1, "a-1", "b-1")
-    ground.owner("a-1", 3)
+    harness = CheckerHarness()
+    harness.view(1, "a-1", "b-1")
+    harness.owner("a-1", 3)
     with pytest.raises(Violation, match="epoch 3 of vm1 has two owners: a-1"):
-        ground.owner("b-1", 3)
+        harness.owner("b-1", 3)
 
-    ground = Ground()
-    ground.owner("a-1", 3, live=False)
+    harness = CheckerHarness()
+    harness.owner("a-1", 3, live=False)
     with pytest.raises(Violation, match=r"went from 3 back to 2 \(I2\)$"):
-        ground.owner("a-1", 2, live=False)
+        harness.owner("a-1", 2, live=False)
 
 
 def test_vm_owner_must_be_in_the_committed_view() -> None:
-    ground = Ground()
-    ground.view(1, "a-1")
-    ground.owner("a-1", 1, live=False)
+    harness = CheckerHarness()
+    harness.view(1, "a-1")
+    harness.owner("a-1", 1, live=False)
 
     with pytest.raises(Violation, match="b-1, which is not in the committed view"):
-        ground.owner("b-1", 2)
+        harness.owner("b-1", 2)
 
 
 def test_an_attempt_is_decided_once() -> None:
-    ground = Ground()
-    ground.write(attempt_1=attempt("aborted"))
+    harness = CheckerHarness()
+    harness.write(attempt_1=attempt("aborted"))
 
     with pytest.raises(Violation, match=r"from aborted to committed \(I9\)$"):
-        ground.write(attempt_1=attempt("committed"))
+        harness.write(attempt_1=attempt("committed"))
 
 
 def test_a_node_takes_part_in_one_attempt_at_a_time() -> None:
-    ground = Ground()
-    ground.write(attempt_1=attempt("open"))
+    harness = CheckerHarness()
+    harness.write(attempt_1=attempt("open"))
     with pytest.raises(Violation, match=r"attempts 1 and 2 .*\(I12\)$"):
-        ground.write(attempt_2=attempt("open"))
+        harness.write(attempt_2=attempt("open"))
 
-    ground = Ground()
-    ground.write(attempt_1=attempt("open"))
-    ground.write(attempt_1=attempt("aborted", ended=1.0))
-    ground.write(attempt_2=attempt("open"))
-    assert ground.checker.attempts[2]["decision"] == "open"
+    harness = CheckerHarness()
+    harness.write(attempt_1=attempt("open"))
+    harness.write(attempt_1=attempt("aborted", ended=1.0))
+    harness.write(attempt_2=attempt("open"))
+    assert harness.checker.attempts[2]["decision"] == "open"
 
 
 def test_two_views_with_the_same_number_are_a_violation() -> None:
-    ground = Ground()
-    ground.view(1, "a-1", held=False)
+    harness = CheckerHarness()
+    harness.view(1, "a-1", held=False)
 
     with pytest.raises(Violation, match=r"two different views .* 1 \(I18\)$"):
-        ground.view(1, "b-1", held=False)
+        harness.view(1, "b-1", held=False)
 
 
 def test_decreasing_persisted_term_is_a_violation() -> None:
-    ground = Ground()
+    harness = CheckerHarness()
     old, new = NodeRecord(HOME, highest_term=Term(3)), NodeRecord(HOME, highest_term=Term(2))
 
     with pytest.raises(Violation, match=r"went back.* \(I8\)$"):
-        ground.checker.on_persist(NodeName("a"), old, new)
+        harness.checker.on_persist(NodeName("a"), old, new)
 
 
 @pytest.mark.parametrize("count", [0, 1, 7, 15, 16, 200])
 def test_wave_pattern_is_consistent_after_any_number_of_steps(count: int) -> None:
-    worker = Ground().worker("a-1", 1)
+    worker = CheckerHarness().worker("a-1", 1)
     worker.step(count)
 
     assert is_wave_consistent(worker.pages)
@@ -226,7 +229,7 @@ def test_wave_pattern_is_consistent_after_any_number_of_steps(count: int) -> Non
 
 
 def test_stale_page_makes_the_wave_pattern_inconsistent() -> None:
-    worker = Ground().worker("a-1", 1)
+    worker = CheckerHarness().worker("a-1", 1)
     worker.step(20)
     worker.pages[3] -= 1
 
@@ -234,7 +237,7 @@ def test_stale_page_makes_the_wave_pattern_inconsistent() -> None:
 
 
 def test_batched_and_single_steps_give_the_same_pages_and_dirty_bits() -> None:
-    one, many = Ground().worker("a-1", 1), Ground().worker("a-1", 1)
+    one, many = CheckerHarness().worker("a-1", 1), CheckerHarness().worker("a-1", 1)
     one.step(40)
     for _ in range(40):
         many.step(1)

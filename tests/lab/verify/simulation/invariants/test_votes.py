@@ -28,15 +28,15 @@ class Count:
 
     def ack(self, *nodes: str, view: int = 2, index: int = 1, with_witness: bool = False) -> None:
         for name in nodes:
-            node, life = NodeName(name), Incarnation(f"{name}-1")
+            node, incarnation = NodeName(name), Incarnation(f"{name}-1")
             votes = VoteConfig(index, ((node, 1),))
             disk = NodeRecord(HOME, Term(1), ViewNumber(view), votes)
-            said = ViewAcked(HOME, Term(1), life, ViewNumber(view), with_witness)
-            self.ballots.on_view_acked(said, disk)
+            message = ViewAcked(HOME, Term(1), incarnation, ViewNumber(view), with_witness)
+            self.ballots.on_view_acked(message, disk)
 
     def write(self, node: str, view: int = 2) -> None:
-        life = Incarnation(f"{node}-1")
-        record = WitnessRecord(HOME, 1, ViewNumber(view), life, NodeName(node), 5.0)
+        incarnation = Incarnation(f"{node}-1")
+        record = WitnessRecord(HOME, 1, ViewNumber(view), incarnation, NodeName(node), 5.0)
         self.witness._write(self.witness.version, record)
 
     def holds(self, view: dict[str, Any], before: dict[str, Any] | None = None) -> None:
@@ -110,10 +110,10 @@ def test_vote_change_needs_a_quorum_of_the_old_configuration() -> None:
 
 
 def test_ack_of_an_unpersisted_view_is_a_violation() -> None:
-    said = ViewAcked(HOME, Term(1), Incarnation("node1-1"), ViewNumber(2))
+    message = ViewAcked(HOME, Term(1), Incarnation("node1-1"), ViewNumber(2))
 
     with pytest.raises(Violation, match="only view 1 on disk"):
-        VoteChecker().on_view_acked(said, NodeRecord(HOME, Term(1), ViewNumber(1)))
+        VoteChecker().on_view_acked(message, NodeRecord(HOME, Term(1), ViewNumber(1)))
 
 
 def test_ack_without_persisted_vote_configuration_is_a_violation() -> None:

@@ -13,7 +13,7 @@ from lab.verify.simulation.runners.partitions import (
     partitions,
 )
 from protocol.names import QuorumMode
-from tests.vote_drills import split, voting_lab
+from tests.vote_scenarios import split, voting_lab
 
 EVERY = {3: 1, 4: 2, 5: 8, 7: 10}
 """By cluster size: only every Nth partition is tested here. `make sim` tests all of them."""

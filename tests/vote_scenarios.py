@@ -1,0 +1,116 @@
+"""Directed scenarios for votes and the witness.
+
+Each depends on one safety rule and raises `Violation` if that rule is broken.
+"""
+
+from coordinator import requests
+from coordinator.requests import CreateVm
+from coordinator.store.interface import Row
+from lab.verify.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
+from lab.verify.simulation.faults.catalog import Cut, cut_from_coordinators
+from lab.verify.simulation.invariants.votes import Violation
+from lab.verify.simulation.runners.partitions import cuts_between
+from lab.verify.simulation.witness import witness_path
+from protocol.names import NodeName, QuorumMode, Timing
+from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers
+
+
+def split(cluster: SimCluster, *groups: list[str]) -> Cut:
+    """Partition the hosts into `groups`, and return the active cut."""
+    pairs = sorted(cuts_between(*groups))
+    cut = Cut(cluster, tuple((net, *pair) for net in cluster.networks for pair in pairs))
+    cut.inject()
+    return cut
+
+
+def voting_lab(nodes: int, mode: QuorumMode, grace_s: float = 200.0) -> SimCluster:
+    """Return a healthy cluster in which node1 has the VM, and the witness if `mode` has one."""
+    names = tuple(f"node{number}" for number in range(1, nodes + 1))
+    timing = Timing(1.0, 5, grace_s=grace_s)
+    cluster = SimCluster(7, SimConfig(nodes=names, mode=mode, timing=timing))
+    cluster.start()
+    cluster.submit(CreateVm(VM, SPEC, ONE, start=True))
+    cluster.run(25.0)
+    assert_recovers(cluster, 10.0)
+    return cluster
+
+
+def holder_on_the_other_side() -> SimCluster:
+    """An even split in which both halves reach the witness.
+
+    The holder keeps it, and the other half must wait.
+    """
+    cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
+    cut = split(cluster, ["node1", "node2"], ["node3", "node4", "c1"])
+    cluster.run(40.0)
+    cut.heal()
+    assert_recovers(cluster)
+    return cluster
+
+
+def holder_of_an_older_view() -> SimCluster:
+    """Node1 misses the view in which its VM fails over to node2.
+
+    Then it is the only node that reaches the witness.
+    """
+    cluster = voting_lab(2, QuorumMode.NODE_AND_SHARE)
+    cuts = [split(cluster, ["node1"], ["node2", "c1"]), Cut(cluster, (witness_path(ONE),))]
+    cuts[1].inject()
+    cluster.run(40.0)
+    assert cluster.checker.vms[VM]["owner"] == TWO, (
+        "the scenario did not happen: the VM did not fail over"
+    )
+    cluster.machines[TWO].kill()
+    cuts.pop().heal()
+    cluster.run(60.0)
+    for cut in cuts:
+        cut.heal()
+    cluster.machines[TWO].start()
+    assert_recovers(cluster)
+    return cluster
+
+
+def holder_alone_with_the_coordinator() -> SimCluster:
+    """One node and the witness have two of five votes, which is not a quorum."""
+    cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
+    cut = split(cluster, ["node1", "c1"], ["node2", "node3", "node4"])
+    cluster.run(40.0)
+    cut.heal()
+    assert_recovers(cluster)
+    return cluster
+
+
+def quorum_changes_during_partition() -> SimCluster:
+    """Three of four nodes are cut from the coordinator while the quorum mode changes to
+    disk-only.
+    """
+    cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
+    cuts = [cut_from_coordinators(cluster, node) for node in (TWO, THREE, NodeName("node4"))]
+
+    def proposed(row: Row) -> None:
+        if row.value is not None and not row.value["held"] and not cuts[0].before:
+            for cut in cuts:
+                cut.inject()
+                cut.before += 1
+            unsubscribe()
+
+    unsubscribe = cluster.store.on_change("view", proposed)
+    cluster.submit(requests.SetQuorum(QuorumMode.DISK_ONLY, DISK_WITNESS))
+    cluster.run(30.0)
+    for cut in cuts:
+        cut.heal()
+    assert_recovers(cluster)
+    return cluster
+
+
+def grace_period_expires() -> SimCluster:
+    """A node without a lease must have ended its guests when the grace period expires."""
+    cluster = voting_lab(3, QuorumMode.NODE_MAJORITY, grace_s=10.0)
+    cut = split(cluster, ["node1"], ["node2", "node3", "c1"])
+    cluster.run(5.0 + 10.0 + 5.0)
+    left = [worker.vm for worker in cluster.machines[ONE].workers]
+    if left:
+        raise Violation("L9", f"{left} are still on node1 after the grace period")
+    cut.heal()
+    assert_recovers(cluster)
+    return cluster
