@@ -36,7 +36,7 @@ from coordinator.leadership.db_restore import DbRestore
 from coordinator.leadership.leading import Leadership, Phase
 from coordinator.leadership.quorum_loss import SPLIT_REFUSAL, QuorumMonitor
 from coordinator.membership import removing, shutdown, views
-from coordinator.membership.forming import Form
+from coordinator.membership.forming import FormClusterPlan
 from coordinator.migration.draining import DrainController
 from coordinator.migration.failback import Failback
 from coordinator.migration.memory_maps import MemoryMaps
@@ -44,7 +44,7 @@ from coordinator.migration.orchestrator import Orchestrator
 from coordinator.migration.returning import ResumeFailback
 from coordinator.networks.network_monitor import NetworkMonitor
 from coordinator.on_commit import CommitHooks, NodeReply
-from coordinator.properties import Configure
+from coordinator.properties import SetPropertiesPlan
 from coordinator.quorum import force
 from coordinator.registration import Registration
 from coordinator.requests import Declined, ForceQuorum, ReadMemoryMap, Request, SetNetwork, Unknown
@@ -252,13 +252,15 @@ class CoordinatorCore:
                     self._term_confirmed_at = state.now
                     self._hooks.on_committed(plan, write_set)
                     self._storage.on_commit(plan, write_set)
-                    if self._db_restore.is_done(plan) or isinstance(plan, removing.DestroyCluster):
+                    if self._db_restore.is_done(plan) or isinstance(
+                        plan, removing.RemoveClusterPlan
+                    ):
                         self._resign(None, int(state.term) + 1)  # lead again from the new rows
                         return
-                    if isinstance(plan, force.Force):
+                    if isinstance(plan, force.ForceQuorumPlan):
                         state.is_split = False
                         self._quorum.reset()
-                    if isinstance(plan, Form | Configure):
+                    if isinstance(plan, FormClusterPlan | SetPropertiesPlan):
                         # The next ping was scheduled with the default timing, and a short lease
                         # could expire before it.
                         self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
@@ -267,7 +269,7 @@ class CoordinatorCore:
                 case Dropped(plan, why):
                     self._hooks.on_dropped(plan, why)
                     self._db_restore.on_dropped(plan)
-                    if isinstance(plan, force.Force):
+                    if isinstance(plan, force.ForceQuorumPlan):
                         self._resign(None, int(state.term) + 1)
                         return
                 case TermLost():
@@ -378,7 +380,7 @@ class CoordinatorCore:
         elif isinstance(body, ForceQuorum) and self._leadership.phase is Phase.GATHERING:
             refusal = force.check_force(self._context.state, body)
             if refusal is None:
-                self._leadership.force = force.Force(request, body)
+                self._leadership.force = force.ForceQuorumPlan(request, body)
                 self._try_to_lead()
             self._context.answer(
                 None if refusal is None else request, refusal or self._no_quorum_error()
@@ -398,7 +400,7 @@ class CoordinatorCore:
         elif refusal := force.check_force(self._context.state, body):
             self._context.answer(request, refusal)
         else:
-            self._context.writer.put(force.Force(request, body), urgent=True)
+            self._context.writer.put(force.ForceQuorumPlan(request, body), urgent=True)
 
     def _on_tick(self) -> None:
         self._leadership.retry(self._context)

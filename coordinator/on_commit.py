@@ -3,48 +3,43 @@
 from coordinator.actions import PublishProgress
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
-from coordinator.membership.clearing import Clear, NodeClearer
-from coordinator.membership.evicting import Evict
-from coordinator.membership.forming import Form, Join
-from coordinator.membership.installations import Install, Installations
-from coordinator.membership.pauses import EndDrain, Pause, Resume
-from coordinator.membership.removing import DestroyCluster, last_removed
-from coordinator.membership.shutdown import KeepOffline, ShutDown, StartUp
-from coordinator.membership.stopping import Start
+from coordinator.groups.ownership import FailOver
+from coordinator.membership.clearing import ClearNodePlan, NodeClearer
+from coordinator.membership.evicting import EvictNodePlan
+from coordinator.membership.forming import FormClusterPlan, JoinNodePlan
+from coordinator.membership.installations import Installations, SetInstallationPlan
+from coordinator.membership.pauses import EndDrain, PauseNodePlan, ResumeNodePlan
+from coordinator.membership.removing import RemoveClusterPlan, last_removed
+from coordinator.membership.shutdown import KeepOffline, StartClusterPlan, StopClusterPlan
+from coordinator.membership.stopping import StartNodePlan
 from coordinator.membership.views import CommitView
-from coordinator.migration.attempts import Abort, Close, Commit, Open
+from coordinator.migration.attempts import Abort, Close, Commit, MigrateVmPlan
 from coordinator.migration.draining import DrainController
-from coordinator.migration.estimates import Estimate
+from coordinator.migration.estimates import EstimatePlan
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.migration.scheduler import QueueScheduler, StartQueued
-from coordinator.properties import Configure
-from coordinator.quorum.force import Force
+from coordinator.properties import SetPropertiesPlan
+from coordinator.quorum.force import ForceQuorumPlan
 from coordinator.requests import Accepted, Declined, Unknown
-from coordinator.resources.control import SetResourceState
+from coordinator.resources.control import SwitchResourcePlan
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.context import CoreContext
 from coordinator.txn.plan_errors import PlanErrors
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.validation import runner
-from coordinator.validation.reservations import RequestClear, ReservationClearer
-from coordinator.vms.group_operations import InjectFailure, Relocate, StartVmGroup, find_resource
-from coordinator.vms.lifecycle import Create, Remove, TurnOff, TurnOn
+from coordinator.validation.reservations import ClearReservationPlan, ReservationClearer
 from coordinator.vms.reconciler import VmReconciler
-from coordinator.vms.saving import (
-    ConsumeSavedState,
-    Discard,
-    RecordSaveFailure,
-    Save,
-    TakeOffline,
-)
 from coordinator.vms.stops import RecordStopped
-from coordinator.vms.transfers import Export, Import
 from protocol.messages import Evicted, InstallationChanged, Measured, ProposeView, Welcome
 from protocol.names import AttemptId, Decision, NodeName, ViewNumber, VmName
 
 NodePlan = (
-    Install | Clear | RequestClear | runner.StartValidation | runner.Cancel | runner.SaveResults
+    SetInstallationPlan
+    | ClearNodePlan
+    | ClearReservationPlan
+    | runner.ValidateNodesPlan
+    | runner.CancelValidationPlan
+    | runner.SaveResults
 )
 NodeReply = Measured | InstallationChanged
 """Replies that any connected node may send, whether or not it is a member."""
@@ -77,58 +72,25 @@ class CommitHooks:
 
     def on_committed(self, plan: Plan, write_set: WriteSet) -> None:
         request = plan.request
-        if write_set.answer is not None and not isinstance(plan, Open):
+        if write_set.answer is not None and not isinstance(plan, MigrateVmPlan):
             self._context.answer(request, write_set.answer)
         elif (response := self._response_body(plan)) is not None:
             self._respond(request, response, plan)
+        plan.follow_up(self._context.state, self._reconciler)
         match plan:
-            case Form() | Join():
+            case FormClusterPlan() | JoinNodePlan():
                 self._on_nodes_added(plan)
-            case Force():
+            case ForceQuorumPlan():
                 self._on_quorum_forced()
             case CommitView():
                 self._on_view_committed()
-            case Configure() if plan.changes_timing:
+            case SetPropertiesPlan() if plan.changes_timing:
                 self._on_timing_changed(plan.changes_heartbeat)
-            case Evict() | DestroyCluster():
+            case EvictNodePlan() | RemoveClusterPlan():
                 self._release_nodes(plan)
-            case Create(body=body):
-                self._context.answer(
-                    request, Accepted({"vm": body.vm, **self._owner_fields(body.vm)})
-                )
-                self._reconciler.reconcile_vm(body.vm)
-            case (
-                StartVmGroup(_, vm)
-                | TurnOn(_, vm)
-                | TurnOff(_, vm)
-                | Save(_, vm)
-                | TakeOffline(_, vm)
-            ):
-                self._context.answer(request, Accepted({"vm": vm, **self._owner_fields(vm)}))
-                self._reconciler.reconcile_vm(vm)
-            case Import(body=body):
-                self._reconciler.reconcile_vm(body.vm)
-            case ConsumeSavedState(vm):
-                self._reconciler.on_saved_state_consumed(vm)
-            case Discard(_, vm):
-                self._context.answer(request, Accepted({"vm": vm, **self._owner_fields(vm)}))
-                self._reconciler.on_saved_state_discarded(vm)
-            case Remove(_, vm):
-                self._context.answer(request, Accepted({"vm": vm}))
-            case (
-                PlaceVm(vm)
-                | RaiseEpoch(vm)
-                | RecordSaveFailure(vm)
-                | Relocate(_, vm)
-                | Export(_, vm)
-            ):
-                self._reconciler.reconcile_vm(vm)
             case FailOver(vm) | RecordStopped(vm):
                 self._on_vm_released(vm)
-            case InjectFailure(_, resource):
-                if (named := find_resource(self._context.state, resource)) is not None:
-                    self._reconciler.fail(named[0].name, named[1], "an operator injected a failure")
-            case Open():
+            case MigrateVmPlan():
                 self._on_attempt_requested(plan, write_set)
             case StartQueued(attempt):
                 self._on_attempt_started(attempt)
@@ -137,16 +99,22 @@ class CommitHooks:
                 self._orchestrator.on_decided(attempt)
             case Close(attempt):
                 self._on_attempt_closed(attempt)
-            case Estimate():
+            case EstimatePlan():
                 self._orchestrator.estimates.begin(plan)
-            case ShutDown() | StartUp() | Start() | KeepOffline() | SetResourceState():
+            case (
+                StopClusterPlan()
+                | StartClusterPlan()
+                | StartNodePlan()
+                | KeepOffline()
+                | SwitchResourcePlan()
+            ):
                 self._reconciler.reconcile_all()
                 self._context.membership_dirty = True
             case _ if isinstance(plan, NodePlan):
                 self._on_node_plan(plan)
-            case Pause(_, node) | Resume(_, node):
-                self._draining.reset_tries(node)
-                self._context.answer(request, Accepted({"node": node}))
+            case PauseNodePlan() | ResumeNodePlan():
+                self._draining.reset_tries(plan.body.node)
+                self._context.answer(request, Accepted({"node": plan.body.node}))
                 self._draining.tick()
             case EndDrain() | _:
                 if any(key == VIEW for key, _ in write_set.puts):
@@ -155,15 +123,15 @@ class CommitHooks:
     def _on_node_plan(self, plan: NodePlan) -> None:
         """Follow up on plans that address nodes directly, whether or not they are members."""
         match plan:
-            case Install():
+            case SetInstallationPlan():
                 self.installations.begin(plan)
-            case Clear():
+            case ClearNodePlan():
                 self.clearer.begin(plan)
-            case RequestClear():
+            case ClearReservationPlan():
                 self.reservations.begin(plan)
-            case runner.StartValidation():
+            case runner.ValidateNodesPlan():
                 self.validations.begin(plan)
-            case runner.Cancel():
+            case runner.CancelValidationPlan():
                 self.validations.cancel(plan)
             case runner.SaveResults():
                 self.validations.on_saved()
@@ -226,16 +194,16 @@ class CommitHooks:
 
     # ---- Membership
 
-    def _on_nodes_added(self, plan: Form | Join) -> None:
+    def _on_nodes_added(self, plan: FormClusterPlan | JoinNodePlan) -> None:
         state = self._context.state
         cluster = state.cache.cluster
         assert cluster is not None
         names: tuple[NodeName, ...]
-        if isinstance(plan, Form):
+        if isinstance(plan, FormClusterPlan):
             names, body = plan.body.nodes, {"cluster": plan.body.name, CLUSTER + "_id": cluster.id}
             state.leading_since = state.now  # the quorum timeout starts now
         else:
-            names, body = (plan.node,), {"node": plan.node}
+            names, body = (plan.body.node,), {"node": plan.body.node}
         self._deferred_responses.append((plan.request, dict(body)))
         for agent in state.agents:
             if agent.node in names:
@@ -253,9 +221,9 @@ class CommitHooks:
             self._context.close_link(agent.link, f"node {node} was evicted")
         self._propose_to_all()
 
-    def _release_nodes(self, plan: Evict | DestroyCluster) -> None:
-        if isinstance(plan, Evict):
-            self._on_evicted(plan.node)
+    def _release_nodes(self, plan: EvictNodePlan | RemoveClusterPlan) -> None:
+        if isinstance(plan, EvictNodePlan):
+            self._on_evicted(plan.body.node)
         else:
             self._on_cluster_removed()
 
@@ -341,17 +309,13 @@ class CommitHooks:
 
     # ---- VMs and migration attempts
 
-    def _owner_fields(self, vm: VmName) -> dict[str, object]:
-        row = self._context.state.cache.vms[vm]
-        return {"node": row.owner, "epoch": row.epoch}
-
     def _on_vm_released(self, vm: VmName) -> None:
         for row in list(self._context.state.cache.unclosed.values()):
             if row.vm == vm and row.decision is not Decision.OPEN:
                 self._orchestrator.on_decided(row.id)
         self._reconciler.reconcile_vm(vm)
 
-    def _on_attempt_requested(self, plan: Open, write_set: WriteSet) -> None:
+    def _on_attempt_requested(self, plan: MigrateVmPlan, write_set: WriteSet) -> None:
         assert write_set.attempt is not None
         if write_set.attempt in self._context.state.cache.queued:
             self._context.answer(plan.request, Accepted({"attempt": write_set.attempt}))

@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator.eventlog.entries import LogEntry, volumes_enabled
-from coordinator.events import RequestId
-from coordinator.requests import Declined
+from coordinator.requests import Declined, SetProperties
 from coordinator.storage.volumes.settings import csv_enabled, validate_csv_property, volumes_root
 from coordinator.store.cache import StoreCache
 from coordinator.store.rows import CLUSTER, ClusterRow
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
 from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
 from protocol.names import Personality, Timing
@@ -247,26 +247,20 @@ def _is_supported(cache: StoreCache, entry: Property) -> bool:
     return personality.has(entry.personality)
 
 
-@dataclass(frozen=True, slots=True)
-class Configure(RequestPlan):
+class SetPropertiesPlan(Operation[SetProperties]):
     """`(Get-Cluster).X = value`: set one or more properties atomically."""
-
-    request: RequestId
-    settings: tuple[tuple[str, Value], ...]
-    skips_later: bool = False
-    """Accept the properties of later personalities, and leave them as they are."""
 
     @property
     def changes_timing(self) -> bool:
         """Whether a setting changes the timing, which must be sent to the agents."""
         return not HEARTBEAT_PROPERTIES.union(TIMEOUT_PROPERTIES).isdisjoint(
-            name.lower() for name, _ in self.settings
+            name.lower() for name, _ in self.body.settings
         )
 
     @property
     def changes_heartbeat(self) -> bool:
         """Whether a setting changes the heartbeat interval or threshold."""
-        return not HEARTBEAT_PROPERTIES.isdisjoint(name.lower() for name, _ in self.settings)
+        return not HEARTBEAT_PROPERTIES.isdisjoint(name.lower() for name, _ in self.body.settings)
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cluster = core_state.cache.cluster
@@ -274,8 +268,8 @@ class Configure(RequestPlan):
             message = "There is no cluster to set properties on: form one first."
             return Declined(409, "no-cluster", message)
         later = {one["name"].lower() for one in list_properties(core_state.cache, later=True)}
-        for name, new_value in self.settings:
-            if self.skips_later and name.lower() in later:
+        for name, new_value in self.body.settings:
+            if self.body.skips_later and name.lower() in later:
                 continue
             checked = validate_setting(core_state.cache, name, new_value)
             if isinstance(checked, Declined):
@@ -292,7 +286,7 @@ class Configure(RequestPlan):
         return WriteSet(puts=((CLUSTER, cluster.data()),), log_entries=log_entries)
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        names = [_find_property(state.cache, name) for name, _ in self.settings]
+        names = [_find_property(state.cache, name) for name, _ in self.body.settings]
         return {entry.name: value(state.cache, entry.name) for entry in names if entry is not None}
 
 

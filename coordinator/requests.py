@@ -25,8 +25,14 @@ from protocol.vm_settings.setting import Value
 from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
 
 
+class Request:
+    """Base of all requests. The plan that carries out `X` is `XPlan`; see `txn/operation.py`."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
-class FormCluster:
+class FormCluster(Request):
     """Form a cluster from unclustered nodes (New-Cluster)."""
 
     name: str
@@ -45,26 +51,26 @@ class FormCluster:
 
 
 @dataclass(frozen=True, slots=True)
-class StopCluster:
+class StopCluster(Request):
     """Take all groups offline and stop the cluster service on all nodes (Stop-Cluster)."""
 
 
 @dataclass(frozen=True, slots=True)
-class StartCluster:
+class StartCluster(Request):
     """Start the cluster service on all nodes. With `ignores_state`, groups stay offline."""
 
     ignores_state: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class ClearNode:
+class ClearNode(Request):
     """Make a node forget a cluster that it is no longer in (Clear-ClusterNode)."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class ClearReservation:
+class ClearReservation(Request):
     """Have `node`, or any node, remove all keys from a disk. `disk` is its id or its number."""
 
     disk: str
@@ -72,12 +78,12 @@ class ClearReservation:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveCluster:
+class RemoveCluster(Request):
     """Destroy the cluster and release its nodes (Remove-Cluster)."""
 
 
 @dataclass(frozen=True, slots=True)
-class JoinNode:
+class JoinNode(Request):
     """Add an unclustered node (Add-ClusterNode). `force` overrides a failed validation."""
 
     node: NodeName
@@ -85,7 +91,7 @@ class JoinNode:
 
 
 @dataclass(frozen=True, slots=True)
-class SetInstallation:
+class SetInstallation(Request):
     """Change a node's installation. The node need not be in a cluster.
 
     `clustering` installs or removes the Failover Clustering feature (None leaves it unchanged).
@@ -98,7 +104,7 @@ class SetInstallation:
 
 
 @dataclass(frozen=True, slots=True)
-class MigrateVm:
+class MigrateVm(Request):
     """Live migrate a VM to `target`, or to a node chosen by placement if None.
 
     The migration may be queued behind others. `options` holds `MigrationOptions` fields by name;
@@ -114,12 +120,12 @@ class MigrateVm:
 
 
 @dataclass(frozen=True, slots=True)
-class CancelAttempt:
+class CancelAttempt(Request):
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
-class PauseNode:
+class PauseNode(Request):
     """Exclude a node from placement (Suspend-ClusterNode). `drain` also migrates its VMs away."""
 
     node: NodeName
@@ -138,13 +144,13 @@ class FailbackMode(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class ResumeNode:
+class ResumeNode(Request):
     node: NodeName
     failback: FailbackMode = FailbackMode.NONE
 
 
 @dataclass(frozen=True, slots=True)
-class SetProperty:
+class SetProperty(Request):
     """Set a cluster common property by its Windows name: `(Get-Cluster).X = value`."""
 
     name: str
@@ -152,7 +158,7 @@ class SetProperty:
 
 
 @dataclass(frozen=True, slots=True)
-class SetProperties:
+class SetProperties(Request):
     """Set several cluster properties atomically."""
 
     settings: tuple[tuple[str, int | str], ...]
@@ -161,7 +167,7 @@ class SetProperties:
 
 
 @dataclass(frozen=True, slots=True)
-class SetQuorum:
+class SetQuorum(Request):
     """Change the quorum mode and witness of a running cluster (Set-ClusterQuorum)."""
 
     mode: QuorumMode
@@ -169,7 +175,7 @@ class SetQuorum:
 
 
 @dataclass(frozen=True, slots=True)
-class SetWeight:
+class SetWeight(Request):
     """Set NodeWeight: 0 removes the node's vote, 1 restores it."""
 
     node: NodeName
@@ -177,7 +183,7 @@ class SetWeight:
 
 
 @dataclass(frozen=True, slots=True)
-class LimitNode:
+class LimitNode(Request):
     """Limit the combined rate of a node's migrations. 0 means no limit."""
 
     node: NodeName
@@ -185,7 +191,7 @@ class LimitNode:
 
 
 @dataclass(frozen=True, slots=True)
-class ForceQuorum:
+class ForceQuorum(Request):
     """Force quorum on `nodes` (Start-ClusterNode -FixQuorum).
 
     `confirmed` is the operator's confirmation that no other node of the cluster is running
@@ -199,21 +205,21 @@ class ForceQuorum:
 
 
 @dataclass(frozen=True, slots=True)
-class EvictNode:
+class EvictNode(Request):
     """Permanently remove a node and its vote (Remove-ClusterNode)."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class StopNode:
+class StopNode(Request):
     """Stop a node's cluster service (Stop-ClusterNode). Its groups move, then it is Down."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class StartNode:
+class StartNode(Request):
     """Start a node's cluster service (Start-ClusterNode). The node rejoins when it can."""
 
     node: NodeName
@@ -221,7 +227,7 @@ class StartNode:
 
 
 @dataclass(frozen=True, slots=True)
-class SetNetwork:
+class SetNetwork(Request):
     """Change the fields that are not None. Setting `metric` turns AutoMetric off."""
 
     network: NetworkName
@@ -232,7 +238,7 @@ class SetNetwork:
 
 
 @dataclass(frozen=True, slots=True)
-class SetMigrationNetworks:
+class SetMigrationNetworks(Request):
     """Set the order and exclusions of live migration networks for all VMs.
 
     An empty order selects the default order.
@@ -243,7 +249,7 @@ class SetMigrationNetworks:
 
 
 @dataclass(frozen=True, slots=True)
-class SetGroup:
+class SetGroup(Request):
     """Change group settings by their Windows names, such as ("FailoverThreshold", 2)."""
 
     group: VmName
@@ -251,7 +257,7 @@ class SetGroup:
 
 
 @dataclass(frozen=True, slots=True)
-class SetResource:
+class SetResource(Request):
     """Change resource settings by their Windows names, such as ("RestartAction", 1)."""
 
     resource: str
@@ -268,7 +274,7 @@ class MoveType(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class MoveGroup:
+class MoveGroup(Request):
     """Take a group offline and bring it online on `node` (Move-ClusterGroup).
 
     If `node` is None, placement chooses.
@@ -280,14 +286,14 @@ class MoveGroup:
 
 
 @dataclass(frozen=True, slots=True)
-class StartGroup:
+class StartGroup(Request):
     """Bring a VM's group or a core group online (Start-ClusterGroup)."""
 
     group: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class SwitchResource:
+class SwitchResource(Request):
     """Start-ClusterResource or Stop-ClusterResource."""
 
     resource: str
@@ -295,35 +301,35 @@ class SwitchResource:
 
 
 @dataclass(frozen=True, slots=True)
-class RefreshGroup:
+class RefreshGroup(Request):
     """Update-ClusterVirtualMachineConfiguration."""
 
     group: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class FailResource:
+class FailResource(Request):
     """Fail a resource once to exercise its restart policy (Test-ClusterResourceFailure)."""
 
     resource: str
 
 
 @dataclass(frozen=True, slots=True)
-class AddClusterDisk:
+class AddClusterDisk(Request):
     """Add a disk that all nodes see to Available Storage (Add-ClusterDisk)."""
 
     disk: DiskId
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveClusterDisk:
+class RemoveClusterDisk(Request):
     """Remove a disk from the cluster. `disk` is its resource name or its id."""
 
     disk: str
 
 
 @dataclass(frozen=True, slots=True)
-class MoveClusterDisk:
+class MoveClusterDisk(Request):
     """Change a disk's owner (None: chosen automatically).
 
     `is_volume` is set for Move-ClusterSharedVolume.
@@ -335,7 +341,7 @@ class MoveClusterDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class MaintainDisk:
+class MaintainDisk(Request):
     """Turn maintenance mode on or off. With `is_volume`, only a shared volume matches."""
 
     disk: str
@@ -344,7 +350,7 @@ class MaintainDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class ForceDisk:
+class ForceDisk(Request):
     """Override fencing: reassign a disk although it still has keys of removed nodes.
 
     `confirmed` is the operator's confirmation that those nodes are off.
@@ -355,7 +361,7 @@ class ForceDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class AddSharedVolume:
+class AddSharedVolume(Request):
     """Turn a disk in Available Storage into a shared volume (Add-ClusterSharedVolume).
 
     `force` formats over existing content.
@@ -366,14 +372,14 @@ class AddSharedVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveSharedVolume:
+class RemoveSharedVolume(Request):
     """Return a shared volume to Available Storage (Remove-ClusterSharedVolume)."""
 
     volume: str
 
 
 @dataclass(frozen=True, slots=True)
-class RenameSharedVolume:
+class RenameSharedVolume(Request):
     """Rename a shared volume's folder."""
 
     volume: str
@@ -381,7 +387,7 @@ class RenameSharedVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class RedirectVolume:
+class RedirectVolume(Request):
     """Turn redirected access on or off."""
 
     volume: str
@@ -389,14 +395,14 @@ class RedirectVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class CheckSharedVolume:
+class CheckSharedVolume(Request):
     """Run a file system check on the volume's owner. The response waits for the result."""
 
     volume: str
 
 
 @dataclass(frozen=True, slots=True)
-class MoveVmStorage:
+class MoveVmStorage(Request):
     """Move the files of a running VM to another volume (Move-VMStorage)."""
 
     vm: VmName
@@ -404,7 +410,7 @@ class MoveVmStorage:
 
 
 @dataclass(frozen=True, slots=True)
-class CancelStorageMove:
+class CancelStorageMove(Request):
     vm: VmName
 
 
@@ -412,7 +418,7 @@ class CancelStorageMove:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateVm:
+class CreateVm(Request):
     """Create a VM with its group and two resources. If `node` is None, placement chooses.
 
     Unless `local` is set, the files go to a shared volume if there is one: the volume named in the
@@ -435,44 +441,44 @@ class CreateVm:
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteVm:
+class DeleteVm(Request):
     vm: VmName
     keep_disks: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class StartVm:
+class StartVm(Request):
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class StopVm:
+class StopVm(Request):
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class SaveVm:
+class SaveVm(Request):
     """Save a VM's memory to a file, from which its next start resumes."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class DiscardState:
+class DiscardState(Request):
     """Discard a VM's saved state."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class StopGroup:
+class StopGroup(Request):
     """Save or turn off a VM, according to its OfflineAction."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class ExportVm:
+class ExportVm(Request):
     """Copy a VM's files to a new folder inside `folder`, a path on the node."""
 
     vm: VmName
@@ -480,7 +486,7 @@ class ExportVm:
 
 
 @dataclass(frozen=True, slots=True)
-class ImportVm:
+class ImportVm(Request):
     """Create a VM from an export folder.
 
     If `saved` is set, the VM resumes from the state saved at that epoch, with its original
@@ -494,14 +500,14 @@ class ImportVm:
 
 
 @dataclass(frozen=True, slots=True)
-class CancelTransfer:
+class CancelTransfer(Request):
     """Cancel a running export or import."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class SetVm:
+class SetVm(Request):
     """Change the settings of a VM, by their names in the table. An empty switch disconnects it."""
 
     vm: VmName
@@ -509,13 +515,13 @@ class SetVm:
 
 
 @dataclass(frozen=True, slots=True)
-class RenameVm:
+class RenameVm(Request):
     vm: VmName
     name: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class MoveStoppedVm:
+class MoveStoppedVm(Request):
     """Give a VM that is off to another node."""
 
     vm: VmName
@@ -523,7 +529,7 @@ class MoveStoppedVm:
 
 
 @dataclass(frozen=True, slots=True)
-class SetDefaultPaths:
+class SetDefaultPaths(Request):
     """Set-VMHost: change those of a node's default folders that are not None."""
 
     node: NodeName
@@ -532,7 +538,7 @@ class SetDefaultPaths:
 
 
 @dataclass(frozen=True, slots=True)
-class SetVmRole:
+class SetVmRole(Request):
     """Make a VM a cluster group, or remove its group and keep the VM."""
 
     vm: VmName
@@ -540,7 +546,7 @@ class SetVmRole:
 
 
 @dataclass(frozen=True, slots=True)
-class AddVmDisk:
+class AddVmDisk(Request):
     """Attach the detached disk at `path`, or else a new one, by default on the VM's volume."""
 
     vm: VmName
@@ -550,44 +556,21 @@ class AddVmDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveVmDisk:
+class RemoveVmDisk(Request):
     vm: VmName
     number: int
     delete_file: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class CreateVhd:
+class CreateVhd(Request):
     path: str
     size_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteVhd:
+class DeleteVhd(Request):
     path: str
-
-
-VmRequest = (
-    CreateVm
-    | DeleteVm
-    | StartVm
-    | StopVm
-    | SaveVm
-    | DiscardState
-    | StopGroup
-    | ExportVm
-    | ImportVm
-    | CancelTransfer
-    | SetVm
-    | RenameVm
-    | MoveStoppedVm
-    | SetDefaultPaths
-    | SetVmRole
-    | AddVmDisk
-    | RemoveVmDisk
-    | CreateVhd
-    | DeleteVhd
-)
 
 
 # ---- Forecasts
@@ -597,7 +580,7 @@ WINDOW_S_MAX = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class EstimateVm:
+class EstimateVm(Request):
     """Predict the cost of migrating a running VM.
 
     Without `target`, placement chooses one. Without `policy`, all policies are evaluated. The guest
@@ -612,14 +595,14 @@ class EstimateVm:
 
 
 @dataclass(frozen=True, slots=True)
-class EstimateDrain:
+class EstimateDrain(Request):
     """Predict the cost of migrating all VMs off `node`."""
 
     node: NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class ReadMemoryMap:
+class ReadMemoryMap(Request):
     """Read the map of a migrating VM's memory. It needs no transaction."""
 
     attempt: AttemptId
@@ -632,7 +615,7 @@ EstimateRequest = EstimateVm | EstimateDrain
 
 
 @dataclass(frozen=True, slots=True)
-class ValidateNodes:
+class ValidateNodes(Request):
     """Validate nodes (Test-Cluster). Naming one cluster member includes all the others.
 
     Empty `nodes` means all members, or all nodes that wait for a cluster. `include` and `ignore`
@@ -647,69 +630,14 @@ class ValidateNodes:
 
 
 @dataclass(frozen=True, slots=True)
-class CancelValidation:
+class CancelValidation(Request):
     validation: int
 
 
 ValidationRequest = ValidateNodes | CancelValidation
 
 
-# ---- Request unions and responses
-
-StorageRequest = (
-    MoveVmStorage
-    | CancelStorageMove
-    | AddClusterDisk
-    | RemoveClusterDisk
-    | MoveClusterDisk
-    | MaintainDisk
-    | ForceDisk
-    | AddSharedVolume
-    | RemoveSharedVolume
-    | RenameSharedVolume
-    | RedirectVolume
-    | CheckSharedVolume
-)
-ClusterRequest = (
-    FormCluster
-    | RemoveCluster
-    | StartCluster
-    | StopCluster
-    | JoinNode
-    | ClearNode
-    | SetInstallation
-)
-Request = (
-    ClusterRequest
-    | VmRequest
-    | MigrateVm
-    | CancelAttempt
-    | PauseNode
-    | ResumeNode
-    | SetProperty
-    | SetProperties
-    | SetQuorum
-    | SetWeight
-    | LimitNode
-    | ForceQuorum
-    | EvictNode
-    | StopNode
-    | StartNode
-    | SetNetwork
-    | SetMigrationNetworks
-    | SetGroup
-    | SetResource
-    | MoveGroup
-    | StartGroup
-    | RefreshGroup
-    | SwitchResource
-    | FailResource
-    | ClearReservation
-    | StorageRequest
-    | EstimateRequest
-    | ReadMemoryMap
-    | ValidationRequest
-)
+# ---- Responses
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,16 +30,8 @@ from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import LEAP_MAX, CoreState
-from coordinator.txn.writer import InternalPlan, WriteSet
-from protocol.names import (
-    Decision,
-    Epoch,
-    Incarnation,
-    NodeName,
-    NodeState,
-    Outcome,
-    VmName,
-)
+from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
+from protocol.names import Decision, Epoch, Incarnation, NodeName, NodeState, Outcome, VmName
 from protocol.units import format_size
 
 Puts = list[tuple[str, dict[str, Any]]]
@@ -300,6 +292,9 @@ class PlaceVm(InternalPlan):
             log_entries=(entries.group_coming_online(vm.name, node, row.epoch, detail),),
         )
 
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.vm)
+
 
 def _placement_needs(state: CoreState, vm: VmRow) -> Hashable:
     """Return all that `PlaceVm` reads of a VM, so that VMs with equal needs share its outcome."""
@@ -414,3 +409,6 @@ class RaiseEpoch(InternalPlan):
             return None
         row = replace(vm, epoch=Epoch(self.reported + 1))
         return WriteSet(puts=((vm_key(vm.name), row.data()),))
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.vm)

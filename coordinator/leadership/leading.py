@@ -25,7 +25,7 @@ from coordinator.quorum.arbitration import (
     holds_witness,
     vote_configs,
 )
-from coordinator.quorum.force import Force
+from coordinator.quorum.force import ForceQuorumPlan
 from coordinator.quorum.witness_monitor import WitnessMonitor
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.interface import Applied, Result, Row, StaleTerm, Txn
@@ -77,7 +77,7 @@ class Leadership:
         self.ask_at = float("inf")
         """While gathering: when to consider asking another node to arbitrate for the witness."""
 
-        self.force: Force | None = None
+        self.force: ForceQuorumPlan | None = None
         """A confirmed request to force quorum, held until it becomes the first write of the
         term.
         """

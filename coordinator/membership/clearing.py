@@ -8,10 +8,11 @@ from dataclasses import dataclass
 
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.requests import Accepted, Declined, Unknown
+from coordinator.requests import Accepted, ClearNode, Declined, Unknown
 from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.messages import Evicted, Hello
 from protocol.names import NodeName, Term
 from protocol.naming import name_key
@@ -20,22 +21,20 @@ TIMEOUT_S = 15.0
 """How long a request waits for the node to connect, and then to come back without a cluster."""
 
 
-@dataclass(frozen=True, slots=True)
-class Clear(RequestPlan):
+class ClearNodePlan(Operation[ClearNode]):
     """An empty transaction that confirms leadership. The node stores its own configuration."""
 
-    request: RequestId
-    node: NodeName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        if self.node in core_state.cache.nodes:
+        if self.body.node in core_state.cache.nodes:
             message = (
-                f"Node {self.node} is a member of the cluster: evict it, which also clears its "
-                "cluster configuration."
+                f"Node {self.body.node} is a member of the cluster: evict it, which also clears "
+                "its cluster configuration."
             )
             return Declined(409, "node-in-cluster", message)
-        if (cluster := core_state.neighbours.nodes.get(self.node)) is not None:
-            message = f"Node {self.node} is a member of cluster {cluster}: evict it from there."
+        if (cluster := core_state.neighbours.nodes.get(self.body.node)) is not None:
+            message = (
+                f"Node {self.body.node} is a member of cluster {cluster}: evict it from there."
+            )
             return Declined(409, "node-in-cluster", message)
         return WriteSet()
 
@@ -52,8 +51,8 @@ class NodeClearer:
         self._context = context
         self._pending: dict[RequestId, _Pending] = {}
 
-    def begin(self, plan: Clear) -> None:
-        self._pending[plan.request] = _Pending(plan.node, self._context.state.now + TIMEOUT_S)
+    def begin(self, plan: ClearNodePlan) -> None:
+        self._pending[plan.request] = _Pending(plan.body.node, self._context.state.now + TIMEOUT_S)
         self.tick()
 
     def eviction_for(self, hello: Hello) -> Evicted | None:

@@ -1,37 +1,34 @@
 """Remove-ClusterNode: permanently remove a node and its vote."""
 
 import math
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from coordinator import preconditions, properties
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.groups.placement import best_node
 from coordinator.membership.views import OPERATOR_EVICTED
 from coordinator.quorum import assignment
-from coordinator.requests import Declined
+from coordinator.requests import Declined, EvictNode
 from coordinator.store.rows import VIEW, DroppedMember, ViewRow, VmRow, node_key, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
-from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, WriteSet
 from protocol.names import NodeName, NodeState, View
 
 
-@dataclass(frozen=True, slots=True)
-class Evict(RequestPlan):
+class EvictNodePlan(Operation[EvictNode]):
     """Delete the node's row and vote and write a view without it, in one transaction.
 
     Stopped VMs that do not fit into that transaction are reassigned before it. An interrupted
     eviction therefore leaves the node in the cluster, with fewer stopped VMs.
     """
 
-    request: RequestId
-    node: NodeName
     answered_when_held = True
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row, node = core_state.cache.view, self.node
+        row, node = core_state.cache.view, self.body.node
         refusal = check_evictable(core_state, node)
         if refusal is not None:
             return refusal
@@ -70,7 +67,7 @@ class Evict(RequestPlan):
         return WriteSet(puts=tuple(puts), deletes=(node_key(node),), log_entries=log_entries)
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"node": self.node}
+        return {"node": self.body.node}
 
 
 def check_evictable(state: CoreState, node: NodeName) -> Declined | None:

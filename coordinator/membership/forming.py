@@ -1,9 +1,6 @@
 """Plans that form a cluster or add a node. Each writes rows, votes and a view atomically."""
 
-from dataclasses import dataclass
-
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.membership import validation_check
 from coordinator.membership.evicting import check_evict_delay
 from coordinator.membership.installations import ineligible_reason
@@ -17,23 +14,20 @@ from coordinator.quorum.assignment import (
     responsive_members,
 )
 from coordinator.quorum.witnesses import check_location, check_mode
-from coordinator.requests import Declined, FormCluster
+from coordinator.requests import Declined, FormCluster, JoinNode
 from coordinator.resources.core_groups import check_address
 from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
 from coordinator.store.tombstones import evicted_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 from protocol.naming import name_key, spellings
 
 
-@dataclass(frozen=True, slots=True)
-class Form(RequestPlan):
+class FormClusterPlan(Operation[FormCluster]):
     """New-Cluster: create the cluster, its nodes and its first view."""
-
-    request: RequestId
-    body: FormCluster
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if refusal := self._check(core_state):
@@ -125,37 +119,32 @@ def _choose_mode(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
     return mode, body.witness if WITNESS_KIND_BY_MODE[mode] is not None else None
 
 
-@dataclass(frozen=True, slots=True)
-class Join(RequestPlan):
+class JoinNodePlan(Operation[JoinNode]):
     """Add-ClusterNode: write the node's row, and a view that includes it and its vote."""
-
-    request: RequestId
-    node: NodeName
-    force: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = core_state.cache.view
         if row is None:
             message = "There is no cluster to join: form one first."
             return Declined(409, "no-cluster", message)
-        if taken := spellings(self.node, core_state.cache.nodes):
+        if taken := spellings(self.body.node, core_state.cache.nodes):
             message = f"Node {taken[0]} already belongs to this cluster: name another node."
             return Declined(409, "node-exists", message)
-        if refusal := check_available(core_state, self.node) or check_evict_delay(
-            core_state, self.node
+        if refusal := check_available(core_state, self.body.node) or check_evict_delay(
+            core_state, self.body.node
         ):
             return refusal
         validation = validation_check.latest_validation(
-            core_state, {*core_state.cache.nodes, self.node}
+            core_state, {*core_state.cache.nodes, self.body.node}
         )
-        if refusal := validation_check.check_passed(validation, self.force):
+        if refusal := validation_check.check_passed(validation, self.body.force):
             return refusal
-        agent = core_state.agents.by_node(self.node)
+        agent = core_state.agents.by_node(self.body.node)
         assert agent is not None
-        up = {member.node for member in row.view.members} | {self.node}
-        votes = next_config(core_state, weights={self.node: 1}, up=up)
+        up = {member.node for member in row.view.members} | {self.body.node}
+        votes = next_config(core_state, weights={self.body.node: 1}, up=up)
         if refusal := check_vote_change(
-            core_state, votes, responsive_members(core_state) | {self.node}
+            core_state, votes, responsive_members(core_state) | {self.body.node}
         ):
             return refusal
         members = tuple(
@@ -172,7 +161,7 @@ class Join(RequestPlan):
         free = next(number for number in range(1, len(ids) + 2) if number not in ids)
         report, result = validation_check.report_and_result(validation)
         node = NodeRow(
-            self.node,
+            self.body.node,
             agent.hello.memory_bytes,
             joined_at=core_state.wall,
             id=free,
@@ -181,10 +170,12 @@ class Join(RequestPlan):
         )
         return WriteSet(
             read_set=(CLUSTER,),
-            puts=((VIEW, view.data()), (node_key(self.node), node.data())),
-            deletes=(evicted_key(self.node),) if self.node in core_state.cache.evicted else (),
+            puts=((VIEW, view.data()), (node_key(self.body.node), node.data())),
+            deletes=(evicted_key(self.body.node),)
+            if self.body.node in core_state.cache.evicted
+            else (),
             log_entries=(
-                entries.node_configured(self.node, validation_check.describe(validation)),
+                entries.node_configured(self.body.node, validation_check.describe(validation)),
             ),
         )
 

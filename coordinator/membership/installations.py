@@ -7,8 +7,9 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Accepted, Declined, SetInstallation, Unknown
 from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.installation import Installation
 from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import ClusterId, Incarnation, NodeName
@@ -53,12 +54,8 @@ def check_change(state: CoreState, body: SetInstallation) -> Declined | None:
     return None
 
 
-@dataclass(frozen=True, slots=True)
-class Install(RequestPlan):
+class SetInstallationPlan(Operation[SetInstallation]):
     """An empty transaction that confirms leadership. The node stores its own installation."""
-
-    request: RequestId
-    body: SetInstallation
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         return check_change(core_state, self.body) or WriteSet()
@@ -79,7 +76,7 @@ class Installations:
         self._pending: dict[int, _PendingChange] = {}
         self._last = 0
 
-    def begin(self, plan: Install) -> None:
+    def begin(self, plan: SetInstallationPlan) -> None:
         """Send the change and treat it as effective at once.
 
         A node applies commands in order, so the change takes effect before any later Welcome.

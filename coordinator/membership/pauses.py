@@ -4,16 +4,16 @@ from dataclasses import dataclass, field, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.groups.ownership import group_puts
 from coordinator.groups.placement import best_node, eligible_nodes
-from coordinator.requests import Declined, FailbackMode
+from coordinator.requests import Declined, FailbackMode, PauseNode, ResumeNode
 from coordinator.resources import core_groups
 from coordinator.storage.vm import requirements
 from coordinator.store import ids
 from coordinator.store.rows import Drain, NodeRow, VmRow, node_key, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.vms import vm_checks
 from coordinator.vms.saving import offline_row
 from protocol.names import NodeName, NodeState, VmName
@@ -22,99 +22,95 @@ OBSTACLES_MAX = 3
 """A failed drain gives the causes for this many running VMs, and as many others."""
 
 
-@dataclass(frozen=True, slots=True)
-class Pause(RequestPlan):
+class PauseNodePlan(Operation[PauseNode]):
     """Suspend-ClusterNode: stop placing groups on a node. `drain` also moves its groups away.
 
     They go to `target` if it is set. With `force`, VMs that cannot move are taken offline.
     """
 
-    request: RequestId
-    node: NodeName
-    drain: bool
-    target: NodeName | None = None
-    force: bool = False
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = core_state.cache.nodes.get(self.node)
+        row = core_state.cache.nodes.get(self.body.node)
         if row is None:
-            return preconditions.unknown_node(core_state, self.node)
-        state = core_state.node_state(self.node)
+            return preconditions.unknown_node(core_state, self.body.node)
+        state = core_state.node_state(self.body.node)
         if state not in (NodeState.UP, NodeState.PAUSED):
-            message = f"Node {self.node} is {state.value}: only a node that is Up can be paused."
+            message = (
+                f"Node {self.body.node} is {state.value}: only a node that is Up can be paused."
+            )
             return Declined(409, f"node-{state.value.lower()}", message)
-        if row.paused and (row.draining or not self.drain):
-            message = f"Node {self.node} is already paused: resume it first."
+        if row.paused and (row.draining or not self.body.drain):
+            message = f"Node {self.body.node} is already paused: resume it first."
             return Declined(409, "node-paused", message)
         if refusal := self._check_options(core_state):
             return refusal
-        drain = self._new_drain(core_state, row) if self.drain else None
-        paused = replace(row, paused=True, draining=self.drain, drain=drain, failback_result="")
+        drain = self._new_drain(core_state, row) if self.body.drain else None
+        paused = replace(
+            row, paused=True, draining=self.body.drain, drain=drain, failback_result=""
+        )
         core, cluster = WriteSet(), core_state.cache.cluster
-        if self.drain and cluster is not None:
-            moved = core_groups.moved_off(core_state, cluster, self.node, self.target)
-            core = core_groups.changes(core_state, moved, f"node {self.node} is being drained")
+        if self.body.drain and cluster is not None:
+            moved = core_groups.moved_off(core_state, cluster, self.body.node, self.body.target)
+            core = core_groups.changes(core_state, moved, f"node {self.body.node} is being drained")
         return WriteSet(
-            puts=((node_key(self.node), paused.data()), *core.puts),
-            log_entries=(entries.node_paused(self.node, self.drain), *core.log_entries),
+            puts=((node_key(self.body.node), paused.data()), *core.puts),
+            log_entries=(entries.node_paused(self.body.node, self.body.drain), *core.log_entries),
         )
 
     def _check_options(self, state: CoreState) -> Declined | None:
-        if not self.drain and (self.target is not None or self.force):
+        if not self.body.drain and (self.body.target is not None or self.body.force):
             message = "A target node and force apply only to a drain: ask for one, or omit them."
             return Declined(422, "bad-request", message)
-        if self.target == self.node:
-            message = f"Node {self.node} cannot be drained to itself: choose another target."
+        if self.body.target == self.body.node:
+            message = f"Node {self.body.node} cannot be drained to itself: choose another target."
             return Declined(409, "same-node", message)
-        return None if self.target is None else vm_checks.check_accepts_vms(state, self.target)
+        return (
+            None
+            if self.body.target is None
+            else vm_checks.check_accepts_vms(state, self.body.target)
+        )
 
     def _new_drain(self, state: CoreState, row: NodeRow) -> Drain:
         """Record what the node owns, and what an earlier drain of this pause has moved."""
         cache = state.cache
         groups = set(row.drain.groups if row.paused and row.drain is not None else ())
-        groups |= {ids.vm_guid(cache, vm) for vm in _groups_on(state, self.node)}
+        groups |= {ids.vm_guid(cache, vm) for vm in _groups_on(state, self.body.node)}
         if cache.cluster is not None:
             owner = core_groups.owner_of(state, cache.cluster, core_groups.CLUSTER_GROUP)
-            groups |= {core_groups.CLUSTER_GROUP} if owner == self.node else set()
-        return Drain(tuple(sorted(groups)), self.target, self.force)
+            groups |= {core_groups.CLUSTER_GROUP} if owner == self.body.node else set()
+        return Drain(tuple(sorted(groups)), self.body.target, self.body.force)
 
 
-@dataclass(frozen=True, slots=True)
-class Resume(RequestPlan):
+class ResumeNodePlan(Operation[ResumeNode]):
     """Resume-ClusterNode: let the node accept groups again, and end any drain.
 
     Unless `failback` is NoFailback, `ResumeFailback` then returns the groups that were drained.
     """
 
-    request: RequestId
-    node: NodeName
-    failback: FailbackMode = FailbackMode.NONE
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = core_state.cache.nodes.get(self.node)
+        row = core_state.cache.nodes.get(self.body.node)
         if row is None:
-            return preconditions.unknown_node(core_state, self.node)
+            return preconditions.unknown_node(core_state, self.body.node)
         if not row.paused:
-            message = f"Node {self.node} is not paused: there is nothing to resume."
+            message = f"Node {self.body.node} is not paused: there is nothing to resume."
             return Declined(409, "node-not-paused", message)
         drain = None
-        if self.failback is not FailbackMode.NONE and row.drain is not None:
-            drain = Drain(row.drain.groups, failback=self.failback.value)
+        if self.body.failback is not FailbackMode.NONE and row.drain is not None:
+            drain = Drain(row.drain.groups, failback=self.body.failback.value)
         resumed = replace(row, paused=False, draining=False, drain=drain)
         core = self._return_cluster_group(core_state, drain)
         return WriteSet(
-            puts=((node_key(self.node), resumed.data()), *core.puts),
-            log_entries=(entries.node_resumed(self.node), *core.log_entries),
+            puts=((node_key(self.body.node), resumed.data()), *core.puts),
+            log_entries=(entries.node_resumed(self.body.node), *core.log_entries),
         )
 
     def _return_cluster_group(self, state: CoreState, drain: Drain | None) -> WriteSet:
         cluster, group = state.cache.cluster, core_groups.CLUSTER_GROUP
-        is_wanted = self.failback is FailbackMode.IMMEDIATE and drain and group in drain.groups
-        is_up = state.node_state(self.node) is NodeState.PAUSED
+        is_wanted = self.body.failback is FailbackMode.IMMEDIATE and drain and group in drain.groups
+        is_up = state.node_state(self.body.node) is NodeState.PAUSED
         if cluster is None or not (is_wanted and is_up):
             return WriteSet()
-        moved = core_groups.with_changes(cluster, group, owner=self.node)
-        return core_groups.changes(state, moved, f"node {self.node} was resumed with failback")
+        moved = core_groups.with_changes(cluster, group, owner=self.body.node)
+        return core_groups.changes(state, moved, f"node {self.body.node} was resumed with failback")
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,28 +5,23 @@ unclustered incarnations, which wait for their earlier lease grants to expire. A
 cluster id, so that offline nodes are notified when they return.
 """
 
-from dataclasses import dataclass
-
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.membership.evicting import check_evict_delay
-from coordinator.requests import Declined
+from coordinator.requests import Declined, RemoveCluster
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.rows import CLUSTER, VIEW, node_key
 from coordinator.store.tombstones import ClusterTombstone, cluster_tombstone_key, evicted_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, WriteSet
 
 
-@dataclass(frozen=True, slots=True)
-class DestroyCluster(RequestPlan):
+class RemoveClusterPlan(Operation[RemoveCluster]):
     """Delete the cluster, view, node and settings rows.
 
     The event log is kept. Recently evicted nodes may join the next cluster immediately. If their
     tombstones do not fit into the transaction, they are deleted before it.
     """
-
-    request: RequestId
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cache = core_state.cache

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.groups.holding import is_stopped_with_cluster
 from coordinator.groups.ownership import NO_AUTO_START
 from coordinator.quorum import arbitration
@@ -27,8 +26,9 @@ from coordinator.requests import (
     ValidationRequest,
 )
 from coordinator.store.rows import CLUSTER, ClusterRow, VmRow, node_key, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import PART_ROWS, InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
 from protocol.names import NodeName
 
 STOPPED_MESSAGE = "The cluster is stopped: start it with `hvlab cluster start` or Start-Cluster."
@@ -61,10 +61,7 @@ def check_running(state: CoreState, body: Request) -> Declined | None:
     return None if starts or on_nodes else Declined(503, "cluster-stopped", STOPPED_MESSAGE)
 
 
-@dataclass(frozen=True, slots=True)
-class ShutDown(RequestPlan):
-    request: RequestId
-
+class StopClusterPlan(Operation[StopCluster]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cluster = core_state.cache.cluster
         if cluster is None:
@@ -143,12 +140,8 @@ def _node_puts(state: CoreState, running: set[NodeName]) -> list[tuple[str, dict
     ]
 
 
-@dataclass(frozen=True, slots=True)
-class StartUp(RequestPlan):
+class StartClusterPlan(Operation[StartCluster]):
     """Start the cluster service on all nodes. With `ignores_state`, all groups stay offline."""
-
-    request: RequestId
-    ignores_state: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cluster, nodes = core_state.cache.cluster, core_state.cache.nodes
@@ -161,7 +154,7 @@ class StartUp(RequestPlan):
                 log_entries=tuple(map(entries.node_started, stopped)),
             )
         return check_stopped(core_state) or _start_up(
-            core_state, cluster, set(nodes), self.ignores_state
+            core_state, cluster, set(nodes), self.body.ignores_state
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:

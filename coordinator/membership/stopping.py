@@ -5,18 +5,18 @@ has none, it leaves the view without waiting for a heartbeat timeout. Its agent 
 the node is Down and in no view until it is started again.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.membership import shutdown
 from coordinator.quorum import assignment
-from coordinator.requests import Declined
+from coordinator.requests import Declined, StartNode, StopNode
 from coordinator.storage.disks import queries
 from coordinator.store.rows import Drain, node_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.names import Member, NodeName
 
 OPERATOR_STOPPED = "an operator has stopped it"
@@ -47,34 +47,32 @@ def has_groups(state: CoreState, member: Member) -> bool:
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Stop(RequestPlan):
+class StopNodePlan(Operation[StopNode]):
     """Mark the node as stopped. The reconciler and the next view do the rest."""
 
-    request: RequestId
-    node: NodeName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = core_state.cache.nodes.get(self.node)
+        row = core_state.cache.nodes.get(self.body.node)
         if row is None:
-            return preconditions.unknown_node(core_state, self.node)
+            return preconditions.unknown_node(core_state, self.body.node)
         if row.stopped:
-            message = f"Node {self.node} is already stopped: start it first."
+            message = f"Node {self.body.node} is already stopped: start it first."
             return Declined(409, "node-stopped", message)
-        refusal = check_votes(core_state, self.node) or preconditions.check_node_idle(
-            core_state, self.node
+        refusal = check_votes(core_state, self.body.node) or preconditions.check_node_idle(
+            core_state, self.body.node
         )
         if refusal is not None:
             return refusal
         stopped = replace(row, stopped=True, draining=False)
         if row.draining:
-            failure = f"Node {self.node} was stopped before its drain had ended."
+            failure = f"Node {self.body.node} was stopped before its drain had ended."
             stopped = replace(stopped, drain=replace(row.drain or Drain(), failure=failure))
-        log_entry = entries.node_stopped(self.node)
-        return WriteSet(puts=((node_key(self.node), stopped.data()),), log_entries=(log_entry,))
+        log_entry = entries.node_stopped(self.body.node)
+        return WriteSet(
+            puts=((node_key(self.body.node), stopped.data()),), log_entries=(log_entry,)
+        )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"node": self.node, "state": state.node_state(self.node).value}
+        return {"node": self.body.node, "state": state.node_state(self.body.node).value}
 
 
 def check_votes(state: CoreState, node: NodeName) -> Declined | None:
@@ -88,30 +86,29 @@ def check_votes(state: CoreState, node: NodeName) -> Declined | None:
     return replace(refusal, message=message)
 
 
-@dataclass(frozen=True, slots=True)
-class Start(RequestPlan):
+class StartNodePlan(Operation[StartNode]):
     """Clear the stopped mark. The node rejoins as soon as it is connected.
 
     `ignores_state` leaves all groups offline if this node's start is what starts the cluster.
     """
 
-    request: RequestId
-    node: NodeName
-    ignores_state: bool = False
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = core_state.cache.nodes.get(self.node)
+        row = core_state.cache.nodes.get(self.body.node)
         if row is None:
-            return preconditions.unknown_node(core_state, self.node)
+            return preconditions.unknown_node(core_state, self.body.node)
         cluster = core_state.cache.cluster
         if cluster is not None and cluster.stopped:
-            return shutdown.start_one_node(core_state, cluster, self.node, self.ignores_state)
+            return shutdown.start_one_node(
+                core_state, cluster, self.body.node, self.body.ignores_state
+            )
         if not row.stopped:
-            message = f"Node {self.node} is not stopped: there is nothing to start."
+            message = f"Node {self.body.node} is not stopped: there is nothing to start."
             return Declined(409, "node-not-stopped", message)
         started = replace(row, stopped=False)
-        log_entry = entries.node_started(self.node)
-        return WriteSet(puts=((node_key(self.node), started.data()),), log_entries=(log_entry,))
+        log_entry = entries.node_started(self.body.node)
+        return WriteSet(
+            puts=((node_key(self.body.node), started.data()),), log_entries=(log_entry,)
+        )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"node": self.node, "state": state.node_state(self.node).value}
+        return {"node": self.body.node, "state": state.node_state(self.body.node).value}

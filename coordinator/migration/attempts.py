@@ -1,19 +1,19 @@
 """The transactions of a migration attempt: it is opened, decided exactly once, and closed."""
 
 from dataclasses import dataclass, replace
-from typing import Any
 
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.ownership import abort_attempt, group_puts, mark_placed
 from coordinator.migration import admission, options, queue
 from coordinator.migration.records import merge_parts, merge_rounds, new_attempt_row
-from coordinator.requests import Declined
+from coordinator.requests import Declined, MigrateVm
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.queue_rows import QueuedRow, queued_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.messages import BlackoutPart, RoundRecord
@@ -27,8 +27,6 @@ from protocol.names import (
     Outcome,
     Personality,
     Priority,
-    Verify,
-    VmName,
 )
 
 QUEUE_PRIORITIES = {3000: Priority.HIGH, 2000: Priority.MEDIUM}
@@ -75,8 +73,8 @@ def open_writes(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) ->
     )
 
 
-@dataclass(frozen=True, slots=True)
-class Open(RequestPlan):
+@dataclass(frozen=True)
+class MigrateVmPlan(Operation[MigrateVm]):
     """Run the admission checks and write the attempt's row. A refusal is also recorded.
 
     `request` is None for a drain or failback; then a refusal leaves no record. With a `priority`,
@@ -84,28 +82,24 @@ class Open(RequestPlan):
     operator's request without one is queued if a node is busy.
     """
 
-    request: RequestId | None
-    vm: VmName
-    target: NodeName | None
-    policy: str
-    verify: Verify
-    options: tuple[tuple[str, Any], ...] = ()
-    priority: Priority | None = None
+    request: RequestId | None  # type: ignore[assignment]
     because: str = ""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
-        migration_options = options.with_overrides(core_state.cache, self.options)
-        invalid = admission.check_policy(self.policy) or admission.check_options(migration_options)
+        migration_options = options.with_overrides(core_state.cache, self.body.options)
+        invalid = admission.check_policy(self.body.policy) or admission.check_options(
+            migration_options
+        )
         if invalid is not None:
             migration_options = options.defaults(core_state.cache)  # never store invalid options
         checked = invalid or self._admit(core_state)
         if not isinstance(checked, Declined):
             new = self._row(core_state, migration_options)
             return replace(open_writes(core_state, new, *checked), attempt=new.id)
-        if self.priority is not None and checked.code in queue.TEMPORARY_REFUSALS:
-            return self._enqueue(core_state, migration_options, self.priority, checked)
+        if self.body.priority is not None and checked.code in queue.TEMPORARY_REFUSALS:
+            return self._enqueue(core_state, migration_options, self.body.priority, checked)
         if (implied := self._implied_priority(core_state)) and checked.code == "node-busy":
             return self._enqueue(core_state, migration_options, implied, checked)
         if self.request is not None and checked.code == admission.VOLUME_MOVING:
@@ -125,31 +119,40 @@ class Open(RequestPlan):
             or not cluster.personality.has(Personality.V2012)
         ):
             return None
-        return QUEUE_PRIORITIES.get(state.priority_of(self.vm), Priority.LOW)
+        return QUEUE_PRIORITIES.get(state.priority_of(self.body.vm), Priority.LOW)
 
     def _admit(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
         reserved = admission.NO_RESERVED_SLOTS
-        if (priority := self.priority or self._implied_priority(state)) is not None:
+        if (priority := self.body.priority or self._implied_priority(state)) is not None:
             if refusal := self._check_not_queued(state):
                 return refusal
             reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, priority))
-        checked = admission.migration_target(state, self.vm, self.target, reserved)
+        checked = admission.migration_target(state, self.body.vm, self.body.target, reserved)
         if isinstance(checked, Declined) and checked.code == admission.VOLUME_MOVING:
             return self._check_not_queued(state) or checked
         return checked
 
     def _check_not_queued(self, state: CoreState) -> Declined | None:
-        if (queued := queue.find_queued(state.cache, self.vm)) is None:
+        if (queued := queue.find_queued(state.cache, self.body.vm)) is None:
             return None
         message = (
-            f"VM {self.vm} already has a queued migration, attempt {queued.id}: cancel it or wait "
-            "for it to end."
+            f"VM {self.body.vm} already has a queued migration, attempt {queued.id}: cancel it or "
+            "wait for it to end."
         )
         return Declined(409, "vm-queued", message)
 
     def _row(self, state: CoreState, migration_options: MigrationOptions) -> AttemptRow:
-        row = new_attempt_row(state, next_id(state), self.vm, self.target, self.policy, self.verify)
-        return replace(row, travel=migration_options, priority=self.priority, because=self.because)
+        row = new_attempt_row(
+            state,
+            next_id(state),
+            self.body.vm,
+            self.body.target,
+            self.body.policy,
+            self.body.verify,
+        )
+        return replace(
+            row, travel=migration_options, priority=self.body.priority, because=self.because
+        )
 
     def _enqueue(
         self,
@@ -161,17 +164,19 @@ class Open(RequestPlan):
         new = next_id(state)
         row = QueuedRow(
             new,
-            self.vm,
-            self.target,
-            self.policy,
-            self.verify,
+            self.body.vm,
+            self.body.target,
+            self.body.policy,
+            self.body.verify,
             migration_options,
             priority,
             state.wall,
         )
         return WriteSet(
             puts=((queued_key(new), row.data()),),
-            log_entries=(entries.migration_queued(self.vm, new, priority.value, refusal.message),),
+            log_entries=(
+                entries.migration_queued(self.body.vm, new, priority.value, refusal.message),
+            ),
             attempt=new,
         )
 
@@ -181,7 +186,7 @@ class Open(RequestPlan):
         row = refused_row(state, self._row(state, migration_options), refusal)
         return WriteSet(
             puts=((attempt_key(row.id), row.data()),),
-            log_entries=(entries.migration_refused(self.vm, row.id, refusal.message),),
+            log_entries=(entries.migration_refused(self.body.vm, row.id, refusal.message),),
             attempt=row.id,
             answer=refusal,
         )

@@ -6,8 +6,8 @@ from coordinator import preconditions
 from coordinator.membership.pauses import OBSTACLES_MAX, EndDrain, has_stopping_vms, remaining_vms
 from coordinator.migration import admission, queue
 from coordinator.migration.admission import migration_target
-from coordinator.migration.attempts import Open
-from coordinator.requests import Declined
+from coordinator.migration.attempts import MigrateVmPlan
+from coordinator.requests import Declined, MigrateVm
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import requirements
 from coordinator.store.rows import NodeRow
@@ -47,7 +47,9 @@ class DrainController:
         elif move is not None:
             because = f"node {row.name} is being drained"
             target, policy = _target(row), state.config.policy
-            writer.put(Open(None, move, target, policy, Verify.OFF, because=because))
+            writer.put(
+                MigrateVmPlan(None, MigrateVm(move, target, policy, Verify.OFF), because=because)
+            )
         elif not state.cache.unclosed:
             self._count_stuck(row)
 

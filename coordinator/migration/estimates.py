@@ -14,20 +14,23 @@ from coordinator.membership.pauses import remaining_vms
 from coordinator.migration import admission, options
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.migration.history import estimate_path, previous_write_samples, rate_limit
-from coordinator.migration.predictions import (
-    curve_data,
-    forecast_data,
-    savings_data,
-    spread_data,
-)
+from coordinator.migration.predictions import curve_data, forecast_data, savings_data, spread_data
 from coordinator.migration.savings import estimate_savings
-from coordinator.requests import Accepted, Declined, EstimateDrain, EstimateVm, Unknown
+from coordinator.requests import (
+    Accepted,
+    Declined,
+    EstimateDrain,
+    EstimateRequest,
+    EstimateVm,
+    Unknown,
+)
 from coordinator.storage.vm import requirements
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow, VmRow, attempt_key
 from coordinator.txn.context import CoreContext
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.vms import vm_checks
 from protocol.messages import PathEstimate, SampleWrites, Window, WritesForecast
 from protocol.migration_options import MigrationOptions
@@ -44,12 +47,8 @@ DEFAULT_WINDOW_MIN_S, DEFAULT_WINDOW_MAX_S = 1.0, 5.0
 """Bounds of the default sampling window. Only an explicit request samples for longer."""
 
 
-@dataclass(frozen=True, slots=True)
-class Estimate(RequestPlan):
+class EstimatePlan(Operation[EstimateRequest]):
     """Validate an estimate request. The empty transaction only confirms leadership."""
-
-    request: RequestId
-    body: EstimateVm | EstimateDrain
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
@@ -134,7 +133,7 @@ class Estimator:
         policies = (row.policy or self.context.state.config.policy,)
         self._request_sample(ForAttempt(row.id), vm, path, policies, row.travel, ATTEMPT_WINDOW_S)
 
-    def begin(self, plan: Estimate) -> None:
+    def begin(self, plan: EstimatePlan) -> None:
         """Start an estimate that has passed its checks."""
         state, body = self.context.state, plan.body
         if isinstance(body, EstimateDrain):

@@ -10,8 +10,8 @@ from coordinator.groups import processors
 from coordinator.groups.ownership import group_puts, mark_placed
 from coordinator.groups.placement import Candidates, free_bytes
 from coordinator.migration import admission
-from coordinator.migration.attempts import Open
-from coordinator.requests import Declined
+from coordinator.migration.attempts import MigrateVmPlan
+from coordinator.requests import Declined, MigrateVm
 from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow, vm_key
@@ -117,4 +117,8 @@ class Failback:
             return
         self._retry_at[vm.name] = state.now + RETRY_DELAY_S
         because = f"its preferred owner {node} came back"
-        writer.put(Open(None, vm.name, node, state.config.policy, Verify.OFF, because=because))
+        writer.put(
+            MigrateVmPlan(
+                None, MigrateVm(vm.name, node, state.config.policy, Verify.OFF), because=because
+            )
+        )

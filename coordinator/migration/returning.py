@@ -6,9 +6,9 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.groups.placement import Candidates
 from coordinator.migration import admission, queue
-from coordinator.migration.attempts import Open
+from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.failback import FailBackOffline, in_window, local_hour
-from coordinator.requests import Declined, FailbackMode
+from coordinator.requests import Declined, FailbackMode, MigrateVm
 from coordinator.store import ids
 from coordinator.store.rows import Drain, NodeRow, VmRow, node_key
 from coordinator.txn.context import CoreContext
@@ -119,7 +119,11 @@ class ResumeFailback:
                 tried.add(vm.epoch)
                 because = f"node {node} was resumed with failback"
                 writer.put(
-                    Open(None, vm.name, node, state.config.policy, Verify.OFF, because=because)
+                    MigrateVmPlan(
+                        None,
+                        MigrateVm(vm.name, node, state.config.policy, Verify.OFF),
+                        because=because,
+                    )
                 )
             if not isinstance(checked, Declined) or checked.code in queue.TEMPORARY_REFUSALS:
                 refused.pop(vm.name, None)

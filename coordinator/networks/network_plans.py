@@ -7,7 +7,6 @@ from typing import Any
 
 from coordinator.config import Network
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.networks.networks import (
     UP_STATES,
     cluster_endpoint,
@@ -28,21 +27,18 @@ from coordinator.store.network_rows import (
     network_key,
 )
 from coordinator.store.rows import CLUSTER, VIEW
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import Member, NetworkName, NodeName, View
 from protocol.suggestions import unknown_name_message
 
 NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeNetwork(RequestPlan):
+class SetNetworkPlan(Operation[SetNetwork]):
     """Set a network's role, metric, AutoMetric or migration rate limit."""
-
-    request: RequestId
-    body: SetNetwork
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
@@ -72,12 +68,8 @@ class ChangeNetwork(RequestPlan):
         return next(data for data in networks_data(state) if data["name"] == self.body.network)
 
 
-@dataclass(frozen=True, slots=True)
-class SetMigrationOrder(RequestPlan):
+class SetMigrationNetworksPlan(Operation[SetMigrationNetworks]):
     """Set MigrationNetworkOrder and MigrationExcludeNetworks for all future migrations."""
-
-    request: RequestId
-    body: SetMigrationNetworks
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:

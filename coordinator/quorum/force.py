@@ -25,6 +25,7 @@ from coordinator.quorum.assignment import (
 from coordinator.quorum.reconfigure import AdjustVotes, adjusted_votes, changed_view
 from coordinator.requests import Declined, ForceQuorum
 from coordinator.store.rows import CLUSTER, VIEW, DroppedMember, ViewRow
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
@@ -86,12 +87,9 @@ class DeclineForce(RequestPlan):
         return Declined(409, "quorum-present", message)
 
 
-@dataclass(frozen=True, slots=True)
-class Force(RequestPlan):
+class ForceQuorumPlan(Operation[ForceQuorum]):
     """Write the forced view, as a new leader's first decision or to end a split."""
 
-    request: RequestId
-    body: ForceQuorum
     answered_when_held = True
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:

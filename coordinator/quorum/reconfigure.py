@@ -9,7 +9,6 @@ from typing import Any
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.quorum.assignment import (
     check_vote_change,
     is_dynamic,
@@ -20,9 +19,10 @@ from coordinator.quorum.witnesses import check_location, check_mode
 from coordinator.requests import Declined, SetQuorum, SetWeight
 from coordinator.storage.disks import quorum_disk
 from coordinator.store.rows import CLUSTER, VIEW, ViewRow, node_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, QuorumMode, View, VoteConfig
 
 NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster to change votes in: form one first.")
@@ -36,12 +36,9 @@ def changed_view(state: CoreState, config: VoteConfig) -> dict[str, Any]:
     return ViewRow(view, row.held, state.term, changed=True, left=row.left).data()
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeQuorum(RequestPlan):
+class SetQuorumPlan(Operation[SetQuorum]):
     """Set-ClusterQuorum: change the mode or the witness."""
 
-    request: RequestId
-    body: SetQuorum
     answered_when_held = True
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
@@ -76,12 +73,9 @@ class ChangeQuorum(RequestPlan):
         return quorum_summary(state)
 
 
-@dataclass(frozen=True, slots=True)
-class SetNodeWeight(RequestPlan):
+class SetWeightPlan(Operation[SetWeight]):
     """Set NodeWeight, which removes or restores a node's vote. Ownership is unaffected."""
 
-    request: RequestId
-    body: SetWeight
     answered_when_held = True
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:

@@ -13,7 +13,14 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors
 from coordinator.groups.ownership import group_puts
-from coordinator.requests import Declined
+from coordinator.requests import (
+    Declined,
+    RefreshGroup,
+    SetResource,
+    StartVm,
+    StopGroup,
+    SwitchResource,
+)
 from coordinator.resources import core_groups
 from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
 from coordinator.storage.disks import queries
@@ -21,13 +28,14 @@ from coordinator.storage.vm import group_disks, requirements
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, group_key
 from coordinator.store.rows import CLUSTER, VmRow, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
 from coordinator.vms import group_operations as operations
-from coordinator.vms.lifecycle import TurnOn
-from coordinator.vms.saving import TakeOffline, offline_row
+from coordinator.vms.lifecycle import StartVmPlan
+from coordinator.vms.saving import StopGroupPlan, offline_row
 from protocol.disks import DiskRole
-from protocol.names import NodeName, VmName, WitnessKind
+from protocol.names import NodeName, WitnessKind
 from protocol.naming import resolve
 
 WITNESS_STAYS_ONLINE = Declined(
@@ -51,49 +59,44 @@ def _core_resource(state: CoreState, name: str) -> str | None:
     return found if found in names else None
 
 
-@dataclass(frozen=True, slots=True)
-class SetResourceState(RequestPlan):
+class SwitchResourcePlan(Operation[SwitchResource]):
     """Bring one resource online, or take it offline."""
 
-    request: RequestId
-    resource: str
-    online: bool
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        if (named := operations.find_resource(core_state, self.resource)) is not None:
+        if (named := operations.find_resource(core_state, self.body.resource)) is not None:
             return self._vm_resource(core_state, *named)
-        if (disk := queries.by_name(core_state, self.resource)) is not None:
-            return _set_disks(core_state, [disk], self.online)
-        name = _core_resource(core_state, self.resource)
+        if (disk := queries.by_name(core_state, self.body.resource)) is not None:
+            return _set_disks(core_state, [disk], self.body.online)
+        name = _core_resource(core_state, self.body.resource)
         if name is None:
-            return operations.unknown_resource(core_state, self.resource)
+            return operations.unknown_resource(core_state, self.body.resource)
         if name == core_groups.FILE_SHARE_WITNESS:
-            return WriteSet() if self.online else WITNESS_STAYS_ONLINE
-        return _set_access_point(core_state, name, self.online)
+            return WriteSet() if self.body.online else WITNESS_STAYS_ONLINE
+        return _set_access_point(core_state, name, self.body.online)
 
     def _vm_resource(self, state: CoreState, vm: VmRow, part: str) -> WriteSet | Declined:
         writes: WriteSet | Declined = WriteSet()
-        if part == MACHINE and self.online:
+        if part == MACHINE and self.body.online:
             is_on = vm.on and not vm.failed
-            return writes if is_on else TurnOn(self.request, vm.name).prepare(state)
-        if vm.on and not self.online:
-            writes = TakeOffline(self.request, vm.name).prepare(state)
+            return writes if is_on else StartVmPlan(self.request, StartVm(vm.name)).prepare(state)
+        if vm.on and not self.body.online:
+            writes = StopGroupPlan(self.request, StopGroup(vm.name)).prepare(state)
         if isinstance(writes, Declined) or (part == MACHINE and not vm.on):
             return writes
         # The configuration stays online unless it is the resource that is stopped.
         puts, key = dict(writes.puts), group_key(vm.name)
         group = state.cache.group(vm.name)
         group = group.read(puts[key]) if key in puts else group
-        is_online = self.online or part != CONFIGURATION
+        is_online = self.body.online or part != CONFIGURATION
         group = replace(group, configuration_online_at=vm.epoch if is_online else None)
         puts |= group_puts(state, group)
-        if self.online:
+        if self.body.online:
             providers = (row for row in group_disks.rows_of(state, vm.spec) if row.offline)
             puts |= {disk_key(row.id): replace(row, offline=False).data() for row in providers}
         return replace(writes, read_set=(vm_key(vm.name),), puts=tuple(puts.items()))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return {"resource": self.resource}
+        return {"resource": self.body.resource}
 
 
 def _set_access_point(state: CoreState, name: str, online: bool) -> WriteSet | Declined:
@@ -164,46 +167,37 @@ class SetCoreGroupState(RequestPlan):
         return {"group": self.group}
 
 
-@dataclass(frozen=True, slots=True)
-class ConfigureAnyResource(RequestPlan):
+class SetResourcePlan(Operation[SetResource]):
     """Change a resource's settings, or say why a resource of its kind has none."""
 
-    request: RequestId
-    resource: str
-    settings: tuple[tuple[str, Any], ...]
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        name = _core_resource(core_state, self.resource)
+        name = _core_resource(core_state, self.body.resource)
         if name == ADDRESS:
-            return core_groups.SetAddress(self.request, self.settings).prepare(core_state)
-        if name is None and queries.by_name(core_state, self.resource) is None:
+            return core_groups.SetAddress(self.request, self.body.settings).prepare(core_state)
+        if name is None and queries.by_name(core_state, self.body.resource) is None:
             return self._of_vm.prepare(core_state)
         message = (
-            f"Resource {self.resource} has no settings that can be changed: hvlab has restart "
+            f"Resource {self.body.resource} has no settings that can be changed: hvlab has restart "
             "policies and possible owners only for the resources of VMs."
         )
         return Declined(409, "read-only", message)
 
     @property
     def _of_vm(self) -> operations.ConfigureResource:
-        return operations.ConfigureResource(self.request, self.resource, self.settings)
+        return operations.ConfigureResource(self.request, self.body.resource, self.body.settings)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return self._of_vm.answer(state)
 
 
-@dataclass(frozen=True, slots=True)
-class RefreshConfiguration(RequestPlan):
+class RefreshGroupPlan(Operation[RefreshGroup]):
     """Check a VM's configuration against its possible owners, and log the result.
 
     The store is the only copy of the configuration, so there is nothing to read again.
     """
 
-    request: RequestId
-    group: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = operations.find_group(core_state, self.group)
+        vm = operations.find_group(core_state, self.body.group)
         if isinstance(vm, Declined):
             return vm
         result = " ".join(configuration_warnings(core_state, vm)[:8])
@@ -211,7 +205,7 @@ class RefreshConfiguration(RequestPlan):
         return WriteSet(read_set=(vm_key(vm.name),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        vm = state.cache.vms[self.group]
+        vm = state.cache.vms[self.body.group]
         return {"group": vm.name, "warnings": configuration_warnings(state, vm)}
 
 

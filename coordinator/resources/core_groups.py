@@ -15,9 +15,9 @@ from coordinator.events import RequestId
 from coordinator.groups.placement import accepts_groups
 from coordinator.networks.networks import current_networks
 from coordinator.networks.vm_addresses import client_network
-from coordinator.requests import Declined
+from coordinator.requests import Declined, MoveClusterDisk
 from coordinator.storage.disks import queries
-from coordinator.storage.disks.plans import MoveDisk
+from coordinator.storage.disks.plans import MoveClusterDiskPlan
 from coordinator.store.core_rows import CoreGroupRow
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_properties import GROUP, Text, validate_settings
@@ -142,7 +142,9 @@ class MoveCoreGroup(RequestPlan):
         moved = with_changes(cluster, self.group, owner=node)
         writes = [changes(core_state, moved, "an operator moved it")]
         for row in disks:
-            write = MoveDisk(self.request, row.id, node).prepare(core_state)
+            write = MoveClusterDiskPlan(self.request, MoveClusterDisk(row.id, node)).prepare(
+                core_state
+            )
             if isinstance(write, Declined):
                 return write
             writes.append(write or WriteSet())

@@ -36,7 +36,7 @@ from coordinator.store.interface import (
 )
 from coordinator.store.rows import COUNTER, CounterRow, event_key
 from coordinator.txn.state import CoreState
-from protocol.names import AttemptId
+from protocol.names import AttemptId, VmName
 
 RETRY_BACKOFF_MIN_S = 0.05
 RETRY_BACKOFF_MAX_S = 1.0
@@ -72,10 +72,19 @@ class WriteSet:
     """
 
 
+class VmControl(Protocol):
+    """What a committed plan may ask of the VM reconciler."""
+
+    def reconcile_vm(self, name: VmName, /) -> None: ...
+    def on_saved_state_consumed(self, name: VmName, /) -> None: ...
+    def on_saved_state_discarded(self, name: VmName, /) -> None: ...
+    def fail(self, name: VmName, part: str, reason: str, /) -> None: ...
+
+
 class Plan(Protocol):
     """A pending change. Plans are frozen and hashable, so that the queue can deduplicate them.
 
-    Derive from `RequestPlan` or `InternalPlan` to get defaults for all members except `prepare`.
+    `Operation`, `RequestPlan` and `InternalPlan` have defaults for all members except `prepare`.
     """
 
     @property
@@ -92,6 +101,9 @@ class Plan(Protocol):
     def answer(self, state: CoreState) -> dict[str, Any] | None:
         """Return the response body after the commit, or None to leave it to `on_commit`."""
 
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        """Have the nodes act on the change, after the commit and the response."""
+
 
 class RequestPlan:
     """Defaults for a plan that an API request can wait for. Subclasses declare `request`."""
@@ -102,6 +114,9 @@ class RequestPlan:
 
     def answer(self, state: CoreState) -> dict[str, Any] | None:
         return None
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        pass
 
 
 class InternalPlan:
@@ -115,6 +130,9 @@ class InternalPlan:
     @final
     def answer(self, state: CoreState) -> None:
         return None
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        pass
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,8 +12,9 @@ from coordinator.events import RequestId
 from coordinator.requests import Accepted, ClearReservation, Declined, Response, Unknown
 from coordinator.storage.disks import queries
 from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from coordinator.validation.gathering import disks_in_use
 from protocol.disks import DiskId
 from protocol.messages import Measure, Measured
@@ -58,12 +59,8 @@ def _choose_agent(state: CoreState, node: NodeName | None) -> Agent | Declined:
     return Declined(409, "node-unreachable", f"{subject} connected: start its agent.")
 
 
-@dataclass(frozen=True, slots=True)
-class RequestClear(RequestPlan):
+class ClearReservationPlan(Operation[ClearReservation]):
     """An empty transaction that confirms leadership."""
-
-    request: RequestId
-    body: ClearReservation
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         return _check_unused(core_state, self.body.disk) or WriteSet()
@@ -85,7 +82,7 @@ class ReservationClearer:
         self._pending: dict[int, _Pending] = {}
         self._last_task = FIRST_TASK
 
-    def begin(self, plan: RequestClear) -> None:
+    def begin(self, plan: ClearReservationPlan) -> None:
         agent = _choose_agent(self._context.state, plan.body.node)
         if isinstance(agent, Declined):
             self._context.answer(plan.request, agent)

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
-from coordinator.requests import Accepted, CancelValidation, Declined, Request, ValidateNodes
+from coordinator.requests import Accepted, CancelValidation, Declined, ValidateNodes
 from coordinator.store import validation_row
 from coordinator.store.validation_row import validation_key
 from coordinator.txn.context import CoreContext
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, Plan, RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.validation import gathering, results
 from coordinator.validation.catalogue import TESTS, Stage, UnknownTest, ValidationTest, select_tests
 from coordinator.validation.facts import Facts
@@ -30,12 +30,8 @@ RETAINED_VALIDATIONS = 20
 """How many of the newest validations are retained."""
 
 
-@dataclass(frozen=True, slots=True)
-class StartValidation(RequestPlan):
+class ValidateNodesPlan(Operation[ValidateNodes]):
     """Check the request and write the validation's row, before any task is sent."""
-
-    request: RequestId
-    body: ValidateNodes
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.validating is not None:
@@ -66,15 +62,11 @@ class StartValidation(RequestPlan):
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Cancel(RequestPlan):
-    request: RequestId
-    validation: int
-
+class CancelValidationPlan(Operation[CancelValidation]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         run = core_state.validating
-        if run is None or run["validation"] != self.validation:
-            message = f"Validation {self.validation} is not running."
+        if run is None or run["validation"] != self.body.validation:
+            message = f"Validation {self.body.validation} is not running."
             return Declined(409, "not-running", message)
         return WriteSet()
 
@@ -91,16 +83,6 @@ class SaveResults(InternalPlan):
             return None
         log_entry = entries.nodes_validated(tuple(row["nodes"]), row["report"], row["result"])
         return WriteSet(puts=((validation_key(self.validation), row),), log_entries=(log_entry,))
-
-
-def validation_plan(request: RequestId, body: Request) -> Plan | None:
-    """Return the plan for a validation request, or None for any other request."""
-    match body:
-        case ValidateNodes():
-            return StartValidation(request, body)
-        case CancelValidation(validation):
-            return Cancel(request, validation)
-    return None
 
 
 @dataclass(slots=True)
@@ -128,7 +110,7 @@ class ValidationRunner:
 
     # ---- Operator requests
 
-    def begin(self, plan: StartValidation) -> None:
+    def begin(self, plan: ValidateNodesPlan) -> None:
         """Start a validation whose row has been written."""
         state = self._context.state
         number = max(state.cache.validations)
@@ -141,9 +123,9 @@ class ValidationRunner:
         self._context.answer(plan.request, Accepted({"validation": number}))
         self._advance(None)
 
-    def cancel(self, plan: Cancel) -> None:
+    def cancel(self, plan: CancelValidationPlan) -> None:
         run = self._run
-        self._context.answer(plan.request, Accepted({"validation": plan.validation}))
+        self._context.answer(plan.request, Accepted({"validation": plan.body.validation}))
         if run is not None:
             run.steps.close()
             if run.step is not None and run.step.stage is Stage.TRY:

@@ -10,7 +10,15 @@ from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors
 from coordinator.groups.ownership import nodes_cleaning_up
 from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
-from coordinator.requests import Declined, MoveType
+from coordinator.requests import (
+    Declined,
+    FailResource,
+    MoveGroup,
+    MoveType,
+    SetGroup,
+    StartGroup,
+    StartVm,
+)
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import requirements
 from coordinator.storage.vm.memory import saves_on_stop
@@ -24,10 +32,11 @@ from coordinator.store.group_rows import (
     group_key,
 )
 from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import RequestPlan, VmControl, WriteSet
 from coordinator.vms import saving, vm_checks
-from coordinator.vms.lifecycle import TurnOn
+from coordinator.vms.lifecycle import StartVmPlan, owner_answer
 from coordinator.vms.stops import KINDS
 from protocol.names import NodeName, VmName
 from protocol.naming import resolve
@@ -85,19 +94,16 @@ def _format_settings(settings: Mapping[str, Value]) -> str:
     return ", ".join(f"{name} = {value}" for name, value in plain.items())
 
 
-@dataclass(frozen=True, slots=True)
-class ConfigureGroup(RequestPlan):
+class SetGroupPlan(Operation[SetGroup]):
     """`(Get-ClusterGroup X).Setting = value`: apply the settings atomically."""
 
-    request: RequestId
-    group: VmName
-    settings: tuple[tuple[str, Any], ...]
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = find_group(core_state, self.group)
+        vm = find_group(core_state, self.body.group)
         if isinstance(vm, Declined):
             return vm
-        found = validate_settings(GROUP, self.settings, core_state.cache.nodes, f"Group {vm.name}")
+        found = validate_settings(
+            GROUP, self.body.settings, core_state.cache.nodes, f"Group {vm.name}"
+        )
         if isinstance(found, Declined):
             return found
         if found.get("PersistentState") == 1 and not vm.on:
@@ -125,7 +131,10 @@ class ConfigureGroup(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return {"group": self.group, "settings": state.cache.group(self.group).effective_settings()}
+        return {
+            "group": self.body.group,
+            "settings": state.cache.group(self.body.group).effective_settings(),
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,41 +189,37 @@ def with_part(row: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
     return replace(row, machine=resource)
 
 
-@dataclass(frozen=True, slots=True)
-class StartVmGroup(RequestPlan):
+class StartGroupPlan(Operation[StartGroup]):
     """Start-ClusterGroup: start the VM of a group."""
 
-    request: RequestId
-    vm: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.group)
         if vm is not None and not vm.clustered:
             return saving.not_clustered(vm)
-        return TurnOn(self.request, self.vm).prepare(core_state)
+        return StartVmPlan(self.request, StartVm(self.body.group)).prepare(core_state)
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return owner_answer(state, self.body.group)
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.body.group)
 
 
-@dataclass(frozen=True, slots=True)
-class Relocate(RequestPlan):
+class MoveGroupPlan(Operation[MoveGroup]):
     """Move-ClusterGroup: take a group offline and bring it online on another node.
 
     Depending on `type`, or else on its OfflineAction, a running VM is saved and resumed (quick
     migration) or stopped and cold-started.
     """
 
-    request: RequestId
-    group: VmName
-    node: NodeName | None
-    type: MoveType | None = None
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = find_group(core_state, self.group)
+        vm = find_group(core_state, self.body.group)
         if isinstance(vm, Declined):
             return vm
         if refusal := preconditions.check_vm_idle(vm) or self._check_type(core_state, vm):
             return refusal
-        if self.type is not None and vm.live and vm.on:
-            vm = replace(vm, saves=self.type is MoveType.QUICK)
+        if self.body.type is not None and vm.live and vm.on:
+            vm = replace(vm, saves=self.body.type is MoveType.QUICK)
         node = self._target(core_state, vm)
         if isinstance(node, Declined):
             return node
@@ -235,11 +240,11 @@ class Relocate(RequestPlan):
         )
 
     def _check_type(self, state: CoreState, vm: VmRow) -> Declined | None:
-        if self.type is None or not (vm.live and vm.on):
+        if self.body.type is None or not (vm.live and vm.on):
             return None
         if state.cache.group(vm.name).move_to is not None:
             return already_moving(vm)
-        if self.type is MoveType.QUICK and not vm.spec.home:
+        if self.body.type is MoveType.QUICK and not vm.spec.home:
             message = (
                 f"VM {vm.name} has no shared storage for its saved state, so a quick migration is "
                 "not possible: live migrate it, or move it with the type TurnOff."
@@ -252,46 +257,49 @@ class Relocate(RequestPlan):
         if vm.live and not vm.on:
             message = f"Group {vm.name} is going offline: wait until it is Offline, then move it."
             return Declined(409, "vm-pending", message)
-        if self.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
+        if self.body.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
         avoid = nodes_cleaning_up(state, vm.name) | {vm.owner}
         is_saved = vm.live and saves_on_stop(vm, group)
         if is_saved:
             avoid |= processors.incompatible_nodes(state, vm.spec)
-        if self.node is None:
+        if self.body.node is None:
             if reason := capabilities.missing_linux_reason(state, vm.spec, vm.owner):
                 return Declined(409, "no-linux", f"Group {vm.name} cannot move: {reason}.")
             return best_node(
                 state, size, avoid, None, group, soon=True
             ) or vm_checks.no_node_with_memory(state, size)
-        if self.node not in state.cache.nodes:
-            return preconditions.unknown_node(state, self.node)
-        if self.node == vm.owner:
+        if self.body.node not in state.cache.nodes:
+            return preconditions.unknown_node(state, self.body.node)
+        if self.body.node == vm.owner:
             message = f"Group {vm.name} is already on node {vm.owner}: choose another node."
             return Declined(409, "same-node", message)
-        if refusal := vm_checks.check_accepts_vms(state, self.node):
+        if refusal := vm_checks.check_accepts_vms(state, self.body.node):
             return refusal
-        if refusal := capabilities.check(state, self.node, vm.name, vm.spec):
+        if refusal := capabilities.check(state, self.body.node, vm.name, vm.spec):
             return refusal
         resumes = is_saved or vm.spec.saved is not None
-        if resumes and (refusal := processors.check(state, self.node, vm)):
+        if resumes and (refusal := processors.check(state, self.body.node, vm)):
             return refusal
-        if not group.is_possible_owner(self.node):
-            message = f"Node {self.node} is not a possible owner of the resources of {vm.name}."
+        if not group.is_possible_owner(self.body.node):
+            message = (
+                f"Node {self.body.node} is not a possible owner of the resources of {vm.name}."
+            )
             return Declined(409, "not-possible-owner", message)
-        if not requirements.may_run(state, self.node, vm.spec, soon=True):
+        if not requirements.may_run(state, self.body.node, vm.spec, soon=True):
             cause = requirements.start_blocker(state, vm.spec) or (
-                f"node {self.node} cannot reach {', '.join(vm.spec.volumes)}, where it has files"
+                f"node {self.body.node} cannot reach {', '.join(vm.spec.volumes)}, where it has "
+                "files"
             )
             message = f"Group {vm.name} cannot move now: {cause}. See hvlab csv show."
             return Declined(409, "volume-offline", message)
         rules = without_anti_affinity(group)
-        if self.node not in eligible_nodes(state, size, rules, avoid, soon=True):
-            return vm_checks.insufficient_memory(state, self.node, size)
-        return self.node
+        if self.body.node not in eligible_nodes(state, size, rules, avoid, soon=True):
+            return vm_checks.insufficient_memory(state, self.body.node, size)
+        return self.body.node
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        vm, group = state.cache.vms[self.group], state.cache.group(self.group)
+        vm, group = state.cache.vms[self.body.group], state.cache.group(self.body.group)
         detail = "cold" if vm.live else "at rest"
         detail = "saved" if vm.live and saves_on_stop(vm, group) else detail
         return {
@@ -301,21 +309,20 @@ class Relocate(RequestPlan):
             "how": detail,
         }
 
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.body.group)
 
-@dataclass(frozen=True, slots=True)
-class InjectFailure(RequestPlan):
+
+class FailResourcePlan(Operation[FailResource]):
     """Test-ClusterResourceFailure: have the owner terminate the VM, then apply its policy."""
 
-    request: RequestId
-    resource: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        named = find_resource(core_state, self.resource)
+        named = find_resource(core_state, self.body.resource)
         if named is None:
-            return unknown_resource(core_state, self.resource)
+            return unknown_resource(core_state, self.body.resource)
         vm, _ = named
         if not (vm.on and vm.live):
-            message = f"Resource {self.resource} is not online: start group {vm.name} first."
+            message = f"Resource {self.body.resource} is not online: start group {vm.name} first."
             return Declined(409, "vm-off", message)
         if refusal := preconditions.check_vm_idle(vm):
             return refusal
@@ -328,6 +335,10 @@ class InjectFailure(RequestPlan):
         return WriteSet(read_set=(vm_key(vm.name),))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        named = find_resource(state, self.resource)
+        named = find_resource(state, self.body.resource)
         node = None if named is None else named[0].owner
-        return {"resource": self.resource, "node": node}
+        return {"resource": self.body.resource, "node": node}
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        if (named := find_resource(state, self.body.resource)) is not None:
+            vms.fail(named[0].name, named[1], "an operator injected a failure")

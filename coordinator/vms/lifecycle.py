@@ -1,10 +1,10 @@
 """VM lifecycle plans: create, delete, start and stop. Each is a single transaction."""
 
 from dataclasses import dataclass, replace
+from typing import Protocol, TypeVar
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors
 from coordinator.groups.ownership import (
     assign_owner,
@@ -17,7 +17,7 @@ from coordinator.groups.ownership import (
 from coordinator.groups.placement import free_bytes
 from coordinator.groups.restarting import reset_failures
 from coordinator.networks.vm_addresses import with_address
-from coordinator.requests import CreateVm, Declined
+from coordinator.requests import CreateVm, Declined, DeleteVm, StartVm, StopVm
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import delete_cleanup, files, namesakes, requirements, vhds
 from coordinator.storage.vm.moves import moved_spec, with_created_disks
@@ -26,8 +26,9 @@ from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import deleted_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
 from coordinator.vms import create_on_disk, vm_checks
 from protocol.names import DiskFile, Epoch, NodeName, VmDisk, VmName, VmSpec
 
@@ -87,12 +88,31 @@ def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> 
     return replace(row, clustered=body.clustered, settings=body.settings)
 
 
-@dataclass(frozen=True, slots=True)
-class Create(RequestPlan):
-    """Create a VM, by default with a group and two resources, and optionally start it."""
+def owner_answer(state: CoreState, vm: VmName) -> dict[str, object]:
+    row = state.cache.vms[vm]
+    return {"vm": vm, "node": row.owner, "epoch": row.epoch}
 
-    request: RequestId
-    body: CreateVm
+
+class _NamesVm(Protocol):
+    @property
+    def vm(self) -> VmName: ...
+
+
+VmRequest = TypeVar("VmRequest", bound=_NamesVm)
+
+
+class VmStatePlan(Operation[VmRequest]):
+    """Changes a VM's desired state. It answers with the VM's owner, and reconciles the VM."""
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return owner_answer(state, self.body.vm)
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.body.vm)
+
+
+class CreateVmPlan(VmStatePlan[CreateVm]):
+    """Create a VM, by default with a group and two resources, and optionally start it."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         body = self.body
@@ -178,21 +198,16 @@ class Create(RequestPlan):
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Remove(RequestPlan):
+class DeleteVmPlan(Operation[DeleteVm]):
     """Delete a VM that is off, and its group. Its files are removed afterwards.
 
     With `keep_disks`, its virtual disks are detached first.
     """
 
-    request: RequestId
-    vm: VmName
-    keep_disks: bool = False
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.is_off:
             message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
             return Declined(409, "vm-on", message)
@@ -202,7 +217,7 @@ class Remove(RequestPlan):
             message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
             return Declined(409, "vm-saved", message)
         puts = []
-        if self.keep_disks:
+        if self.body.keep_disks:
             puts = [put for disk in vm.spec.disks for put in vhds.detach_puts(core_state, vm, disk)]
             vm = replace(vm, spec=replace(vm.spec, disks=()))
         make_entry = entries.group_deleted if vm.clustered else entries.vm_deleted
@@ -212,18 +227,17 @@ class Remove(RequestPlan):
             log_entries=(make_entry(vm.name, vm.owner),),
         )
 
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"vm": self.body.vm}
 
-@dataclass(frozen=True, slots=True)
-class TurnOn(RequestPlan):
+
+class StartVmPlan(VmStatePlan[StartVm]):
     """Start a VM on its current owner if possible, otherwise on a node chosen by placement."""
 
-    request: RequestId
-    vm: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if vm.on and not vm.failed:
             message = f"VM {vm.name} is already on."
             return Declined(409, "vm-on", message)
@@ -290,17 +304,13 @@ class RecordStarted(InternalPlan):
         return replace(online, puts=((vm_key(vm.name), row.data()),))
 
 
-@dataclass(frozen=True, slots=True)
-class TurnOff(RequestPlan):
+class StopVmPlan(VmStatePlan[StopVm]):
     """Set the desired state to off. The stop command is repeated until the owner confirms."""
 
-    request: RequestId
-    vm: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.on and not (vm.live and vm.saves):
             message = f"VM {vm.name} is already off or stopping."
             return Declined(409, "vm-off", message)

@@ -1,41 +1,43 @@
 """Plans that change a VM's settings, name or node while it is off, and a node's default paths."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors
 from coordinator.groups.placement import free_bytes
 from coordinator.networks.vm_addresses import NEEDS_ADDRESS
-from coordinator.requests import Declined, SetDefaultPaths, SetVm
+from coordinator.requests import (
+    Declined,
+    MoveGroup,
+    MoveStoppedVm,
+    RenameVm,
+    SetDefaultPaths,
+    SetVm,
+)
 from coordinator.storage.vm import files, namesakes, requirements
 from coordinator.store.group_rows import group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import deleted_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from coordinator.vms import vm_checks
-from coordinator.vms.group_operations import Relocate
+from coordinator.vms.group_operations import MoveGroupPlan
 from coordinator.vms.lifecycle import group_keys
-from protocol.names import NodeName, VmName
 from protocol.units import exact_size, format_size
 from protocol.vm_settings.setting import Kind, Value, VmSetting, When
 from protocol.vm_settings.table import SETTINGS, SPEC_SETTINGS, STORED_SETTINGS, StoredSettings
 from protocol.workload import SERVICE_BYTES_MIN
 
 
-@dataclass(frozen=True, slots=True)
-class Reconfigure(RequestPlan):
+class SetVmPlan(Operation[SetVm]):
     """Apply all given settings or none. They take effect at the VM's next start.
 
     A setting that keeps its value is accepted in any state.
     """
-
-    request: RequestId
-    body: SetVm
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         body = self.body
@@ -135,31 +137,26 @@ def _check_switch(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
     return capabilities.check_anywhere(state, new.name, new.spec)
 
 
-@dataclass(frozen=True, slots=True)
-class Rename(RequestPlan):
+class RenameVmPlan(Operation[RenameVm]):
     """Rename a VM that is off, with its group. Its folder keeps its name, as on Windows."""
 
-    request: RequestId
-    vm: VmName
-    name: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = preconditions.vm_to_change(core_state, self.vm, "its name", may_be_saved=True)
+        vm = preconditions.vm_to_change(core_state, self.body.vm, "its name", may_be_saved=True)
         if isinstance(vm, Declined):
             return vm
         refusal = (
-            vm_checks.check_vm_name(self.name)
-            or vm_checks.check_name_free(core_state, self.name, other_than=vm.name)
+            vm_checks.check_vm_name(self.body.name)
+            or vm_checks.check_name_free(core_state, self.body.name, other_than=vm.name)
             or preconditions.check_no_migration(core_state, vm)
         )
         if refusal is not None:
             return refusal
-        if self.name == vm.name:
+        if self.body.name == vm.name:
             return WriteSet(read_set=(vm_key(vm.name),))
         # Nodes reject epochs that they have seen under the new name, and under the old one.
-        epoch = max(vm.epoch, namesakes.highest_epoch(core_state, self.name))
-        spec = replace(vm.spec, folder="" if vm.folder == self.name else vm.folder)
-        row = replace(vm, name=self.name, spec=spec, epoch=epoch)
+        epoch = max(vm.epoch, namesakes.highest_epoch(core_state, self.body.name))
+        spec = replace(vm.spec, folder="" if vm.folder == self.body.name else vm.folder)
+        row = replace(vm, name=self.body.name, spec=spec, epoch=epoch)
         puts = [
             (vm_key(row.name), row.data()),
             (deleted_key(vm.name), namesakes.tombstone(core_state, vm.name).data()),
@@ -173,55 +170,48 @@ class Rename(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"vm": self.name}
+        return {"vm": self.body.name}
 
 
-@dataclass(frozen=True, slots=True)
-class Reregister(RequestPlan):
+class MoveStoppedVmPlan(Operation[MoveStoppedVm]):
     """Move-VM of a VM that is off or saved: only its owner changes."""
 
-    request: RequestId
-    vm: VmName
-    node: NodeName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = preconditions.vm_to_change(core_state, self.vm, "its node", may_be_saved=True)
+        vm = preconditions.vm_to_change(core_state, self.body.vm, "its node", may_be_saved=True)
         if isinstance(vm, Declined):
             return vm
         if vm.clustered:
-            return Relocate(self.request, vm.name, self.node).prepare(core_state)
-        if self.node == vm.owner:
+            return MoveGroupPlan(self.request, MoveGroup(vm.name, self.body.node)).prepare(
+                core_state
+            )
+        if self.body.node == vm.owner:
             message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
             return Declined(409, "same-node", message)
         refusal = (
-            requirements.check_may_migrate(core_state, vm, self.node)
-            or vm_checks.check_accepts_vms(core_state, self.node)
-            or capabilities.check(core_state, self.node, vm.name, vm.spec)
-            or files.check_node_access(core_state, self.node, vm.spec)
-            or (processors.check(core_state, self.node, vm) if vm.spec.saved else None)
+            requirements.check_may_migrate(core_state, vm, self.body.node)
+            or vm_checks.check_accepts_vms(core_state, self.body.node)
+            or capabilities.check(core_state, self.body.node, vm.name, vm.spec)
+            or files.check_node_access(core_state, self.body.node, vm.spec)
+            or (processors.check(core_state, self.body.node, vm) if vm.spec.saved else None)
         )
         if refusal is not None:
             return refusal
-        if free_bytes(core_state, self.node) < vm.spec.memory_bytes:
-            return vm_checks.insufficient_memory(core_state, self.node, vm.spec.memory_bytes)
+        if free_bytes(core_state, self.body.node) < vm.spec.memory_bytes:
+            return vm_checks.insufficient_memory(core_state, self.body.node, vm.spec.memory_bytes)
         return WriteSet(
             read_set=(VIEW,),
-            puts=((vm_key(vm.name), replace(vm, owner=self.node).data()),),
+            puts=((vm_key(vm.name), replace(vm, owner=self.body.node).data()),),
             log_entries=(
-                entries.group_configured(vm.name, f"VM {vm.name}", f"node = {self.node}"),
+                entries.group_configured(vm.name, f"VM {vm.name}", f"node = {self.body.node}"),
             ),
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"vm": self.vm}
+        return {"vm": self.body.vm}
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeDefaultPaths(RequestPlan):
+class SetDefaultPathsPlan(Operation[SetDefaultPaths]):
     """Record the folders that New-VM and New-VHD use on a node when they are given none."""
-
-    request: RequestId
-    body: SetDefaultPaths
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         body = self.body

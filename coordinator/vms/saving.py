@@ -9,16 +9,15 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
 from coordinator.groups import holding
 from coordinator.groups.ownership import group_puts
-from coordinator.requests import Declined
+from coordinator.requests import Declined, DiscardState, SaveVm, StopGroup, StopVm
 from coordinator.storage.vm import requirements
 from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
-from coordinator.vms.lifecycle import TurnOff, clear_persistent_state
+from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
+from coordinator.vms.lifecycle import StopVmPlan, VmStatePlan, clear_persistent_state
 from protocol.names import Epoch, Incarnation, VmName
 
 
@@ -30,17 +29,13 @@ def not_clustered(vm: VmRow) -> Declined:
     return Declined(404, "unknown-group", message)
 
 
-@dataclass(frozen=True, slots=True)
-class Save(RequestPlan):
+class SaveVmPlan(VmStatePlan[SaveVm]):
     """Request a save. The command is repeated until the owner reports the result."""
 
-    request: RequestId
-    vm: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if refusal := _check_running(core_state, vm):
             return refusal
         row = replace(vm, on=False, waiting="", saves=True)
@@ -69,18 +64,14 @@ def _check_running(state: CoreState, vm: VmRow) -> Declined | None:
     return None
 
 
-@dataclass(frozen=True, slots=True)
-class TakeOffline(RequestPlan):
+class StopGroupPlan(VmStatePlan[StopGroup]):
     """Stop-ClusterGroup: save or turn off the VM, according to its OfflineAction."""
 
-    request: RequestId
-    vm: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is not None and not vm.clustered:
             return not_clustered(vm)
-        group = core_state.cache.group(self.vm)
+        group = core_state.cache.group(self.body.vm)
         if vm is not None and not vm.on and group.configuration_online_at == vm.epoch:
             offline = replace(group, configuration_online_at=None)
             return WriteSet(puts=tuple(group_puts(core_state, offline)))
@@ -89,8 +80,8 @@ class TakeOffline(RequestPlan):
             and saves_on_stop(vm, core_state.cache.group(vm.name))
             and _check_running(core_state, vm) is None
         ):
-            return Save(self.request, self.vm).prepare(core_state)
-        return TurnOff(self.request, self.vm).prepare(core_state)
+            return SaveVmPlan(self.request, SaveVm(self.body.vm)).prepare(core_state)
+        return StopVmPlan(self.request, StopVm(self.body.vm)).prepare(core_state)
 
 
 def offline_row(state: CoreState, vm: VmRow) -> VmRow:
@@ -120,6 +111,9 @@ class RecordSaveFailure(InternalPlan):
             *group_puts(core_state, replace(group, move_to=None)),
         )
         return WriteSet(puts=puts, log_entries=(log_entry,))
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.vm)
 
 
 def _must_go_offline(state: CoreState, vm: VmRow) -> bool:
@@ -151,22 +145,21 @@ class ConsumeSavedState(InternalPlan):
             read_set=(VIEW,), puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,)
         )
 
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.on_saved_state_consumed(self.vm)
+
 
 def _is_live_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
     return vm.live and (vm.owner_incarnation, vm.epoch) == (incarnation, epoch)
 
 
-@dataclass(frozen=True, slots=True)
-class Discard(RequestPlan):
+class DiscardStatePlan(VmStatePlan[DiscardState]):
     """Discard the saved state, so that the next start is a cold start."""
 
-    request: RequestId
-    vm: VmName
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if vm.spec.saved is None:
             message = f"VM {vm.name} has no saved state: there is nothing to discard."
             return Declined(409, "not-saved", message)
@@ -178,3 +171,6 @@ class Discard(RequestPlan):
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
         log_entry = entries.saved_state_discarded(vm.name, vm.owner)
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.on_saved_state_discarded(self.body.vm)

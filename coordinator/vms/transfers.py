@@ -10,16 +10,17 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.processors import with_host_processor
-from coordinator.requests import CreateVm, Declined
+from coordinator.requests import Declined, ExportVm, ImportVm
 from coordinator.storage.vm import delete_cleanup, requirements
 from coordinator.storage.vm.moves import with_created_disks
 from coordinator.store.group_rows import group_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.store.transfer_rows import Transfer
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
-from coordinator.vms.lifecycle import Create
-from protocol.names import NO_VOLUME, Epoch, NodeName, Outcome, SavedState, VmName
+from coordinator.txn.writer import RequestPlan, VmControl, WriteSet
+from coordinator.vms.lifecycle import CreateVmPlan
+from protocol.names import NO_VOLUME, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
 from protocol.vm_files import FILE_IN_THE_WAY
 
@@ -29,18 +30,13 @@ def _answer(state: CoreState, vm: VmName) -> dict[str, Any]:
     return {"vm": vm, "transfer": 0 if row is None or row.transfer is None else row.transfer.number}
 
 
-@dataclass(frozen=True, slots=True)
-class Export(RequestPlan):
+class ExportVmPlan(Operation[ExportVm]):
     """Start copying all files of a VM that is off to a new folder."""
 
-    request: RequestId
-    vm: VmName
-    folder: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.is_off:
             message = f"VM {vm.name} is not off: save it or stop it, then export it."
             return Declined(409, "vm-on", message)
@@ -51,38 +47,36 @@ class Export(RequestPlan):
             return agent
         fields = (
             requirements.next_transfer_number(core_state),
-            self.folder,
+            self.body.folder,
             False,
             agent.node,
             agent.incarnation,
             core_state.wall,
         )
-        log_entry = entries.transfer_started(vm.name, agent.node, self.folder, False)
+        log_entry = entries.transfer_started(vm.name, agent.node, self.body.folder, False)
         row = replace(vm, on=False, transfer=Transfer(*fields))
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return _answer(state, self.vm)
+        return _answer(state, self.body.vm)
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.body.vm)
 
 
-@dataclass(frozen=True, slots=True)
-class Import(RequestPlan):
+class ImportVmPlan(Operation[ImportVm]):
     """Create a VM from the files in `folder`. `saved` is the epoch of its saved state, if any."""
 
-    request: RequestId
-    body: CreateVm
-    folder: str
-    processor: str = ""
-    saved: Epoch | None = None
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        if self.body.attach:
+        if self.body.create.attach:
             message = "An import brings its own virtual disks: attach others afterwards."
             return Declined(422, "bad-path", message)
-        write_set = Create(self.request, replace(self.body, start=False)).prepare(core_state)
+        write_set = CreateVmPlan(self.request, replace(self.body.create, start=False)).prepare(
+            core_state
+        )
         if isinstance(write_set, Declined):
             return write_set
-        key = vm_key(self.body.vm)
+        key = vm_key(self.body.create.vm)
         created = VmRow.read(dict(write_set.puts)[key])
         row = self._with_saved_state(created)
         agent = requirements.choose_copier(core_state, row)
@@ -90,7 +84,7 @@ class Import(RequestPlan):
             return agent
         fields = (
             requirements.next_transfer_number(core_state),
-            self.folder,
+            self.body.folder,
             True,
             agent.node,
             agent.incarnation,
@@ -98,20 +92,23 @@ class Import(RequestPlan):
         )
         row = replace(row, owner=agent.node, transfer=Transfer(*fields))
         puts = tuple((k, row.data() if k == key else value) for k, value in write_set.puts)
-        log_entry = entries.transfer_started(row.name, agent.node, self.folder, True)
+        log_entry = entries.transfer_started(row.name, agent.node, self.body.folder, True)
         return replace(write_set, puts=puts, log_entries=(*write_set.log_entries, log_entry))
 
     def _with_saved_state(self, row: VmRow) -> VmRow:
         """Attach the imported saved state, with the processor that it was saved on."""
-        given = PROCESSORS.get(self.processor)
-        if self.saved is None:
+        given = PROCESSORS.get(self.body.processor)
+        if self.body.saved is None:
             return row
         spec = row.spec if given is None else with_host_processor(row.spec, given)
         node = NodeName("") if spec.home else row.owner
-        return replace(row, spec=replace(spec, saved=SavedState(self.saved, node)))
+        return replace(row, spec=replace(spec, saved=SavedState(self.body.saved, node)))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return _answer(state, self.body.vm)
+        return _answer(state, self.body.create.vm)
+
+    def follow_up(self, state: CoreState, vms: VmControl) -> None:
+        vms.reconcile_vm(self.body.create.vm)
 
 
 @dataclass(frozen=True, slots=True)

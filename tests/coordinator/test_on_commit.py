@@ -1,10 +1,12 @@
 """What is asked becomes one plan; what became of the plan is told to who asked."""
 
-import typing
+import inspect
+import re
+from pathlib import Path
 
 import pytest
 
-from coordinator import requests
+from coordinator import dispatch, requests
 from coordinator.dispatch import plan_for
 from coordinator.events import RequestId
 from coordinator.groups.ownership import PlaceVm
@@ -64,6 +66,7 @@ from coordinator.requests import (
     Unknown,
     ValidateNodes,
 )
+from coordinator.txn.operation import PLANS, Operation
 from protocol.disks import DiskId
 from protocol.messages import VmStopped
 from protocol.names import AttemptId, Epoch, NetworkName, NodeName, QuorumMode, Verify
@@ -144,12 +147,40 @@ REQUESTS: list[Request] = [
 
 
 def test_every_request_there_is_becomes_a_plan_that_answers_its_asker() -> None:
-    assert {type(body) for body in REQUESTS} == set(typing.get_args(requests.Request))
+    assert {type(body) for body in REQUESTS} == {
+        kind for kind in vars(requests).values() if Request in getattr(kind, "__bases__", ())
+    }
     for number, body in enumerate(REQUESTS, start=1):
         plan = plan_for(RequestId(number), body)
         assert plan.request == number
+        assert isinstance(plan, dispatch.Unsupported) == isinstance(body, requests.ReadMemoryMap)
         assert plan == plan_for(RequestId(number), body), "a plan is a value"
     assert PlaceVm(SQL).request is None
+
+
+def test_dispatch_imports_every_module_that_registers_a_plan() -> None:
+    source = inspect.getsource(dispatch)
+    root = Path(dispatch.__file__).parent
+    modules = {
+        ".".join(path.relative_to(root.parent).with_suffix("").parts)
+        for path in root.rglob("*.py")
+        if re.search(r"^class \w+\((Operation|VmStatePlan)\[", path.read_text(), re.MULTILINE)
+    }
+
+    assert modules == set(re.findall(r"^import (\S+)", source, re.MULTILINE))
+
+
+def test_plan_is_named_after_its_request() -> None:
+    others = {kind for kind, plan in PLANS.items() if plan.__name__ != f"{kind.__name__}Plan"}
+
+    assert others == {EstimateVm, EstimateDrain}
+
+
+def test_second_plan_for_a_request_type_is_rejected() -> None:
+    with pytest.raises(TypeError, match="StartVm"):
+
+        class Second(Operation[StartVm]):
+            pass
 
 
 def test_what_was_done_is_answered_with_what_it_was_done_to() -> None:

@@ -4,8 +4,9 @@ The 2012 R2 personality does this automatically; 2008 R2 does not. Once an opera
 disk, all disks stay where they are for as long as the same nodes are members and not paused.
 """
 
+from coordinator.requests import MoveClusterDisk
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.disks.plans import MoveDisk
+from coordinator.storage.disks.plans import MoveClusterDiskPlan
 from coordinator.store.disk_rows import DiskState
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
@@ -15,7 +16,7 @@ MOVE_INTERVAL_S = 30.0
 """Minimum time between moves, because each briefly stalls the I/O of the volume's guests."""
 
 
-def next_move(state: CoreState) -> MoveDisk | None:
+def next_move(state: CoreState) -> MoveClusterDiskPlan | None:
     """Return a move from the node with the most disks to the one with the fewest, if they differ by
     2 or more.
 
@@ -39,7 +40,7 @@ def next_move(state: CoreState) -> MoveDisk | None:
         return None
     for row in owned[most]:
         if _can_own(state, row.id, fewest):
-            return MoveDisk(None, row.id, fewest)
+            return MoveClusterDiskPlan(None, MoveClusterDisk(row.id, fewest))
     return None
 
 

@@ -6,38 +6,33 @@ nodes may still be writing. An operator who has verified that they are powered o
 from the registrants. The override is recorded in the event log.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
-from coordinator.requests import Declined
+from coordinator.requests import Declined, ForceDisk
 from coordinator.storage.disks import fencing, queries
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.names import Incarnation
 
 
-@dataclass(frozen=True, slots=True)
-class OverrideFence(RequestPlan):
+class ForceDiskPlan(Operation[ForceDisk]):
     """Drop registrants outside the committed view without fencing them.
 
     Members must still be fenced.
     """
 
-    request: RequestId
-    disk: str
-    confirmed: bool
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = queries.by_name(core_state, self.disk)
+        row = queries.by_name(core_state, self.body.disk)
         if row is None:
-            return queries.unknown_disk(core_state, self.disk)
+            return queries.unknown_disk(core_state, self.body.disk)
         dead = _unfenced_non_members(core_state, row)
         if not dead:
             return _nothing_to_force(core_state, row)
-        if not self.confirmed:
+        if not self.body.confirmed:
             message = (
                 f"The keys of {', '.join(dead)} have not been removed from {row.name}. If their "
                 "nodes can still write, forcing corrupts data. Make sure that they are powered "
@@ -52,7 +47,7 @@ class OverrideFence(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"disk": self.disk, "forced": True}
+        return {"disk": self.body.disk, "forced": True}
 
 
 def _unfenced_non_members(state: CoreState, row: DiskRow) -> tuple[Incarnation, ...]:

@@ -6,15 +6,22 @@ from dataclasses import dataclass, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.requests import Declined
+from coordinator.requests import (
+    AddClusterDisk,
+    Declined,
+    MaintainDisk,
+    MoveClusterDisk,
+    RemoveClusterDisk,
+)
 from coordinator.storage.disks import queries, quorum_disk
 from coordinator.storage.disks.owners import removal_writes
 from coordinator.storage.disks.states import transition
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key, disk_tombstone_key
 from coordinator.store.rows import CLUSTER, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import PART_ROWS, InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.names import NodeName
 
@@ -23,35 +30,33 @@ DISK_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}")
 NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
 
 
-@dataclass(frozen=True, slots=True)
-class AddDisk(RequestPlan):
+class AddClusterDiskPlan(Operation[AddClusterDisk]):
     """Add-ClusterDisk: add a disk that all nodes see to Available Storage."""
-
-    request: RequestId
-    disk: DiskId
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cache = core_state.cache
         if cache.cluster is None:
             return NO_CLUSTER
-        if self.disk in cache.disks:
-            message = f"The disk is already in the cluster as {cache.disks[self.disk].name}."
+        if self.body.disk in cache.disks:
+            message = f"The disk is already in the cluster as {cache.disks[self.body.disk].name}."
             return Declined(409, "disk-exists", message)
-        if refusal := queries.check_not_in_other_cluster(core_state, self.disk):
+        if refusal := queries.check_not_in_other_cluster(core_state, self.body.disk):
             return refusal
-        if quorum_disk.is_witness(core_state, self.disk):
+        if quorum_disk.is_witness(core_state, self.body.disk):
             message = (
-                f"Disk {self.disk} is the quorum witness and cannot be used for anything else."
+                f"Disk {self.body.disk} is the quorum witness and cannot be used for anything else."
             )
             return Declined(409, "disk-is-witness", message)
-        found = queries.available(core_state).get(self.disk)
+        found = queries.available(core_state).get(self.body.disk)
         if found is None:
-            return _not_available(core_state, self.disk)
-        if not DISK_ID.fullmatch(self.disk) or len(cache.disks) >= DISKS_MAX:
+            return _not_available(core_state, self.body.disk)
+        if not DISK_ID.fullmatch(self.body.disk) or len(cache.disks) >= DISKS_MAX:
             message = f"A cluster can have at most {DISKS_MAX} disks, and each needs a valid id."
             return Declined(409, "too-many-disks", message)
         row = queries.new_row(core_state, found)
-        tombstones = (disk_tombstone_key(self.disk),) if self.disk in cache.gone_disks else ()
+        tombstones = (
+            (disk_tombstone_key(self.body.disk),) if self.body.disk in cache.gone_disks else ()
+        )
         return WriteSet(
             read_set=(CLUSTER,),
             puts=((disk_key(row.id), row.data()),),
@@ -60,7 +65,7 @@ class AddDisk(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"disk": state.cache.disks[self.disk].name}
+        return {"disk": state.cache.disks[self.body.disk].name}
 
 
 def _not_available(state: CoreState, disk: DiskId) -> Declined:
@@ -76,20 +81,16 @@ def _not_available(state: CoreState, disk: DiskId) -> Declined:
     return Declined(409, "disk-not-shared", message)
 
 
-@dataclass(frozen=True, slots=True)
-class RemoveDisk(RequestPlan):
+class RemoveClusterDiskPlan(Operation[RemoveClusterDisk]):
     """Remove-ClusterResource for a disk in Available Storage.
 
     Its owner, if any, clears the keys first.
     """
 
-    request: RequestId
-    disk: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = queries.by_name(core_state, self.disk)
+        row = queries.by_name(core_state, self.body.disk)
         if row is None:
-            return queries.unknown_disk(core_state, self.disk)
+            return queries.unknown_disk(core_state, self.body.disk)
         if row.role is not DiskRole.AVAILABLE:
             return not_available_storage(row)
         if row.state is DiskState.OFFLINE:
@@ -104,23 +105,20 @@ class RemoveDisk(RequestPlan):
         return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"disk": self.disk}
+        return {"disk": self.body.disk}
 
 
-@dataclass(frozen=True, slots=True)
-class MoveDisk(RequestPlan):
+@dataclass(frozen=True)
+class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
     """Move a disk to `node`, or to the best node. The current owner releases it first."""
 
-    request: RequestId | None
-    disk: str
-    node: NodeName | None = None
-    volumes_only: bool = False
+    request: RequestId | None  # type: ignore[assignment]
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
-        row = _find_disk(core_state, self.disk, self.volumes_only)
+        row = _find_disk(core_state, self.body.disk, self.body.is_volume)
         if isinstance(row, Declined):
             return row if self.request is not None else None
-        if self.request is not None and queries.is_csv(row) and not self.volumes_only:
+        if self.request is not None and queries.is_csv(row) and not self.body.is_volume:
             message = (
                 f"{row.name} is the shared volume {row.volume} (5948): move it with `csv move "
                 f"{row.volume}`."
@@ -148,28 +146,28 @@ class MoveDisk(RequestPlan):
         eligible = [
             node for _, _, node in queries.candidates(state, row, {row.owner or NodeName("")})
         ]
-        if self.node is None:
+        if self.body.node is None:
             if eligible:
                 return eligible[0]
             message = f"No other node can own {row.name}: none is Up and has a path to it."
             return Declined(409, "no-other-owner", message)
-        if self.node not in state.cache.nodes:
-            return preconditions.unknown_node(state, self.node)
-        if self.node == row.owner and row.is_served:
-            message = f"Node {self.node} already owns {row.name}: choose another node."
+        if self.body.node not in state.cache.nodes:
+            return preconditions.unknown_node(state, self.body.node)
+        if self.body.node == row.owner and row.is_served:
+            message = f"Node {self.body.node} already owns {row.name}: choose another node."
             return Declined(409, "same-node", message)
-        if self.node not in eligible:
+        if self.body.node not in eligible:
             message = (
-                f"Node {self.node} cannot own {row.name} now: it must be Up, have a path to the "
-                "disk and be registered with it."
+                f"Node {self.body.node} cannot own {row.name} now: it must be Up, have a path to "
+                "the disk and be registered with it."
             )
             return Declined(409, "cannot-own", message)
-        return self.node
+        return self.body.node
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        row = queries.by_name(state, self.disk)
+        row = queries.by_name(state, self.body.disk)
         to = None if row is None else row.move_to or row.owner
-        return {"disk": self.disk, "node": to}
+        return {"disk": self.body.disk, "node": to}
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,30 +186,26 @@ class ResumeRemoval(InternalPlan):
         return WriteSet(puts=((disk_key(leaving.id), leaving.data()),))
 
 
-@dataclass(frozen=True, slots=True)
-class SetMaintenance(RequestPlan):
+class MaintainDiskPlan(Operation[MaintainDisk]):
     """Turn maintenance mode on or off.
 
     VMs with files on the disk are turned off and must be restarted manually. Those that do not
     fit into the transaction are turned off before it, so no VM is on once the mode is set.
     """
 
-    request: RequestId
-    disk: str
-    on: bool
-    volumes_only: bool = False
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _find_disk(core_state, self.disk, self.volumes_only)
+        row = _find_disk(core_state, self.body.disk, self.body.is_volume)
         if isinstance(row, Declined):
             return row
         if row.role is DiskRole.WITNESS:
             return not_available_storage(row)
-        if row.maintenance == self.on:
-            message = f"Maintenance mode is already {'on' if self.on else 'off'} for {row.name}."
+        if row.maintenance == self.body.on:
+            message = (
+                f"Maintenance mode is already {'on' if self.body.on else 'off'} for {row.name}."
+            )
             return Declined(409, "as-it-was", message)
         running = []
-        for name in queries.users_of(core_state, row.volume) if self.on else ():
+        for name in queries.users_of(core_state, row.volume) if self.body.on else ():
             vm = core_state.cache.vms[name]
             if refusal := preconditions.check_vm_idle(vm):
                 return refusal
@@ -223,12 +217,12 @@ class SetMaintenance(RequestPlan):
         ]
         if len(running) > PART_ROWS:
             return WriteSet(puts=tuple(puts), is_partial=True)
-        puts.insert(0, (disk_key(row.id), replace(row, maintenance=self.on).data()))
-        log_entry = entries.maintenance_set(row.name, row.volume, self.on)
+        puts.insert(0, (disk_key(row.id), replace(row, maintenance=self.body.on).data()))
+        log_entry = entries.maintenance_set(row.name, row.volume, self.body.on)
         return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"disk": self.disk, "maintenance": self.on}
+        return {"disk": self.body.disk, "maintenance": self.body.on}
 
 
 def _find_disk(state: CoreState, name: str, volumes_only: bool) -> DiskRow | Declined:

@@ -5,8 +5,9 @@ reports.
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
+from coordinator.requests import MoveClusterDisk
 from coordinator.storage.disks import balance, fencing, offline, queries, quorum_disk
-from coordinator.storage.disks.fence_override import OverrideFence
+from coordinator.storage.disks.fence_override import ForceDiskPlan
 from coordinator.storage.disks.node_sync import (
     NodeStorageSync,
     ResendLimiter,
@@ -20,13 +21,13 @@ from coordinator.storage.disks.owners import (
     RecordReleased,
     RevokeOwner,
 )
-from coordinator.storage.disks.plans import MoveDisk, ResumeRemoval
+from coordinator.storage.disks.plans import MoveClusterDiskPlan, ResumeRemoval
 from coordinator.storage.reconciliation.listings import VolumeListings
 from coordinator.storage.reconciliation.plan import ReconcileVolumes
 from coordinator.storage.vm import group_disks, requirements
 from coordinator.storage.vm.delete_cleanup import DeleteCleanup
 from coordinator.storage.vm.move_reconciler import StorageMoveReconciler
-from coordinator.storage.volumes.checks import RequestVolumeCheck, VolumeChecks
+from coordinator.storage.volumes.checks import CheckSharedVolumePlan, VolumeChecks
 from coordinator.storage.volumes.events import VolumeEvents
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.group_rows import MACHINE
@@ -149,10 +150,11 @@ class DiskReconciler:
             self._on_reconciled(plan)
         if any(FILE_IN_THE_WAY in log_entry.text for log_entry in write_set.log_entries):
             self._listings.relist()
-        if isinstance(plan, RequestVolumeCheck):
-            self._checks.begin(plan.request, plan.volume)
-        if isinstance(plan, fencing.RecordFence | RecordOwned | OverrideFence):
-            row = queries.by_name(self._context.state, plan.disk)
+        if isinstance(plan, CheckSharedVolumePlan):
+            self._checks.begin(plan.request, plan.body.volume)
+        if isinstance(plan, fencing.RecordFence | RecordOwned | ForceDiskPlan):
+            disk = plan.body.disk if isinstance(plan, ForceDiskPlan) else plan.disk
+            row = queries.by_name(self._context.state, disk)
             self._reconcile_waiting_vms(NO_VOLUME if row is None else row.volume)
 
     def _on_reconciled(self, plan: ReconcileVolumes) -> None:
@@ -232,7 +234,7 @@ class DiskReconciler:
             case DiskState.ONLINE if offline.must_be_offline(state, row):
                 writer.put(offline.TakeDiskOffline(row.id))
             case DiskState.ONLINE if queries.needs_handover(state, row):
-                writer.put(MoveDisk(None, row.id))
+                writer.put(MoveClusterDiskPlan(None, MoveClusterDisk(row.id, None)))
             case DiskState.ONLINE if group_disks.move_target(state, row) is not None:
                 writer.put(group_disks.FollowVm(row.id))
             case DiskState.ONLINE if group_disks.is_unused(state, row):

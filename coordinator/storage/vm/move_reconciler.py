@@ -13,7 +13,7 @@ from coordinator.storage.vm.moves import (
     AbortMove,
     CloseMove,
     CommitMove,
-    OpenMove,
+    MoveVmStoragePlan,
     has_same_owner,
     open_move,
 )
@@ -60,8 +60,9 @@ class StorageMoveReconciler:
         self._orphan_cleanup.tick()
 
     def on_commit(self, plan: Plan) -> None:
-        if isinstance(plan, OpenMove | CommitMove | AbortMove):
-            vm = self._context.state.cache.vms.get(plan.vm)
+        if isinstance(plan, MoveVmStoragePlan | CommitMove | AbortMove):
+            name = plan.body.vm if isinstance(plan, MoveVmStoragePlan) else plan.vm
+            vm = self._context.state.cache.vms.get(name)
             if vm is not None and vm.is_moving_storage:
                 self._reconcile(vm)
             elif vm is not None and vm.move is not None and vm.move.copier:

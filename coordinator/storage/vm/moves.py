@@ -12,12 +12,13 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.events import RequestId
-from coordinator.requests import Declined
+from coordinator.requests import Declined, MoveVmStorage
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, move_cleanup, requirements, vhds
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VIEW, VmRow, vm_key
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import (
@@ -54,18 +55,13 @@ def vms_moving_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     return tuple(sorted(vm.name for vm in state.cache.vm_index.moving_by_volume[volume]))
 
 
-@dataclass(frozen=True, slots=True)
-class OpenMove(RequestPlan):
+class MoveVmStoragePlan(Operation[MoveVmStorage]):
     """Validate a storage migration request and record the move in the VM's row."""
 
-    request: RequestId
-    vm: VmName
-    volume: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
+        vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
+            return preconditions.unknown_vm(core_state, self.body.vm)
         if vm.is_off:
             refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm)
             refusal = refusal or requirements.check_no_missing_disks(vm)
@@ -73,9 +69,9 @@ class OpenMove(RequestPlan):
             refusal = requirements.check_source(core_state, vm)
         if refusal is not None:
             return refusal
-        row = queries.by_name(core_state, self.volume)
+        row = queries.by_name(core_state, self.body.volume)
         if row is None or not queries.is_csv(row):
-            return queries.unknown_volume(core_state, self.volume)
+            return queries.unknown_volume(core_state, self.body.volume)
         sources = requirements.rows_for(core_state, vm.spec)
         if not all(source and queries.is_csv(source) for source in sources):
             message = f"VM {vm.name} is on a dedicated disk: export it and import it instead."
@@ -102,8 +98,8 @@ class OpenMove(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        vm = state.cache.vms.get(self.vm)
-        return {"vm": self.vm, "move": 0 if vm is None or vm.move is None else vm.move.number}
+        vm = state.cache.vms.get(self.body.vm)
+        return {"vm": self.body.vm, "move": 0 if vm is None or vm.move is None else vm.move.number}
 
 
 def _with_move(state: CoreState, vm: VmRow, volume: VolumeName, spec: VmSpec) -> VmRow | Declined:

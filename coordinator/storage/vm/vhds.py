@@ -4,21 +4,21 @@ Each is one transaction. A disk's file is allocated when a VM first starts with 
 `move_cleanup`, so a crash leaves nothing half done.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
-from coordinator.requests import AddVmDisk, Declined
+from coordinator.requests import AddVmDisk, CreateVhd, Declined, DeleteVhd, RemoveVmDisk
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, group_disks, move_cleanup, namesakes, usage
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.store.vhd_rows import DetachedVhdRow
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.names import DiskFile, VmDisk, VmName
 from protocol.naming import name_key, resolve, same_name
 from protocol.suggestions import unknown_name_message
@@ -135,32 +135,27 @@ def _check_file_name(state: CoreState, path: str) -> Declined | None:
     return Declined(422, "bad-path", f"Invalid virtual disk path {path!r}: {problem}.")
 
 
-@dataclass(frozen=True, slots=True)
-class CreateDetached(RequestPlan):
+class CreateVhdPlan(Operation[CreateVhd]):
     """New-VHD: create a virtual disk on a shared volume, for a VM to attach later."""
 
-    request: RequestId
-    path: str
-    size_bytes: int
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        parsed = parse_path(core_state, self.path)
+        parsed = parse_path(core_state, self.body.path)
         if isinstance(parsed, Declined):
             return parsed
         row, path = parsed
         if not queries.is_csv(row):
             return queries.unknown_volume(core_state, row.volume)
         refusal = _check_file_name(core_state, path)
-        if refusal := refusal or _check_new_file(core_state, row, path, self.size_bytes):
+        if refusal := refusal or _check_new_file(core_state, row, path, self.body.size_bytes):
             return refusal
-        vhd = DetachedVhdRow(row.id, path, self.size_bytes)
+        vhd = DetachedVhdRow(row.id, path, self.body.size_bytes)
         log_entry = entries.vhd_changed(usage.full_path(core_state, row, path), "created")
         return WriteSet((disk_key(row.id),), ((vhd.key, vhd.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        parsed = parse_path(state, self.path)
+        parsed = parse_path(state, self.body.path)
         assert not isinstance(parsed, Declined), parsed
-        return vhd_data(state, parsed[0], usage.Vhd(parsed[1], self.size_bytes, None))
+        return vhd_data(state, parsed[0], usage.Vhd(parsed[1], self.body.size_bytes, None))
 
 
 def vhd_data(state: CoreState, row: DiskRow, vhd: usage.Vhd) -> dict[str, Any]:
@@ -173,15 +168,11 @@ def vhd_data(state: CoreState, row: DiskRow, vhd: usage.Vhd) -> dict[str, Any]:
     }
 
 
-@dataclass(frozen=True, slots=True)
-class DeleteDetached(RequestPlan):
+class DeleteVhdPlan(Operation[DeleteVhd]):
     """Delete a virtual disk that no VM has, or the configuration and saved state of no VM."""
 
-    request: RequestId
-    path: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        found = find_detached(core_state, self.path)
+        found = find_detached(core_state, self.body.path)
         if isinstance(found, Declined):
             return found
         row, vhd = found
@@ -195,15 +186,11 @@ class DeleteDetached(RequestPlan):
         return WriteSet(puts=(put,), deletes=(vhd.key,), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return {"path": self.path}
+        return {"path": self.body.path}
 
 
-@dataclass(frozen=True, slots=True)
-class AttachDisk(RequestPlan):
+class AddVmDiskPlan(Operation[AddVmDisk]):
     """Add a new or a detached virtual disk to a VM that is off."""
-
-    request: RequestId
-    body: AddVmDisk
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         vm = preconditions.vm_to_change(core_state, self.body.vm, "its disks")
@@ -256,31 +243,25 @@ class AttachDisk(RequestPlan):
         return {"vm": self.body.vm}
 
 
-@dataclass(frozen=True, slots=True)
-class DetachDisk(RequestPlan):
+class RemoveVmDiskPlan(Operation[RemoveVmDisk]):
     """Remove the disk at position `number`, from 1. Its file stays unless `delete_file` is set."""
 
-    request: RequestId
-    vm: VmName
-    number: int
-    delete_file: bool
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = preconditions.vm_to_change(core_state, self.vm, "its disks")
+        vm = preconditions.vm_to_change(core_state, self.body.vm, "its disks")
         if isinstance(vm, Declined):
             return vm
         disks = list(vm.spec.disks)
-        if not 1 <= self.number <= len(disks):
+        if not 1 <= self.body.number <= len(disks):
             known = f"name one of 1 to {len(disks)}" if disks else "it has none"
-            message = f"VM {vm.name} has no virtual disk {self.number}: {known}."
+            message = f"VM {vm.name} has no virtual disk {self.body.number}: {known}."
             return Declined(404, "unknown-vhd", message)
-        disk = disks.pop(self.number - 1)
+        disk = disks.pop(self.body.number - 1)
         if problem := check_workload_disks(vm.spec.workload, tuple(d.size_bytes for d in disks)):
-            message = f"VM {vm.name} could not start without disk {self.number}. {problem}"
+            message = f"VM {vm.name} could not start without disk {self.body.number}. {problem}"
             return Declined(422, "no-disk", message)
         row = queries.volume_row(core_state, disk.volume)
         puts = detach_puts(core_state, vm, disk)
-        is_deleted = self.delete_file and bool(puts)
+        is_deleted = self.body.delete_file and bool(puts)
         if is_deleted and row is not None:
             puts = [move_cleanup.file_put(row.id, disk.path, vm.folder, vm.epoch)]
         changed = replace(vm, spec=replace(vm.spec, disks=tuple(disks)))
@@ -292,4 +273,4 @@ class DetachDisk(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return {"vm": self.vm}
+        return {"vm": self.body.vm}

@@ -6,12 +6,13 @@ from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.requests import Accepted, Declined, Unknown
+from coordinator.requests import Accepted, CheckSharedVolume, Declined, Unknown
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.context import CoreContext
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import WriteSet
 from protocol.disks import DiskId
 from protocol.messages import CheckVolume, VolumeChecked
 from protocol.names import Epoch, Incarnation
@@ -29,20 +30,16 @@ class _PendingCheck:
     deadline: float
 
 
-@dataclass(frozen=True, slots=True)
-class RequestVolumeCheck(RequestPlan):
+class CheckSharedVolumePlan(Operation[CheckSharedVolume]):
     """Validate a volume check request.
 
     The empty transaction confirms that this coordinator still leads.
     """
 
-    request: RequestId
-    volume: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = queries.by_name(core_state, self.volume)
+        row = queries.by_name(core_state, self.body.volume)
         if row is None or not queries.is_csv(row):
-            return queries.unknown_volume(core_state, self.volume)
+            return queries.unknown_volume(core_state, self.body.volume)
         if _online_owner(core_state, row) is None:
             message = f"{row.volume} has no owner that can check it: wait until it is Online."
             return Declined(409, "volume-offline", message)

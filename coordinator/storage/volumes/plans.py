@@ -1,10 +1,15 @@
 """Operator requests for shared volumes: add, remove, rename and redirect."""
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from coordinator.eventlog import entries
-from coordinator.events import RequestId
-from coordinator.requests import Declined
+from coordinator.requests import (
+    AddSharedVolume,
+    Declined,
+    RedirectVolume,
+    RemoveSharedVolume,
+    RenameSharedVolume,
+)
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.plans import disk_busy, not_available_storage
 from coordinator.storage.disks.states import as_available, transition
@@ -12,8 +17,9 @@ from coordinator.storage.vm import delete_cleanup, moves
 from coordinator.storage.volumes.settings import FOLDER_NAME, FOLDER_NAME_HINT, csv_enabled
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import CLUSTER
+from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, WriteSet
 from protocol.disks import DiskContent, DiskRole, volume_label
 from protocol.names import VolumeName
 
@@ -21,36 +27,31 @@ SIZE_MIN_BYTES = 16 * 1024 * 1024
 """Smallest LUN that can hold a volume: the journal, the tables and one file must fit."""
 
 
-@dataclass(frozen=True, slots=True)
-class AddVolume(RequestPlan):
+class AddSharedVolumePlan(Operation[AddSharedVolume]):
     """Add-ClusterSharedVolume: turn a disk in Available Storage into a volume on all nodes.
 
     A blank disk or former witness is formatted, and an existing hvlab volume is kept. Other content
     is refused unless `force` is set, which always formats.
     """
 
-    request: RequestId
-    disk: str
-    force: bool = False
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if not csv_enabled(core_state.cache.cluster):
             message = "Cluster Shared Volumes are not enabled: enable them first (`csv enable`)."
             return Declined(409, "csv-disabled", message)
-        row = queries.by_name(core_state, self.disk)
+        row = queries.by_name(core_state, self.body.disk)
         if row is None:
-            return queries.unknown_disk(core_state, self.disk)
+            return queries.unknown_disk(core_state, self.body.disk)
         if row.role is not DiskRole.AVAILABLE:
             return not_available_storage(row)
         if row.state is not DiskState.ONLINE or row.owner is None or row.maintenance:
             return disk_busy(row)
-        refusal = check_can_hold_volume(core_state, row, self.force)
+        refusal = check_can_hold_volume(core_state, row, self.body.force)
         if refusal is not None:
             return refusal
         pending = transition(row, "remount")
         assert pending is not None, row.state
         content = content_of(core_state, row)
-        formats = self.force or content in (DiskContent.BLANK, DiskContent.WITNESS)
+        formats = self.body.force or content in (DiskContent.BLANK, DiskContent.WITNESS)
         if formats and (erased := core_state.cache.detached_index.by_disk[row.id][:PART_ROWS]):
             log_entries = (
                 entries.vhd_changed(vhd.path, f"erased from {row.name}") for vhd in erased
@@ -63,7 +64,7 @@ class AddVolume(RequestPlan):
             role=DiskRole.CSV,
             volume=volume,
             format_as=new_label(core_state, row) if formats else "",
-            overwrite=self.force,
+            overwrite=self.body.force,
             reason="",
         )
         log_entry = entries.volume_added(row.name, volume)
@@ -72,8 +73,8 @@ class AddVolume(RequestPlan):
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        row = queries.by_name(state, self.disk)
-        return {"disk": self.disk, "volume": "" if row is None else row.volume}
+        row = queries.by_name(state, self.body.disk)
+        return {"disk": self.body.disk, "volume": "" if row is None else row.volume}
 
 
 def content_of(state: CoreState, row: DiskRow) -> DiskContent:
@@ -130,15 +131,11 @@ def _check_unused(state: CoreState, row: DiskRow) -> Declined | None:
     return Declined(409, "volume-in-use", message)
 
 
-@dataclass(frozen=True, slots=True)
-class RemoveVolume(RequestPlan):
+class RemoveSharedVolumePlan(Operation[RemoveSharedVolume]):
     """Remove-ClusterSharedVolume: return a volume without VM files to Available Storage."""
 
-    request: RequestId
-    volume: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _find_volume(core_state, self.volume)
+        row = _find_volume(core_state, self.body.volume)
         if isinstance(row, Declined):
             return row
         if refusal := _check_unused(core_state, row) or delete_cleanup.check_no_pending_removals(
@@ -152,58 +149,50 @@ class RemoveVolume(RequestPlan):
         return WriteSet(puts=((disk_key(row.id), available.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"volume": self.volume}
+        return {"volume": self.body.volume}
 
 
-@dataclass(frozen=True, slots=True)
-class RenameVolume(RequestPlan):
+class RenameSharedVolumePlan(Operation[RenameSharedVolume]):
     """Rename the volume's folder on all nodes."""
 
-    request: RequestId
-    volume: str
-    name: str
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _find_volume(core_state, self.volume)
+        row = _find_volume(core_state, self.body.volume)
         if isinstance(row, Declined):
             return row
-        if not FOLDER_NAME.fullmatch(self.name):
-            message = f"Invalid volume name {self.name[:80]!r}: {FOLDER_NAME_HINT}"
+        if not FOLDER_NAME.fullmatch(self.body.name):
+            message = f"Invalid volume name {self.body.name[:80]!r}: {FOLDER_NAME_HINT}"
             return Declined(422, "bad-name", message)
         others = {r.volume.lower() for r in core_state.cache.disks.values() if r.id != row.id}
-        if self.name.lower() in others or self.name == row.volume:
-            message = f"A volume named {self.name!r} already exists: choose another name."
+        if self.body.name.lower() in others or self.body.name == row.volume:
+            message = f"A volume named {self.body.name!r} already exists: choose another name."
             return Declined(409, "volume-exists", message)
         if refusal := _check_unused(core_state, row):
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
             return disk_busy(row)
-        log_entry = entries.volume_renamed(row.name, row.volume, VolumeName(self.name))
-        renamed = replace(transition(row, "remount") or row, volume=VolumeName(self.name))
+        log_entry = entries.volume_renamed(row.name, row.volume, VolumeName(self.body.name))
+        renamed = replace(transition(row, "remount") or row, volume=VolumeName(self.body.name))
         return WriteSet(puts=((disk_key(row.id), renamed.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"volume": self.name}
+        return {"volume": self.body.name}
 
 
-@dataclass(frozen=True, slots=True)
-class SetRedirected(RequestPlan):
+class RedirectVolumePlan(Operation[RedirectVolume]):
     """Turn redirected access on or off for all nodes except the owner."""
 
-    request: RequestId
-    volume: str
-    on: bool
-
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _find_volume(core_state, self.volume)
+        row = _find_volume(core_state, self.body.volume)
         if isinstance(row, Declined):
             return row
-        if row.redirected == self.on:
-            message = f"Redirected access is already {'on' if self.on else 'off'} for {row.volume}."
+        if row.redirected == self.body.on:
+            message = (
+                f"Redirected access is already {'on' if self.body.on else 'off'} for {row.volume}."
+            )
             return Declined(409, "as-it-was", message)
-        log_entry = entries.redirection_set(row.name, row.volume, self.on)
-        changed = replace(row, redirected=self.on)
+        log_entry = entries.redirection_set(row.name, row.volume, self.body.on)
+        changed = replace(row, redirected=self.body.on)
         return WriteSet(puts=((disk_key(row.id), changed.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return {"volume": self.volume, "redirected": self.on}
+        return {"volume": self.body.volume, "redirected": self.body.on}

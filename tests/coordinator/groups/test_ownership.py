@@ -4,10 +4,10 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch, choose_node
-from coordinator.migration.attempts import Commit, Open
-from coordinator.requests import CreateVm, Declined
+from coordinator.migration.attempts import Commit, MigrateVmPlan
+from coordinator.requests import CreateVm, Declined, MigrateVm, StartVm
 from coordinator.txn.writer import Plan
-from coordinator.vms.lifecycle import Create, TurnOn
+from coordinator.vms.lifecycle import CreateVmPlan, StartVmPlan
 from protocol.names import Decision, Epoch, Outcome, Verify, VmName
 from tests.coordinator.builders import MIB, spec
 from tests.coordinator.plan_harness import (
@@ -81,9 +81,9 @@ def test_no_plan_places_vm_on_ineligible_incarnation(index: int) -> None:
 
     off = harness()
     off.vm(on=False, live=False)
-    assert off.declined(TurnOn(ASKER, SQL)).code == "no-memory"
+    assert off.declined(StartVmPlan(ASKER, StartVm(SQL))).code == "no-memory"
     for node in (None, A, B, C):
-        refused = off.declined(Create(ASKER, CreateVm(VmName("new"), spec(), node, True)))
+        refused = off.declined(CreateVmPlan(ASKER, CreateVm(VmName("new"), spec(), node, True)))
         assert refused.status == 409
 
     lost = harness()
@@ -218,11 +218,11 @@ def test_epoch_is_not_raised_during_open_attempt() -> None:
     "plan",
     [
         PlaceVm(WEB),
-        Create(ASKER, CreateVm(VmName("new"), spec(), None, True)),
-        Open(ASKER, SQL, B, "2008r2", Verify.OFF),
+        CreateVmPlan(ASKER, CreateVm(VmName("new"), spec(), None, True)),
+        MigrateVmPlan(ASKER, MigrateVm(SQL, B, "2008r2", Verify.OFF)),
         Commit(1),  # type: ignore[arg-type]
         FailOver(VmName("lost"), incarnation_of("c", 7)),
-        TurnOn(ASKER, VmName("off")),
+        StartVmPlan(ASKER, StartVm(VmName("off"))),
     ],
 )
 def test_every_ownership_change_has_view_in_its_read_set(plan: Plan) -> None:

@@ -17,9 +17,9 @@ from coordinator.groups.processors import (
 from coordinator.migration import admission
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.migration.estimates import check_target, default_target
-from coordinator.requests import Declined, SetVm
-from coordinator.vms.lifecycle import TurnOn
-from coordinator.vms.reconfigure import Reconfigure
+from coordinator.requests import Declined, SetVm, StartVm
+from coordinator.vms.lifecycle import StartVmPlan
+from coordinator.vms.reconfigure import SetVmPlan
 from protocol.names import NodeName, VmName
 from protocol.processors import PROCESSORS, Processor
 from tests.coordinator.builders import spec
@@ -37,8 +37,8 @@ def harness_of(*processors: Processor, compatible: bool = False) -> PlanHarness:
         agent = harness.agent(node)
         agent.hello = replace(agent.hello, processor=processor)
     harness.vm(on=False, live=False)
-    harness.write(Reconfigure(ASKER, SetVm(SQL, {"compatible": compatible})))
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(SetVmPlan(ASKER, SetVm(SQL, {"compatible": compatible})))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     assert harness.row().owner == A
     harness.report("a", SQL, int(harness.row().epoch))
     return harness
@@ -124,14 +124,14 @@ def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None
 def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
     harness = harness_of(NEW, OLD)
 
-    refusal = harness.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True})))
+    refusal = harness.declined(SetVmPlan(ASKER, SetVm(SQL, {"compatible": True})))
     assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
     assert (
-        harness.declined(Reconfigure(ASKER, SetVm(VmName("x"), {"compatible": True}))).code
+        harness.declined(SetVmPlan(ASKER, SetVm(VmName("x"), {"compatible": True}))).code
         == "unknown-vm"
     )
     harness.vm(on=False)
-    assert harness.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-on", (
+    assert harness.declined(SetVmPlan(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-on", (
         "it still stops"
     )
 

@@ -5,14 +5,14 @@ from coordinator.history.tombstone_limit import TOMBSTONES_MAX, DeleteOldTombsto
 from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.leadership.db_import import import_plans
 from coordinator.leadership.db_restore_checks import Unusable, check_restore
-from coordinator.requests import Accepted, CreateVm
+from coordinator.requests import Accepted, CreateVm, RenameVm
 from coordinator.storage.disks import queries
 from coordinator.store.database import deserialize
 from coordinator.store.disk_rows import DiskTombstone, disk_tombstone_key
 from coordinator.store.interface import Put, Txn
 from coordinator.store.rows import COUNTER, CounterRow
 from coordinator.store.tombstones import DeletedRow, EvictedRow, deleted_key, evicted_key
-from coordinator.vms.reconfigure import Rename
+from coordinator.vms.reconfigure import RenameVmPlan
 from protocol.disks import DiskContent, DiskStatus
 from tests.coordinator.builders import spec
 from tests.coordinator.driver import another
@@ -98,7 +98,7 @@ def test_added_disk_starts_from_the_floor():
 def test_renamed_vm_starts_from_the_floor():
     harness = with_floor(9)
     harness.vm(on=False, live=False)
-    harness.write(Rename(RequestId(1), SQL, "web01"))
+    harness.write(RenameVmPlan(RequestId(1), RenameVm(SQL, "web01")))
     assert harness.state.cache.vms["web01"].epoch == 9
 
 

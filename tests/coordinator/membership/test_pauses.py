@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.pauses import EndDrain, Pause, Resume, remaining_vms
-from coordinator.migration.attempts import Abort, Close, Measurements, Open
+from coordinator.membership.pauses import EndDrain, PauseNodePlan, ResumeNodePlan, remaining_vms
+from coordinator.migration.attempts import Abort, Close, Measurements, MigrateVmPlan
 from coordinator.migration.draining import DrainController, next_to_move
+from coordinator.requests import MigrateVm, PauseNode, ResumeNode
 from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.names import AttemptId, NodeName, Verify, VmName
@@ -25,32 +26,32 @@ X = NodeName("x")
 
 def test_a_paused_node_accepts_no_groups_until_it_is_resumed() -> None:
     harness = PlanHarness()
-    assert ids_of(harness.write(Pause(ASKER, A, drain=False))) == [9020]
+    assert ids_of(harness.write(PauseNodePlan(ASKER, PauseNode(A, drain=False)))) == [9020]
     row = harness.state.cache.nodes[A]
     assert (row.paused, row.draining) == (True, False)
 
-    harness.write(Pause(ASKER, A, drain=True))
+    harness.write(PauseNodePlan(ASKER, PauseNode(A, drain=True)))
     assert harness.state.cache.nodes[A].draining, "a pause may become a drain"
 
-    assert ids_of(harness.write(Resume(ASKER, A))) == [9021]
+    assert ids_of(harness.write(ResumeNodePlan(ASKER, ResumeNode(A)))) == [9021]
     row = harness.state.cache.nodes[A]
     assert (row.paused, row.draining) == (False, False)
 
 
 def test_invalid_pause_or_resume_is_refused() -> None:
     harness = PlanHarness()
-    assert harness.declined(Pause(ASKER, X, drain=False)).status == 404
-    assert harness.declined(Resume(ASKER, X)).status == 404
-    assert "nothing to resume" in harness.declined(Resume(ASKER, A)).message
+    assert harness.declined(PauseNodePlan(ASKER, PauseNode(X, drain=False))).status == 404
+    assert harness.declined(ResumeNodePlan(ASKER, ResumeNode(X))).status == 404
+    assert "nothing to resume" in harness.declined(ResumeNodePlan(ASKER, ResumeNode(A))).message
 
     harness.node("a", paused=True, draining=True)
     for drain in (False, True):
-        again = harness.declined(Pause(ASKER, A, drain))
+        again = harness.declined(PauseNodePlan(ASKER, PauseNode(A, drain)))
         assert (again.code, "resume it first" in again.message) == ("node-paused", True)
 
     harness.node("a")
     harness.die("a")
-    down = harness.declined(Pause(ASKER, A, drain=True))
+    down = harness.declined(PauseNodePlan(ASKER, PauseNode(A, drain=True)))
     assert (down.code, "is Down" in down.message) == ("node-down", True)
 
 
@@ -120,8 +121,8 @@ class Drain:
         plans = [plan for plan, _ in self.context.writer.clear()]
         for plan in plans:
             write_set = self.harness.write(plan)
-            if isinstance(plan, Open):
-                self.draining.count_try(plan.vm)
+            if isinstance(plan, MigrateVmPlan):
+                self.draining.count_try(plan.body.vm)
                 assert write_set.attempt is not None
         return plans
 
@@ -132,8 +133,10 @@ class Drain:
         self.harness.report("a", row.name, int(row.epoch))
 
 
-def opened(vm: VmName) -> Open:
-    return Open(None, vm, None, "2008r2", Verify.OFF, because="node a is being drained")
+def opened(vm: VmName) -> MigrateVmPlan:
+    return MigrateVmPlan(
+        None, MigrateVm(vm, None, "2008r2", Verify.OFF), because="node a is being drained"
+    )
 
 
 def test_a_drain_stops_after_two_tries_for_each_vm() -> None:

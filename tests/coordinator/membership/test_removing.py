@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.removing import DestroyCluster
+from coordinator.membership.removing import RemoveClusterPlan
 from coordinator.requests import Accepted, Declined, DeleteVm, FormCluster, RemoveCluster, StopVm
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
@@ -118,7 +118,7 @@ def while_validating(harness: PlanHarness) -> None:
     ],
 )
 def test_removal_refusal_names_the_blocker(change: Any, code: str) -> None:
-    harness, plan = PlanHarness(), DestroyCluster(RequestId(1))
+    harness, plan = PlanHarness(), RemoveClusterPlan(RequestId(1), RemoveCluster())
     assert isinstance(plan.prepare(harness.state), WriteSet)
 
     change(harness)

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from coordinator.migration import admission
-from coordinator.migration.attempts import Open
-from coordinator.requests import Declined
+from coordinator.migration.attempts import MigrateVmPlan
+from coordinator.requests import Declined, MigrateVm
 from coordinator.vms import vm_checks
 from protocol.names import Decision, NodeName, Verify, VmName
 from tests.coordinator.builders import MIB
@@ -121,7 +121,7 @@ def test_no_node_ever_takes_part_in_two_attempts(asked: list[tuple[int, str]]) -
     for number, name in enumerate(names):
         harness.vm(name, owner="abcdef"[number])
     for number, target in asked:
-        plan = Open(None, names[number], NodeName(target), "2008r2", Verify.OFF)
+        plan = MigrateVmPlan(None, MigrateVm(names[number], NodeName(target), "2008r2", Verify.OFF))
         if not isinstance(plan.prepare(harness.state), Declined):
             harness.write(plan)
 

@@ -9,19 +9,12 @@ from coordinator.migration.attempts import (
     Close,
     Commit,
     Measurements,
-    Open,
+    MigrateVmPlan,
     SaveMeasurements,
 )
-from coordinator.requests import Declined
+from coordinator.requests import Declined, MigrateVm
 from protocol.messages import BlackoutPart, RoundRecord
-from protocol.names import (
-    AttemptId,
-    Decision,
-    NetworkName,
-    Outcome,
-    Verify,
-    VmName,
-)
+from protocol.names import AttemptId, Decision, NetworkName, Outcome, Verify, VmName
 from tests.coordinator.plan_harness import SQL, A, B, PlanHarness, ids_of, incarnation_of, rows_of
 
 ASKER = RequestId(1)
@@ -39,8 +32,8 @@ def moving(**fields: Any) -> PlanHarness:
     return harness
 
 
-def ask(target: str = "b", request: RequestId | None = ASKER) -> Open:
-    return Open(request, SQL, type(A)(target), "2008r2", Verify.FULL)
+def ask(target: str = "b", request: RequestId | None = ASKER) -> MigrateVmPlan:
+    return MigrateVmPlan(request, MigrateVm(SQL, type(A)(target), "2008r2", Verify.FULL))
 
 
 # ---- opening
@@ -88,7 +81,7 @@ def test_refused_drain_migration_leaves_no_record() -> None:
     harness.vm()
 
     assert isinstance(ask("a", request=None).prepare(harness.state), Declined)
-    nowhere = Open(ASKER, VmName("nope"), B, "2008r2", Verify.OFF)
+    nowhere = MigrateVmPlan(ASKER, MigrateVm(VmName("nope"), B, "2008r2", Verify.OFF))
     assert rows_of(harness.write_set_of(nowhere))[ATTEMPT_ROW]["source"] == ""
 
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.groups.processors import with_host_processor
-from coordinator.migration.attempts import Open
+from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.failback import (
     RETRY_DELAY_S,
     Failback,
@@ -14,7 +14,7 @@ from coordinator.migration.failback import (
     in_window,
     local_hour,
 )
-from coordinator.requests import MoveGroup, SetGroup
+from coordinator.requests import MigrateVm, MoveGroup, SetGroup
 from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.txn.context import CoreContext
@@ -117,7 +117,7 @@ def test_failback_migrates_running_vm_and_retries_after_delay() -> None:
         return [plan for plan, _ in context.writer.clear()]
 
     because = "its preferred owner a came back"
-    back = Open(None, SQL, A, "2008r2", Verify.OFF, because=because)
+    back = MigrateVmPlan(None, MigrateVm(SQL, A, "2008r2", Verify.OFF), because=because)
     assert plans() == [back]
     assert plans() == []
     harness.state.now += RETRY_DELAY_S

@@ -6,9 +6,9 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.migration import options
-from coordinator.migration.attempts import Open
-from coordinator.properties import Configure
-from coordinator.requests import Declined
+from coordinator.migration.attempts import MigrateVmPlan
+from coordinator.properties import SetPropertiesPlan
+from coordinator.requests import Declined, MigrateVm, SetProperties
 from coordinator.store.network_rows import NetworkRow, network_key
 from coordinator.store.rows import CLUSTER
 from protocol.migration_options import (
@@ -29,7 +29,7 @@ def with_places(harness: PlanHarness, places: int) -> PlanHarness:
     cluster = harness.state.cache.cluster
     assert cluster is not None
     harness.put(CLUSTER, replace(cluster, personality=Personality.R2012).data())
-    harness.write(Configure(ASKER, (("MigrationsPerNode", places),)))
+    harness.write(SetPropertiesPlan(ASKER, SetProperties((("MigrationsPerNode", places),))))
     return harness
 
 
@@ -54,7 +54,7 @@ def test_cluster_properties_set_default_migration_options() -> None:
         *(("MigrationKeptPages", 1), ("MigrationRate", 118), ("MigrationDowntime", 20)),
         ("MigrationEncryption", 1),
     )
-    harness.write(Configure(ASKER, settings))
+    harness.write(SetPropertiesPlan(ASKER, SetProperties(settings)))
 
     usual = options.defaults(harness.state.cache)
     assert usual == MigrationOptions(
@@ -84,7 +84,7 @@ def test_cluster_properties_set_default_migration_options() -> None:
     ],
 )
 def test_invalid_migration_property_is_refused(name: str, value: int | str, fragment: str) -> None:
-    refusal = PlanHarness().declined(Configure(ASKER, ((name, value),)))
+    refusal = PlanHarness().declined(SetPropertiesPlan(ASKER, SetProperties(((name, value),))))
 
     assert fragment in refusal.message
 
@@ -131,7 +131,7 @@ def test_an_attempt_keeps_the_rates_of_the_moment_when_it_began() -> None:
     harness.node("a", migration_rate_bytes_per_s=80 * MB)
     limited(harness, "migration", 60 * MB)
     limited(harness, "csv", 0)
-    harness.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (("streams", 2),)))
+    harness.write(MigrateVmPlan(ASKER, MigrateVm(SQL, B, "2008r2", Verify.OFF, (("streams", 2),))))
 
     harness.node("a", migration_rate_bytes_per_s=1 * MB)
     row = harness.state.cache.attempts[FIRST]
@@ -151,7 +151,9 @@ def test_invalid_option_is_refused_and_recorded(choice: tuple[str, object], frag
     harness = PlanHarness()
     harness.vm()
 
-    write_set = harness.write(Open(ASKER, SQL, B, "2008r2", Verify.OFF, (choice,)))
+    write_set = harness.write(
+        MigrateVmPlan(ASKER, MigrateVm(SQL, B, "2008r2", Verify.OFF, (choice,)))
+    )
 
     assert isinstance(write_set.answer, Declined)
     assert (write_set.answer.status, write_set.answer.code) == (422, "bad-travel")

@@ -5,14 +5,14 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.forming import Join
+from coordinator.membership.forming import JoinNodePlan
 from coordinator.multicluster.neighbours import (
     Neighbours,
     claims_shared_resources,
     collect_neighbours,
     requested_nodes,
 )
-from coordinator.properties import Configure
+from coordinator.properties import SetPropertiesPlan
 from coordinator.requests import (
     AddClusterDisk,
     CreateVm,
@@ -27,7 +27,7 @@ from coordinator.requests import (
     ValidateNodes,
 )
 from coordinator.storage.disks import queries
-from coordinator.storage.disks.plans import AddDisk
+from coordinator.storage.disks.plans import AddClusterDiskPlan
 from coordinator.storage.disks.quorum_disk import check_witness_disk
 from coordinator.store.cache import StoreCache
 from coordinator.store.disk_rows import DiskRow, disk_key
@@ -68,7 +68,7 @@ def test_node_of_another_cluster_cannot_join() -> None:
     harness = PlanHarness("ab")
     harness.state.neighbours = another()
 
-    refusal = Join(RequestId(1), D).prepare(harness.state)
+    refusal = JoinNodePlan(RequestId(1), JoinNode(D)).prepare(harness.state)
 
     assert isinstance(refusal, Declined)
     assert (refusal.code, "cluster test" in refusal.message) == ("node-taken", True)
@@ -79,7 +79,7 @@ def test_disk_of_another_cluster_cannot_be_added_tested_or_made_witness() -> Non
     harness.state.neighbours = another()
 
     for disk in (DATA, QUORUM):
-        refusal = AddDisk(RequestId(1), disk).prepare(harness.state)
+        refusal = AddClusterDiskPlan(RequestId(1), AddClusterDisk(disk)).prepare(harness.state)
         assert isinstance(refusal, Declined)
         assert refusal.code == "disk-in-use"
         assert disk not in queries.available(harness.state)
@@ -93,7 +93,9 @@ def test_rename_to_name_of_another_cluster_is_refused() -> None:
     harness = PlanHarness("ab")
     harness.state.neighbours = Neighbours(names=("c2",))
 
-    refusal = Configure(RequestId(1), (("Name", "C2"),)).prepare(harness.state)
+    refusal = SetPropertiesPlan(RequestId(1), SetProperties((("Name", "C2"),))).prepare(
+        harness.state
+    )
 
     assert isinstance(refusal, Declined)
     assert refusal.code == "cluster-exists"

@@ -8,19 +8,13 @@ import pytest
 from coordinator.config import Network
 from coordinator.events import RequestId
 from coordinator.networks.network_plans import (
-    ChangeNetwork,
     Readdress,
-    SetMigrationOrder,
+    SetMigrationNetworksPlan,
+    SetNetworkPlan,
     updated_members,
 )
 from coordinator.networks.networks import as_member, current_networks, migration_networks
-from coordinator.requests import (
-    Accepted,
-    Declined,
-    FormCluster,
-    SetMigrationNetworks,
-    SetNetwork,
-)
+from coordinator.requests import Accepted, Declined, FormCluster, SetMigrationNetworks, SetNetwork
 from coordinator.store.network_rows import METRIC_MAX, effective_networks, with_automatic_metrics
 from coordinator.store.rows import VIEW
 from protocol.messages import Migrate, ProposeView, RouteReport
@@ -33,13 +27,13 @@ ASKER = RequestId(1)
 CSV, COPY, LAN = (network.name for network in NETWORKS)
 
 
-def change(network: str = "csv", **what: Any) -> ChangeNetwork:
-    return ChangeNetwork(ASKER, SetNetwork(NetworkName(network), **what))
+def change(network: str = "csv", **what: Any) -> SetNetworkPlan:
+    return SetNetworkPlan(ASKER, SetNetwork(NetworkName(network), **what))
 
 
-def order(*names: str, exclude: tuple[str, ...] = ()) -> SetMigrationOrder:
+def order(*names: str, exclude: tuple[str, ...] = ()) -> SetMigrationNetworksPlan:
     body = SetMigrationNetworks(tuple(map(NetworkName, names)), tuple(map(NetworkName, exclude)))
-    return SetMigrationOrder(ASKER, body)
+    return SetMigrationNetworksPlan(ASKER, body)
 
 
 def metrics(harness: PlanHarness) -> dict[str, tuple[int, bool]]:

@@ -7,11 +7,18 @@ import pytest
 from coordinator.actions import Transact
 from coordinator.eventlog import entries
 from coordinator.events import RequestId, WorkId
-from coordinator.membership.evicting import Evict
-from coordinator.membership.removing import DestroyCluster
+from coordinator.membership.evicting import EvictNodePlan
+from coordinator.membership.removing import RemoveClusterPlan
 from coordinator.membership.views import CommitView
-from coordinator.requests import Accepted, EvictNode, MaintainDisk, PauseNode, Unknown
-from coordinator.storage.disks.plans import SetMaintenance
+from coordinator.requests import (
+    Accepted,
+    EvictNode,
+    MaintainDisk,
+    PauseNode,
+    RemoveCluster,
+    Unknown,
+)
+from coordinator.storage.disks.plans import MaintainDiskPlan
 from coordinator.store.interface import ROWS_MAX, Applied, Put, StaleTerm, Txn, pack
 from coordinator.store.rows import VIEW, DroppedMember, VmRow, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
@@ -128,7 +135,7 @@ def test_saved_vms_keep_their_owner_until_the_node_is_evicted():
     for row in [VmRow(VmName("saved"), saved, C), *stopped_vms(PART_ROWS)]:
         harness.put(vm_key(row.name), row.data())
 
-    first = harness.write_set_of(Evict(RequestId(1), C))
+    first = harness.write_set_of(EvictNodePlan(RequestId(1), EvictNode(C)))
 
     assert first.is_partial
     assert "vm/saved" not in dict(first.puts)
@@ -138,7 +145,7 @@ def test_maintenance_mode_is_set_only_when_all_vms_on_the_volume_are_off():
     world, _, disk = shared()
     seed(world, [replace(row, spec=on_volume(), on=True) for row in stopped_vms(VMS)])
     state = world.core._context.state
-    plan = SetMaintenance(RequestId(1), state.cache.disks[disk].name, True)
+    plan = MaintainDiskPlan(RequestId(1), MaintainDisk(state.cache.disks[disk].name, True))
 
     for _ in transactions(state, plan):
         assert state.cache.disks[disk].maintenance != any(vm.on for vm in state.cache.vms.values())
@@ -167,7 +174,7 @@ def test_a_cluster_is_removed_atomically_after_any_number_of_evictions():
         harness.put(evicted_key(row.node), row.data())
     cache = harness.state.cache
 
-    for _ in transactions(harness.state, DestroyCluster(RequestId(1))):
+    for _ in transactions(harness.state, RemoveClusterPlan(RequestId(1), RemoveCluster())):
         assert len(cache.nodes) == (0 if cache.cluster is None else 64)
 
     assert (cache.cluster, cache.evicted) == (None, {})

@@ -6,7 +6,8 @@ import pytest
 
 from coordinator.config import Network
 from coordinator.events import RequestId
-from coordinator.properties import Configure
+from coordinator.properties import SetPropertiesPlan
+from coordinator.requests import SetProperties
 from coordinator.validation.advice import configuration_warnings
 from coordinator.validation.findings import Verdict
 from lab.deploy.launch import ROLE_NUMBERS
@@ -62,7 +63,7 @@ def test_migration_encryption_gives_warning() -> None:
     harness = PlanHarness()
     assert configuration_warnings(harness.state) == ()
 
-    harness.write(Configure(RequestId(1), (("MigrationEncryption", 1),)))
+    harness.write(SetPropertiesPlan(RequestId(1), SetProperties((("MigrationEncryption", 1),))))
 
     (message,) = configuration_warnings(harness.state)
     assert message.startswith("Live migrations are encrypted")

@@ -17,10 +17,10 @@ from coordinator.requests import (
 from coordinator.store.group_properties import GROUP, NONE, RESOURCE, Number
 from coordinator.store.group_rows import GroupRow
 from coordinator.vms.group_operations import (
-    ConfigureGroup,
     ConfigureResource,
-    InjectFailure,
-    Relocate,
+    FailResourcePlan,
+    MoveGroupPlan,
+    SetGroupPlan,
 )
 from protocol.messages import FailVm
 from protocol.names import NodeName, VmName
@@ -41,8 +41,8 @@ ASKER = RequestId(1)
 MACHINE, CONFIGURATION = "Virtual Machine sql01", "Virtual Machine Configuration sql01"
 
 
-def set_group(name: str, value: Any, group: VmName = SQL) -> ConfigureGroup:
-    return ConfigureGroup(ASKER, group, ((name, value),))
+def set_group(name: str, value: Any, group: VmName = SQL) -> SetGroupPlan:
+    return SetGroupPlan(ASKER, SetGroup(group, ((name, value),)))
 
 
 def set_resource(name: str, value: Any, resource: str = MACHINE) -> ConfigureResource:
@@ -121,8 +121,12 @@ def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:
             404,
             "PossibleOwners must list nodes of this cluster",
         ),
-        (InjectFailure(ASKER, "Virtal Machine sql01"), 404, f"did you mean '{MACHINE}'?"),
-        (Relocate(ASKER, VmName("sq01"), None), 404, "did you mean 'sql01'?"),
+        (
+            FailResourcePlan(ASKER, FailResource("Virtal Machine sql01")),
+            404,
+            f"did you mean '{MACHINE}'?",
+        ),
+        (MoveGroupPlan(ASKER, MoveGroup(VmName("sq01"), None)), 404, "did you mean 'sql01'?"),
     ],
 )
 def test_mistyped_name_or_value_is_refused_with_a_hint(
@@ -136,12 +140,12 @@ def test_mistyped_name_or_value_is_refused_with_a_hint(
 
 def test_group_settings_are_atomic_and_case_insensitive() -> None:
     harness = with_sql()
-    both = ConfigureGroup(ASKER, SQL, (("failoverperiod", 2), ("AutoFailbackType", 9)))
+    both = SetGroupPlan(ASKER, SetGroup(SQL, (("failoverperiod", 2), ("AutoFailbackType", 9))))
     assert harness.declined(both).status == 422
     assert SQL not in harness.state.cache.groups
 
     fine = (("failoverperiod", 2), ("PreferredOwners", ("B", "a")))
-    harness.write(ConfigureGroup(ASKER, SQL, fine))
+    harness.write(SetGroupPlan(ASKER, SetGroup(SQL, fine)))
     group = harness.state.cache.group(SQL)
     assert (group.number("FailoverPeriod"), group.preferred) == (2, ("b", "a"))
     assert group.passed == (incarnation_of("b"), incarnation_of("a")), (
@@ -195,23 +199,23 @@ def test_move_to_ineligible_node_is_refused(node: NodeName, code: str) -> None:
     harness.node("c", paused=True)
     harness.write(set_resource("PossibleOwners", ("a", "b", "c")))
 
-    assert harness.declined(Relocate(ASKER, SQL, node)).code == code
+    assert harness.declined(MoveGroupPlan(ASKER, MoveGroup(SQL, node))).code == code
 
 
 def test_move_of_migrating_or_stopping_group_is_refused() -> None:
     harness = with_sql()
     harness.attempt()
-    assert harness.declined(Relocate(ASKER, SQL, C)).code == "vm-busy"
+    assert harness.declined(MoveGroupPlan(ASKER, MoveGroup(SQL, C))).code == "vm-busy"
 
     stopping = PlanHarness()
     stopping.vm(on=False)
-    assert stopping.declined(Relocate(ASKER, SQL, C)).code == "vm-pending"
+    assert stopping.declined(MoveGroupPlan(ASKER, MoveGroup(SQL, C))).code == "vm-pending"
 
 
 def test_moving_offline_group_only_changes_its_owner() -> None:
     harness = PlanHarness()
     harness.vm(on=False, live=False)
-    harness.write(Relocate(ASKER, SQL, C))
+    harness.write(MoveGroupPlan(ASKER, MoveGroup(SQL, C)))
 
     assert (harness.row().owner, harness.row().epoch, harness.row().on) == (C, 1, False)
 

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.requests import CreateVm
+from coordinator.requests import CreateVm, DeleteVm, StartVm, StopVm
 from coordinator.store.rows import CLUSTER
-from coordinator.vms.lifecycle import Create, Remove, TurnOff, TurnOn
+from coordinator.vms.lifecycle import CreateVmPlan, DeleteVmPlan, StartVmPlan, StopVmPlan
 from coordinator.vms.stops import RecordStopped
 from protocol.names import NodeName, VmName, VmSpec, Workload
 from tests.coordinator.builders import MIB, spec
@@ -29,9 +29,9 @@ HUGE_SET = replace(spec(8192), workload=Workload("hotspot", 0, 8193))
 
 def create(
     vm: VmName = SQL, size: VmSpec | None = None, node: str | None = None, start: bool = True
-) -> Create:
+) -> CreateVmPlan:
     at = None if node is None else NodeName(node)
-    return Create(ASKER, CreateVm(vm, size or spec(), at, start))
+    return CreateVmPlan(ASKER, CreateVm(vm, size or spec(), at, start))
 
 
 # ---- creating
@@ -75,7 +75,7 @@ def test_vm_created_without_start_has_no_owner_incarnation() -> None:
     ],
 )
 def test_invalid_create_is_refused_and_leaves_cache_unchanged(
-    plan: Create, status: int, code: str, fragment: str
+    plan: CreateVmPlan, status: int, code: str, fragment: str
 ) -> None:
     harness = PlanHarness()
     harness.vm(WEB, owner="b")
@@ -105,7 +105,7 @@ def test_create_without_memory_or_cluster_suggests_remedy() -> None:
 def test_recreated_vm_continues_from_epoch_of_deleted_namesake() -> None:
     harness = PlanHarness()
     harness.vm(epoch=4, on=False, live=False)
-    harness.write(Remove(ASKER, SQL))
+    harness.write(DeleteVmPlan(ASKER, DeleteVm(SQL)))
     assert SQL not in harness.state.cache.vms
 
     assert {"vm/sql01", "deleted/sql01"} <= harness.compared(create())
@@ -113,12 +113,12 @@ def test_recreated_vm_continues_from_epoch_of_deleted_namesake() -> None:
     assert harness.row().epoch == 5
     assert harness.state.cache.deleted == {}
 
-    harness.write(TurnOff(ASKER, SQL))
+    harness.write(StopVmPlan(ASKER, StopVm(SQL)))
     harness.write(RecordStopped(SQL, incarnation_of("a"), harness.row().epoch, ""))
-    harness.write(Remove(ASKER, SQL))
+    harness.write(DeleteVmPlan(ASKER, DeleteVm(SQL)))
     harness.write(create(start=False))
     assert harness.row().epoch == 5, "no start, no new epoch"
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     assert harness.row().epoch == 6
 
 
@@ -138,16 +138,16 @@ def test_only_a_vm_that_is_off_is_deleted(fields: dict[str, Any], code: str, fra
     harness = PlanHarness()
     harness.vm(**fields)
 
-    refusal = harness.declined(Remove(ASKER, SQL))
+    refusal = harness.declined(DeleteVmPlan(ASKER, DeleteVm(SQL)))
     assert (refusal.status, refusal.code) == (409, code)
     assert fragment in refusal.message
-    assert harness.declined(Remove(ASKER, VmName("nope"))).status == 404
+    assert harness.declined(DeleteVmPlan(ASKER, DeleteVm(VmName("nope")))).status == 404
 
 
 def test_a_failed_vm_is_deleted_without_being_stopped_first() -> None:
     harness = PlanHarness()
     harness.vm(live=False, failed="crash")
-    assert harness.write_set_of(Remove(ASKER, SQL)).deletes == ("vm/sql01",)
+    assert harness.write_set_of(DeleteVmPlan(ASKER, DeleteVm(SQL))).deletes == ("vm/sql01",)
 
 
 # ---- starting
@@ -157,12 +157,12 @@ def test_vm_starts_on_last_owner_or_elsewhere_if_owner_is_paused() -> None:
     harness = PlanHarness()
     harness.vm(owner="b", on=False, live=False, epoch=2)
     harness.vm(WEB, owner="b")
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     assert (harness.row().owner, harness.row().epoch) == (B, 3)
 
     harness.vm(owner="b", on=False, live=False, epoch=3)
     harness.node("b", paused=True)
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     assert (harness.row().owner, harness.row().epoch) == (A, 4)
 
 
@@ -170,9 +170,9 @@ def test_start_is_refused_if_no_node_has_enough_memory() -> None:
     harness = PlanHarness(memory_bytes=100 * MIB)
     harness.vm(on=False, live=False, memory_bytes=128 * MIB)
 
-    refusal = harness.declined(TurnOn(ASKER, SQL))
+    refusal = harness.declined(StartVmPlan(ASKER, StartVm(SQL)))
     assert (refusal.code, "128 MiB" in refusal.message) == ("no-memory", True)
-    assert harness.declined(TurnOn(ASKER, VmName("nope"))).status == 404
+    assert harness.declined(StartVmPlan(ASKER, StartVm(VmName("nope")))).status == 404
 
 
 def test_failed_vm_start_avoids_nodes_cleaning_up_its_migration() -> None:
@@ -180,7 +180,7 @@ def test_failed_vm_start_avoids_nodes_cleaning_up_its_migration() -> None:
     harness.vm(live=False, failed="crash", epoch=2)
     harness.aborted()
 
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     row = harness.row()
     assert (row.owner, row.failed) == (C, "")
 
@@ -188,10 +188,10 @@ def test_failed_vm_start_avoids_nodes_cleaning_up_its_migration() -> None:
 def test_start_of_stopping_vm_is_accepted_without_new_epoch() -> None:
     harness = PlanHarness()
     harness.vm(on=False, epoch=2)
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
 
     assert (harness.row().on, harness.row().live, harness.row().epoch) == (True, True, 2)
-    again = harness.declined(TurnOn(ASKER, SQL))
+    again = harness.declined(StartVmPlan(ASKER, StartVm(SQL)))
     assert (again.status, "already on" in again.message) == (409, True)
 
 
@@ -201,13 +201,13 @@ def test_start_of_stopping_vm_is_accepted_without_new_epoch() -> None:
 def test_stopping_vm_stays_live_on_owner_until_stop_is_confirmed() -> None:
     harness = PlanHarness()
     harness.vm()
-    write_set = harness.write(TurnOff(ASKER, SQL))
+    write_set = harness.write(StopVmPlan(ASKER, StopVm(SQL)))
 
     row = harness.row()
     assert (row.on, row.live, row.owner_incarnation, row.epoch) == (False, True, "a-1", 1)
     assert ids_of(write_set) == [1203]
-    assert harness.declined(TurnOff(ASKER, SQL)).code == "vm-off"
-    assert harness.declined(TurnOff(ASKER, VmName("nope"))).status == 404
+    assert harness.declined(StopVmPlan(ASKER, StopVm(SQL))).code == "vm-off"
+    assert harness.declined(StopVmPlan(ASKER, StopVm(VmName("nope")))).status == 404
 
 
 def test_a_vm_is_not_stopped_in_the_middle_of_its_migration() -> None:
@@ -215,5 +215,5 @@ def test_a_vm_is_not_stopped_in_the_middle_of_its_migration() -> None:
     harness.vm()
     harness.attempt()
 
-    refusal = harness.declined(TurnOff(ASKER, SQL))
+    refusal = harness.declined(StopVmPlan(ASKER, StopVm(SQL)))
     assert (refusal.code, "attempt 1" in refusal.message) == ("vm-busy", True)

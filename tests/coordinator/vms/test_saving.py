@@ -7,18 +7,27 @@ import pytest
 from coordinator.events import RequestId
 from coordinator.groups.ownership import FailOver, PlaceVm
 from coordinator.groups.processors import with_host_processor
-from coordinator.requests import SetVm
+from coordinator.requests import (
+    DeleteVm,
+    DiscardState,
+    MoveGroup,
+    SaveVm,
+    SetVm,
+    StartVm,
+    StopGroup,
+    StopVm,
+)
 from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.rows import VmRow, node_key
-from coordinator.vms.group_operations import ConfigureResource, Relocate
-from coordinator.vms.lifecycle import Remove, TurnOff, TurnOn
-from coordinator.vms.reconfigure import Reconfigure
+from coordinator.vms.group_operations import ConfigureResource, MoveGroupPlan
+from coordinator.vms.lifecycle import DeleteVmPlan, StartVmPlan, StopVmPlan
+from coordinator.vms.reconfigure import SetVmPlan
 from coordinator.vms.saving import (
     ConsumeSavedState,
-    Discard,
+    DiscardStatePlan,
     RecordSaveFailure,
-    Save,
-    TakeOffline,
+    SaveVmPlan,
+    StopGroupPlan,
 )
 from coordinator.vms.stops import RecordStopped
 from protocol.names import Epoch, SavedState, VolumeName
@@ -32,7 +41,7 @@ NEW, OLD = PROCESSORS["Xeon 5500"], PROCESSORS["Xeon 5400"]
 
 def saved(harness: PlanHarness) -> VmRow:
     """Its owner has written it and said so."""
-    harness.write(Save(ASKER, SQL))
+    harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
     assert (harness.row().on, harness.row().saves) == (False, True)
     harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "", saved=True))
     return harness.row()
@@ -52,7 +61,7 @@ def test_a_start_uses_the_file_only_once_its_memory_is_there() -> None:
     harness = PlanHarness()
     harness.vm()
     saved(harness)
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
 
     row = harness.row()
     assert (row.owner, row.epoch, row.spec.saved) == (A, E2, SavedState(E1, A))
@@ -85,7 +94,7 @@ def test_a_start_that_is_cut_leaves_the_file_for_the_next() -> None:
 
 def test_a_restored_guest_that_is_turned_off_before_it_went_on_keeps_the_file() -> None:
     harness = on_a_volume(PlanHarness())
-    harness.write(TurnOff(ASKER, SQL))
+    harness.write(StopVmPlan(ASKER, StopVm(SQL)))
 
     assert ConsumeSavedState(SQL, incarnation_of("a"), E1).prepare(harness.state) is None
     harness.write(RecordStopped(SQL, incarnation_of("a"), E1, ""))
@@ -98,16 +107,16 @@ def test_a_file_that_cannot_be_read_fails_the_group_and_stays() -> None:
     harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "the saved state is damaged"))
     assert harness.row().failed == "the saved state is damaged"
 
-    harness.write(Discard(ASKER, SQL))
+    harness.write(DiscardStatePlan(ASKER, DiscardState(SQL)))
 
     assert (harness.row().failed, harness.row().spec.saved) == ("", None)
-    assert harness.declined(Discard(ASKER, SQL)).code == "not-saved"
+    assert harness.declined(DiscardStatePlan(ASKER, DiscardState(SQL))).code == "not-saved"
 
 
 def test_what_could_not_be_saved_is_on_again() -> None:
     harness = PlanHarness()
     harness.vm()
-    harness.write(Save(ASKER, SQL))
+    harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
 
     write_set = harness.write(RecordSaveFailure(SQL, incarnation_of("a"), E1, "no room"))
 
@@ -131,7 +140,7 @@ def test_what_could_not_be_saved_and_has_to_leave_is_turned_off() -> None:
 def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> None:
     harness = PlanHarness()
     harness.vm()
-    harness.write(Save(ASKER, SQL))
+    harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
 
     write_set = harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "its worker died"))
 
@@ -153,7 +162,7 @@ def test_only_what_runs_is_saved(fields: dict[str, object], code: str) -> None:
     if code == "vm-pending":
         harness.agent("a").vms.clear()
 
-    assert harness.declined(Save(ASKER, SQL)).code == code
+    assert harness.declined(SaveVmPlan(ASKER, SaveVm(SQL))).code == code
 
 
 def test_the_offline_action_counts_where_other_nodes_can_read_the_file() -> None:
@@ -172,11 +181,11 @@ def test_the_offline_action_counts_where_other_nodes_can_read_the_file() -> None
 def test_a_group_is_taken_offline_by_its_offline_action() -> None:
     harness = PlanHarness()
     row = harness.vm()
-    harness.write(TakeOffline(ASKER, SQL))
+    harness.write(StopGroupPlan(ASKER, StopGroup(SQL)))
     assert harness.row().saves is False, "only its node could read the file"
 
     harness.put("vm/sql01", replace(row, spec=replace(row.spec, home=VolumeName("V"))).data())
-    harness.write(TakeOffline(ASKER, SQL))
+    harness.write(StopGroupPlan(ASKER, StopGroup(SQL)))
     assert harness.row().saves is True
 
 
@@ -194,7 +203,7 @@ def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> Non
     given = replace(row.spec, processor=NEW, saved=SavedState(E1))
     harness.put("vm/sql01", replace(row, spec=given).data())
 
-    refusal = harness.declined(TurnOn(ASKER, SQL))
+    refusal = harness.declined(StartVmPlan(ASKER, StartVm(SQL)))
 
     assert refusal.code == "other-processor"
     assert refusal.message == (
@@ -202,7 +211,7 @@ def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> Non
         " discard its saved state and cold-start it."
     )
     with_processors(harness, b=NEW)
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     assert (harness.row().owner, harness.row().spec.processor) == (B, NEW)
 
 
@@ -213,7 +222,7 @@ def test_that_of_a_compatible_vm_goes_on_with_an_older_one() -> None:
     given = with_host_processor(replace(row.spec, compatible=True, saved=SavedState(E1)), NEW)
     harness.put("vm/sql01", replace(row, spec=given).data())
 
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
 
     assert (harness.row().live, harness.row().spec.processor) == (True, given.processor)
 
@@ -223,21 +232,21 @@ def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
     harness.vm()
     saved(harness)
 
-    assert harness.declined(Relocate(ASKER, SQL, C)).code == "not-highly-available"
-    assert harness.declined(Remove(ASKER, SQL)).code == "vm-saved"
-    assert harness.declined(Reconfigure(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-saved"
+    assert harness.declined(MoveGroupPlan(ASKER, MoveGroup(SQL, C))).code == "not-highly-available"
+    assert harness.declined(DeleteVmPlan(ASKER, DeleteVm(SQL))).code == "vm-saved"
+    assert harness.declined(SetVmPlan(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-saved"
     harness.die("a")
     harness.view("bc", number=2)
-    assert "node a can run it" in harness.declined(TurnOn(ASKER, SQL)).message
+    assert "node a can run it" in harness.declined(StartVmPlan(ASKER, StartVm(SQL))).message
     assert PlaceVm(SQL).prepare(harness.state) is None, "it is wanted by nobody"
 
 
 def test_a_vm_that_is_being_saved_can_be_turned_off_instead() -> None:
     harness = PlanHarness()
     harness.vm()
-    harness.write(Save(ASKER, SQL))
+    harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
 
-    harness.write(TurnOff(ASKER, SQL))
+    harness.write(StopVmPlan(ASKER, StopVm(SQL)))
 
     assert harness.row().saves is False
-    assert harness.declined(TurnOff(ASKER, SQL)).code == "vm-off"
+    assert harness.declined(StopVmPlan(ASKER, StopVm(SQL))).code == "vm-off"

@@ -5,21 +5,29 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.requests import CreateVm, SetVm
+from coordinator.requests import (
+    CreateVm,
+    DeleteVm,
+    DiscardState,
+    ExportVm,
+    ImportVm,
+    SetVm,
+    StartVm,
+)
 from coordinator.txn.writer import Plan
-from coordinator.vms.lifecycle import Remove, TurnOn
-from coordinator.vms.reconfigure import Reconfigure
-from coordinator.vms.saving import Discard
-from coordinator.vms.transfers import EndTransfer, Export, Import
+from coordinator.vms.lifecycle import DeleteVmPlan, StartVmPlan
+from coordinator.vms.reconfigure import SetVmPlan
+from coordinator.vms.saving import DiscardStatePlan
+from coordinator.vms.transfers import EndTransfer, ExportVmPlan, ImportVmPlan
 from protocol.names import Epoch, Outcome, SavedState
 from protocol.processors import PROCESSORS
 from tests.coordinator.builders import spec
 from tests.coordinator.plan_harness import SQL, A, PlanHarness, ids_of, incarnation_of
 
 ASKER = RequestId(1)
-EXPORT = Export(ASKER, SQL, "/srv/backup")
+EXPORT = ExportVmPlan(ASKER, ExportVm(SQL, "/srv/backup"))
 BODY = CreateVm(SQL, spec(), A, start=True)
-IMPORT = Import(ASKER, BODY, "/srv/backup/sql01", "Xeon 5500", Epoch(9))
+IMPORT = ImportVmPlan(ASKER, ImportVm(BODY, "/srv/backup/sql01", "Xeon 5500", Epoch(9)))
 
 
 def exporting(harness: PlanHarness) -> PlanHarness:
@@ -41,11 +49,11 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
 
     plans: list[Plan] = [
         *(
-            TurnOn(ASKER, SQL),
-            Remove(ASKER, SQL),
-            Reconfigure(ASKER, SetVm(SQL, {"compatible": True})),
+            StartVmPlan(ASKER, StartVm(SQL)),
+            DeleteVmPlan(ASKER, DeleteVm(SQL)),
+            SetVmPlan(ASKER, SetVm(SQL, {"compatible": True})),
         ),
-        *(Discard(ASKER, SQL), EXPORT),
+        *(DiscardStatePlan(ASKER, DiscardState(SQL)), EXPORT),
     ]
     refused = [harness.declined(plan).code for plan in plans]
     assert refused == ["vm-busy", "vm-busy", "vm-saved", "vm-busy", "vm-busy"]
@@ -55,7 +63,7 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
     assert transfer is not None
     assert (transfer.outcome, transfer.incarnation) == (Outcome.COMPLETED, incarnation_of("a"))
     assert EndTransfer(SQL, number(harness)).prepare(harness.state) is None, "once"
-    harness.write(TurnOn(ASKER, SQL))
+    harness.write(StartVmPlan(ASKER, StartVm(SQL)))
 
 
 def test_an_export_that_failed_says_so_and_can_be_asked_for_again() -> None:

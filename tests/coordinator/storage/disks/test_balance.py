@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
+from coordinator.requests import MoveClusterDisk
 from coordinator.storage.disks import balance
-from coordinator.storage.disks.plans import MoveDisk
+from coordinator.storage.disks.plans import MoveClusterDiskPlan
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.rows import CLUSTER
 from protocol.disks import DiskContent, DiskId, DiskStatus, registration_key
@@ -44,7 +45,9 @@ def owned_by(nodes: str, personality: Personality = Personality.R2012) -> PlanHa
 def test_disk_moves_from_node_with_most_disks_to_node_with_fewest() -> None:
     harness = owned_by("aaab")
 
-    assert balance.next_move(harness.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
+    assert balance.next_move(harness.state) == MoveClusterDiskPlan(
+        None, MoveClusterDisk(DiskId("6000"), NodeName("c"))
+    )
 
 
 @pytest.mark.parametrize("nodes", ["", "a", "ab", "abc", "aabc", "aabbcc", "aabbc"])
@@ -58,7 +61,7 @@ def test_2008r2_does_not_rebalance_disks() -> None:
 
 def test_an_operators_move_suspends_balancing_until_the_members_change() -> None:
     harness = owned_by("aaab")
-    harness.write(MoveDisk(RequestId(1), "6003", NodeName("a")))
+    harness.write(MoveClusterDiskPlan(RequestId(1), MoveClusterDisk("6003", NodeName("a"))))
     row = harness.state.cache.disks[DiskId("6003")]
     row = replace(
         row, state=DiskState.ONLINE, owner=row.move_to, owner_incarnation=incarnation_of("a")
@@ -67,7 +70,9 @@ def test_an_operators_move_suspends_balancing_until_the_members_change() -> None
     assert balance.next_move(harness.state) is None
 
     harness.node("b", paused=True)
-    assert balance.next_move(harness.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
+    assert balance.next_move(harness.state) == MoveClusterDiskPlan(
+        None, MoveClusterDisk(DiskId("6000"), NodeName("c"))
+    )
 
 
 def test_no_rebalancing_while_a_disk_is_being_released() -> None:

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from coordinator.requests import MoveClusterDisk
 from coordinator.storage.disks.owners import (
     AssignOwner,
     RecordFormatted,
@@ -12,7 +13,7 @@ from coordinator.storage.disks.owners import (
     RecordReleased,
     RevokeOwner,
 )
-from coordinator.storage.disks.plans import MoveDisk, ResumeRemoval
+from coordinator.storage.disks.plans import MoveClusterDiskPlan, ResumeRemoval
 from coordinator.storage.disks.states import TRANSITIONS, transition
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.txn.writer import Plan, WriteSet
@@ -59,7 +60,7 @@ PLANS: dict[str, Plan] = {
     "give": AssignOwner(DISK),
     "owned": RecordOwned(DISK, incarnation_of("a"), E3),
     "released": RecordReleased(DISK, incarnation_of("a"), E3, is_clean=False, generation=1),
-    "move": MoveDisk(None, DISK, NodeName("b")),
+    "move": MoveClusterDiskPlan(None, MoveClusterDisk(DISK, NodeName("b"))),
 }
 
 

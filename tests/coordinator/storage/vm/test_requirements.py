@@ -7,12 +7,12 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.ownership import PlaceVm
-from coordinator.requests import CreateVm
+from coordinator.requests import CreateVm, StartVm
 from coordinator.storage.vm import requirements
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.writer import Plan, WriteSet
-from coordinator.vms.lifecycle import Create, TurnOn
+from coordinator.vms.lifecycle import CreateVmPlan, StartVmPlan
 from coordinator.vms.stops import RecordStopped
 from protocol.disks import (
     DiskContent,
@@ -124,8 +124,8 @@ RUNNING = replace(ON, live=True, owner_incarnation=incarnation_of("a"))
 @pytest.mark.parametrize(
     ("vm", "plan"),
     [
-        (None, Create(Q1, CreateVm(SQL, STORED, A, start=True))),
-        (OFF, TurnOn(Q1, SQL)),
+        (None, CreateVmPlan(Q1, CreateVm(SQL, STORED, A, start=True))),
+        (OFF, StartVmPlan(Q1, StartVm(SQL))),
         (ON, PlaceVm(SQL)),
         (RUNNING, RecordStopped(SQL, incarnation_of("a"), Epoch(2), "it crashed")),
     ],
