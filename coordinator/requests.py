@@ -308,6 +308,13 @@ class RefreshGroup(Request):
 
 
 @dataclass(frozen=True, slots=True)
+class ResetGroupFailures(Request):
+    """Forget a group's restarts and failovers, so that its thresholds apply anew."""
+
+    group: VmName
+
+
+@dataclass(frozen=True, slots=True)
 class FailResource(Request):
     """Fail a resource once to exercise its restart policy (Test-ClusterResourceFailure)."""
 

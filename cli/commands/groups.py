@@ -193,5 +193,14 @@ async def refresh(session: Session, name: Name) -> int:
     return EXIT_OK
 
 
+@group.command(epilog=examples("hvlab group reset-failures sql01"))
+@api_command
+async def reset_failures(session: Session, name: Name) -> int:
+    """Set a group's restart and failover counts to 0, without starting or stopping it."""
+    row = await session.api.post(path("groups", name, "reset-failures"))
+    session.show(row, lambda: [f"The restart and failover counts of {row['name']} are 0."])
+    return EXIT_OK
+
+
 def add_to(app: typer.Typer) -> None:
     app.add_typer(group, name="group")

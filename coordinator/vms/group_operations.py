@@ -10,11 +10,13 @@ from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors
 from coordinator.groups.ownership import nodes_cleaning_up
 from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
+from coordinator.groups.restarting import reset_restarts
 from coordinator.requests import (
     Declined,
     FailResource,
     MoveGroup,
     MoveType,
+    ResetGroupFailures,
     SetGroup,
     StartGroup,
     StartVm,
@@ -311,6 +313,28 @@ class MoveGroupPlan(Operation[MoveGroup]):
 
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
         vms.reconcile_vm(self.body.group)
+
+
+class ResetGroupFailuresPlan(Operation[ResetGroupFailures]):
+    """Set the counts to 0. The group's state and a scheduled retry stay as they are."""
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if self.body.group in vm_checks.CORE_GROUPS:
+            return WriteSet()  # their counts are always 0
+        vm = find_group(core_state, self.body.group)
+        if isinstance(vm, Declined):
+            return vm
+        group = core_state.cache.group(vm.name)
+        row = replace(reset_restarts(group), failovers=0, retry_at=group.retry_at)
+        log_entry = entries.group_configured(vm.name, f"Group {vm.name}", "failure counts = 0")
+        return WriteSet(
+            read_set=(vm_key(vm.name),),
+            puts=((group_key(vm.name), row.data()),),
+            log_entries=(log_entry,),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"group": self.body.group}
 
 
 class FailResourcePlan(Operation[FailResource]):

@@ -106,6 +106,7 @@ REQUESTS: list[Request] = [
     requests.ClearNode(D),
     requests.ClearReservation("1"),
     requests.StartGroup(SQL),
+    requests.ResetGroupFailures(SQL),
     requests.RefreshGroup(SQL),
     requests.SwitchResource("Cluster Name", online=False),
     ResumeNode(A),

@@ -91,6 +91,14 @@ def test_start_and_stop_wait_for_the_state(api: FakeApi, word: str, state: str, 
     assert call(api.url, "group", word, "sql01").out == f"sql01 was {done}: {state} on node1.\n"
 
 
+def test_reset_failures_reports_the_counts_as_zero(api: FakeApi) -> None:
+    api.say("POST /groups/sql01/reset-failures", (200, group()))
+
+    result = call(api.url, "group", "reset-failures", "sql01")
+
+    assert (result.code, "counts of sql01 are 0" in result.out) == (EXIT_OK, True)
+
+
 def test_fail_targets_the_vm_resource_by_default(api: FakeApi) -> None:
     api.say("POST /resources/Virtual Machine sql01/fail", (202, resource(VM)))
     api.say(f"POST /resources/{CONFIGURATION}/fail", (202, resource(CONFIGURATION)))

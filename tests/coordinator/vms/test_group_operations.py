@@ -1,25 +1,29 @@
 """Operator requests on groups: settings, moves and injected failures."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from coordinator.events import RequestId
+from coordinator.groups.restarting import Remedy, decide_remedy
 from coordinator.requests import (
     Accepted,
     Declined,
     FailResource,
     MoveGroup,
+    ResetGroupFailures,
     SetGroup,
     SetResource,
     StopVm,
 )
 from coordinator.store.group_properties import GROUP, NONE, RESOURCE, Number
-from coordinator.store.group_rows import GroupRow
+from coordinator.store.group_rows import GroupRow, ResourceRow, group_key
 from coordinator.vms.group_operations import (
     ConfigureResource,
     FailResourcePlan,
     MoveGroupPlan,
+    ResetGroupFailuresPlan,
     SetGroupPlan,
 )
 from protocol.messages import FailVm
@@ -292,3 +296,22 @@ def test_set_group_response_includes_all_settings() -> None:
     assert set(answer.body["settings"]) == set(GROUP)
     assert world.row("group/sql01")["settings"] == {"PreferredOwners": ["b"]}
     assert B in world.agents
+
+
+# ---- failure counts
+
+
+def test_reset_failures_allows_restarts_again_and_keeps_a_scheduled_retry() -> None:
+    harness = with_sql()
+    wall, used = harness.state.wall, ResourceRow(restarts=1, restarts_since=harness.state.wall)
+    exhausted = GroupRow(SQL, machine=used, configuration=used, failovers=2, failovers_since=wall)
+    harness.put(group_key(SQL), replace(exhausted, retry_at=wall + 60).data())
+    vm = harness.state.cache.vms[SQL]
+    assert decide_remedy(exhausted, "machine", True, 3, wall).remedy is Remedy.STAY_FAILED
+
+    harness.write(ResetGroupFailuresPlan(ASKER, ResetGroupFailures(SQL)))
+
+    group = harness.state.cache.group(SQL)
+    assert (group.failovers, group.machine.restarts, group.configuration.restarts) == (0, 0, 0)
+    assert decide_remedy(group, "machine", True, 3, wall).remedy is Remedy.RESTART
+    assert (group.retry_at, harness.state.cache.vms[SQL]) == (wall + 60, vm)

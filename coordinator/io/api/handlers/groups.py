@@ -12,6 +12,7 @@ from coordinator.requests import (
     MoveGroup,
     RefreshGroup,
     Request,
+    ResetGroupFailures,
     SetGroup,
     SetResource,
     StartGroup,
@@ -81,6 +82,11 @@ class GroupHandlers:
         found = self._resource_reply(f"{KINDS[CONFIGURATION]} {_vm(call)}", OK)
         warnings = {"warnings": reply.data["warnings"]}
         return Reply(OK, {**found.data, **warnings}) if is_success(found) else found
+
+    @route("POST", "/groups/{group}/reset-failures", responses.Group)
+    async def reset_group_failures(self, call: Call) -> Reply:
+        """Set a group's restart and failover counts to 0."""
+        return await self._change_group(call, ResetGroupFailures(_vm(call)), OK)
 
     async def _change_group(self, call: Call, request: Request, status: int) -> Reply:
         reply = await self._core.ask(request, status)

@@ -64,6 +64,16 @@ async def test_a_group_moves_stops_and_starts() -> None:
         await bench.until("/groups/sql01", state="Online")
 
 
+@pytest.mark.parametrize("name", ["sql01", "Cluster Group"])
+async def test_reset_failures_returns_the_group_still_online(name: str) -> None:
+    async with coordinator() as bench:
+        await with_group(bench)
+
+        status, group = await bench.post(f"/groups/{name}/reset-failures")
+
+    assert (status, group["name"], group["state"], group["failovers"]) == (200, name, "Online", 0)
+
+
 async def test_resource_failure_injection_is_accepted() -> None:
     async with coordinator() as bench:
         await with_group(bench)
@@ -76,6 +86,7 @@ async def test_resource_failure_injection_is_accepted() -> None:
 @pytest.mark.parametrize(
     ("method", "path", "body", "status", "code"),
     [
+        ("POST", "/groups/ghost/reset-failures", None, 404, "unknown-group"),
         ("GET", "/groups/ghost", None, 404, "unknown-group"),
         ("PATCH", "/groups/ghost", {"settings": {"FailoverPeriod": 1}}, 404, "unknown-group"),
         ("PATCH", "/groups/sql01", {"settings": {"Nothing": 1}}, 404, "unknown-property"),
