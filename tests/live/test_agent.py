@@ -106,7 +106,7 @@ async def test_port_in_use_gives_a_one_line_error(
 
 
 @pytest.mark.parametrize(
-    ("changed", "status", "says"),
+    ("changed", "status", "fragment"),
     [
         ({"heartbeat_port": "65536"}, 2, "invalid port '65536': expected 0 to 65535"),
         ({"coordinator": "127.0.0.1"}, 2, "ADDR:PORT"),
@@ -118,8 +118,8 @@ async def test_port_in_use_gives_a_one_line_error(
     ],
 )
 async def test_invalid_start_gives_a_one_line_error(
-    tmp_path: Path, changed: dict[str, str], status: int, says: str
+    tmp_path: Path, changed: dict[str, str], status: int, fragment: str
 ) -> None:
     ended, stderr = await refused(*args(tmp_path, **changed))
     assert ended == status
-    assert says in stderr
+    assert fragment in stderr

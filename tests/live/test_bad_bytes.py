@@ -26,7 +26,7 @@ VM = {"name": "a", "memory": "1MiB"}
 
 
 @pytest.mark.parametrize(
-    ("method", "path", "body", "status", "says"),
+    ("method", "path", "body", "status", "fragment"),
     [
         ("POST", "/vms", b"{not json", 422, "The body is not valid JSON"),
         ("POST", "/vms", b"\xff\xfe", 422, "The body is not valid JSON"),
@@ -91,19 +91,19 @@ VM = {"name": "a", "memory": "1MiB"}
     ids=short,
 )
 def test_invalid_request_gets_a_4xx_with_a_one_line_message(
-    unchanged_lab: BadInputLab, method: str, path: str, body: Any, status: int, says: str
+    unchanged_lab: BadInputLab, method: str, path: str, body: Any, status: int, fragment: str
 ) -> None:
     answered, data = unchanged_lab.ask(method, path, body)
 
     message = data["error"]["message"]
     assert answered == status, message
-    assert says in message
+    assert fragment in message
     assert len(message) < 400
     assert "\n" not in message
 
 
 @pytest.mark.parametrize(
-    ("headers", "status", "says"),
+    ("headers", "status", "fragment"),
     [
         ({"Host": "evil.example"}, 403, "'evil.example' is not allowed: address this server by IP"),
         ({"Origin": "http://evil.example"}, 403, "Cross-origin requests are not allowed"),
@@ -113,12 +113,12 @@ def test_invalid_request_gets_a_4xx_with_a_one_line_message(
     ids=short,
 )
 def test_request_from_a_foreign_web_page_is_rejected(
-    unchanged_lab: BadInputLab, headers: dict[str, str], status: int, says: str
+    unchanged_lab: BadInputLab, headers: dict[str, str], status: int, fragment: str
 ) -> None:
     answered, data = unchanged_lab.ask("POST", "/vms", VM, **headers)
 
     assert answered == status
-    assert says in data["error"]["message"]
+    assert fragment in data["error"]["message"]
 
 
 def test_non_http_bytes_get_a_400_or_a_closed_connection(unchanged_lab: BadInputLab) -> None:

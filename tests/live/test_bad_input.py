@@ -18,7 +18,7 @@ HEAD = f"name: wrong\n{LAN}"
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "fragment"),
     [
         (
             f"{HEAD}{NODE}  node1: {{}}\n",
@@ -64,7 +64,7 @@ HEAD = f"name: wrong\n{LAN}"
     ids=short,
 )
 def test_invalid_topology_names_its_line_and_starts_nothing(
-    unchanged_lab: BadInputLab, tmp_path: Path, text: str, says: str
+    unchanged_lab: BadInputLab, tmp_path: Path, text: str, fragment: str
 ) -> None:
     path = tmp_path / "wrong.yaml"
     path.write_text(text)
@@ -73,12 +73,12 @@ def test_invalid_topology_names_its_line_and_starts_nothing(
 
     assert (code, out) == (EXIT_USAGE, "")
     assert one_line_error(err).startswith(f"hvlab: {path}, line ")
-    assert says in err
+    assert fragment in err
     assert not (unchanged_lab.home.root / "failed").exists()
 
 
 @pytest.mark.parametrize(
-    ("nodes", "vms", "says"),
+    ("nodes", "vms", "fragment"),
     [
         (f"{MACHINE_BYTES + 2**30}", "", "node 'node1' needs"),
         (
@@ -95,7 +95,7 @@ def test_invalid_topology_names_its_line_and_starts_nothing(
     ids=short,
 )
 def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
-    unchanged_lab: BadInputLab, tmp_path: Path, nodes: str, vms: str, says: str
+    unchanged_lab: BadInputLab, tmp_path: Path, nodes: str, vms: str, fragment: str
 ) -> None:
     path = tmp_path / "large.yaml"
     path.write_text(f"{HEAD}nodes:\n  node1: {{memory: {nodes}}}\n{vms}")
@@ -103,7 +103,7 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
     code, out, err = unchanged_lab.call("up", str(path))
 
     assert (code, out) == (EXIT_FAILED, "")
-    assert says in one_line_error(err)
+    assert fragment in one_line_error(err)
     assert f"but this machine has {machine_memory_bytes() // 2**20}MiB: " in err
 
 
@@ -111,7 +111,7 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
 
 
 @pytest.mark.parametrize(
-    ("fragments", "code", "says"),
+    ("fragments", "code", "fragment"),
     [
         (
             ["up", "{topology}"],
@@ -163,21 +163,21 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
     ids=short,
 )
 def test_invalid_lab_commands_give_a_one_line_error(
-    unchanged_lab: BadInputLab, fragments: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, fragments: list[str], code: int, fragment: str
 ) -> None:
     fragments = [word.format(topology=unchanged_lab.topology) for word in fragments]
 
     ended, out, err = unchanged_lab.call(*fragments)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_line_error(err)
+    assert fragment in one_line_error(err)
 
 
 # ---- VMs and migrations
 
 
 @pytest.mark.parametrize(
-    ("args", "code", "says"),
+    ("args", "code", "fragment"),
     [
         (
             ["sql01", "--memory", "16MiB"],
@@ -252,12 +252,12 @@ def test_invalid_lab_commands_give_a_one_line_error(
     ids=short,
 )
 def test_invalid_vm_create_leaves_no_vm(
-    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, fragment: str
 ) -> None:
     ended, out, err = unchanged_lab.call("vm", "create", *args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_line_error(err)
+    assert fragment in one_line_error(err)
 
 
 def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(
@@ -283,7 +283,7 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(
 
 
 @pytest.mark.parametrize(
-    ("args", "code", "says"),
+    ("args", "code", "fragment"),
     [
         (["sql01", "--to", "node1"], EXIT_FAILED, "is already on node node1: choose another node"),
         (["sql01", "--to", "node9"], EXIT_FAILED, "There is no node 'node9': specify a node"),
@@ -298,12 +298,12 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(
     ids=short,
 )
 def test_invalid_migration_is_refused_and_the_guest_stays(
-    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, fragment: str
 ) -> None:
     ended, out, err = unchanged_lab.call("migrate", *args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_line_error(err)
+    assert fragment in one_line_error(err)
 
 
 @pytest.mark.parametrize(
@@ -320,7 +320,7 @@ def test_vm_name_with_path_syntax_resolves_to_no_other_vm(
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         (["vm", "show", "nope"], "There is no VM 'nope': check the name"),
         (["vm", "start", "nope"], "There is no VM 'nope'"),
@@ -334,19 +334,19 @@ def test_vm_name_with_path_syntax_resolves_to_no_other_vm(
     ids=short,
 )
 def test_operation_in_the_wrong_state_is_refused(
-    unchanged_lab: BadInputLab, args: list[str], says: str
+    unchanged_lab: BadInputLab, args: list[str], fragment: str
 ) -> None:
     code, out, err = unchanged_lab.call(*args)
 
     assert (code, out) == (EXIT_FAILED, ""), err
-    assert says in one_line_error(err)
+    assert fragment in one_line_error(err)
 
 
 # ---- the cluster itself
 
 
 @pytest.mark.parametrize(
-    ("args", "code", "says"),
+    ("args", "code", "fragment"),
     [
         (
             ["cluster", "set", "SameSubnetDelay=249"],
@@ -419,12 +419,12 @@ def test_operation_in_the_wrong_state_is_refused(
     ids=short,
 )
 def test_invalid_cluster_commands_change_nothing(
-    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, fragment: str
 ) -> None:
     ended, out, err = unchanged_lab.call(*args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_line_error(err)
+    assert fragment in one_line_error(err)
 
 
 # ---- last, since they hurt

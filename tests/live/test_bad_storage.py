@@ -124,7 +124,7 @@ ON1 = (*LEDGER, "--volume", "Volume1")
 
 
 @pytest.mark.parametrize(
-    ("args", "code", "says"),
+    ("args", "code", "expected_text"),
     [
         (
             ["disk", "show", "nope"],
@@ -226,12 +226,12 @@ ON1 = (*LEDGER, "--volume", "Volume1")
     ids=short,
 )
 def test_invalid_disk_and_volume_commands_change_nothing(
-    unchanged_lab: BadInputLab, args: list[str], code: int, says: str
+    unchanged_lab: BadInputLab, args: list[str], code: int, expected_text: str
 ) -> None:
     ended, out, err = unchanged_lab.call(*args)
 
     assert (ended, out) == (code, ""), err
-    assert says in one_line_error(err)
+    assert expected_text in one_line_error(err)
 
 
 def test_csv_enable_is_idempotent(unchanged_lab: BadInputLab) -> None:
@@ -239,7 +239,7 @@ def test_csv_enable_is_idempotent(unchanged_lab: BadInputLab) -> None:
 
 
 @pytest.mark.parametrize(
-    ("lun", "says"),
+    ("lun", "expected_text"),
     [
         ("{name: a, size: 513}", "LUN size of 513 bytes: expected a multiple of 4096"),
         ("{name: a, size: 0}", "invalid LUN size of 0 bytes"),
@@ -250,7 +250,7 @@ def test_csv_enable_is_idempotent(unchanged_lab: BadInputLab) -> None:
     ids=short,
 )
 def test_invalid_san_starts_no_lab(
-    unchanged_lab: BadInputLab, tmp_path: Path, lun: str, says: str
+    unchanged_lab: BadInputLab, tmp_path: Path, lun: str, expected_text: str
 ) -> None:
     path = tmp_path / "wrong.yaml"
     path.write_text(f"name: wrong\n{NETWORKS}nodes: {{node1: {{}}}}\nsan: {{luns: [{lun}]}}\n")
@@ -258,7 +258,7 @@ def test_invalid_san_starts_no_lab(
     code, out, err = unchanged_lab.call("up", str(path))
 
     assert (code, out) == (EXIT_USAGE, "")
-    assert says in one_line_error(err)
+    assert expected_text in one_line_error(err)
 
 
 def test_lun_creation_failure_gives_the_reason_and_leaves_no_lab(
@@ -296,11 +296,14 @@ def test_lun_creation_failure_gives_the_reason_and_leaves_no_lab(
 def test_disk_with_foreign_data_is_formatted_only_with_force(lab: Stored) -> None:
     """It was written to after the nodes had found it blank, so only its owner can notice."""
     held = hashlib.sha256(lab.lun("foreign").read_bytes()).digest()
-    for says in ("did not become a volume: ", "holds something that hvlab did not write (5964)"):
+    for expected_text in (
+        "did not become a volume: ",
+        "holds something that hvlab did not write (5964)",
+    ):
         code, out, err = lab.call("csv", "add", "Cluster Disk 5")
 
         assert (code, out) == (EXIT_FAILED, "")
-        assert says in one_line_error(err)
+        assert expected_text in one_line_error(err)
         assert hashlib.sha256(lab.lun("foreign").read_bytes()).digest() == held
         assert lab.until("/disks/Cluster%20Disk%205", state="Online")["role"] == "Available Storage"
 

@@ -134,7 +134,7 @@ async def test_process_that_ignores_sigterm_is_killed(home: Home) -> None:
 
 
 @pytest.mark.parametrize(
-    ("node", "says"),
+    ("node", "fragment"),
     [
         ("broken-1", "broken-1 exited before it was ready: UDP port 3343 is in use"),
         ("rude-1", "rude-1 sent b'hello"),
@@ -142,12 +142,12 @@ async def test_process_that_ignores_sigterm_is_killed(home: Home) -> None:
     ],
 )
 async def test_a_program_that_does_not_get_ready_undoes_the_whole_start(
-    home: Home, node: str, says: str
+    home: Home, node: str, fragment: str
 ) -> None:
     with pytest.raises(StartFailed) as failed:
         await start(home, "node1", node, within_s=1.0 if "silent" in node else WITHIN_S)
 
-    assert str(failed.value).startswith(says)
+    assert str(failed.value).startswith(fragment)
     assert "\n" not in str(failed.value)
     assert not home.folder("lab").exists()
     assert list((home.root / "octets").iterdir()) == []

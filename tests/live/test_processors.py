@@ -29,7 +29,7 @@ nodes:
 """
 
 
-def told_by(address: str) -> dict[str, Any]:
+def reported_processor(address: str) -> dict[str, Any]:
     """Return the processor that the guest reports."""
     with urlopen(f"http://{address}:{client_port(HTTP_PORT)}/processor", timeout=10) as answer:
         told: dict[str, Any] = json.load(answer)
@@ -51,7 +51,7 @@ async def test_guest_keeps_its_cpu_features_and_migrates_only_to_compatible_node
         record = await cluster.wait_ended(await cluster.migrate("web", "node3"))
 
         assert record["outcome"] == "completed"
-        assert await asyncio.to_thread(told_by, address) == {
+        assert await asyncio.to_thread(reported_processor, address) == {
             "name": DEFAULT_PROCESSOR.name,
             "features": list(DEFAULT_PROCESSOR.features),
         }

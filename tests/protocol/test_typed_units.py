@@ -40,7 +40,7 @@ def test_rate_means_the_same_for_limits_and_links(text):
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "fragment"),
     [
         ("50mb/s", "bits or bytes"),
         ("50MBPS", "such as"),
@@ -49,8 +49,8 @@ def test_rate_means_the_same_for_limits_and_links(text):
         ("-1Gbps", "negative"),
     ],
 )
-def test_unclear_rate_is_refused(text, says):
-    with pytest.raises(ValueError, match=says):
+def test_unclear_rate_is_refused(text, fragment):
+    with pytest.raises(ValueError, match=fragment):
         parse_rate(text)
 
 

@@ -29,7 +29,7 @@ def test_parse_size(text: str, size_bytes: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "fragment"),
     [
         ("", "such as 1GiB"),
         ("GiB", "such as 1GiB"),
@@ -46,8 +46,8 @@ def test_parse_size(text: str, size_bytes: int) -> None:
         ("9999999TiB", "at most"),
     ],
 )
-def test_invalid_size_is_refused_with_the_expected_form(text: str, says: str) -> None:
-    with pytest.raises(ValueError, match=says):
+def test_invalid_size_is_refused_with_the_expected_form(text: str, fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment):
         parse_size(text)
 
 

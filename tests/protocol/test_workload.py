@@ -14,7 +14,7 @@ def test_workload_parses_name_and_settings() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "fragment"),
     [
         ("", "choose one of idle"),
         ("hotpsot", "unknown workload 'hotpsot'"),
@@ -28,8 +28,8 @@ def test_workload_parses_name_and_settings() -> None:
         ("hotspot:set=-1MiB", "negative"),
     ],
 )
-def test_invalid_workload_error_names_the_problem(text: str, says: str) -> None:
-    with pytest.raises(ValueError, match=says) as refused:
+def test_invalid_workload_error_names_the_problem(text: str, fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment) as refused:
         parse_workload(text)
     assert "\n" not in str(refused.value)
 
@@ -48,7 +48,7 @@ def test_disk_workload_parses_operation_rate_and_block_size() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "fragment"),
     [
         ("ledger:entry=100", "expected a multiple of 512 bytes"),
         ("ledger:entry=128KiB", "at most 65536"),
@@ -57,8 +57,8 @@ def test_disk_workload_parses_operation_rate_and_block_size() -> None:
         ("ledger:rate=9999999999999999999/s", "must be at most"),
     ],
 )
-def test_invalid_disk_workload_setting_is_refused(text: str, says: str) -> None:
-    with pytest.raises(ValueError, match=says):
+def test_invalid_disk_workload_setting_is_refused(text: str, fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment):
         parse_workload(text)
 
 

@@ -80,7 +80,7 @@ def refused_with(outcome: CommandResult | Work | None) -> int:
     return outcome.sense.code
 
 
-def said(outcome: CommandResult | Work) -> bytes:
+def data_of(outcome: CommandResult | Work) -> bytes:
     answer = outcome.answer if isinstance(outcome, Work) else outcome
     assert answer.status is Status.GOOD
     return bytes(answer.data)
@@ -170,7 +170,7 @@ def test_a_range_beyond_the_end_unmaps_nothing(unit: LogicalUnit) -> None:
 
 def test_too_much_at_once_is_refused() -> None:
     unit = LogicalUnit(UnitProperties(NAA, 1 << 32))
-    most = BlockLimits.read(said(unit.execute(A, Inquiry(255, 0xB0)))).transfer_max
+    most = BlockLimits.read(data_of(unit.execute(A, Inquiry(255, 0xB0)))).transfer_max
 
     assert unit.admit(A, Read(0, most)) is None
     assert refused_with(unit.admit(A, Read(0, most + 1))) == 0x2400
@@ -211,7 +211,7 @@ def test_a_removed_file_is_a_unit_that_is_not_there(unit: LogicalUnit) -> None:
     assert refused_with(unit.on_failure(FlushMedium(), Failure.GONE)) == 0x2500
 
     assert refused_with(unit.execute(A, Read(0, 1))) == 0x2500
-    assert said(unit.execute(A, Inquiry()))[0] == 0x7F
+    assert data_of(unit.execute(A, Inquiry()))[0] == 0x7F
 
 
 def test_after_a_lost_flush_nothing_is_written_and_reads_go_on(unit: LogicalUnit) -> None:
@@ -278,7 +278,7 @@ def test_keys_are_shown_only_when_they_are_durable_and_the_aborted_have_ended(
     wait, save = operations(outcome)
     assert wait == AwaitAborted()
     assert isinstance(save, SaveReservations)
-    assert Keys.read(said(outcome)).keys == (1,)
+    assert Keys.read(data_of(outcome)).keys == (1,)
 
 
 def test_a_fence_of_a_key_that_is_gone_waits_for_its_tasks_too(unit: LogicalUnit) -> None:
@@ -318,7 +318,7 @@ def test_parameters_of_the_wrong_length_are_refused(unit: LogicalUnit) -> None:
 def test_an_attention_is_told_once_before_anything_else(unit: LogicalUnit) -> None:
     unit.attentions.on_login(A)
 
-    assert said(unit.execute(A, Inquiry()))
+    assert data_of(unit.execute(A, Inquiry()))
     assert refused_with(unit.execute(A, Read(0, 1))) == 0x2900
     assert operations(unit.execute(A, Read(0, 1)))
 
@@ -326,28 +326,28 @@ def test_an_attention_is_told_once_before_anything_else(unit: LogicalUnit) -> No
 def test_request_sense_takes_the_attention_as_data(unit: LogicalUnit) -> None:
     unit.attentions.on_login(A)
 
-    assert read_sense(said(unit.execute(A, RequestSense()))) == sense.POWER_ON
-    assert read_sense(said(unit.execute(A, RequestSense(descriptor=True)))) == sense.NO_SENSE
+    assert read_sense(data_of(unit.execute(A, RequestSense()))) == sense.POWER_ON
+    assert read_sense(data_of(unit.execute(A, RequestSense(descriptor=True)))) == sense.NO_SENSE
 
 
 # ---- what it says of itself
 
 
 def test_it_names_its_size_its_id_and_its_pages(unit: LogicalUnit) -> None:
-    assert Capacity.read16(said(unit.execute(A, ReadCapacity16()))) == Capacity(
+    assert Capacity.read16(data_of(unit.execute(A, ReadCapacity16()))) == Capacity(
         BLOCKS, 512, True, 3
     )
-    assert Capacity.read10(said(unit.execute(A, ReadCapacity10()))).blocks == BLOCKS
-    assert Designators.read(said(unit.execute(A, Inquiry(255, 0x83)))).naa == NAA
-    assert SupportedPages.read(said(unit.execute(A, Inquiry(255, 0)))).pages == PAGES
+    assert Capacity.read10(data_of(unit.execute(A, ReadCapacity10()))).blocks == BLOCKS
+    assert Designators.read(data_of(unit.execute(A, Inquiry(255, 0x83)))).naa == NAA
+    assert SupportedPages.read(data_of(unit.execute(A, Inquiry(255, 0)))).pages == PAGES
     for page in PAGES:
-        assert said(unit.execute(A, Inquiry(255, page)))[1] == page
+        assert data_of(unit.execute(A, Inquiry(255, page)))[1] == page
 
 
 def test_an_answer_is_cut_to_the_room_there_is(unit: LogicalUnit) -> None:
-    assert len(said(unit.execute(A, Inquiry(5)))) == 5
-    assert len(said(unit.execute(A, ReadCapacity16(12)))) == 12
-    assert len(said(unit.execute(A, ModeSense(0x3F, 4)))) == 4
+    assert len(data_of(unit.execute(A, Inquiry(5)))) == 5
+    assert len(data_of(unit.execute(A, ReadCapacity16(12)))) == 12
+    assert len(data_of(unit.execute(A, ModeSense(0x3F, 4)))) == 4
 
 
 def test_an_unknown_page_is_refused(unit: LogicalUnit) -> None:

@@ -39,15 +39,15 @@ def login(config: TargetConfig) -> Login:
     return Login(config, bytes(range(17)))
 
 
-def said(step: LoginStep) -> dict[str, str]:
+def response_pairs(step: LoginStep) -> dict[str, str]:
     return unique_pairs(read_text(step.response.data))
 
 
 def challenged(machine: Login) -> dict[str, str]:
     first = machine.step(request(0, 1, [*WHO, ("AuthMethod", "CHAP,None")]))
-    assert said(first)["AuthMethod"] == "CHAP"
+    assert response_pairs(first)["AuthMethod"] == "CHAP"
     assert not first.response.transit
-    return said(machine.step(request(0, 1, [("CHAP_A", "7,5")])))
+    return response_pairs(machine.step(request(0, 1, [("CHAP_A", "7,5")])))
 
 
 def test_an_open_target_lets_anybody_in() -> None:
@@ -55,7 +55,7 @@ def test_an_open_target_lets_anybody_in() -> None:
 
     assert step.result is not None
     assert step.result.agreed.burst_bytes_max == 4096
-    assert said(step)["TargetPortalGroupTag"] == "1"
+    assert response_pairs(step)["TargetPortalGroupTag"] == "1"
 
 
 def test_mutual_chap_login_succeeds() -> None:
@@ -66,7 +66,7 @@ def test_mutual_chap_login_succeeds() -> None:
     step = machine.step(request(0, 1, [*prove(read_challenge(asked), NODE), *mine.pairs()]))
 
     assert step.response.transit
-    check(mine, SAN, said(step))
+    check(mine, SAN, response_pairs(step))
     assert machine.step(request(1, 3, [])).result is not None
 
 

@@ -37,7 +37,7 @@ class Socket:
         return BytesIO(self.data)
 
 
-def heard(request: HttpRequest, method: str = "GET") -> tuple[HTTPResponse, bytes]:
+def parse_response(request: HttpRequest, method: str = "GET") -> tuple[HTTPResponse, bytes]:
     """Parse the response with an independent HTTP implementation."""
     response = HTTPResponse(Socket(request.respond(KNOWN)), method=method)  # type: ignore[arg-type]
     response.begin()
@@ -89,7 +89,7 @@ def test_parser_handles_arbitrary_bytes_independently_of_fragmentation(data: byt
     first = next(one for one in map(parse_request, (data[:end] for end in ends)) if one)
     assert (first.status, first.is_last) == (whole.status, whole.is_last)
     assert first.is_last or first.length == whole.length
-    heard(whole)
+    parse_response(whole)
 
 
 @pytest.mark.parametrize(
@@ -110,14 +110,14 @@ def test_parser_handles_arbitrary_bytes_independently_of_fragmentation(data: byt
 def test_malformed_request_gets_error_status_and_connection_close(data: bytes, status: int) -> None:
     request = parse_request(data)
     assert request is not None
-    response, body = heard(request)
+    response, body = parse_response(request)
     assert (response.status, response.will_close, bool(body)) == (status, True, True)
 
 
 def test_root_page_reports_epoch_and_client_totals() -> None:
     request = parse_request(GET)
     assert request is not None
-    response, body = heard(request)
+    response, body = parse_response(request)
     assert not response.will_close
     assert json.loads(body) == {"epoch": 5, "requests": 3, "bytes": 90, "crc32": "000000ab"}
 
@@ -125,7 +125,7 @@ def test_root_page_reports_epoch_and_client_totals() -> None:
 def test_processor_page_reports_guest_cpu() -> None:
     request = parse_request(GET.replace(b"/ ", b"/processor ", 1))
     assert request is not None
-    _, body = heard(request)
+    _, body = parse_response(request)
     assert json.loads(body) == {"name": "Xeon 5500", "features": list(DEFAULT_PROCESSOR.features)}
 
 
@@ -133,7 +133,7 @@ def test_head_response_has_content_length_and_no_body() -> None:
     request = parse_request(GET.replace(b"GET", b"HEAD"))
     assert request is not None
     assert request.respond(KNOWN).endswith(b"\r\n\r\n")
-    response, _ = heard(request, "HEAD")
+    response, _ = parse_response(request, "HEAD")
     assert int(response.headers["Content-Length"]) > 10
 
 

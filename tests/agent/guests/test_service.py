@@ -17,7 +17,7 @@ PAGES = 1024
 GET = b"GET / HTTP/1.1\r\nHost: web\r\n\r\n"
 
 
-class Room:
+class FakeNetwork:
     """A fake network for the guest: queued client input and recorded replies."""
 
     def __init__(self) -> None:
@@ -60,8 +60,8 @@ def memory() -> Pages:
     return np.full((PAGES, PAGE_WORDS), 7, np.uint64)
 
 
-def booted(memory: Pages, room: Room) -> Service:
-    guest = Service(WORK, memory, room)
+def booted(memory: Pages, network: FakeNetwork) -> Service:
+    guest = Service(WORK, memory, network)
     guest.boot(1)
     return guest
 
@@ -71,113 +71,113 @@ def answer(lines: int, received: bytes) -> bytes:
 
 
 def test_each_line_is_answered_with_running_totals(memory: Pages) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.speak(3, b"one\ntw", b"o\r\n")
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.speak(3, b"one\ntw", b"o\r\n")
     assert guest.step(10) == 1
     assert guest.step(10) == 1
-    assert room.outbound[3] == answer(1, b"one\n") + answer(2, b"one\ntwo\r\n")
+    assert network.outbound[3] == answer(1, b"one\n") + answer(2, b"one\ntwo\r\n")
     assert guest.steps == 2
 
 
 def test_service_resumes_partial_line_from_copied_memory(memory: Pages) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.speak(0, b"here\nhalf a li")
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.speak(0, b"here\nhalf a li")
     guest.step(10)
-    after = Service(WORK, memory.copy(), room)
-    room.speak(0, b"ne\n")
+    after = Service(WORK, memory.copy(), network)
+    network.speak(0, b"ne\n")
     after.step(10)
-    assert room.outbound[0].endswith(answer(2, b"here\nhalf a line\n"))
+    assert network.outbound[0].endswith(answer(2, b"here\nhalf a line\n"))
     assert after.steps == 2
 
 
 @pytest.mark.parametrize("cut", [1, 20, len(GET) - 1, len(GET) + 5])
 def test_request_split_by_migration_is_processed_exactly_once(memory: Pages, cut: int) -> None:
-    room, data = Room(), GET * 2
-    guest = booted(memory, room)
-    room.ports[9] = HTTP_PORT
-    room.speak(9, data[:cut])
+    network, data = FakeNetwork(), GET * 2
+    guest = booted(memory, network)
+    network.ports[9] = HTTP_PORT
+    network.speak(9, data[:cut])
     guest.step(10)
-    room.speak(9, data[cut:])
-    Service(WORK, memory.copy(), room).step(10)
-    *_, last = room.outbound[9].split(b"\r\n\r\n")
+    network.speak(9, data[cut:])
+    Service(WORK, memory.copy(), network).step(10)
+    *_, last = network.outbound[9].split(b"\r\n\r\n")
     seen = json.loads(last)
-    assert room.outbound[9].count(b"200 OK") == 2
+    assert network.outbound[9].count(b"200 OK") == 2
     assert (seen["requests"], seen["bytes"]) == (2, len(data))
     assert seen["crc32"] == f"{zlib.crc32(data):08x}"
 
 
 def test_malformed_http_closes_connection_and_discards_its_input(memory: Pages) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.ports[9] = HTTP_PORT
-    room.speak(9, b"hello\r\n\r\nhello", b"never heard")
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.ports[9] = HTTP_PORT
+    network.speak(9, b"hello\r\n\r\nhello", b"never heard")
     guest.step(1)
-    assert b"400 Bad Request" in room.outbound[9]
-    assert 9 not in room.inbound
-    room.speak(9, GET)
+    assert b"400 Bad Request" in network.outbound[9]
+    assert 9 not in network.inbound
+    network.speak(9, GET)
     guest.step(1)
-    assert b'"requests": 1' in room.outbound[9]
+    assert b'"requests": 1' in network.outbound[9]
 
 
 def test_keys_are_shared_between_clients_and_survive_memory_copy(memory: Pages) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.ports |= {1: REDIS_PORT, 2: REDIS_PORT}
-    room.speak(1, b"SET who me\r\nINCR count\r\nGET wh")
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.ports |= {1: REDIS_PORT, 2: REDIS_PORT}
+    network.speak(1, b"SET who me\r\nINCR count\r\nGET wh")
     guest.step(1)
-    room.speak(1, b"o\r\n")
-    room.speak(2, b"GET count\r\n")
-    after = Service(WORK, memory.copy(), room)
-    while any(room.inbound.values()):
+    network.speak(1, b"o\r\n")
+    network.speak(2, b"GET count\r\n")
+    after = Service(WORK, memory.copy(), network)
+    while any(network.inbound.values()):
         after.step(1)
-    assert room.outbound == {1: b"+OK\r\n:1\r\n$2\r\nme\r\n", 2: b"$1\r\n1\r\n"}
+    assert network.outbound == {1: b"+OK\r\n:1\r\n$2\r\nme\r\n", 2: b"$1\r\n1\r\n"}
 
 
 def test_datagram_is_echoed_with_counter_except_to_echo_port(
     memory: Pages,
 ) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.letters.extend([(b"a", ("x", 5000)), (b"b", ("x", ECHO_PORT)), (b"c", ("y", 5000))])
-    while room.letters:
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.letters.extend([(b"a", ("x", 5000)), (b"b", ("x", ECHO_PORT)), (b"c", ("y", 5000))])
+    while network.letters:
         assert guest.step(1) == 1
-    assert room.answers == [(b"1 a", ("x", 5000)), (b"3 c", ("y", 5000))]
+    assert network.answers == [(b"1 a", ("x", 5000)), (b"3 c", ("y", 5000))]
     assert guest.steps == 3
 
 
 def test_reused_connection_slot_starts_with_fresh_totals(memory: Pages) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.speak(5, b"old\n", b"")
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.speak(5, b"old\n", b"")
     guest.step(1)
     guest.step(1)
-    assert 5 not in room.inbound
-    room.outbound[5] = b""
-    room.speak(5, b"new\n")
+    assert 5 not in network.inbound
+    network.outbound[5] = b""
+    network.speak(5, b"new\n")
     guest.step(1)
-    assert room.outbound[5] == answer(1, b"new\n")
+    assert network.outbound[5] == answer(1, b"new\n")
 
 
 def test_client_with_full_send_buffer_is_disconnected(memory: Pages) -> None:
-    room = Room()
-    guest = booted(memory, room)
-    room.is_full = True
-    room.speak(1, b"a\n")
+    network = FakeNetwork()
+    guest = booted(memory, network)
+    network.is_full = True
+    network.speak(1, b"a\n")
     guest.step(1)
-    assert 1 not in room.inbound
+    assert 1 not in network.inbound
 
 
 def test_a_page_that_the_guest_writes_is_marked(memory: Pages) -> None:
-    room, marks = Room(), np.zeros(PAGES, np.uint8)
-    booted(memory, room)
-    room.ports |= {201: HTTP_PORT, 202: REDIS_PORT}
-    room.speak(200, b"a\n")
-    room.speak(201, b"GET")
-    room.speak(202, b"SET a b\n")
+    network, marks = FakeNetwork(), np.zeros(PAGES, np.uint8)
+    booted(memory, network)
+    network.ports |= {201: HTTP_PORT, 202: REDIS_PORT}
+    network.speak(200, b"a\n")
+    network.speak(201, b"GET")
+    network.speak(202, b"SET a b\n")
     before = memory.copy()
-    Service(WORK, memory, room, marks).step(3)
+    Service(WORK, memory, network, marks).step(3)
     ConnectionPages(memory, marks).store(bytes(range(250)) * 40)
     changed = np.flatnonzero((memory != before).any(axis=1))
     assert set(changed) <= set(np.flatnonzero(marks))
@@ -185,7 +185,7 @@ def test_a_page_that_the_guest_writes_is_marked(memory: Pages) -> None:
 
 
 def test_stored_connections_are_loaded_and_cleared_on_boot(memory: Pages) -> None:
-    guest = booted(memory, Room())
+    guest = booted(memory, FakeNetwork())
     ConnectionPages(memory).store(b"connections")
     assert ConnectionPages(memory).load() == b"connections"
     guest.boot(1)
@@ -194,6 +194,6 @@ def test_stored_connections_are_loaded_and_cleared_on_boot(memory: Pages) -> Non
 
 def test_pages_of_another_guest_and_too_few_pages_are_refused(memory: Pages) -> None:
     with pytest.raises(InvalidRegisters, match="not contain the registers of a service"):
-        Service(WORK, memory, Room()).step(1)
+        Service(WORK, memory, FakeNetwork()).step(1)
     with pytest.raises(InvalidRegisters, match="at least"):
-        Service(WORK, memory[: CONNECTIONS_PAGE + 1], Room())
+        Service(WORK, memory[: CONNECTIONS_PAGE + 1], FakeNetwork())

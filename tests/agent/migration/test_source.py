@@ -117,8 +117,8 @@ ORDER = Migrate(
 ENOUGH = RoundRecord(0, 64, 0, 64 * 4096, 0.1, dirty_pages_at_end=3)
 MUCH = replace(ENOUGH, dirty_pages_at_end=60)
 LAST = RoundRecord(1, 3, 0, 3 * 4096, 0.001, 0)
-TRIP = PrecopyProgress(CSV, (ENOUGH,), stop_reason="small enough")
-SWITCH = Switchover(TRIP, requested_s=1.0, part_s=1.0, steps=9, digest=b"d")
+PRECOPY_PROGRESS = PrecopyProgress(CSV, (ENOUGH,), stop_reason="small enough")
+SWITCH = Switchover(PRECOPY_PROGRESS, requested_s=1.0, part_s=1.0, steps=9, digest=b"d")
 ABORTED = Decided(
     CLUSTER, TERM, incarnation_of("a"), A, VM, Epoch(5), Decision.ABORTED, "the target died"
 )
@@ -130,7 +130,7 @@ BLIND = replace(ORDER, verify=Verify.OFF)
 AT_ONCE = replace(SWITCH, digest=b"", pipelined=True)
 """The target was asked for all when the guest stood."""
 
-LEAVING = replace(TRIP, post_copy=True)
+LEAVING = replace(PRECOPY_PROGRESS, post_copy=True)
 PULLED = replace(SWITCH, precopy=replace(LEAVING, storage_opened=True), digest=b"")
 """A switch that leaves pages behind; its disks are open at the target."""
 
@@ -139,17 +139,17 @@ SHARED = replace(PULLED, precopy=LEAVING)
 
 PARTS = (MissingPages(A, 0, b"\x0f"),)
 
-SLOWED = replace(TRIP, rounds=(MUCH,), throttle=0.3)
+SLOWED = replace(PRECOPY_PROGRESS, rounds=(MUCH,), throttle=0.3)
 """Its guest loses time: the trip of a policy that throttles."""
 
 BEFORE_CONSENT: list[State] = [
     Connecting(),
     Copying(PrecopyProgress(CSV)),
-    AwaitingRoundAck(TRIP, 2.0),
-    ReadyToPause(TRIP, 0.5),
-    Reconnecting(replace(TRIP, rounds=()), 1.0, "reset"),
-    PreparingPostcopy(TRIP, 0.5),
-    PreparingPostcopy(TRIP, 0.5, second_bitmap=True),
+    AwaitingRoundAck(PRECOPY_PROGRESS, 2.0),
+    ReadyToPause(PRECOPY_PROGRESS, 0.5),
+    Reconnecting(replace(PRECOPY_PROGRESS, rounds=()), 1.0, "reset"),
+    PreparingPostcopy(PRECOPY_PROGRESS, 0.5),
+    PreparingPostcopy(PRECOPY_PROGRESS, 0.5, second_bitmap=True),
     Pausing(SWITCH),
     Draining(SWITCH, 2),
     SendingLastPages(SWITCH),
@@ -161,12 +161,12 @@ BEFORE_CONSENT: list[State] = [
 STATES: list[State] = [
     *BEFORE_CONSENT,
     Copying(PrecopyProgress(CSV), acked=True),
-    AwaitingRoundAck(replace(TRIP, rounds=(MUCH,)), 2.0),
+    AwaitingRoundAck(replace(PRECOPY_PROGRESS, rounds=(MUCH,)), 2.0),
     Copying(replace(SLOWED, rounds=())),
     Copying(replace(SLOWED, rounds=()), acked=True),
     AwaitingRoundAck(SLOWED, 2.0),
-    Reconnecting(TRIP, 1.0),
-    Copying(replace(TRIP, rounds=(), reconnects=RESUMES_MAX)),
+    Reconnecting(PRECOPY_PROGRESS, 1.0),
+    Copying(replace(PRECOPY_PROGRESS, rounds=(), reconnects=RESUMES_MAX)),
     AwaitingDecision(SWITCH),
     AwaitingDecision(SWITCH, lost=True),
     PreparingPostcopy(LEAVING, 0.5, opening=True),
@@ -182,9 +182,9 @@ STATES: list[State] = [
     OpeningStorage(AT_ONCE),
     AwaitingDecision(PULLED),
     AwaitingDecision(PULLED, served=MUCH),
-    ServingPages(ENDED_WELL, TRIP),
-    ServingPages(ENDED_WELL, TRIP, broken_s=1.0),
-    ServingPages(ENDED_WELL, TRIP, has_left=True),
+    ServingPages(ENDED_WELL, PRECOPY_PROGRESS),
+    ServingPages(ENDED_WELL, PRECOPY_PROGRESS, broken_s=1.0),
+    ServingPages(ENDED_WELL, PRECOPY_PROGRESS, has_left=True),
     CleaningUp(replace(ENDED, decision=Decision.COMMITTED)),
     AbortedLocally(TOLD),
     Done(ENDED),
@@ -308,7 +308,7 @@ def test_diagram_shows_every_state() -> None:
 
 def test_every_state_maps_to_a_progress_step() -> None:
     assert current_step(Copying(PrecopyProgress(CSV))) is Step.FIRST_ROUND
-    assert current_step(Copying(TRIP)) is Step.ROUND
+    assert current_step(Copying(PRECOPY_PROGRESS)) is Step.ROUND
     assert current_step(AbortedLocally(TOLD)) is Step.ROUND
     assert all(isinstance(current_step(state), Step) for state in STATES)
 
@@ -511,7 +511,7 @@ def test_without_a_digest_nothing_is_claimed_to_be_verified() -> None:
 
 
 def test_switchover_timeout_resumes_guest_but_decision_has_no_timeout() -> None:
-    assert deadline_s(Copying(TRIP), Limits()) == float("inf")
+    assert deadline_s(Copying(PRECOPY_PROGRESS), Limits()) == float("inf")
     assert deadline_s(AwaitingStateAck(SWITCH), Limits(switch_max_s=30.0)) == 31.0
     assert deadline_s(AwaitingDecision(SWITCH), Limits()) == float("inf"), (
         "the decision has no deadline"
@@ -525,7 +525,9 @@ def test_switchover_timeout_resumes_guest_but_decision_has_no_timeout() -> None:
 
 
 def test_unexpected_message_from_target_aborts_attempt() -> None:
-    state, _ = step(Copying(TRIP), PeerMessageReceived(A, StorageOpened(A)), ORDER, here(), 1.0)
+    state, _ = step(
+        Copying(PRECOPY_PROGRESS), PeerMessageReceived(A, StorageOpened(A)), ORDER, here(), 1.0
+    )
 
     assert isinstance(state, AbortedLocally)
     assert state.report.reason == "Unexpected message StorageOpened from the target."

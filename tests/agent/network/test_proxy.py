@@ -22,14 +22,14 @@ def resumed(stored: bytes = b"", known: Iterable[ClientOffset] = ()) -> ProxiedC
     return clients
 
 
-def said(client: int) -> TunnelData:
+def tunnel_data(client: int) -> TunnelData:
     return TunnelData(client, 0, 0, b"hi")
 
 
 def test_unacknowledged_output_and_slots_survive_migration() -> None:
     here = resumed()
-    here.on_segment(said(ONE))
-    here.on_segment(said(TWO))
+    here.on_segment(tunnel_data(ONE))
+    here.on_segment(tunnel_data(TWO))
     first, second = here.readable_slots()
     assert here.recv(second, 99) == b"hi"
     assert here.send(second, b"hello")
@@ -42,7 +42,7 @@ def test_unacknowledged_output_and_slots_survive_migration() -> None:
 
 def test_client_unknown_to_relay_after_migration_reads_eof() -> None:
     here = resumed()
-    here.on_segment(said(ONE))
+    here.on_segment(tunnel_data(ONE))
     (place,) = here.readable_slots()
     there = resumed(here.serialize(ROOM_BYTES))
     assert list(there.readable_slots()) == [place]
@@ -53,7 +53,7 @@ def test_client_unknown_to_relay_after_migration_reads_eof() -> None:
 
 def test_client_too_large_to_serialize_is_dropped() -> None:
     here = resumed()
-    here.on_segment(said(ONE))
+    here.on_segment(tunnel_data(ONE))
     (place,) = here.readable_slots()
     here.send(place, bytes(5000))
     there = ProxiedClients(here.serialize(5000))
@@ -64,17 +64,17 @@ def test_client_too_large_to_serialize_is_dropped() -> None:
 def test_new_client_is_closed_when_all_slots_are_taken() -> None:
     here = resumed()
     for nth in range(CONNECTION_SLOTS):
-        here.on_segment(said(make_client_id(nth, ECHO_PORT)))
+        here.on_segment(tunnel_data(make_client_id(nth, ECHO_PORT)))
     list(here.outgoing())
     last = make_client_id(CONNECTION_SLOTS, ECHO_PORT)
-    here.on_segment(said(last))
+    here.on_segment(tunnel_data(last))
     (goodbye,) = here.outgoing()
     assert (goodbye.client, goodbye.is_last) == (last, True)
 
 
 def test_send_fails_when_client_buffer_is_full() -> None:
     here = resumed()
-    here.on_segment(said(ONE))
+    here.on_segment(tunnel_data(ONE))
     (place,) = here.readable_slots()
     assert here.send(place, bytes(60_000))
     assert not here.send(place, bytes(60_000))
@@ -93,7 +93,7 @@ def test_segment_with_invalid_offset_or_port_is_refused(
     wrong: TunnelData,
 ) -> None:
     here = resumed()
-    here.on_segment(said(ONE))
+    here.on_segment(tunnel_data(ONE))
     with pytest.raises(BadFrame):
         here.on_segment(wrong)
 

@@ -22,15 +22,15 @@ def registry(tmp_path: Path) -> PolicyRegistry:
 
 
 @pytest.mark.parametrize(
-    ("ratio", "says"), [(0.3, "fit the downtime target"), (3.0, "Pre-copy stalled")]
+    ("ratio", "fragment"), [(0.3, "fit the downtime target"), (3.0, "Pre-copy stalled")]
 )
 def test_the_documented_example_ends_migrations(
-    registry: PolicyRegistry, ratio: float, says: str
+    registry: PolicyRegistry, ratio: float, fragment: str
 ) -> None:
     result = migrate(
         registry.find("lab.stalled:ratio=0.9"), Guest(1 << 16, 1 << 14, ratio * 118e6), 118e6
     )
 
     assert isinstance(result.end, Stop)
-    assert says in result.end.reason
+    assert fragment in result.end.reason
     assert len(result.rounds) < 10

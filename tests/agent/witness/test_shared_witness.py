@@ -141,7 +141,7 @@ class Lab:
     def has_lease(self, name: str) -> bool:
         return self.lease[name] > self.now
 
-    def told_by(self, name: str, kind: type) -> list[FromAgent]:
+    def sent_by(self, name: str, kind: type) -> list[FromAgent]:
         return [message for who, message in self.sent if who == name and isinstance(message, kind)]
 
     @property
@@ -267,7 +267,7 @@ def test_a_view_is_acknowledged_and_then_again_with_the_witness() -> None:
     lab.lives_by(View(ViewNumber(2), (member("a"), member("b")), lab.votes))
     lab.run(20.1)
 
-    acks = lab.told_by(holder, ViewAcked)
+    acks = lab.sent_by(holder, ViewAcked)
     assert [(ack.view, ack.with_witness) for ack in acks if isinstance(ack, ViewAcked)] == [
         (2, False),
         (2, True),

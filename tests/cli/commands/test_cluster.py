@@ -78,7 +78,7 @@ def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "expected_text"),
     [
         (["SameSubnetDelay"], "invalid setting 'SameSubnetDelay': expected NAME=VALUE"),
         (["=5"], "invalid setting"),
@@ -86,10 +86,12 @@ def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
         ([], "Missing argument 'NAME=VALUE...'"),
     ],
 )
-def test_invalid_assignments_are_usage_errors(api: FakeApi, args: list[str], says: str) -> None:
+def test_invalid_assignments_are_usage_errors(
+    api: FakeApi, args: list[str], expected_text: str
+) -> None:
     result = call(api.url, "cluster", "set", *args)
 
-    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert (result.code, expected_text in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 

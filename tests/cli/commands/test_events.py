@@ -115,7 +115,7 @@ def test_follow_applies_the_same_filters(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         (
             ["--since", "yesterday"],
@@ -126,8 +126,8 @@ def test_follow_applies_the_same_filters(api: FakeApi) -> None:
         (["--id", "quorum"], "Invalid value for '--id'"),
     ],
 )
-def test_invalid_filter_is_a_usage_error(api: FakeApi, args: list[str], says: str) -> None:
+def test_invalid_filter_is_a_usage_error(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, "events", *args)
 
-    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert api.asked == []

@@ -36,7 +36,7 @@ def test_request_contains_only_given_options_and_defaults(
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         (["--streams", "17"], "--streams"),
         (["--compress", "gzip"], "--compress"),
@@ -46,10 +46,10 @@ def test_request_contains_only_given_options_and_defaults(
         (["--priority", "highest"], "--priority"),
     ],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], says: str) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, "migrate", "sql01", *args)
 
-    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 

@@ -45,7 +45,7 @@ def test_set_sends_only_the_given_options(
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         (["csv"], "pass --role, --metric, --auto-metric or --rate"),
         (["csv", "--role", "2"], "invalid role 2: expected 0"),
@@ -53,10 +53,10 @@ def test_set_sends_only_the_given_options(
         (["csv", "--metric", "5", "--auto-metric"], "mutually exclusive"),
     ],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], says: str) -> None:
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, "network", "set", *args)
 
-    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 

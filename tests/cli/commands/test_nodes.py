@@ -105,7 +105,7 @@ def test_evict_proceeds_after_confirmation(
 
 
 @pytest.mark.parametrize(
-    ("args", "types", "says"),
+    ("args", "types", "fragment"),
     [
         ([], None, "Pass --yes to confirm"),
         (["--json"], "node3", "Pass --yes to confirm"),
@@ -114,11 +114,11 @@ def test_evict_proceeds_after_confirmation(
     ],
 )
 def test_evict_without_confirmation_sends_no_request(
-    api: FakeApi, args: list[str], types: str | None, says: str
+    api: FakeApi, args: list[str], types: str | None, fragment: str
 ) -> None:
     result = call(api.url, "node", "evict", "node3", *args, types=types)
 
-    assert (result.code, says in result.out + result.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.out + result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 

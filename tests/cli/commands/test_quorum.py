@@ -56,7 +56,7 @@ def test_set_sends_the_mode_and_its_witness_kind(
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         (["NodeAndDiskMajority"], "NodeAndDiskMajority needs a witness: pass --witness PATH"),
         (
@@ -72,11 +72,11 @@ def test_set_sends_the_mode_and_its_witness_kind(
     ],
 )
 def test_mode_without_its_witness_is_a_usage_error(
-    api: FakeApi, args: list[str], says: str
+    api: FakeApi, args: list[str], fragment: str
 ) -> None:
     result = call(api.url, "quorum", "set", *args)
 
-    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert result.err.count("\n") == 1
     assert api.asked == []
 
@@ -140,7 +140,7 @@ def test_force_prompts_for_confirmation(api: FakeApi) -> None:
 
 
 @pytest.mark.parametrize(
-    ("args", "types", "says"),
+    ("args", "types", "fragment"),
     [
         ([], None, f'pass --confirm "{QUORUM_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
@@ -150,11 +150,11 @@ def test_force_prompts_for_confirmation(api: FakeApi) -> None:
     ],
 )
 def test_force_without_confirmation_sends_no_request(
-    api: FakeApi, args: list[str], types: str | None, says: str
+    api: FakeApi, args: list[str], types: str | None, fragment: str
 ) -> None:
     result = call(api.url, "quorum", "force", "node1", *args, types=types)
 
-    assert (result.code, says in result.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 

@@ -71,14 +71,16 @@ def test_import_sends_the_manifest_and_reports_failure(api: FakeApi, tmp_path: P
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         (("export", "sql01", "backup"), "expected an absolute path"),
         (("import", "/srv/../etc"), "expected an absolute path"),
         (("import", "/nowhere/sql01"), "not an exported VM"),
     ],
 )
-def test_invalid_folder_is_a_usage_error(api: FakeApi, args: tuple[str, ...], says: str) -> None:
+def test_invalid_folder_is_a_usage_error(
+    api: FakeApi, args: tuple[str, ...], fragment: str
+) -> None:
     result = call(api.url, "vm", *args)
 
-    assert (result.code, says in result.err, api.asked) == (EXIT_USAGE, True, [])
+    assert (result.code, fragment in result.err, api.asked) == (EXIT_USAGE, True, [])

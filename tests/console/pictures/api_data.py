@@ -9,7 +9,7 @@ from tests.support.parsed_html import ParsedHtml
 WITNESS = {"name": "quorum1", "kind": "Disk", "votes": 1, "state": "Held", "counted": True}
 
 
-def scene_data(world):
+def picture_fields(world):
     snapshot = world.core.snapshot()
     attempts = [from_status.attempt(one) for one in snapshot.attempts]
     return {
@@ -37,7 +37,7 @@ def with_storage(data):
     }
 
 
-def scene(data):
+def picture_data(data):
     return PictureData(**data)
 
 

@@ -4,7 +4,13 @@ from console.live.faults import ActiveFault, Target, TargetKind
 from console.live.picture import render
 from coordinator.requests import MigrateVm
 from protocol.names import Verify
-from tests.console.pictures.api_data import renamed, scene, scene_data, text_of, with_storage
+from tests.console.pictures.api_data import (
+    picture_data,
+    picture_fields,
+    renamed,
+    text_of,
+    with_storage,
+)
 from tests.coordinator.builders import SQL, B
 from tests.coordinator.driver import formed, with_vm
 from tests.support.parsed_html import MARKUP, ParsedHtml
@@ -14,11 +20,11 @@ def migrating():
     world = with_vm(with_vm(formed()), "web01", "c")
     world["a"].requests_commit = False
     world.ask(MigrateVm(SQL, B, "", Verify.OFF))
-    return with_storage(scene_data(world))
+    return with_storage(picture_fields(world))
 
 
 def test_every_state_has_a_text_label():
-    shown = text_of(render(scene(migrating())))
+    shown = text_of(render(picture_data(migrating())))
 
     for fragment in (
         "Node c: Up, 1 vote, has a lease, 1 VM",
@@ -41,21 +47,21 @@ def test_a_lost_node_shows_with_its_vote_and_its_fault():
     world.after(3)
     fault = ActiveFault("c", Target(TargetKind.NODE, "c"), "c is not running")
 
-    shown = text_of(render(scene({**scene_data(world), "faults": [fault]})))
+    shown = text_of(render(picture_data({**picture_fields(world), "faults": [fault]})))
 
     assert "c: vote missing" in shown
     assert "Node c: Down, 1 vote, not connected, 0 VMs, has an injected fault" in shown
 
 
 def test_picture_size_does_not_grow_with_the_vm_count():
-    data = scene_data(formed())
+    data = picture_fields(formed())
 
     def drawn(count):
         groups = [
             {"name": f"vm{n}", "owner": "abc"[n % 3], "state": "Online" if n else "Failed"}
             for n in range(count)
         ]
-        return render(scene({**data, "status": {**data["status"], "groups": groups}}))
+        return render(picture_data({**data, "status": {**data["status"], "groups": groups}}))
 
     assert ParsedHtml(drawn(2000)).structure == ParsedHtml(drawn(100)).structure
     assert {"1 failed", "666 online"} <= set(ParsedHtml(drawn(2000)).texts)
@@ -67,7 +73,7 @@ def test_markup_in_names_is_escaped():
     names = ("a", "b", "c", "c1", "sql01", "web01", "Volume1", "quorum1", *networks)
 
     plain, marked = (
-        ParsedHtml(render(scene(renamed(data, names, suffix)))) for suffix in ("x", MARKUP)
+        ParsedHtml(render(picture_data(renamed(data, names, suffix)))) for suffix in ("x", MARKUP)
     )
 
     assert marked.structure == plain.structure

@@ -43,9 +43,9 @@ def test_placement_assigns_committed_view_member_and_increments_epoch() -> None:
 
 def no_life_may_own() -> list[PlanHarness]:
     """Return stages in which, each for a different reason, no node may own a VM."""
-    reborn = PlanHarness()
+    restarted = PlanHarness()
     for name in "abc":
-        reborn.connect(name, number=2)
+        restarted.connect(name, number=2)
 
     entering = PlanHarness()
     held = entering.view("b", "c")
@@ -65,7 +65,7 @@ def no_life_may_own() -> list[PlanHarness]:
     paused = PlanHarness()
     for name in "abc":
         paused.node(name, paused=True)
-    return [reborn, entering, leaving, unwelcomed, paused]
+    return [restarted, entering, leaving, unwelcomed, paused]
 
 
 @pytest.mark.parametrize("index", range(5))

@@ -35,9 +35,9 @@ def test_removal_notifies_all_nodes_and_makes_them_available() -> None:
     assert [world[name].cluster for name in "abc"] == [None] * 3
     assert world.links == {}, "each says Hello anew, in a life that knows nothing"
     world.connect()
-    picture = world.core.snapshot()
-    assert (picture.status["cluster"], picture.leads, picture.nodes) == (None, True, ())
-    assert [node["name"] for node in picture.available] == ["a", "b", "c"]
+    snapshot = world.core.snapshot()
+    assert (snapshot.status["cluster"], snapshot.leads, snapshot.nodes) == (None, True, ())
+    assert [node["name"] for node in snapshot.available] == ["a", "b", "c"]
     assert world.events()[-2:] == [9005, 9001]
 
 

@@ -23,7 +23,7 @@ PACKED = MigrationOptions(compress=Compress.ZSTD)
 
 
 def harness_with_vm(*, image_bytes: int = 64 << 20) -> PlanHarness:
-    """Return a stage with a VM on `a` and a cached memory image of it on `b`."""
+    """Return a harness with a VM on `a` and a cached memory image of it on `b`."""
     harness = PlanHarness()
     harness.vm()
     agent = harness.state.agents.by_node(B)

@@ -36,7 +36,7 @@ from coordinator.validation.gathering import disks_in_use
 from protocol.disks import DiskId, DiskRole, witness_path
 from protocol.names import QuorumMode, View, ViewNumber, VoteConfig, Witness, WitnessKind
 from tests.coordinator.builders import A, B, spec
-from tests.coordinator.networks.test_vm_addresses import SERVICE, given, stage_on
+from tests.coordinator.networks.test_vm_addresses import SERVICE, given, harness_on
 from tests.coordinator.plan_harness import SQL, D, PlanHarness, member
 
 DATA, QUORUM = DiskId("6001"), DiskId("6002")
@@ -102,7 +102,7 @@ def test_rename_to_name_of_another_cluster_is_refused() -> None:
 
 
 def test_vm_addresses_are_unique_across_clusters() -> None:
-    harness = stage_on("10.0.1.0/24")
+    harness = harness_on("10.0.1.0/24")
     harness.state.neighbours = another()
 
     assert given(harness) == "10.0.1.253"

@@ -22,7 +22,7 @@ def mend(world: World) -> None:
         agent.broken.clear()
 
 
-def told(world: World) -> list[tuple[int, str, str | None]]:
+def logged_events(world: World) -> list[tuple[int, str, str | None]]:
     found: list[dict[str, Any]] = [
         dict(row.value or {}) for row in world.store.range("event/", limit=1000)
     ]
@@ -34,11 +34,11 @@ def test_interface_failure_and_recovery_are_each_logged_once() -> None:
     cut(world, CSV, "ab", "ac")
 
     world.after(3 * LASTING_S)
-    assert told(world) == [(1127, "error", "a")]
+    assert logged_events(world) == [(1127, "error", "a")]
 
     mend(world)
     world.after(LASTING_S)
-    assert told(world)[1:] == [(1126, "info", "a")]
+    assert logged_events(world)[1:] == [(1126, "info", "a")]
 
 
 def test_a_fault_that_cannot_be_located_partitions_the_network() -> None:
@@ -46,7 +46,7 @@ def test_a_fault_that_cannot_be_located_partitions_the_network() -> None:
     cut(world, CSV, "ab")
     world.after(LASTING_S)
 
-    assert told(world) == [
+    assert logged_events(world) == [
         (1125, "warning", "a"),
         (1125, "warning", "b"),
         (1129, "warning", None),
@@ -57,11 +57,11 @@ def test_network_down_and_up_are_logged() -> None:
     world = formed("ab")
     cut(world, CSV, "ab")
     world.after(LASTING_S)
-    assert (1130, "error", None) in told(world)
+    assert (1130, "error", None) in logged_events(world)
 
     mend(world)
     world.after(LASTING_S)
-    assert told(world)[-1] == (1131, "info", None)
+    assert logged_events(world)[-1] == (1131, "info", None)
 
 
 def test_flapping_is_not_logged() -> None:
@@ -72,7 +72,7 @@ def test_flapping_is_not_logged() -> None:
         mend(world)
         world.after(TIMING.delay_s * 2)
 
-    assert told(world) == []
+    assert logged_events(world) == []
 
 
 def test_node_death_logs_no_network_fault() -> None:
@@ -80,18 +80,18 @@ def test_node_death_logs_no_network_fault() -> None:
     world.die("c")
     world.after(5 * LASTING_S)
 
-    assert (1135 in world.events(), told(world)) == (True, [])
+    assert (1135 in world.events(), logged_events(world)) == (True, [])
 
 
 def test_member_reconnect_after_long_gap_is_logged() -> None:
     world = formed()
     world.disconnect("c")
     world.after(3 * LASTING_S)
-    assert told(world) == []
+    assert logged_events(world) == []
 
     world.connect("c")
     world.after(LASTING_S)
-    assert told(world) == [(1592, "info", "c")]
+    assert logged_events(world) == [(1592, "info", "c")]
 
 
 def test_csv_traffic_moves_to_another_network_while_one_is_down() -> None:

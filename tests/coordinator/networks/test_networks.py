@@ -20,12 +20,12 @@ COPY = NetworkName("migration")
 CSV = NetworkName("csv")
 
 
-def scene_of(world: World) -> CoreState:
+def core_state(world: World) -> CoreState:
     return world.core._context.state
 
 
 def agent(world: World, name: str) -> Agent:
-    found = scene_of(world).agents.by_node(NodeName(name))
+    found = core_state(world).agents.by_node(NodeName(name))
     assert found is not None
     return found
 
@@ -48,7 +48,7 @@ def test_a_network_that_is_down_between_the_two_is_tried_last() -> None:
     a, b = agent(world, "a"), agent(world, "b")
     a.routes = (RouteReport(NodeName("b"), COPY, False),)
 
-    order = migration_networks(scene_of(world), a.as_member(), b.as_member())
+    order = migration_networks(core_state(world), a.as_member(), b.as_member())
 
     assert order == (LAN, CSV, COPY)
 
@@ -58,12 +58,12 @@ def test_only_networks_that_both_nodes_are_on_are_tried() -> None:
     b = agent(world, "b").as_member()
     b = replace(b, endpoint=replace(b.endpoint, addresses=((LAN, "127.3.0.2"),)))
 
-    assert migration_networks(scene_of(world), agent(world, "a").as_member(), b) == (LAN,)
+    assert migration_networks(core_state(world), agent(world, "a").as_member(), b) == (LAN,)
 
 
 def test_configured_order_and_exclusions_are_applied() -> None:
     world = formed("ab")
-    state = scene_of(world)
+    state = core_state(world)
     state.config = replace(state.config, migration_order=(CSV, LAN, COPY), migration_exclude=(LAN,))
     a, b = agent(world, "a"), agent(world, "b")
 
@@ -71,7 +71,7 @@ def test_configured_order_and_exclusions_are_applied() -> None:
 
 
 def state_of(world: World, network: NetworkName) -> NetworkState:
-    return health_by_network(scene_of(world))[network].network
+    return health_by_network(core_state(world))[network].network
 
 
 def test_a_network_is_up_partitioned_or_down_by_its_routes() -> None:

@@ -13,7 +13,7 @@ SERVICE = replace(spec(), workload=Workload("service"), switch="external", memor
 LAN, INNER = NetworkName("lan"), NetworkName("inner")
 
 
-def stage_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> PlanHarness:
+def harness_on(subnet: str, *, addresses: str = "10.0.1.{}", role: int = 3) -> PlanHarness:
     """Return two nodes on a client network that is listed after a cluster-only one."""
     harness = PlanHarness("ab")
     networks = (Network(INNER, "10.0.9.0/24", 1, 1000), Network(LAN, subnet, role, 10000))
@@ -38,7 +38,7 @@ def refused(harness: PlanHarness, wanted: VmSpec = SERVICE) -> str:
 
 
 def test_service_vm_gets_highest_free_address() -> None:
-    harness = stage_on("10.0.1.0/24")
+    harness = harness_on("10.0.1.0/24")
     assert given(harness) == "10.0.1.254"
     harness.vm(SQL, owner="a")
     row = replace(harness.state.cache.vms[SQL], spec=replace(SERVICE, address="10.0.1.254"))
@@ -47,36 +47,38 @@ def test_service_vm_gets_highest_free_address() -> None:
 
 
 def test_service_vm_behind_relay_gets_address_from_relay_subnet() -> None:
-    harness = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
+    harness = harness_on("10.0.1.0/24", addresses="127.9.1.{}")
     networks = tuple(replace(one, vms="127.9.101.0/24") for one in harness.state.config.networks)
     harness.state.config = replace(harness.state.config, networks=networks)
     assert given(harness) == "127.9.101.254"
 
 
 def test_a_subnet_that_is_full_gives_no_address() -> None:
-    assert "Every address of lan" in refused(stage_on("10.0.1.0/30"))
+    assert "Every address of lan" in refused(harness_on("10.0.1.0/30"))
 
 
 def test_other_guests_have_no_address() -> None:
-    assert given(stage_on("10.0.1.0/24"), spec()) == ""
+    assert given(harness_on("10.0.1.0/24"), spec()) == ""
 
 
 @pytest.mark.parametrize(
-    ("harness", "wanted", "says"),
+    ("harness", "wanted", "fragment"),
     [
-        (stage_on("10.0.1.0/24"), replace(SERVICE, switch=""), "--switch"),
-        (stage_on("10.0.1.0/24"), replace(SERVICE, memory_bytes=4096), "at least 4MiB"),
-        (stage_on("10.0.1.0/24", role=1), SERVICE, "ClusterAndClient"),
-        (stage_on("10.0.1.0/24", addresses="127.0.1.{}"), SERVICE, "hvlab up starts one"),
+        (harness_on("10.0.1.0/24"), replace(SERVICE, switch=""), "--switch"),
+        (harness_on("10.0.1.0/24"), replace(SERVICE, memory_bytes=4096), "at least 4MiB"),
+        (harness_on("10.0.1.0/24", role=1), SERVICE, "ClusterAndClient"),
+        (harness_on("10.0.1.0/24", addresses="127.0.1.{}"), SERVICE, "hvlab up starts one"),
     ],
 )
-def test_address_refusal_names_the_remedy(harness: PlanHarness, wanted: VmSpec, says: str) -> None:
-    assert says in refused(harness, wanted)
+def test_address_refusal_names_the_remedy(
+    harness: PlanHarness, wanted: VmSpec, fragment: str
+) -> None:
+    assert fragment in refused(harness, wanted)
 
 
 def test_linux_guest_gets_an_address_only_where_a_vm_switch_serves_it() -> None:
     linux = replace(spec(), workload=Workload("linux"), guest=LinuxGuest(), address="10.9.9.9")
-    harness = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
+    harness = harness_on("10.0.1.0/24", addresses="127.9.1.{}")
     assert given(harness, linux) == ""
     inner, lan = harness.state.config.networks
     networks = (

@@ -56,7 +56,7 @@ def votes(world: World) -> dict[str, int]:
     return dict(world.row("view")["votes"]["votes"])
 
 
-def told(world: World, body: Request) -> Declined:
+def refusal_of(world: World, body: Request) -> Declined:
     answer = world.ask(body)
     assert isinstance(answer, Declined), answer
     return answer
@@ -151,7 +151,7 @@ def test_forming_with_mismatched_mode_and_witness_is_refused() -> None:
         (NODES_SHARE, DISK),
         (DISK_ONLY, SHARE),
     ):
-        answer = told(world, FormCluster("test", (A, B), TIMING, mode, witness))
+        answer = refusal_of(world, FormCluster("test", (A, B), TIMING, mode, witness))
         assert (answer.status, answer.code) == (422, "bad-witness"), (mode, witness)
 
 
@@ -169,7 +169,7 @@ def test_forming_with_mismatched_mode_and_witness_is_refused() -> None:
 )
 def test_a_witness_on_a_volume_or_on_a_node_is_refused(path: str) -> None:
     world = formed("ab")
-    answer = told(world, SetQuorum(NODES_SHARE, Witness("w", WitnessKind.SHARE, path)))
+    answer = refusal_of(world, SetQuorum(NODES_SHARE, Witness("w", WitnessKind.SHARE, path)))
 
     assert (answer.status, answer.code) == (422, "bad-witness")
     assert 1559 in world.events()
@@ -181,7 +181,7 @@ def test_a_witness_at_a_nodes_address_is_refused() -> None:
     address = dict(world["a"].hello().endpoint.addresses)[
         next(iter(dict(world["a"].hello().endpoint.addresses)))
     ]
-    answer = told(world, SetQuorum(NODES_SHARE, replace(SHARE, path=f"//{address}/w")))
+    answer = refusal_of(world, SetQuorum(NODES_SHARE, replace(SHARE, path=f"//{address}/w")))
 
     assert "on node a" in answer.message
 
@@ -217,14 +217,14 @@ def test_vote_change_is_refused_during_quiet_period() -> None:
     world = lab("abcd")
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
 
-    assert told(world, SetQuorum(NODES, None)).code == "view-pending"
+    assert refusal_of(world, SetQuorum(NODES, None)).code == "view-pending"
     world.after(TIMING.grant_expiry_s + 1)
     assert isinstance(world.ask(SetQuorum(NODES, None)), Accepted)
 
 
 def test_disk_only_mode_requires_witness_disk_to_be_held_first() -> None:
     world = lab("abc")
-    assert "NodeAndDiskMajority" in told(world, SetQuorum(DISK_ONLY, DISK)).message
+    assert "NodeAndDiskMajority" in refusal_of(world, SetQuorum(DISK_ONLY, DISK)).message
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
     world.after(8)
 
@@ -244,7 +244,7 @@ def test_new_witness_does_not_count_towards_its_own_vote_change() -> None:
     world.after(15)
     world["c"].acks = False
     world.disconnect("c")
-    answer = told(world, SetQuorum(NODES_DISK, DISK))
+    answer = refusal_of(world, SetQuorum(NODES_DISK, DISK))
 
     assert (answer.status, answer.code) == (409, "quorum-would-be-lost")
     assert "5954" in answer.message
@@ -265,16 +265,16 @@ def test_node_weight_can_be_set_to_zero_and_back() -> None:
 
 def test_invalid_or_quorum_losing_weight_change_is_refused() -> None:
     world = lab("abc")
-    assert told(world, SetWeight(NodeName("x"), 0)).code == "unknown-node"
-    assert told(world, SetWeight(A, 2)).status == 422
+    assert refusal_of(world, SetWeight(NodeName("x"), 0)).code == "unknown-node"
+    assert refusal_of(world, SetWeight(A, 2)).status == 422
     world.die("c")
     world.after(15)
-    answer = told(world, SetWeight(A, 0))
+    answer = refusal_of(world, SetWeight(A, 0))
     assert answer.code == "quorum-would-be-lost", "b would be one of two"
     assert "5954" in answer.message
 
     only = lab("ab", DISK_ONLY, DISK)
-    assert told(only, SetWeight(A, 0)).code == "disk-only"
+    assert refusal_of(only, SetWeight(A, 0)).code == "disk-only"
 
 
 # ---- what would lose the quorum
@@ -317,7 +317,10 @@ def test_refusal_to_leave_disk_only_mode_names_intermediate_mode() -> None:
     assert isinstance(world.ask(SetQuorum(DISK_ONLY, DISK)), Accepted)
     world.after(8)
 
-    assert "NodeAndDiskMajority with the same disk" in told(world, SetQuorum(NODES, None)).message
+    assert (
+        "NodeAndDiskMajority with the same disk"
+        in refusal_of(world, SetQuorum(NODES, None)).message
+    )
 
 
 def test_held_witness_allows_stopping_one_of_two_nodes_but_not_both() -> None:

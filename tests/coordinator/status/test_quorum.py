@@ -121,7 +121,7 @@ def test_uncommitted_vote_change_is_shown_as_pending_with_old_votes() -> None:
 
 
 @pytest.mark.parametrize(
-    ("votes", "spare", "says"),
+    ("votes", "spare", "fragment"),
     [
         ((1, 1, 1), 1, "The cluster can lose 1 more vote."),
         ((1, 1, 1), 2, "The cluster can lose 2 more votes."),
@@ -131,11 +131,11 @@ def test_uncommitted_vote_change_is_shown_as_pending_with_old_votes() -> None:
     ],
 )
 def test_failure_tolerance_message_matches_spare_votes(
-    votes: tuple[int, ...], spare: int, says: str
+    votes: tuple[int, ...], spare: int, fragment: str
 ) -> None:
     config = VoteConfig(1, tuple((NodeName(n), v) for n, v in zip("abc", votes, strict=True)))
 
-    assert describe_tolerance(config, spare, witness_counts=False).startswith(says)
+    assert describe_tolerance(config, spare, witness_counts=False).startswith(fragment)
 
 
 def test_every_witness_state_has_its_api_name():

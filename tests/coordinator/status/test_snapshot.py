@@ -55,7 +55,7 @@ ROUND = [
 SEEN = Measurements(NetworkName("migration"), (RoundRecord(0, 100, 1, 400_000, 0.1, 7),))
 
 
-def picture(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapshot:
+def snapshot(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapshot:
     return build_snapshot(harness.state, phase, {})
 
 
@@ -76,7 +76,7 @@ def lived_in() -> PlanHarness:
 
 
 def test_status_has_the_fields_of_the_contract_and_no_others_within() -> None:
-    status = picture(lived_in()).status
+    status = snapshot(lived_in()).status
 
     assert [key for key in status if key not in STATUS_SINCE] == STATUS
     assert list(status["quorum"]) == QUORUM
@@ -87,7 +87,7 @@ def test_status_has_the_fields_of_the_contract_and_no_others_within() -> None:
 
 
 def test_a_vm_an_attempt_and_its_rounds_have_the_fields_of_the_contract() -> None:
-    seen = picture(lived_in())
+    seen = snapshot(lived_in())
 
     assert list(seen.vms[0])[: len(VM)] == VM
     assert list(seen.attempts[0])[: len(ATTEMPT)] == ATTEMPT
@@ -97,7 +97,7 @@ def test_a_vm_an_attempt_and_its_rounds_have_the_fields_of_the_contract() -> Non
 
 def test_a_picture_is_plain_data_that_later_changes_leave_alone() -> None:
     harness = lived_in()
-    seen = picture(harness)
+    seen = snapshot(harness)
     before = json.dumps([seen.status, seen.vms, seen.nodes, seen.attempts, seen.view])
 
     harness.vm(epoch=9)
@@ -110,12 +110,12 @@ def test_lazy_vms_equal_the_eager_ones_and_are_built_once() -> None:
     harness = lived_in()
     lazy = StatusSnapshot(harness.state, Phase.LEADING, {}, VmTable())
 
-    assert lazy.vms == picture(harness).vms
+    assert lazy.vms == snapshot(harness).vms
     assert lazy.vms is lazy.vms
 
 
 def test_what_the_picture_says_of_a_cluster_in_peace() -> None:
-    status = picture(lived_in()).status
+    status = snapshot(lived_in()).status
 
     assert (status["cluster"], status["leader"], status["term"]) == ("test", "c1", 3)
     assert status["quorum"] == {
@@ -140,26 +140,26 @@ def test_who_does_not_lead_says_so_and_why() -> None:
     harness = PlanHarness()
     harness.die("b")
     harness.die("c")
-    seen = picture(harness, Phase.GATHERING)
+    seen = snapshot(harness, Phase.GATHERING)
 
     assert (seen.leads, seen.status["leader"]) == (False, None)
     assert (seen.status["quorum"]["present"], seen.status["quorum"]["has_quorum"]) == (1, False)
     assert "1 vote present, 2 needed" in seen.waiting
-    assert picture(harness).waiting == ""
+    assert snapshot(harness).waiting == ""
 
 
 def test_a_vm_shows_what_its_owner_reports_and_runs_only_under_the_rows_epoch() -> None:
     harness = PlanHarness()
     harness.vm(epoch=2)
-    shown: dict[str, Any] = picture(harness).vms[0]
+    shown: dict[str, Any] = snapshot(harness).vms[0]
     assert (shown["state"], shown["node"], shown["epoch"]) == ("Online", "a", 2)
     assert (shown["memory_bytes"], shown["steps"], shown["running"]) == (64 * MIB, 7, True)
 
     harness.report("a", epoch=1)
-    assert picture(harness).vms[0]["running"] is False
+    assert snapshot(harness).vms[0]["running"] is False
     harness.report("b", epoch=2)
     harness.agent("a").vms.clear()
-    assert (picture(harness).vms[0]["running"], picture(harness).vms[0]["steps"]) == (False, 0)
+    assert (snapshot(harness).vms[0]["running"], snapshot(harness).vms[0]["steps"]) == (False, 0)
 
 
 def test_a_vm_that_waits_or_failed_says_why() -> None:
@@ -167,7 +167,7 @@ def test_a_vm_that_waits_or_failed_says_why() -> None:
     harness.vm(live=False, waiting="no room")
     harness.vm(VmName("vm2"), live=False, failed="its worker ended")
 
-    shown = picture(harness).vms
+    shown = snapshot(harness).vms
     assert [(vm["state"], vm["reason"]) for vm in shown] == [
         ("Offline", "no room"),
         ("Failed", "its worker ended"),
@@ -179,7 +179,7 @@ def test_memory_is_shown_with_what_migrations_have_reserved() -> None:
     harness.vm()
     harness.attempt()
 
-    free = {node["name"]: node["memory_free_bytes"] for node in picture(harness).nodes}
+    free = {node["name"]: node["memory_free_bytes"] for node in snapshot(harness).nodes}
     assert free == {"a": 36 * MIB, "b": 36 * MIB, "c": 100 * MIB}
 
 
@@ -189,7 +189,7 @@ def test_kept_images_are_counted_to_what_is_free() -> None:
     assert agent is not None
     agent.cached_images = {VmName("gone"): 30 * MIB, VmName("away"): 20 * MIB}
 
-    node = picture(harness).nodes[1]
+    node = snapshot(harness).nodes[1]
     assert (node["memory_free_bytes"], node["memory_kept_bytes"]) == (100 * MIB, 50 * MIB)
     assert free_bytes(harness.state, NodeName("b")) == 100 * MIB
 
@@ -207,19 +207,19 @@ def test_an_attempt_under_way_shows_what_was_seen_of_it_so_far() -> None:
     assert (shown["pages_sent"], shown["pages_total"], shown["since_s"]) == (40, 100, 2.0)
     assert (shown["network"], shown["wire_bytes"], shown["outcome"]) == ("migration", 400_000, None)
     assert row.rounds == (), "no row holds it yet"
-    assert picture(harness).attempts[0]["state"] == "Open"
+    assert snapshot(harness).attempts[0]["state"] == "Open"
 
 
 def test_connected_nodes_of_no_cluster_can_be_formed_of_or_joined() -> None:
     harness = PlanHarness()
-    assert picture(harness).available == ()
+    assert snapshot(harness).available == ()
     harness.names = "abcd"
     agent = harness.connect("d")
     agent.welcomed = False
     agent.hello = replace(agent.hello, cluster=None)
 
-    assert [node["name"] for node in picture(harness).available] == ["d"]
-    assert [node["name"] for node in picture(harness).nodes] == ["a", "b", "c"]
+    assert [node["name"] for node in snapshot(harness).available] == ["d"]
+    assert [node["name"] for node in snapshot(harness).nodes] == ["a", "b", "c"]
 
 
 def test_the_view_tells_who_has_acknowledged_it() -> None:
@@ -228,7 +228,7 @@ def test_the_view_tells_who_has_acknowledged_it() -> None:
     newest = harness.view("a", "b", "c", number=2, held=held)
     harness.agent("b").acked = newest.number
 
-    view = picture(harness).view
+    view = snapshot(harness).view
     assert view is not None
     assert (view["number"], view["held"], view["holds"]) == (2, 1, False)
     assert (view["members"], view["acknowledged"]) == (["a", "b", "c"], ["b"])

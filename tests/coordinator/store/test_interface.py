@@ -118,7 +118,9 @@ def a_txn(chance: random.Random, model: DumbStore) -> Txn:
     )
 
 
-async def told(store: Store, prefix: str, from_revision: int, last: Row | None) -> list[Row]:
+async def watched_rows(
+    store: Store, prefix: str, from_revision: int, last: Row | None
+) -> list[Row]:
     """The newest that a watch tells of each row until it has told `last`; None without asking."""
     rows: dict[str, Row] = {}
     async with aclosing(store.watch(prefix, from_revision)) as watch:
@@ -153,7 +155,9 @@ async def play(store: Store, seed: int) -> set[type[Result]]:
         assert await store.range(prefix, after, limit) == model.range(prefix, after, limit)
         since = model.changed_since(prefix, revision := chance.randint(0, model.revision + 1))
         if step % 3 == 0:  # etcd brings a watch of the past up to date ten times a second
-            assert await told(store, prefix, revision, since[-1] if since else None) == since
+            assert (
+                await watched_rows(store, prefix, revision, since[-1] if since else None) == since
+            )
     return kinds
 
 

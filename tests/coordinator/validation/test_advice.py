@@ -46,17 +46,17 @@ def test_four_adapter_topology_has_no_warnings() -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "says"),
+    ("name", "fragment"),
     [
         ("four-nodes", "Clients reach VMs over network management"),
         ("san-two-nodes", "Live migration uses network management"),
         ("one-wire", "Live migration and Cluster Shared Volumes share network lan"),
     ],
 )
-def test_adapter_shared_by_two_roles_gives_warning(name: str, says: str) -> None:
+def test_adapter_shared_by_two_roles_gives_warning(name: str, fragment: str) -> None:
     sentences = configuration_warnings(harness_of(builtin(name)).state)
 
-    assert any(message.startswith(says) for message in sentences), sentences
+    assert any(message.startswith(fragment) for message in sentences), sentences
 
 
 def test_migration_encryption_gives_warning() -> None:

@@ -10,8 +10,8 @@ from coordinator.store.rows import VmRow
 from protocol.messages import TransferFiles
 from protocol.vm_settings.setting import When
 from protocol.vm_settings.table import DEFAULT_SETTINGS, STORED_SETTINGS, StoredSettings
-from tests.coordinator.ground import spec
-from tests.coordinator.storage.stories import SQL, A, shared
+from tests.coordinator.builders import spec
+from tests.coordinator.storage.clusters import SQL, A, shared
 from tests.support.vm_settings import SAMPLES
 
 SAMPLE = StoredSettings.read(SAMPLES)

@@ -137,7 +137,7 @@ def test_refused_migration_is_explained_by_outcome_only() -> None:
     assert answers["outcome"].causes[0].sentence.startswith(f"VM {SQL} is already on node node1")
 
 
-def told(rate_mb_per_s: float, basis: str) -> dict[str, Any]:
+def prediction_of(rate_mb_per_s: float, basis: str) -> dict[str, Any]:
     return {"wire_bytes_per_s": rate_mb_per_s * 1e6, "basis": basis}
 
 
@@ -150,7 +150,7 @@ def large(lab: AskedLab, **changed: Any) -> list[dict[str, Any]]:
 def test_throughput_below_history_is_a_separate_cause() -> None:
     """At 32.8 MB/s the rounds would have taken half of their time."""
     lab = busy_guest()
-    before = told(32.768, "the last 2 migrations between node1 and node2")
+    before = prediction_of(32.768, "the last 2 migrations between node1 and node2")
 
     answers = lab.why(1, rounds=large(lab), predicted=before)
 
@@ -172,7 +172,7 @@ def test_throughput_below_history_is_a_separate_cause() -> None:
 )
 def test_assumed_throughput_is_not_used_as_baseline(basis: str) -> None:
     lab = busy_guest()
-    guessed = told(1000, basis)
+    guessed = prediction_of(1000, basis)
 
     assert first(lab.why(1, rounds=large(lab), predicted=guessed), "total") == "writes"
 
@@ -187,7 +187,10 @@ def test_slow_migration_is_attributed_to_policy_network_or_cpu(
     lab = busy_guest()
 
     answers = lab.why(
-        1, policy=policy, rounds=large(lab, cpu_s=cpu_s), predicted=told(100, "the last migration")
+        1,
+        policy=policy,
+        rounds=large(lab, cpu_s=cpu_s),
+        predicted=prediction_of(100, "the last migration"),
     )
 
     assert first(answers, "total") == code
@@ -199,7 +202,7 @@ def test_concurrent_migration_on_same_network_is_evidence() -> None:
     other = {**record, "attempt": 2, "vm": "web01", "source": "node3"}
     elsewhere = {**other, "attempt": 3, "network": "another"}
     later = {**other, "attempt": 4, "asked_at": record["ended_at"]}
-    slow = {**record, "predicted": told(100, "the last migration")}
+    slow = {**record, "predicted": prediction_of(100, "the last migration")}
 
     _, answers = explain_attempt(slow, [record, other, elsewhere, later], lab.log)
 
@@ -213,7 +216,7 @@ def test_other_traffic_in_nic_counters_is_evidence() -> None:
     lab = busy_guest()
     rounds = [{**one, "nic_bytes": one["wire_bytes"] * 100 // 69} for one in large(lab)]
 
-    slow = lab.why(1, rounds=rounds, predicted=told(100, "the last migration"))
+    slow = lab.why(1, rounds=rounds, predicted=prediction_of(100, "the last migration"))
     unknown = lab.why(1, rounds=rounds)
 
     fragment = "Other traffic made up 31% of what node1 sent over network lan"

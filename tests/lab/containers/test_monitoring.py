@@ -33,10 +33,10 @@ def dashboard() -> Any:
 
 def labels_told() -> dict[str, set[str]]:
     """Of each metric the labels that it has in a cluster with one of everything."""
-    stage = PlanHarness()
-    stage.vm()
+    harness = PlanHarness()
+    harness.vm()
     migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
-    seen = build_snapshot(stage.state, Phase.LEADING, {stage.attempt().id: migration})
+    seen = build_snapshot(harness.state, Phase.LEADING, {harness.attempt().id: migration})
     volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1}
     per_vm = [build([VmSample("sql01", "a", 1, 0.0, True)]) for build in VM_METRICS]
     told = [*collect_metrics(seen.with_parts(volumes=(volume,)), {}), *per_vm]

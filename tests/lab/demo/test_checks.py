@@ -76,7 +76,7 @@ def test_migration_check_passes_for_a_correct_migration() -> None:
 
 
 @pytest.mark.parametrize(
-    ("changed", "vms", "events", "says"),
+    ("changed", "vms", "events", "fragment"),
     [
         ({"outcome": "failed", "reason": "node2 went away"}, moved(), [], "node2 went away"),
         ({"verified": False}, moved(), [], "byte-identical"),
@@ -91,12 +91,12 @@ def test_migration_check_passes_for_a_correct_migration() -> None:
     ],
 )
 def test_migration_check_fails_for_each_unmet_condition(
-    changed: Row, vms: Sequence[Row], events: Sequence[Row], says: str
+    changed: Row, vms: Sequence[Row], events: Sequence[Row], fragment: str
 ) -> None:
     check = checks.check_migrated(record(**changed), vms, events)
 
     assert check.ok is False
-    assert says in check.message
+    assert fragment in check.message
 
 
 def test_migration_check_ignores_the_start_of_another_vm() -> None:
@@ -200,7 +200,7 @@ def test_the_vms_of_a_killed_node_are_started_once_elsewhere() -> None:
 
 
 @pytest.mark.parametrize(
-    ("changed", "says"),
+    ("changed", "fragment"),
     [
         ({"lost": [], "now": [], "later": []}, "no VM"),
         ({"victim": {"name": "node4", "state": "Up"}}, "is Up, not Down"),
@@ -214,11 +214,11 @@ def test_the_vms_of_a_killed_node_are_started_once_elsewhere() -> None:
         ({"bystander": [vm(2), vm(2)]}, "made no progress"),
     ],
 )
-def test_failover_check_fails_for_each_unmet_condition(changed: Row, says: str) -> None:
+def test_failover_check_fails_for_each_unmet_condition(changed: Row, fragment: str) -> None:
     check = failover(**changed)
 
     assert check.ok is False
-    assert says in check.message
+    assert fragment in check.message
 
 
 def test_rejoin_check_requires_node_up_and_quorum_kept() -> None:

@@ -52,7 +52,7 @@ def test_coordinator_count_generates_names() -> None:
 
 
 @pytest.mark.parametrize(
-    ("lines", "says"),
+    ("lines", "fragment"),
     [
         ("quorum: {mode: NodeMajorty}", "did you mean 'NodeMajority'?"),
         ("quorum: {mde: NodeMajority}", "unknown key 'mde' in quorum: did you mean 'mode'?"),
@@ -93,12 +93,12 @@ def test_coordinator_count_generates_names() -> None:
         ("coordinators: 1\ncoordinator: {networks: [lan]}", "mutually exclusive"),
     ],
 )
-def test_invalid_setting_is_rejected_with_a_one_line_error(lines: str, says: str) -> None:
+def test_invalid_setting_is_rejected_with_a_one_line_error(lines: str, fragment: str) -> None:
     with pytest.raises(TopologyError) as refused:
         with_lines(lines)
     message = str(refused.value)
     assert message.startswith("small.yaml, line ")
-    assert says in message, message
+    assert fragment in message, message
     assert "\n" not in message
 
 

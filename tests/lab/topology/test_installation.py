@@ -66,7 +66,7 @@ def test_installation_round_trips_through_agent_options(
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "says"),
+    ("old", "new", "fragment"),
     [
         ("Datacenter Core", "Datacentre Core", "did you mean 'Datacenter Core'?"),
         ("MMC", "MCM", "unknown remote management method 'MCM': did you mean 'MMC'?"),
@@ -78,11 +78,11 @@ def test_installation_round_trips_through_agent_options(
         ),
     ],
 )
-def test_invalid_installation_is_rejected(old: str, new: str, says: str) -> None:
+def test_invalid_installation_is_rejected(old: str, new: str, fragment: str) -> None:
     with pytest.raises(TopologyError) as refused:
         parse_topology(LAB.replace(old, new, 1))
 
-    assert says in str(refused.value)
+    assert fragment in str(refused.value)
 
 
 def test_vms_require_a_node_with_failover_clustering() -> None:

@@ -42,7 +42,7 @@ def test_san_defaults_to_the_networks_the_cluster_does_not_use() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line", "says"),
+    ("old", "new", "line", "fragment"),
     [
         ("[storage]", "[storag]", 7, "unknown network 'storag': did you mean 'storage'?"),
         ("[storage]", "[]", 7, "the SAN has no portal: list at least one network"),
@@ -59,7 +59,7 @@ def test_san_defaults_to_the_networks_the_cluster_does_not_use() -> None:
     ],
 )
 def test_invalid_san_is_rejected_with_line_and_hint(
-    old: str, new: str, line: int, says: str
+    old: str, new: str, line: int, fragment: str
 ) -> None:
     assert old in WITH_SAN
     text = WITH_SAN.replace(old, new, 1)
@@ -69,7 +69,7 @@ def test_invalid_san_is_rejected_with_line_and_hint(
 
     message = str(refused.value)
     assert message.startswith(f"lab.yaml, line {line}: "), message
-    assert says in message, message
+    assert fragment in message, message
 
 
 def test_a_disk_witness_is_the_lun_of_its_name_if_there_is_one() -> None:
@@ -83,14 +83,14 @@ def test_a_disk_witness_is_the_lun_of_its_name_if_there_is_one() -> None:
 
 
 @pytest.mark.parametrize(
-    ("lun", "size", "says"),
+    ("lun", "size", "fragment"),
     [
         ("data1", "1GiB", "LUN 'data1' is already used as a volume"),
         ("data2", "8MiB", "LUN 'data2' is too small for a witness, which needs 9"),
     ],
 )
-def test_a_lun_that_cannot_be_the_witness_is_refused(lun: str, size: str, says: str) -> None:
+def test_a_lun_that_cannot_be_the_witness_is_refused(lun: str, size: str, fragment: str) -> None:
     text = WITH_SAN.replace("1GiB", size) + f"quorum: {{witness: {{disk: {lun}}}}}\n"
 
-    with pytest.raises(TopologyError, match=says):
+    with pytest.raises(TopologyError, match=fragment):
         parse_topology(text)

@@ -69,7 +69,7 @@ def test_topology_is_immutable() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line", "says"),
+    ("old", "new", "line", "fragment"),
     [
         ("memory: 1GiB", "memroy: 1GiB", 5, "unknown key 'memroy' in nodes.node1: did you mean"),
         (
@@ -140,7 +140,7 @@ def test_topology_is_immutable() -> None:
     ],
 )
 def test_invalid_topology_is_rejected_with_line_and_hint(
-    old: str, new: str, line: int, says: str
+    old: str, new: str, line: int, fragment: str
 ) -> None:
     assert old in SMALL
 
@@ -149,12 +149,12 @@ def test_invalid_topology_is_rejected_with_line_and_hint(
 
     message = str(refused.value)
     assert message.startswith(f"small.yaml, line {line}: "), message
-    assert says in message, message
+    assert fragment in message, message
     assert "\n" not in message
 
 
 @pytest.mark.parametrize(
-    ("vm", "says"),
+    ("vm", "fragment"),
     [
         ("{memory: 2GiB}", "VM 'sql01' needs 2GiB, but the largest node has 1GiB"),
         ("{memory: 0}", "invalid memory size"),
@@ -167,12 +167,12 @@ def test_invalid_topology_is_rejected_with_line_and_hint(
         ("{memory: 1GiB, fill: pi}", "should be 'random', 'files', 'text' or 'zero'"),
     ],
 )
-def test_invalid_vm_is_rejected_with_its_line(vm: str, says: str) -> None:
+def test_invalid_vm_is_rejected_with_its_line(vm: str, fragment: str) -> None:
     with pytest.raises(TopologyError) as refused:
         parse_topology(f"{SMALL}vms:\n  sql01: {vm}\n", "small.yaml")
 
     assert str(refused.value).startswith("small.yaml, line 7: ")
-    assert says in str(refused.value)
+    assert fragment in str(refused.value)
 
 
 def test_vms_that_one_node_cannot_hold_together_are_refused() -> None:

@@ -78,7 +78,7 @@ def test_all_link_settings_round_trip() -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("words", "fragment"),
     [
         ("rate: fast", "invalid rate 'fast': expected a value such as 1Gbit/s"),
         ("rate: 1000", "invalid rate 1000"),
@@ -135,19 +135,19 @@ def test_all_link_settings_round_trip() -> None:
         ),
     ],
 )
-def test_invalid_link_settings_are_rejected_with_line_and_hint(words: str, says: str) -> None:
+def test_invalid_link_settings_are_rejected_with_line_and_hint(words: str, fragment: str) -> None:
     with pytest.raises(TopologyError) as refused:
         with_lan(words)
 
     message = str(refused.value)
-    assert says in message, message
+    assert fragment in message, message
     assert message.startswith("small.yaml, line "), message
     assert "[listed]" not in message
     assert "[each]" not in message
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line", "says"),
+    ("old", "new", "line", "fragment"),
     [
         ("10.0.1.77", "10.0.3.1", 6, "not a host address in 10.0.1.0/24 of 'lan'"),
         ("10.0.1.77", "10.0.1.255", 6, "choose 10.0.1.1 to 10.0.1.254"),
@@ -172,11 +172,11 @@ def test_invalid_link_settings_are_rejected_with_line_and_hint(words: str, says:
     ],
 )
 def test_inconsistent_settings_are_rejected_with_their_line(
-    old: str, new: str, line: int, says: str
+    old: str, new: str, line: int, fragment: str
 ) -> None:
     assert old in LAB
     with pytest.raises(TopologyError) as refused:
         parse_topology(LAB.replace(old, new), "small.yaml")
 
-    assert says in str(refused.value), str(refused.value)
+    assert fragment in str(refused.value), str(refused.value)
     assert str(refused.value).startswith(f"small.yaml, line {line}: "), str(refused.value)

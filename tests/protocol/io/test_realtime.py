@@ -47,20 +47,20 @@ async def thread() -> AsyncIterator[WorkThread]:
 
 
 @pytest.fixture
-async def haste() -> AsyncIterator[ProcessBoost]:
+async def process_boost() -> AsyncIterator[ProcessBoost]:
     made = ProcessBoost(WAIT_TIMEOUT_S)
     yield made
     made.set_active(False)
 
 
 async def test_boost_raises_loop_and_threads_only_while_active(
-    thread: WorkThread, haste: ProcessBoost
+    thread: WorkThread, process_boost: ProcessBoost
 ) -> None:
     for _ in range(2):
-        haste.set_active(True)
+        process_boost.set_active(True)
         assert precedence() > await thread.run(precedence) > USUAL
 
-        haste.set_active(False)
+        process_boost.set_active(False)
         assert precedence() == await thread.run(precedence) == USUAL
 
 
@@ -71,19 +71,19 @@ async def test_boost_expires_despite_busy_thread_and_does_not_restart(
         while precedence() != USUAL and not stop.is_set():
             pass
 
-    haste, stop = ProcessBoost(0.001), threading.Event()
-    haste.set_active(True)
+    process_boost, stop = ProcessBoost(0.001), threading.Event()
+    process_boost.set_active(True)
     try:
         await asyncio.wait_for(thread.run(work_while_in_haste), WAIT_TIMEOUT_S)
-        haste.set_active(True)
+        process_boost.set_active(True)
         assert precedence() == USUAL
     finally:
         stop.set()
-        haste.set_active(False)
+        process_boost.set_active(False)
 
 
-async def test_thread_started_during_boost_has_normal_priority(haste: ProcessBoost) -> None:
-    haste.set_active(True)
+async def test_thread_started_during_boost_has_normal_priority(process_boost: ProcessBoost) -> None:
+    process_boost.set_active(True)
     thread = WorkThread("late")
 
     assert await thread.run(precedence) == USUAL

@@ -68,7 +68,7 @@ PORTAL = ("--portal", "127.0.0.1:0")
 
 
 @pytest.mark.parametrize(
-    ("args", "says"),
+    ("args", "fragment"),
     [
         ((*PORTAL, "--lun", "data"), "NAME=SIZE"),
         ((*PORTAL, "--lun", "data=1000"), "multiple of 512"),
@@ -81,9 +81,9 @@ PORTAL = ("--portal", "127.0.0.1:0")
     ],
 )
 async def test_invalid_arguments_exit_with_error_message(
-    tmp_path: Path, args: tuple[str, ...], says: str
+    tmp_path: Path, args: tuple[str, ...], fragment: str
 ) -> None:
-    assert says in await refused(tmp_path, *args)
+    assert fragment in await refused(tmp_path, *args)
 
 
 async def test_a_disk_is_never_resized(tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ def chap_file(folder: Path, mode: int = 0o600, **fields: str) -> Path:
 
 
 @pytest.mark.parametrize(
-    ("mode", "fields", "says"),
+    ("mode", "fields", "fragment"),
     [
         (0o644, {"name": "a", "secret": "twelve bytes"}, "chmod 600"),
         (0o600, {"name": "a", "secret": "short"}, "at least 12"),
@@ -114,9 +114,9 @@ def chap_file(folder: Path, mode: int = 0o600, **fields: str) -> Path:
     ],
 )
 def test_insecure_or_incomplete_chap_file_is_refused(
-    tmp_path: Path, mode: int, fields: dict[str, str], says: str
+    tmp_path: Path, mode: int, fields: dict[str, str], fragment: str
 ) -> None:
-    with pytest.raises(Refused, match=says):
+    with pytest.raises(Refused, match=fragment):
         read_chap(chap_file(tmp_path, mode, **fields))
 
 

@@ -79,7 +79,7 @@ async def both(*before: tuple[str, str, int]) -> AsyncIterator[tuple[Agent, Coor
             await asyncio.gather(agent.running, return_exceptions=True)
 
 
-async def said(link: Link) -> Message:
+async def next_message(link: Link) -> Message:
     return await asyncio.wait_for(link.receive(), WAIT_TIMEOUT_S)
 
 
@@ -88,7 +88,7 @@ async def test_link_binds_own_address_and_carries_messages_both_ways() -> None:
         link = await coordinator.link()
         assert await agent.next() == LinkUp()
         assert link.peer.startswith(HERE)
-        assert await said(link) == HELLO
+        assert await next_message(link) == HELLO
 
         ping = Ping(ClusterId("c"), Term(1), 1)
         await link.send(ping)
@@ -104,7 +104,7 @@ async def test_closed_link_is_reported_and_reconnected() -> None:
 
         assert await agent.next() == LinkDown("the coordinator closed the link")
         assert await agent.next() == LinkUp()
-        assert await said(await coordinator.link()) == HELLO
+        assert await next_message(await coordinator.link()) == HELLO
 
 
 async def test_unreachable_coordinator_address_is_skipped() -> None:
@@ -165,7 +165,7 @@ async def test_message_sent_without_link_is_dropped() -> None:
         agent.link.disconnect()
         link = await coordinator.link()
         assert await agent.next() == LinkUp()
-        assert await said(link) == HELLO
+        assert await next_message(link) == HELLO
         assert agent.received.empty()
 
 
@@ -213,7 +213,7 @@ async def test_unclustered_node_has_no_welcome_timeout() -> None:
         async with both((HERE, "127.88.6.249", server.port)) as (agent, coordinator):
             link = await silent.link()
             assert await agent.next() == LinkUp()
-            assert await said(link) == HELLO
+            assert await next_message(link) == HELLO
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(agent.received.get(), 2 * WELCOME_TIMEOUT_S)
             assert coordinator.links.empty()

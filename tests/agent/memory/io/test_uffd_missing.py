@@ -69,12 +69,12 @@ def test_punching_pinned_huge_page_fails_instead_of_leaving_zeros(memory: VmMemo
     assert holes(memory) == [5]
 
 
-def said_to(there: Machine, words: bytes) -> None:
-    """Send `words` as the source would, then wait for the target to disconnect."""
+def send_to_target(there: Machine, payload: bytes) -> None:
+    """Send `payload` as the source would, then wait for the target to disconnect."""
     with socket.create_connection((there.address, there.target.port), WAIT_TIMEOUT_S) as sock:
         sock.sendall(encode_frame(GREETING))
         sock.recv(1 << 16)
-        sock.sendall(words)
+        sock.sendall(payload)
         sock.shutdown(socket.SHUT_WR)
         with contextlib.suppress(ConnectionResetError):
             while sock.recv(1 << 16):
@@ -95,10 +95,10 @@ async def test_failed_discard_of_late_page_succeeds_when_resent(
         assert memory is not None
         await closing
         with held(memory, 1501):
-            await asyncio.to_thread(said_to, there, late)
+            await asyncio.to_thread(send_to_target, there, late)
         assert 1500 not in holes(memory)
 
-        await asyncio.to_thread(said_to, there, late)
+        await asyncio.to_thread(send_to_target, there, late)
 
         assert (await there.wait_for(LatePagesArrived)).pages == before + 1
         assert 1500 in holes(memory), "its guest would read zeros there"

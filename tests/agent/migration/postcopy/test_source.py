@@ -73,16 +73,16 @@ from tests.agent.migration.test_source import (
     LEAVING,
     MUCH,
     ORDER,
+    PRECOPY_PROGRESS,
     PULLED,
     STATES,
-    TRIP,
     A,
 )
 
 AFTER_ONE = replace(ORDER, policy="post-copy:rounds=1", verify=Verify.OFF)
 EARLY = (MissingPages(A, 0, b"\x03"),)
 NAMED_AGAIN = PreparingPostcopy(LEAVING, 1.0, second_bitmap=True)
-SERVING = ServingPages(ENDED_WELL, TRIP)
+SERVING = ServingPages(ENDED_WELL, PRECOPY_PROGRESS)
 TARGET_GONE: list[tuple[State, object]] = [
     (SERVING, PostcopyDisconnected(A, "the target gave up", is_final=True)),
     (SERVING, Superseded()),
@@ -93,7 +93,7 @@ TARGET_GONE: list[tuple[State, object]] = [
 
 
 def test_successful_postcopy_from_first_round_to_done() -> None:
-    first = Copying(replace(TRIP, rounds=()), acked=True)
+    first = Copying(replace(PRECOPY_PROGRESS, rounds=()), acked=True)
     state, actions = step(first, RoundSent(A, MUCH), AFTER_ONE, here(), 1.0)
     assert isinstance(state, PreparingPostcopy)
     assert actions[-1] == OpenPostcopy(A, tuple((name, 0) for name in AFTER_ONE.networks))
@@ -188,7 +188,7 @@ def test_pause_waits_for_leader_without_extra_round() -> None:
 def test_source_falls_back_to_precopy_when_target_cannot_do_postcopy(
     linked: bool,
 ) -> None:
-    progress = replace(TRIP, post_copy=True, stop_reason="1 round is over.")
+    progress = replace(PRECOPY_PROGRESS, post_copy=True, stop_reason="1 round is over.")
     cannot = PeerMessageReceived(A, DiscardReply(A, 0, "its kernel cannot."))
 
     state, actions = step(

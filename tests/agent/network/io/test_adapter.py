@@ -80,7 +80,7 @@ class Host:
 
 
 @dataclass
-class Talk:
+class CheckedClient:
     """A client's connection, which checks every answer."""
 
     sock: socket.socket
@@ -127,7 +127,7 @@ def host(layout: Layout, node: str, memory: VmMemory) -> Iterator[Host]:
         one.end()
 
 
-def client(layout: Layout) -> Talk:
+def client(layout: Layout) -> CheckedClient:
     """Connect a client, retrying because new links drop traffic at first."""
     until_s = time.monotonic() + WAIT_TIMEOUT_S
     while True:
@@ -140,7 +140,7 @@ def client(layout: Layout) -> Talk:
             if time.monotonic() > until_s:
                 raise
         else:
-            return Talk(sock)
+            return CheckedClient(sock)
 
 
 def test_tcp_connections_survive_host_change_without_loss_or_duplication(
@@ -149,36 +149,36 @@ def test_tcp_connections_survive_host_change_without_loss_or_duplication(
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
         talks = [client(wire) for _ in range(20)]
-        for talk in talks:
-            talk.send(b"at the first host\n")
-            talk.check()
-            talk.send(b"half a li")
+        for connection in talks:
+            connection.send(b"at the first host\n")
+            connection.check()
+            connection.send(b"half a li")
         first.order("out")
-        for talk in talks[::2]:
-            talk.send(
+        for connection in talks[::2]:
+            connection.send(
                 b"ne, said to nobody\n"
             )  # the kernel keeps it, since it was told to hold back
         second.order("in")
         first.end()
-        for talk in talks[1::2]:
-            talk.send(b"ne, said to the second\n")
-        for talk in talks:
-            talk.check()
+        for connection in talks[1::2]:
+            connection.send(b"ne, said to the second\n")
+        for connection in talks:
+            connection.check()
         newcomer = client(wire)
         newcomer.send(b"hello\n")
         newcomer.check()
-        for talk in (*talks, newcomer):
-            talk.sock.close()
+        for connection in (*talks, newcomer):
+            connection.sock.close()
 
 
 def test_unread_tcp_data_moves_with_guest(wire: Layout, memory: VmMemory) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
-        talk = client(wire)
-        talk.send(b"first\n")
-        talk.check()
+        connection = client(wire)
+        connection.send(b"first\n")
+        connection.check()
         first.process.send_signal(signal.SIGSTOP)
-        talk.send(bytes(100_000) + b"\n")  # more than its kernel takes of it
+        connection.send(bytes(100_000) + b"\n")  # more than its kernel takes of it
         assert first.process.stdin is not None
         first.process.stdin.write("out\n")
         first.process.stdin.flush()
@@ -186,20 +186,20 @@ def test_unread_tcp_data_moves_with_guest(wire: Layout, memory: VmMemory) -> Non
         first.receive("out")
         second.order("in")
         first.end()
-        talk.check()
-        talk.sock.close()
+        connection.check()
+        connection.sock.close()
 
 
 def test_connections_survive_pause_and_resume_on_same_host(wire: Layout, memory: VmMemory) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory):
         first.order("in")
-        talk = client(wire)
+        connection = client(wire)
         for word in (b"before\n", b"after one\n", b"after another\n"):
-            talk.send(word)
-            talk.check()
+            connection.send(word)
+            connection.check()
             first.order("out")
             first.order("in")
-        talk.sock.close()
+        connection.sock.close()
 
 
 def test_old_connection_fails_after_guest_restarts_on_other_host(
@@ -207,15 +207,15 @@ def test_old_connection_fails_after_guest_restarts_on_other_host(
 ) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
-        talk = client(wire)
+        connection = client(wire)
         first.end()
         Service(Workload("service"), memory.array, None).boot(2)  # type: ignore[arg-type]
         second.order("in")
         with pytest.raises((ConnectionError, AssertionError)):
             for _ in range(2):
-                talk.send(b"are you there?\n")
-                talk.check()
-        talk.sock.close()
+                connection.send(b"are you there?\n")
+                connection.check()
+        connection.sock.close()
         newcomer = client(wire)
         newcomer.send(b"hello\n")
         newcomer.check()
@@ -238,7 +238,7 @@ def test_slot_of_connection_lost_in_migration_is_reset_for_next_client(
 def test_frozen_host_stops_accepting_connections(wire: Layout, memory: VmMemory) -> None:
     with host(wire, "n1", memory) as first, host(wire, "n2", memory) as second:
         first.order("in")
-        talk = client(wire)
+        connection = client(wire)
         first.process.send_signal(signal.SIGSTOP)
         until_s = time.monotonic() + WAIT_TIMEOUT_S
         while answers(wire):
@@ -247,7 +247,7 @@ def test_frozen_host_stops_accepting_connections(wire: Layout, memory: VmMemory)
         newcomer = client(wire)
         newcomer.send(b"hello\n")
         newcomer.check()
-        for one in (talk, newcomer):
+        for one in (connection, newcomer):
             one.sock.close()
 
 
@@ -266,9 +266,9 @@ def test_connection_reset_just_before_the_pause_is_dropped_alone(wire, memory) -
     with host(wire, "n1", memory) as first:
         first.order("in")
         leaves, stays = client(wire), client(wire)
-        for talk in (leaves, stays):
-            talk.send(b"hello\n")
-            talk.check()
+        for connection in (leaves, stays):
+            connection.send(b"hello\n")
+            connection.check()
         first.order("idle")
         leaves.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         leaves.sock.close()

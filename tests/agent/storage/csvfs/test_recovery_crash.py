@@ -60,7 +60,7 @@ STEPS: list[Step] = [
 ]
 
 
-def told(steps: list[Step] = STEPS) -> Iterator[tuple[Image, Image, Transaction]]:
+def step_images(steps: list[Step] = STEPS) -> Iterator[tuple[Image, Image, Transaction]]:
     """For each step: the disk before it, the disk after it, and the transaction between."""
     image = formatted()
     filesystem = owned(image, 1)
@@ -84,7 +84,7 @@ def view(image: Image, epoch: int = 9) -> object:
 @pytest.mark.slow
 def test_crash_at_any_byte_leaves_old_or_new_state() -> None:
     tried = 0
-    for before, after, transaction in told():
+    for before, after, transaction in step_images():
         allowed = [view(before), view(after)]
         for image in crash_images(before, transaction):
             assert view(image) in allowed
@@ -95,7 +95,7 @@ def test_crash_at_any_byte_leaves_old_or_new_state() -> None:
 
 @pytest.mark.slow
 def test_lost_sectors_in_any_mixture_leave_the_state_before_or_after() -> None:
-    for before, after, transaction in told():
+    for before, after, transaction in step_images():
         allowed = [view(before), view(after)]
         for seed in range(40):
             assert view(sectors_lost(before, transaction, seed)) in allowed
@@ -103,7 +103,7 @@ def test_lost_sectors_in_any_mixture_leave_the_state_before_or_after() -> None:
 
 @pytest.mark.slow
 def test_crash_during_mount_loses_nothing() -> None:
-    for before, after, transaction in list(told())[1::4]:
+    for before, after, transaction in list(step_images())[1::4]:
         for image in list(crash_images(before, transaction, every=401)):
             expected = view(image)
             second = mounted(image, 2).transaction
@@ -114,7 +114,7 @@ def test_crash_during_mount_loses_nothing() -> None:
 
 
 def test_volume_is_writable_and_consistent_after_crash_recovery() -> None:
-    for before, _, transaction in told():
+    for before, _, transaction in step_images():
         for image in list(crash_images(before, transaction, every=311)):
             filesystem = owned(image, 5)
             filesystem.make_folder("/after")
@@ -219,7 +219,7 @@ def test_crash_model_detects_missing_write_barrier() -> None:
 
 def test_record_is_lost_only_when_both_mirrors_are_corrupted() -> None:
     """With a single copy, one corrupted byte would lose an acknowledged operation."""
-    *_, (_, after, transaction) = told(STEPS[:1])
+    *_, (_, after, transaction) = step_images(STEPS[:1])
     records = [
         step
         for step in transaction.stages[-1]

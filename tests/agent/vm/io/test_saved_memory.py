@@ -25,7 +25,7 @@ def files(folder: Path) -> list[Path]:
     return [*folder.rglob("memory.vhd")]
 
 
-async def stood(one: Machine) -> tuple[int, bytes]:
+async def run_and_pause(one: Machine) -> tuple[int, bytes]:
     """Let the guest run, pause it, and return its step count and memory digest."""
     vm = one.vms[VM]
     assert vm.worker is not None
@@ -39,7 +39,7 @@ async def stood(one: Machine) -> tuple[int, bytes]:
 
 
 async def saved(one: Machine) -> tuple[int, bytes]:
-    was = await stood(one)
+    was = await run_and_pause(one)
     one.vms.save(VM, E)
     await one.wait_for(StateWritten)
     await one.vms.destroy(VM)
@@ -126,7 +126,7 @@ async def test_state_is_saved_on_home_volume_and_guest_survives_full_volume(
     one = Machine("127.88.7.3", tmp_path, VmStorage(tmp_path / "vms", volume, SameLoop()))
     try:
         await with_guest(one, spec)
-        await stood(one)
+        await run_and_pause(one)
         volume.broken = "The volume is full."
         one.vms.save(VM, E)
         assert (await one.wait_for(StateNotWritten)).reason == "The volume is full."

@@ -21,14 +21,14 @@ API = Path(__file__).parents[4] / "docs/reference/api.md"
 ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
 
 
-def picture(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapshot:
+def snapshot(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapshot:
     return build_snapshot(harness.state, phase, {})
 
 
-def told(picture: StatusSnapshot, **events: int) -> dict[str, Metric]:
-    vms = [vm_sample(picture, row) for row in picture.state.cache.vms.values()]
-    families = [*collect_metrics(picture, events)]
-    families += [] if picture.overview["followers"] else [build(vms) for build in VM_METRICS]
+def metrics_of(snapshot: StatusSnapshot, **events: int) -> dict[str, Metric]:
+    vms = [vm_sample(snapshot, row) for row in snapshot.state.cache.vms.values()]
+    families = [*collect_metrics(snapshot, events)]
+    families += [] if snapshot.overview["followers"] else [build(vms) for build in VM_METRICS]
     return {family.name: family for family in families}
 
 
@@ -58,7 +58,7 @@ def test_nodes_votes_and_vms_are_those_of_the_picture() -> None:
     harness.vm(WEB, owner="c", on=False, live=False)
     harness.die("b")
 
-    metrics = told(picture(harness))
+    metrics = metrics_of(snapshot(harness))
 
     assert value(metrics["hvlab_nodes"], state="Up") == 2
     assert value(metrics["hvlab_nodes"], state="Down") == 1
@@ -73,9 +73,9 @@ def test_a_migration_is_counted_by_its_outcome_and_measured_if_it_completed() ->
     harness = PlanHarness()
     harness.vm()
     ended(harness, Outcome.COMPLETED, parts=(("pause", 0.001), ("commit", 0.004)))
-    total_s = picture(harness).attempts[0]["total_s"]
+    total_s = snapshot(harness).attempts[0]["total_s"]
 
-    metrics = told(picture(harness))
+    metrics = metrics_of(snapshot(harness))
 
     assert value(metrics["hvlab_migrations"], "_total", outcome="completed") == 1
     assert value(metrics["hvlab_migrations"], "_total", outcome="failed") == 0
@@ -91,7 +91,7 @@ def test_one_that_failed_is_counted_and_not_measured() -> None:
     harness.vm()
     ended(harness, Outcome.FAILED)
 
-    metrics = told(picture(harness))
+    metrics = metrics_of(snapshot(harness))
 
     assert value(metrics["hvlab_migrations"], "_total", outcome="failed") == 1
     assert value(metrics["hvlab_migration_seconds"], "_count") == 0
@@ -103,28 +103,28 @@ def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
     row = harness.attempt()
     under_way = {row.id: ActiveAttempt(Transferring(), 98.0, pages_sent=1000)}
 
-    metrics = told(build_snapshot(harness.state, Phase.LEADING, under_way))
+    metrics = metrics_of(build_snapshot(harness.state, Phase.LEADING, under_way))
 
     assert value(metrics["hvlab_migration_sent_bytes"], vm="sql01") == 1000 * PAGE_BYTES
     assert value(metrics["hvlab_migration_sent_bytes_per_second"]) == 500 * PAGE_BYTES
 
 
 def test_one_that_follows_leaves_all_that_could_be_counted_twice_to_the_leader() -> None:
-    seen = picture(PlanHarness(), Phase.DEPOSED)
+    seen = snapshot(PlanHarness(), Phase.DEPOSED)
     seen = seen.with_parts(overview={**seen.overview, "followers": ["c2"]})
 
-    assert sorted(told(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
+    assert sorted(metrics_of(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
 
 
 def test_events_are_counted_by_level() -> None:
-    events = told(picture(PlanHarness()), info=7, critical=1)["hvlab_events"]
+    events = metrics_of(snapshot(PlanHarness()), info=7, critical=1)["hvlab_events"]
 
     assert value(events, "_total", level="info") == 7
     assert value(events, "_total", level="error") == 0
 
 
 @pytest.mark.parametrize(
-    "family", [*collect_metrics(picture(PlanHarness()), {})], ids=lambda family: family.name
+    "family", [*collect_metrics(snapshot(PlanHarness()), {})], ids=lambda family: family.name
 )
 def test_every_metric_is_documented(family: Metric) -> None:
     name = f"{family.name}_total" if family.type == "counter" else family.name

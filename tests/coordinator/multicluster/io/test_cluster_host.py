@@ -45,7 +45,7 @@ class Returning(ScriptedAgent):
 
 
 @dataclass
-class House(Operator):
+class ClustersOperator(Operator):
     """Somebody at the API of all clusters, and the nodes of all of them."""
 
     nodes: dict[str, Returning] = field(default_factory=dict)
@@ -84,7 +84,7 @@ class House(Operator):
 
 
 @contextlib.asynccontextmanager
-async def house(stores: Stores) -> AsyncIterator[House]:
+async def cluster_host(stores: Stores) -> AsyncIterator[ClustersOperator]:
     """A coordinator on these stores, by the numbers of their rooms. It may add more."""
 
     async def furnish(number: int) -> tuple[InstantStore, StandaloneDriver]:
@@ -109,7 +109,7 @@ async def house(stores: Stores) -> AsyncIterator[House]:
             asyncio.TaskGroup() as group,
         ):
             leading = group.create_task(rooms.run(api))
-            found = House(f"{api}/api/v1", (server.host, server.port), http, group)
+            found = ClustersOperator(f"{api}/api/v1", (server.host, server.port), http, group)
             yield found
             for life in found.lives:
                 life.cancel()
@@ -122,7 +122,7 @@ async def house(stores: Stores) -> AsyncIterator[House]:
 
 
 async def test_a_second_cluster_is_formed_and_has_an_api_of_its_own() -> None:
-    async with house({}) as lab:
+    async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3")
         assert (await lab.form("C1", "node1"))[0] == 201
         await lab.free("node2", "node3")
@@ -139,7 +139,7 @@ async def test_a_second_cluster_is_formed_and_has_an_api_of_its_own() -> None:
 
 
 async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> None:
-    async with house({}) as lab:
+    async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3", "node4")
         await lab.form("C1", "node1")
         await lab.form("C2", "node2", "node3", "node4")
@@ -158,7 +158,7 @@ async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> N
 
 async def test_after_a_restart_each_node_finds_its_own_cluster_and_who_was_away_is_told() -> None:
     stores: Stores = {}
-    async with house(stores) as lab:
+    async with cluster_host(stores) as lab:
         await lab.start("node1", "node2", "node3")
         await lab.form("C1", "node1")
         await lab.form("C2", "node2")
@@ -167,7 +167,7 @@ async def test_after_a_restart_each_node_finds_its_own_cluster_and_who_was_away_
         assert len(set(ids.values())) == 3
         assert (await lab.call("DELETE", "/clusters/C2/cluster"))[1] == {"cluster": "C2"}
 
-    async with house(stores) as lab:
+    async with cluster_host(stores) as lab:
         for name, known in ids.items():
             await lab.start(name, cluster=known)
 
@@ -179,7 +179,7 @@ async def test_after_a_restart_each_node_finds_its_own_cluster_and_who_was_away_
 
 
 async def test_two_clusters_that_reach_for_one_node_do_not_both_have_it() -> None:
-    async with house({}) as lab:
+    async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3")
         await lab.form("C1", "node1")
         await lab.form("C2", "node2")
@@ -196,7 +196,7 @@ async def test_two_clusters_that_reach_for_one_node_do_not_both_have_it() -> Non
 
 
 async def test_who_hangs_up_while_a_cluster_is_formed_leaves_no_node_between_two() -> None:
-    async with house({}) as lab:
+    async with cluster_host({}) as lab:
         await lab.start("node1", "node2")
         await lab.form("C1", "node1")
         for wait_s in (0.0, 0.005, 0.05):
@@ -213,12 +213,12 @@ async def test_who_hangs_up_while_a_cluster_is_formed_leaves_no_node_between_two
 
 async def test_nodes_that_never_heard_that_they_are_a_cluster_find_it_after_a_crash() -> None:
     stores: Stores = {}
-    async with house(stores) as lab:
+    async with cluster_host(stores) as lab:
         await lab.start("node1", "node2")
         await lab.form("C1", "node1")
         await lab.form("C2", "node2")
 
-    async with house(stores) as lab:
+    async with cluster_host(stores) as lab:
         for name in ("node1", "node2"):
             lab.nodes[name] = Returning(name)
             lab.lives.append(lab.group.create_task(lab.nodes[name].live(*lab.control)))
@@ -229,7 +229,7 @@ async def test_nodes_that_never_heard_that_they_are_a_cluster_find_it_after_a_cr
 
 
 async def test_how_a_node_is_set_up_is_told_and_changed_from_every_cluster() -> None:
-    async with house({}) as lab:
+    async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3")
         await lab.form("C1", "node1")
         await lab.form("C2", "node2")

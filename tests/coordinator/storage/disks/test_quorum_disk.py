@@ -142,7 +142,7 @@ def test_a_disk_that_is_not_in_the_cluster_gets_a_row_when_it_is_the_witness() -
 
 
 @pytest.mark.parametrize(
-    ("content", "size_bytes", "says"),
+    ("content", "size_bytes", "fragment"),
     [
         (DiskContent.FOREIGN, 1 << 30, "which a witness would destroy"),
         (DiskContent.OURS, 1 << 30, "which a witness would destroy"),
@@ -151,7 +151,7 @@ def test_a_disk_that_is_not_in_the_cluster_gets_a_row_when_it_is_the_witness() -
     ],
 )
 def test_non_blank_or_too_small_disk_is_refused_as_witness(
-    content: DiskContent, size_bytes: int, says: str
+    content: DiskContent, size_bytes: int, fragment: str
 ) -> None:
     world, san = clustered()
     lun = next(iter(san.luns.values()))
@@ -163,13 +163,13 @@ def test_non_blank_or_too_small_disk_is_refused_as_witness(
     refusal = world.ask(chosen("Cluster Disk 1"))
 
     assert isinstance(refusal, Declined)
-    assert says in refusal.message
+    assert fragment in refusal.message
 
 
 def test_volume_unknown_disk_or_wrong_kind_is_refused_as_witness() -> None:
     world, san, first = shared()
 
-    for path, kind, says in (
+    for path, kind, fragment in (
         ("Cluster Disk 1", DISK, "a dedicated disk (5928)"),
         ("Cluster Disk 9", DISK, "no disk 'Cluster Disk 9'"),
         (f"lun:{first}", WitnessKind.SHARE, "needs the path of a folder"),
@@ -177,7 +177,7 @@ def test_volume_unknown_disk_or_wrong_kind_is_refused_as_witness() -> None:
     ):
         refusal = world.ask(chosen(path, kind))
         assert isinstance(refusal, Declined), path
-        assert says in refusal.message
+        assert fragment in refusal.message
     assert san.luns[first].content is DiskContent.OURS
 
 

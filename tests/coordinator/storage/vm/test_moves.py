@@ -60,7 +60,7 @@ def row(world: World) -> VmRow:
     return VmRow.read(world.row(f"vm/{SQL}"))
 
 
-def heard(agent: FakeAgent, kind: type) -> list[MoveStorage | StorageDecided]:
+def move_orders(agent: FakeAgent, kind: type) -> list[MoveStorage | StorageDecided]:
     orders = [
         message for message in agent.received if isinstance(message, MoveStorage | StorageDecided)
     ]
@@ -75,7 +75,7 @@ def says(world: World, name: str, kind: Callable[..., FromAgent], *more: object)
 
 def test_all_files_go_to_the_other_volume_under_the_same_epoch() -> None:
     world, san, (first, _) = moving()
-    (order,) = heard(world["a"], MoveStorage)
+    (order,) = move_orders(world["a"], MoveStorage)
     assert isinstance(order, MoveStorage)
     assert (order.move, order.spec.volumes, row(world).spec.volumes) == (1, (V2,), (V1,))
     says(world, "a", StorageProgress, 1, 100, 200)
@@ -83,7 +83,7 @@ def test_all_files_go_to_the_other_volume_under_the_same_epoch() -> None:
     assert (shown["state"], shown["copied_bytes"], shown["total_bytes"]) == ("Copying", 100, 200)
 
     says(world, "a", StorageMirrored, 1)
-    (decided,) = heard(world["a"], StorageDecided)
+    (decided,) = move_orders(world["a"], StorageDecided)
     assert isinstance(decided, StorageDecided)
     assert decided.switched
     assert (row(world).spec, row(world).epoch) == (order.spec, Epoch(1))
@@ -126,7 +126,7 @@ def test_abort_before_commit_keeps_old_files_and_removes_new_ones(
 ) -> None:
     world, san, (_, second) = moving()
     happens(world)
-    (decided,) = heard(world["a"], StorageDecided)
+    (decided,) = move_orders(world["a"], StorageDecided)
     assert isinstance(decided, StorageDecided)
     assert not decided.switched
     says(world, "a", StorageMirrored, 1)  # too late
@@ -188,12 +188,12 @@ def followed(world: World, san: San, leader: str) -> World:
 def test_new_leader_resumes_storage_move() -> None:
     world, san, _ = moving()
     heir = followed(world, san, "c2")
-    assert heard(heir["a"], MoveStorage)
+    assert move_orders(heir["a"], MoveStorage)
     says(heir, "a", StorageMirrored, 1)
     assert row(heir).spec.volumes == (V2,)
 
     third = followed(heir, san, "c3")
-    assert heard(third["a"], StorageDecided), "until it is heard of"
+    assert move_orders(third["a"], StorageDecided), "until it is heard of"
     says(third, "a", StorageMoveEnded, 1)
     assert not row(third).is_moving_storage
 

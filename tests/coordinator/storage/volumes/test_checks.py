@@ -18,7 +18,7 @@ def asked() -> tuple[World, CheckVolume, str]:
     return world, order, owner_of(world, disk)
 
 
-def say(world: World, name: str, order: CheckVolume, epoch: Epoch) -> None:
+def send_result(world: World, name: str, order: CheckVolume, epoch: Epoch) -> None:
     agent = world[name]
     head = agent.known, agent.term, agent.incarnation
     agent.send(VolumeChecked(*head, order.disk, epoch, order.check, 3, ()))
@@ -28,7 +28,7 @@ def say(world: World, name: str, order: CheckVolume, epoch: Epoch) -> None:
 def test_check_result_from_owner_is_returned() -> None:
     world, order, owner = asked()
 
-    say(world, owner, order, order.epoch)
+    send_result(world, owner, order, order.epoch)
 
     body = {"volume": "Volume1", "epoch": order.epoch, "files": 3, "sound": True, "findings": []}
     assert Accepted(body) in world.answers.values()
@@ -40,8 +40,8 @@ def test_check_result_from_other_node_or_epoch_is_ignored(wrong: str) -> None:
     other = next(name for name in "abc" if name != owner)
 
     if wrong == "node":
-        say(world, other, order, order.epoch)
+        send_result(world, other, order, order.epoch)
     else:
-        say(world, owner, order, Epoch(order.epoch - 1))
+        send_result(world, owner, order, Epoch(order.epoch - 1))
 
     assert not [a for a in world.answers.values() if isinstance(a, Accepted) and "sound" in a.body]

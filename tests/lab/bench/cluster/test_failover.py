@@ -91,7 +91,7 @@ def test_rounds_of_a_case_are_shown_as_median_and_range() -> None:
 
 
 @pytest.mark.parametrize(
-    ("after", "says"),
+    ("after", "fragment"),
     [
         ([Seen("node2", changed_s=10.0)], ""),
         ([Seen("node3", runs=False), Seen("node2", changed_s=10.0)], ""),
@@ -102,12 +102,12 @@ def test_rounds_of_a_case_are_shown_as_median_and_range() -> None:
     ],
 )
 def test_single_instance_check_needs_one_restart_after_the_old_guest_ends(
-    after: list[Seen], says: str
+    after: list[Seen], fragment: str
 ) -> None:
     before = [Seen("node1", runs=False, beat_s=9.0)]
     found = check_single_instance("vm1", "node1", before, after)
-    assert says in found
-    assert bool(says) is bool(found)
+    assert fragment in found
+    assert bool(fragment) is bool(found)
 
 
 def test_guest_that_outlives_its_node_is_detected() -> None:

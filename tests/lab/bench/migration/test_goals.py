@@ -49,7 +49,7 @@ RUN = Measurement(
 )
 
 
-def book(comparison: Comparison, **totals: float) -> CaseIndex:
+def case_index(comparison: Comparison, **totals: float) -> CaseIndex:
     found = [
         CaseResult(case, [replace(RUN, total_s=totals.get(case.name, 1.0))] * 2)
         for case in comparison.cases
@@ -87,7 +87,7 @@ def test_worst_case_goal_uses_the_worst_sample() -> None:
 
 
 def test_total_time_is_compared_with_the_faster_qemu_variant_per_round() -> None:
-    found = rows(book(TOTAL, **{"QEMU plain": 4.0, "QEMU multifd": 2.0}))
+    found = rows(case_index(TOTAL, **{"QEMU plain": 4.0, "QEMU multifd": 2.0}))
 
     total = found["total time, 2 streams, zero pages, no checksums, beside QEMU's best pre-copy"]
     assert total.figures == [0.5, 0.5]
@@ -98,7 +98,7 @@ def test_total_time_is_compared_with_the_faster_qemu_variant_per_round() -> None
 
 
 def test_missing_qemu_variant_is_reported_and_the_other_is_the_baseline() -> None:
-    measured = book(TOTAL, **{"QEMU plain": 4.0})
+    measured = case_index(TOTAL, **{"QEMU plain": 4.0})
     measured.by_name[MULTIFD.name].runs.clear()
     measured.by_name[MULTIFD.name].missing = "There is no multifd."
 
@@ -109,7 +109,9 @@ def test_missing_qemu_variant_is_reported_and_the_other_is_the_baseline() -> Non
 
 
 def test_each_part_of_a_blackout_is_shown_with_its_spread() -> None:
-    row = rows(book(BLACKOUT))["blackout without the flush of S11, guest at 20 MB/s over 64 MiB"]
+    row = rows(case_index(BLACKOUT))[
+        "blackout without the flush of S11, guest at 20 MB/s over 64 MiB"
+    ]
 
     assert row.figures == pytest.approx([8.0, 8.0])
     assert "4.00 (4.00 to 4.00) ms without the commit" in row.beside
@@ -125,8 +127,8 @@ def test_flush_measurement_is_positive_and_leaves_no_files(tmp_path: Path) -> No
 
 
 def test_compression_is_compared_by_times_of_the_same_round() -> None:
-    (text,) = EVALUATORS[COMPRESSED_TEXT.name](book(COMPRESSED_TEXT, auto=0.25))
-    (random,) = EVALUATORS[COMPRESSED_RANDOM.name](book(COMPRESSED_RANDOM, auto=1.02))
+    (text,) = EVALUATORS[COMPRESSED_TEXT.name](case_index(COMPRESSED_TEXT, auto=0.25))
+    (random,) = EVALUATORS[COMPRESSED_RANDOM.name](case_index(COMPRESSED_RANDOM, auto=1.02))
 
     assert text.figures == [4.0, 4.0]
     assert random.is_met
@@ -145,7 +147,7 @@ def test_every_goal_can_be_selected_by_name() -> None:
 
 
 def test_failed_verification_misses_the_goal_even_if_the_retry_passes() -> None:
-    measured = book(VERIFIED)
+    measured = case_index(VERIFIED)
     assert rows(measured)["both memories alike at the switch"].is_met
 
     measured.result.found[0].failures.append("The target's memory differs.")
@@ -166,13 +168,13 @@ def test_only_the_delta_cache_case_may_exceed_the_memory_limit(case: str, is_hel
 
 
 def test_deltas_are_judged_by_the_rounds_after_the_first() -> None:
-    (row,) = rows(book(DELTAS)).values()
+    (row,) = rows(case_index(DELTAS)).values()
 
     assert row.figures == [0.1, 0.1]
 
 
 def test_forecast_goals_use_relative_error_and_ignore_short_blackouts() -> None:
-    found = rows(book(FORECASTS))
+    found = rows(case_index(FORECASTS))
 
     assert found["forecast: error of total"].figures[0] == pytest.approx(0.05 / 1.05)
     assert found["forecast: error of bytes"].figures[0] == pytest.approx(0.5)

@@ -16,7 +16,7 @@ from lab.bench.qemu.qmp import (
 )
 
 
-def heard(first: int, count: int, began: float = 0.0, bits: int = 0) -> HeartbeatLog:
+def heartbeat_log(first: int, count: int, began: float = 0.0, bits: int = 0) -> HeartbeatLog:
     found = HeartbeatLog()
     for number in range(count):
         found.add(began + number * 0.005, bytes([(first + number) & 0x7F | bits]))
@@ -58,25 +58,25 @@ def test_qemu_argv_has_memory_kernel_and_qmp_socket() -> None:
 
 
 def test_gap_is_from_last_source_heartbeat_to_first_target_heartbeat() -> None:
-    assert gap_s(heard(0, 3, 1.0), heard(3, 2, 1.05)) == pytest.approx(0.04)
+    assert gap_s(heartbeat_log(0, 3, 1.0), heartbeat_log(3, 2, 1.05)) == pytest.approx(0.04)
 
 
 def test_guest_check_passes_if_the_counter_continues() -> None:
-    assert check_guest(heard(120, 10), heard(2, 5, 1.0)) == ""
+    assert check_guest(heartbeat_log(120, 10), heartbeat_log(2, 5, 1.0)) == ""
 
 
 @pytest.mark.parametrize(
     ("target", "why"),
     [
         (HeartbeatLog(), "no heartbeat"),
-        (heard(9, 3), "4 was followed by 9"),
-        (heard(5, 3, bits=LOST), "corrupted page"),
+        (heartbeat_log(9, 3), "4 was followed by 9"),
+        (heartbeat_log(5, 3, bits=LOST), "corrupted page"),
     ],
 )
 def test_guest_check_fails_on_silence_lost_state_or_lost_page(
     target: HeartbeatLog, why: str
 ) -> None:
-    assert why in check_guest(heard(0, 5), target)
+    assert why in check_guest(heartbeat_log(0, 5), target)
 
 
 def test_debian_qemu_version_string_is_parsed() -> None:

@@ -48,13 +48,13 @@ def test_combining_with_a_clean_impairment_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "says"),
+    ("fields", "fragment"),
     [
         ({"loss": 1.5}, "between 0 and 1"),
         ({"delay_s": -1.0}, "must be 0 or more"),
         ({"jitter_s": 0.1}, "arrive before they are sent"),
     ],
 )
-def test_invalid_impairment_is_rejected(fields: dict[str, float], says: str) -> None:
-    with pytest.raises(ValueError, match=says):
+def test_invalid_impairment_is_rejected(fields: dict[str, float], fragment: str) -> None:
+    with pytest.raises(ValueError, match=fragment):
         Impairment(**fields)  # type: ignore[arg-type]

@@ -37,7 +37,7 @@ async def test_options_accept_units_and_are_returned_in_bytes_and_seconds() -> N
 
 
 @pytest.mark.parametrize(
-    ("fields", "says"),
+    ("fields", "fragment"),
     [
         ({"streams": 17}, "streams is 17; it must be 1 to 16."),
         ({"streams": 10**30}, "streams"),
@@ -51,13 +51,13 @@ async def test_options_accept_units_and_are_returned_in_bytes_and_seconds() -> N
         ({"kept": "yes"}, "true or false"),
     ],
 )
-async def test_invalid_migration_option_is_refused(fields: dict[str, Any], says: str) -> None:
+async def test_invalid_migration_option_is_refused(fields: dict[str, Any], fragment: str) -> None:
     async with coordinator() as bench:
         await three(bench)
 
         status, body = await bench.post("/vms/sql01/migrate", to="node2", **fields)
 
-        assert (status, says in body["error"]["message"]) == (422, True), body
+        assert (status, fragment in body["error"]["message"]) == (422, True), body
         assert (await bench.get("/vms/sql01"))["attempt"] is None
 
 

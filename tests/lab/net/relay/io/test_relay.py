@@ -279,13 +279,13 @@ async def test_connection_is_reset_if_the_backend_is_not_listening(tmp_path: Pat
 async def test_invalid_control_requests_get_an_error_naming_the_problem(tmp_path: Path) -> None:
     (fault,) = dump([Fault("lan", "a", "", Impairment())])
     async with running_relay(tmp_path) as made:
-        for request, says in (
+        for request, fragment in (
             ({"do": "dance"}, "expected hurt or counters"),
             ({"do": "hurt", "faults": [{**fault, "impairment": {"loss": 2}}]}, "between 0 and 1"),
             ({"do": "hurt", "faults": [{**fault, "impairment": {"lost": 1}}]}, "lost"),
             ({"do": "hurt", "faults": [{**fault, "kinds": ["all"]}]}, "all"),
         ):
-            with pytest.raises(ValueError, match=says):
+            with pytest.raises(ValueError, match=fragment):
                 await send_request(made.control, request)
 
 

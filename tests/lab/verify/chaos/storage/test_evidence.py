@@ -110,7 +110,7 @@ def _old_epoch_taken_after_the_new_one(history: FailoverHistory) -> None:
 
 
 @pytest.mark.parametrize(
-    ("corrupt", "says"),
+    ("corrupt", "fragment"),
     [
         (_write_without_a_registration, "unregistered key"),
         (_write_with_anothers_key, "unregistered key"),
@@ -125,14 +125,14 @@ def _old_epoch_taken_after_the_new_one(history: FailoverHistory) -> None:
         (_old_epoch_taken_after_the_new_one, "entry 3 of ledger abc at epoch 1 after epoch 2"),
     ],
 )
-def test_wrong_evidence_fails(corrupt: Callable[[FailoverHistory], None], says: str) -> None:
+def test_wrong_evidence_fails(corrupt: Callable[[FailoverHistory], None], fragment: str) -> None:
     history = FailoverHistory()
     corrupt(history)
 
     found = history.judged()
 
     assert found.verdict is Verdict.FAIL
-    assert any(says in message for message in found.violations), found
+    assert any(fragment in message for message in found.violations), found
 
 
 def _no_log_of_an_entry(history: FailoverHistory) -> None:
@@ -149,7 +149,7 @@ def _no_registrations_logged(history: FailoverHistory) -> None:
 
 
 @pytest.mark.parametrize(
-    ("corrupt", "says"),
+    ("corrupt", "fragment"),
     [
         (_no_log_of_an_entry, "entry 2 of ledger abc is missing"),
         (_nobody_looked_at_the_guest, "entry 1 of ledger 1 is missing"),
@@ -157,7 +157,7 @@ def _no_registrations_logged(history: FailoverHistory) -> None:
     ],
 )
 def test_missing_evidence_is_inconclusive(
-    corrupt: Callable[[FailoverHistory], None], says: str
+    corrupt: Callable[[FailoverHistory], None], fragment: str
 ) -> None:
     history = FailoverHistory()
     corrupt(history)
@@ -165,7 +165,7 @@ def test_missing_evidence_is_inconclusive(
     found = history.judged()
 
     assert found.verdict is Verdict.INCONCLUSIVE
-    assert any(says in message for message in found.inconclusive), found
+    assert any(fragment in message for message in found.inconclusive), found
 
 
 def test_run_without_writes_is_inconclusive() -> None:

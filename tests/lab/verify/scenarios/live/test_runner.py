@@ -25,7 +25,7 @@ def copies() -> Iterator[list[WorkerProbe]]:
         one.close()
 
 
-def say(one: WorkerProbe, state: WorkerState, changed_s: int, beat_s: int) -> None:
+def set_worker_state(one: WorkerProbe, state: WorkerState, changed_s: int, beat_s: int) -> None:
     one.control.write_reply(1, state, Epoch(1), changed_s * 10**9)
     one.control.write_progress(0, 0, beat_s * 10**9)
 
@@ -33,8 +33,8 @@ def say(one: WorkerProbe, state: WorkerState, changed_s: int, beat_s: int) -> No
 def test_two_instances_running_concurrently_are_an_error(
     copies: list[WorkerProbe],
 ) -> None:
-    say(copies[0], RUNNING, changed_s=1, beat_s=7)
-    say(copies[1], RUNNING, changed_s=5, beat_s=6)
+    set_worker_state(copies[0], RUNNING, changed_s=1, beat_s=7)
+    set_worker_state(copies[1], RUNNING, changed_s=5, beat_s=6)
 
     with pytest.raises(LabError, match="a runs more than once: on node1 and node2"):
         check_single_copy("a", copies)
@@ -44,8 +44,8 @@ def test_two_instances_running_concurrently_are_an_error(
 def test_instance_that_stopped_before_the_other_started_is_no_error(
     copies: list[WorkerProbe], state: WorkerState
 ) -> None:
-    say(copies[0], state, changed_s=1, beat_s=4)
-    say(copies[1], RUNNING, changed_s=5, beat_s=6)
+    set_worker_state(copies[0], state, changed_s=1, beat_s=4)
+    set_worker_state(copies[1], RUNNING, changed_s=5, beat_s=6)
 
     check_single_copy("a", copies)
 

@@ -178,7 +178,7 @@ def _acknowledged_and_not_safe(harness: StorageHarness) -> None:
 
 
 @pytest.mark.parametrize(
-    ("wrong", "says"),
+    ("wrong", "fragment"),
     [
         (_deposed_owner_writes, "from node1-1 at epoch 3 after .* epoch 4"),
         (_deposed_guest_writes, "from node1-1 at epoch 2, but the owner is node2-1"),
@@ -201,8 +201,10 @@ def _acknowledged_and_not_safe(harness: StorageHarness) -> None:
         (_acknowledged_and_not_safe, "was acknowledged but is lost"),
     ],
 )
-def test_invalid_history_is_a_violation(wrong: Callable[[StorageHarness], None], says: str) -> None:
+def test_invalid_history_is_a_violation(
+    wrong: Callable[[StorageHarness], None], fragment: str
+) -> None:
     harness = StorageHarness()
 
-    with pytest.raises(Violation, match=says):
+    with pytest.raises(Violation, match=fragment):
         wrong(harness)
