@@ -10,6 +10,8 @@ from typing import Any
 
 from aiohttp import web
 
+from tests.cli.api_contract import find_route, violations
+
 PREFIX = "/api/v1"
 
 
@@ -25,7 +27,20 @@ class FakeApi:
     """What the last question came with."""
 
     def say(self, question: str, *answers: tuple[int, Any]) -> None:
+        """Set the answers to a request. Fail if the real API could not give one of them.
+
+        Status 0 breaks the connection. Assign to `answers` to imitate another server.
+        """
+        for status, body in answers:
+            found = violations(question, status, body) if status else []
+            assert not found, f"the API cannot answer {question} like this: {found}"
         self.answers[question] = list(answers)
+
+    def accept(self, request: str, body: Any) -> None:
+        """Answer with `body` and the route's status for success."""
+        route = find_route(request)
+        assert route is not None, f"the API has no route for {request}"
+        self.say(request, (route.status, body))
 
     def bodies(self, question: str) -> list[Any]:
         return [body for asked, body in self.asked if asked == question]

@@ -58,7 +58,7 @@ def test_url_password_is_sent_to_the_server_and_hidden_in_errors() -> None:
 
 
 def test_another_server_is_not_taken_for_the_api(api: FakeApi) -> None:
-    api.say("GET /status", (404, "<html>"))
+    api.answers["GET /status"] = [(404, "<html>")]
 
     assert call(api.url, "status").code == EXIT_NO_API
 

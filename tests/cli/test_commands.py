@@ -176,7 +176,7 @@ def test_a_vm_that_is_busy_cannot_be_stopped(api: FakeApi) -> None:
 
 
 def test_delete_prints_the_deleted_vm(api: FakeApi) -> None:
-    api.say("DELETE /vms/sql01", (202, {}))
+    api.say("DELETE /vms/sql01", (200, {}))
 
     assert call(api.url, "vm", "delete", "sql01").out == "sql01 was deleted.\n"
 

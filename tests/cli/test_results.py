@@ -24,8 +24,13 @@ def log(api, *fates):
     api.say("GET /log", (200, [{"index": 7}]), (200, events))
 
 
-def operation(api, route, *rows):
-    api.say(f"POST {route}", (202, rows[0]))
+def operation(api, route, *rows, answer=None):
+    """Accept a POST to `route`, then report its subject as each of `rows` in turn."""
+    if route.startswith("/nodes/"):
+        answer = {"node": rows[0]["name"]}
+    elif route.startswith("/groups/") and route.endswith("/move"):
+        answer = {**rows[0], "node": rows[-1]["owner"]}
+    api.accept(f"POST {route}", answer or rows[0])
     api.say(f"GET {route.rpartition('/')[0]}", *((200, row) for row in rows))
 
 
@@ -35,7 +40,7 @@ STOPS = [
     ("resource stop R", "/resources/R/stop", {**RESOURCE, **OFF}),
     ("node stop node1", "/nodes/node1/stop", node(state="Down", stopped=True)),
     ("cluster stop", "/cluster/stop", {**CLUSTER, "state": "Stopped"}),
-    ("group move sql01", "/groups/sql01/move", group(**ON, node="node1", moving_to=None)),
+    ("group move sql01", "/groups/sql01/move", group(**ON, owner="node1", moving_to=None)),
 ]
 
 
@@ -120,8 +125,8 @@ def test_operation_fails_at_once_when_a_concurrent_request_reverses_it(api, word
 
 
 def test_move_of_an_online_group_fails_if_it_arrives_offline(api):
-    arrived = group(**OFF, owner="node2", node="node2", moving_to=None)
-    operation(api, "/groups/sql01/move", group(**ON, node="node2"), arrived)
+    arrived = group(**OFF, owner="node2", moving_to=None)
+    operation(api, "/groups/sql01/move", group(**ON), arrived)
 
     assert call(api.url, "group", "move", "sql01", "--json").data["error"]["code"] == "superseded"
 
@@ -167,7 +172,7 @@ def test_drain_fails_unless_the_cluster_calls_it_completed(api, status, left):
 
 def test_storage_move_does_not_report_the_result_of_a_later_one(api):
     later = {"move": 2, "state": "Closed", "outcome": "completed", "to": "Volume3", "seconds": 1}
-    operation(api, "/vms/sql01/move-storage", {"move": 1, "storage_move": later})
+    operation(api, "/vms/sql01/move-storage", {"storage_move": later}, answer={"move": 1})
 
     assert call(api.url, "vm", "move-storage", "sql01", "--to", "V").code == EXIT_INCONCLUSIVE
 
@@ -184,7 +189,7 @@ def test_wait_outlasts_an_outage_and_is_inconclusive_if_that_goes_on(api, monkey
 
 def test_migration_fails_if_the_guest_is_lost_after_the_commit(api):
     record = {"attempt": 1, "vm": "sql01", "outcome": "completed", "memory_lost": "Source died."}
-    api.say("POST /vms/sql01/migrate", (202, record))
+    api.say("POST /vms/sql01/migrate", (202, {"attempt": 1}))
     api.say("GET /attempts/1", (200, record))
 
     said = call(api.url, "migrate", "sql01", "--json")

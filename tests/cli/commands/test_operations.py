@@ -9,12 +9,12 @@ from tests.cli.commands.test_nodes import node
 
 def cluster(state, node_state):
     nodes = [{"name": "node1", "state": node_state}]
-    return 200, {"name": "C1", "state": state, "has_quorum": state == "Running", "nodes": nodes}
+    return {"name": "C1", "state": state, "has_quorum": state == "Running", "nodes": nodes}
 
 
 def test_cluster_stop_waits_until_it_is_stopped(api):
-    api.say("POST /cluster/stop", cluster("Stopping", "Up"))
-    api.say("GET /cluster", cluster("Stopping", "Up"), cluster("Stopped", "Down"))
+    api.accept("POST /cluster/stop", cluster("Stopping", "Up"))
+    api.say("GET /cluster", (200, cluster("Stopping", "Up")), (200, cluster("Stopped", "Down")))
 
     said = call(api.url, "cluster", "stop")
 
@@ -22,8 +22,8 @@ def test_cluster_stop_waits_until_it_is_stopped(api):
 
 
 def test_cluster_start_passes_its_option_and_waits_for_the_nodes(api):
-    api.say("POST /cluster/start", cluster("Running", "Joining"))
-    api.say("GET /cluster", cluster("Running", "Joining"), cluster("Running", "Up"))
+    api.accept("POST /cluster/start", cluster("Running", "Joining"))
+    api.say("GET /cluster", (200, cluster("Running", "Joining")), (200, cluster("Running", "Up")))
 
     said = call(api.url, "cluster", "start", "--ignore-persistent-state")
 

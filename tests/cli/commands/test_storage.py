@@ -94,7 +94,7 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
 def test_csv_commands_send_the_expected_request(
     api: FakeApi, words: list[str], route: str, body: dict[str, Any]
 ) -> None:
-    api.say(f"POST {route}", (200, VOLUME))
+    api.accept(f"POST {route}", VOLUME)
     api.say(f"GET {AT}", (200, VOLUME))
 
     assert call(api.url, "csv", *words).code == EXIT_OK

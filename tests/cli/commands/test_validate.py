@@ -10,17 +10,18 @@ from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
 LINE = {"result": "Warning", "text": "Node node1 has one adapter only."}
+KNOWN = {"name": "Validate IP Configuration", "category": "Network", "description": "Addresses."}
 TEST = {
-    **{"name": "Validate IP Configuration", "category": "Network", "description": "Addresses."},
+    **KNOWN,
     **{"result": "Warning", "begun_at": 10.0, "ended_at": 11.0, "lines": [LINE], "tables": []},
 }
-ROW: dict[str, Any] = {
+LISTED: dict[str, Any] = {
     **{"validation": 3, "report": "Test-Cluster on 2026.03.01 At 12.00.00", "state": "Completed"},
     **{"doing": "", "nodes": ["node1", "node2"], "begun_at": 10.0, "ended_at": 12.5},
     **{"result": "ClusterConditionallyApproved", "sentence": "Look at the warnings first."},
     **{"categories": [{"category": "Network", "result": "Warning"}], "total": 1, "tested": 1},
-    "tests": [TEST],
 }
+ROW = {**LISTED, "tests": [TEST]}
 RUNNING = {**ROW, "state": "Running", "doing": "Nodes try every way.", "tests": [], "result": None}
 PAGE = {"report": ROW["report"], "html": "<!doctype html>"}
 
@@ -78,8 +79,8 @@ def test_inconclusive_validation_exits_4_and_is_not_called_unapproved(validated:
 
 
 def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: FakeApi) -> None:
-    validated.say("GET /validation-tests", (200, [TEST]))
-    validated.say("GET /validations", (200, [ROW]))
+    validated.say("GET /validation-tests", (200, [KNOWN]))
+    validated.say("GET /validations", (200, [LISTED]))
     validated.say("GET /validations/3", (200, ROW))
 
     assert "Validate IP Configuration" in call(validated.url, "validate", "--list").out

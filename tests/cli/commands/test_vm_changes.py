@@ -27,7 +27,7 @@ VM = {"name": "sql01", "state": "Offline", "node": "node1", "home": "Volume1", "
     ],
 )
 def test_request_contains_only_the_given_options(api, line, route, body):
-    api.say(route, (200, {**VM, "disks": [DISK]}))
+    api.accept(route, {**VM, "disks": [DISK]})
     assert call(api.url, *line.split()).code == EXIT_OK
     assert api.bodies(route) == [body]
 

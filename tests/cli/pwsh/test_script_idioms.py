@@ -27,7 +27,7 @@ def server():
         groups = [group("a b", ["node2", "node1"]), group("plain", [])]
         installation = {"node": "node1", "member": True, "failover_clustering": True}
         for request, body in {
-            "GET /clusters": [{"name": "C1", "nodes": [NODE]}],
+            "GET /clusters": [{"name": "C1", "nodes": [{"name": "node1", "state": "Up"}]}],
             "GET /nodes": [NODE],
             "GET /nodes/node1": NODE,
             "GET /installations": [installation],

@@ -61,7 +61,7 @@ def codes(result):
 
 @pytest.mark.parametrize("name", ["a/b", "..", "a?b=c#d", "it's $x *", "100%2F", "größe", "a\rb"])
 def test_names_stay_one_segment_of_the_path(ps, server, name):
-    server.say(f"GET /vms/{name}/why", (200, {}))
+    server.answers[f"GET /vms/{name}/why"] = [(200, {})]  # the name is decoded, so may have a /
     quoted = name.replace("'", "''")
 
     ps(f"[Hvlab.Api]::Lab.Get((Path '/vms/{{0}}/why' '{quoted}'))")
@@ -82,25 +82,28 @@ def test_names_stay_one_segment_of_the_path(ps, server, name):
 def test_write_is_retried_only_if_it_definitely_had_no_effect(
     ps, server, status, code, exit_code, attempts
 ):
-    server.say("POST /x", (status, error(code or "no-leader", "No.")), (200, {}))
+    server.say("POST /vms/a/make-ha", (status, error(code or "no-leader", "No.")), (200, {}))
 
-    result = ps.run("[Hvlab.Api]::Lab.Post((Path /x), $null)")
+    result = ps.run("[Hvlab.Api]::Lab.Post((Path /vms/a/make-ha), $null)")
 
     assert (codes(result), result.exit_code) == ([code] if code else [], exit_code)
-    assert len(server.bodies("POST /x")) == attempts
+    assert len(server.bodies("POST /vms/a/make-ha")) == attempts
 
 
 def test_client_finds_the_leader_and_sends_the_token(ps, server):
     with serving(FakeApi()) as follower:
         follower.say("GET /status", (200, {"leader": "a", "leader_api": server.url}))
-        follower.say("POST /x", (421, error("not-leader", "No.")))
+        follower.say("POST /vms/a/make-ha", (421, error("not-leader", "No.")))
         server.say("GET /status", (200, {"leader": "a"}))
-        server.say("POST /x", (200, {}))
+        server.say("POST /vms/a/make-ha", (200, {}))
         for urls in (follower.url, f"http://127.0.0.1:1, {follower.url},{server.url}/api/v1/"):
             ps(f"$env:HVLAB_API = '{urls}'; $env:HVLAB_TOKEN = ' secret '")
-            ps("[Hvlab.Api]::Lab.Post((Path /x), $null)")
+            ps("[Hvlab.Api]::Lab.Post((Path /vms/a/make-ha), $null)")
 
-    assert (len(follower.bodies("POST /x")), len(server.bodies("POST /x"))) == (1, 2)
+    assert (
+        len(follower.bodies("POST /vms/a/make-ha")),
+        len(server.bodies("POST /vms/a/make-ha")),
+    ) == (1, 2)
     assert server.credentials == "Bearer secret"
 
 
