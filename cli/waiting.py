@@ -39,12 +39,12 @@ class Superseded(CliError):
     code = "superseded"
 
 
-def check_wish(row: Data, state: str) -> None:
+def check_desired_state(row: Data, state: str) -> None:
     """Raise Superseded if the desired state of a VM, group or resource is no longer `state`."""
-    name, wish = row.get("name"), row.get("wish")
-    if (state, wish) == ("Online", "off"):
+    name, desired = row.get("name"), row.get("wish")
+    if (state, desired) == ("Online", "off"):
         cause = "another request stopped it, its guest powered off, or its node was lost"
-    elif (state, wish) == ("Offline", "on"):
+    elif (state, desired) == ("Offline", "on"):
         cause = "its memory could not be saved, or another request started it"
     else:
         return
@@ -79,7 +79,7 @@ async def wait_for_vm(
     last_line = ""
     while True:
         now: Data = await get_after_request(session, path("vms", vm))
-        check_wish(now, state)
+        check_desired_state(now, state)
         if now["state"] == state:
             return now
         if now["state"] == "Failed":
@@ -106,7 +106,7 @@ async def wait_for_group(
     """Wait until the group is in `state` and return its row."""
 
     def is_done(now: Data) -> bool:
-        check_wish(now, state)
+        check_desired_state(now, state)
         if now["state"] == state or (now.get("core") and _is_core_group_at(now, state)):
             return True
         if now["state"] == "Failed" != state:
@@ -154,7 +154,7 @@ def is_moved(before: Data, now: Data, node: str) -> bool:
             "hvlab events says which"
         )
     if before["state"] == "Online" and not is_moving:
-        check_wish(now, "Online")
+        check_desired_state(now, "Online")
         if now.get("wish") == "on":
             return bool(state == "Online")
     return (

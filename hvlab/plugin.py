@@ -93,12 +93,12 @@ class Shared:
         self._options: Mapping[str, Any] = {}
         self._open = contextlib.ExitStack()
 
-    def lab(self, wish: Mapping[str, Any]) -> Lab:
-        if self._lab is None or wish != self._options:
+    def lab(self, options: Mapping[str, Any]) -> Lab:
+        if self._lab is None or options != self._options:
             self.end()
             self._lab, self._options = (
-                self._open.enter_context(_create_lab(wish, self._command)),
-                wish,
+                self._open.enter_context(_create_lab(options, self._command)),
+                options,
             )
         return self._lab
 

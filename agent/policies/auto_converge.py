@@ -10,7 +10,7 @@ from agent.policies.interface import (
     Decision,
     Policy,
     Seen,
-    travelled,
+    transferred_pages,
 )
 
 
@@ -54,7 +54,7 @@ class AutoConverge(Policy):
         """
         share, busy_rounds = 0.0, 0
         for record in seen.rounds:
-            busy_rounds += record.dirty_pages_at_end > self.threshold * travelled(record)
+            busy_rounds += record.dirty_pages_at_end > self.threshold * transferred_pages(record)
             if busy_rounds >= self.patience:
                 busy_rounds = 0
                 share = min(self.most, round(share + self.step, 9) if share else self.initial)

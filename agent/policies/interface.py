@@ -119,7 +119,7 @@ class Seen:
         if busy.round == 0:
             pages = min(pages, SCATTERED_PAGES_PER_S)
         if limit := self.travel.rate_bytes_per_s:
-            pages = min(pages, limit * travelled(busy) / max(busy.wire_bytes, 1))
+            pages = min(pages, limit * transferred_pages(busy) / max(busy.wire_bytes, 1))
         return int(pages * seconds)
 
     def copying_s(self, pause_s: float) -> float:
@@ -159,7 +159,7 @@ class Policy(ABC):
         """Return what to do after the round that was just acknowledged."""
 
 
-def travelled(record: RoundRecord) -> int:
+def transferred_pages(record: RoundRecord) -> int:
     """Return the round's pages that took transfer time.
 
     Zero and cached pages cost almost nothing, and count only if the round had no others.
@@ -168,4 +168,4 @@ def travelled(record: RoundRecord) -> int:
 
 
 def pages_per_s(record: RoundRecord) -> float:
-    return travelled(record) / max(record.seconds, 1e-6)
+    return transferred_pages(record) / max(record.seconds, 1e-6)

@@ -14,7 +14,7 @@ from cli.render import cluster
 from cli.results import OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.settings import parse_settings
-from cli.waiting import check_wish, get_after_request, reason_suffix, wait_for_row
+from cli.waiting import check_desired_state, get_after_request, reason_suffix, wait_for_row
 
 Name = Annotated[
     str,
@@ -119,7 +119,7 @@ async def switch(session: Session, name: str, action: str, state: str | None) ->
     """Start or stop a resource, and wait until it is in `state`, if given, or has failed."""
 
     def is_over(now: Data) -> bool:
-        check_wish(now, str(state))
+        check_desired_state(now, str(state))
         return now["state"] in (state, "Failed")
 
     async with watch_memory(session, state is None) as watch:

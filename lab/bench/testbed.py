@@ -138,7 +138,7 @@ class MigrationLab:
         source = (await self.cluster.vm(VM))["node"]
         target = next(node for node in NODES if node != source)
         if case.estimate_first:
-            body = {"to": target, "policy": case.policy, **case.travel}
+            body = {"to": target, "policy": case.policy, **case.options}
             await self.cluster.api.post(f"/vms/{VM}/estimate", body)
         probe = Probe(self.cluster.lab, self.memory_bytes, source, target, case.load.writes)
         with probe:
@@ -153,7 +153,7 @@ class MigrationLab:
         return _build_measurement(record, probe, self.memory_bytes, done_s, flushed_s)
 
     async def _start_migration(self, case: Case, target: str) -> int:
-        body = {"to": target, "policy": case.policy, "verify": case.verify, **case.travel}
+        body = {"to": target, "policy": case.policy, "verify": case.verify, **case.options}
         try:
             return int((await self.cluster.api.post(f"/vms/{VM}/migrate", body))["attempt"])
         except RequestRefused as declined:

@@ -84,13 +84,9 @@ def play(
         with contextlib.closing(run_scripts(scripts, fabric, seed, as_json, watched)) as runs:
             for one in runs:
                 finished_runs.append(one)
-                for (
-                    file,
-                    told,
-                ) in (
-                    reports
-                ):  # after each scenario, so that an interrupted run leaves partial reports
-                    file.write_text(told(finished_runs), encoding="utf-8")
+                # After each scenario, so that an interrupted run leaves partial reports.
+                for file, render in reports:
+                    file.write_text(render(finished_runs), encoding="utf-8")
     verdict = worst_verdict(one.verdict for one in finished_runs)
     if as_json:
         data = [one.to_json() for one in finished_runs]
@@ -128,22 +124,22 @@ def run_scripts(
     if backend is not None:
         note(f"Running {plural(len(scripts), 'scenario')} in simulated time first")
         simulations = list(simulations)
-        for told in simulations:
-            playing.require_live_support(told, backend)
+        for simulation in simulations:
+            playing.require_live_support(simulation, backend)
     with contextlib.ExitStack() as process:
         if fabric == COMPOSE:
             from lab.containers.engine import ready_engine
 
             process.enter_context(ready_engine(note))
         reaper = None if backend is None else process.enter_context(reaping(home()))
-        for told in simulations:
-            note(f"{told.path}: {told.script.description}")
+        for simulation in simulations:
+            note(f"{simulation.path}: {simulation.script.description}")
             if backend is None or reaper is None:
-                note(told.result.log.rstrip())
-                one = told.result
+                note(simulation.result.log.rstrip())
+                one = simulation.result
             else:
                 reaper.register(name := playing.new_lab_name())
-                on_lab = playing.run_and_check_live(told, home(), backend, note, name)
+                on_lab = playing.run_and_check_live(simulation, home(), backend, note, name)
                 one = run(cancel_on_signals(on_lab))
             for checked in one.expectations:
                 note(f"{checked.verdict.value:>12} {checked.text}: {checked.observed}")
@@ -160,11 +156,11 @@ def summary(finished_runs: "Sequence[ScenarioResult]") -> str:
         if checked.is_unmet
     ]
     counts = Counter(one.verdict.value for one in finished_runs)
-    told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
+    totals = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     return "\n".join(
         [
             *failures,
-            f"{plural(len(finished_runs), 'scenario')} on {finished_runs[0].fabric}: {told}",
+            f"{plural(len(finished_runs), 'scenario')} on {finished_runs[0].fabric}: {totals}",
         ]
     )
 

@@ -52,7 +52,7 @@ class Result:
     """The results of one variant on one kind of memory. `shares` is bytes sent per page byte."""
 
     name: str
-    travel: MigrationOptions
+    options: MigrationOptions
     seconds: list[float] = field(default_factory=list)
     faster: list[float] = field(default_factory=list)
     cpu_s_per_gib: list[float] = field(default_factory=list)
@@ -115,7 +115,7 @@ def _fill(memory: VmMemory, fill: Fill) -> None:
 
 
 def _measure_whole(result: Result, source: VmMemory, target: VmMemory) -> None:
-    method = TransferMethod(result.name, partial(_send, result.travel), _receive)
+    method = TransferMethod(result.name, partial(_send, result.options), _receive)
     runs = all_pages(source.pages)
     target.array.fill(WIPED)
     seconds, cpu_s = measure(method, (source, target), runs)
@@ -176,7 +176,7 @@ def _measure_later_rounds(result: Result, source: VmMemory, target: VmMemory) ->
     client, accepted = _connected()
     arrivals: queue.Queue[object] = queue.Queue()
     with (
-        closing(_sender(result.travel, [client], source)) as sender,
+        closing(_sender(result.options, [client], source)) as sender,
         closing(_receiver([accepted], target, arrivals)) as receiver,
     ):
         receiver.start()
@@ -189,7 +189,7 @@ def _measure_later_rounds(result: Result, source: VmMemory, target: VmMemory) ->
                 hot,
                 zero_check=True,
                 stop=threading.Event(),
-                rate_bytes_per_s=result.travel.rate_bytes_per_s,
+                rate_bytes_per_s=result.options.rate_bytes_per_s,
             )
             _await_round(arrivals)
             seconds, wire_bytes = seconds + sent.seconds, wire_bytes + sent.wire_bytes

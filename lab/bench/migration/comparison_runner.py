@@ -132,7 +132,7 @@ async def run_comparison(
                 result.remarks.append(f"{version}.")
             except LabError as error:
                 result.remarks.append(str(error))
-        uses_image_cache = any(case.travel.get("kept") for case in comparison.cases)
+        uses_image_cache = any(case.options.get("kept") for case in comparison.cases)
         async with MigrationLabManager(memory_bytes, folder, kept=uses_image_cache) as labs:
             for number in range(rounds):
                 if wire:
@@ -202,7 +202,7 @@ def _case_data(found: CaseResult, first: CaseResult) -> dict[str, Any]:
         "name": found.case.name,
         "load": found.case.load.name,
         "policy": found.case.policy if found.case.qemu is None else None,
-        "travel": dict(found.case.travel),
+        "travel": dict(found.case.options),
         "missing": found.missing or None,
         "failures": found.failures,
         "total_to_first": None if relative is None else relative.as_data(),

@@ -30,13 +30,13 @@ RATE_LIMITED_DIVISOR = 4
 class Case:
     """A configuration and workload.
 
-    `travel` holds request fields; with `qemu`, QEMU migrates instead.
+    `options` holds request fields; with `qemu`, QEMU migrates instead.
     """
 
     name: str
     load: Load = IDLE
     policy: str = "2008r2"
-    travel: Mapping[str, Any] = field(default_factory=dict)
+    options: Mapping[str, Any] = field(default_factory=dict)
     verify: str = "off"
     estimate_first: bool = False
     """Request an estimate before migrating."""
@@ -81,7 +81,7 @@ class MarkingCase(Case):
 
     @property
     def marking(self) -> str:
-        return str(self.travel["marking"])
+        return str(self.options["marking"])
 
 
 def _marking_case(marking: str, times: float) -> MarkingCase:
@@ -90,9 +90,9 @@ def _marking_case(marking: str, times: float) -> MarkingCase:
     """
     rate, size = MARKED_BYTES_PER_S, MARKED_SET_BYTES
     load = Load("uniform 60 MB/s over 32 MiB", "uniform", rate, size, fill="zero")
-    travel = {"rate": f"{round(rate / times)}B/s", "marking": marking, "downtime": "1ms"}
+    options = {"rate": f"{round(rate / times)}B/s", "marking": marking, "downtime": "1ms"}
     name = f"{marking}, {times:g} times the wire"
-    return MarkingCase(name, load, travel=travel, times_the_wire=times)
+    return MarkingCase(name, load, options=options, times_the_wire=times)
 
 
 MARKING_COMPARISON = Comparison(
@@ -104,12 +104,12 @@ MARKING_COMPARISON = Comparison(
 )
 
 
-def _rate_limited(name: str, load: Load, policy: str = "2008r2", **travel: Any) -> Case:
-    return Case(name, load, policy, {"rate": LINK_RATE, **travel})
+def _rate_limited(name: str, load: Load, policy: str = "2008r2", **options: Any) -> Case:
+    return Case(name, load, policy, {"rate": LINK_RATE, **options})
 
 
-def _streams(count: int, **travel: Any) -> Case:
-    return Case(f"{count} stream{'s' * (count > 1)}", travel={"streams": count, **travel})
+def _streams(count: int, **options: Any) -> Case:
+    return Case(f"{count} stream{'s' * (count > 1)}", options={"streams": count, **options})
 
 
 COMPARISONS = (
@@ -184,7 +184,7 @@ COMPARISONS = (
                 Case(
                     f"zstd 1, {n} stream{'s' * (n > 1)}",
                     TEXT,
-                    travel={"compress": "zstd", "streams": n},
+                    options={"compress": "zstd", "streams": n},
                 )
                 for n in (1, 2, 4)
             ),
@@ -214,7 +214,7 @@ COMPARISONS = (
         "ladder",
         "bandwidth limits",
         tuple(
-            Case(f"{rate} MB/s" if rate else "no limit", LIGHT, travel={"rate": f"{rate}MB/s"})
+            Case(f"{rate} MB/s" if rate else "no limit", LIGHT, options={"rate": f"{rate}MB/s"})
             for rate in (118, 30, 300, 1000, 0)
         ),
         wired=True,
@@ -224,9 +224,9 @@ COMPARISONS = (
         "checks",
         "batch checksums, and memory verification at switchover",
         (
-            Case("no checksum", travel={"checksum": False}),
-            Case("checksum", travel={"checksum": True}),
-            Case("checksum, verify full", travel={"checksum": True}, verify="full"),
+            Case("no checksum", options={"checksum": False}),
+            Case("checksum", options={"checksum": True}),
+            Case("checksum, verify full", options={"checksum": True}, verify="full"),
         ),
     ),
     Comparison(
@@ -234,9 +234,9 @@ COMPARISONS = (
         "plain and encrypted pages, unlimited and at 1 Gbit/s",
         (
             Case("in the clear"),
-            Case("encrypted", travel={"encrypt": True}),
-            Case("in the clear, 2 streams", travel={"streams": 2}),
-            Case("encrypted, 2 streams", travel={"streams": 2, "encrypt": True}),
+            Case("encrypted", options={"encrypt": True}),
+            Case("in the clear, 2 streams", options={"streams": 2}),
+            Case("encrypted, 2 streams", options={"streams": 2, "encrypt": True}),
             _rate_limited("in the clear, 1 Gbit/s", IDLE),
             _rate_limited("encrypted, 1 Gbit/s", IDLE, encrypt=True),
         ),
@@ -252,7 +252,7 @@ COMPARISONS = (
         "QEMU with the same memory content and an idle guest",
         (
             Case("hvlab, 1 stream"),
-            Case("hvlab, 2 streams", travel={"streams": 2}),
+            Case("hvlab, 2 streams", options={"streams": 2}),
             *(Case(way.name, qemu=way) for way in (PLAIN, MULTIFD, MULTIFD_ZSTD, POST_COPY)),
         ),
     ),

@@ -117,7 +117,7 @@ async def _total_s(
 ) -> float:
     """Return the total time of one migration from the first node to the second."""
     rate = {"rate": f"{value:g}MB/s", "memory": f"{WIRE_BYTES_PER_S / MB:g}MB/s"}.get(factor.name)
-    case = Case(factor.name, travel={"rate": rate} if rate else {})
+    case = Case(factor.name, options={"rate": rate} if rate else {})
     busy = {"busy source": NODES[0], "busy target": NODES[1]}.get(factor.name)
     with busy_loops(processor_of[busy], int(value)) if busy else contextlib.nullcontext():
         total_s = (await testbed.migrate(case)).total_s

@@ -53,17 +53,17 @@ def theoretical_s(memory_bytes: int, load: Load) -> float:
 class EmulatedResult:
     """Migration times by fabric, and the reason for each unavailable fabric."""
 
-    reckoned_s: float
+    expected_s: float
     totals_s: dict[str, list[float]] = field(default_factory=dict)
     missing: dict[str, str] = field(default_factory=dict)
 
     def verdict(self, fabric: str) -> str:
-        deviation = Spread.of(self.totals_s[fabric]).median / self.reckoned_s - 1
+        deviation = Spread.of(self.totals_s[fabric]).median / self.expected_s - 1
         return f"{'held' if abs(deviation) <= TOLERANCE else 'missed'}: {deviation * 100:+.1f} %"
 
     def as_data(self) -> dict[str, Any]:
         return {
-            "reckoned_s": self.reckoned_s,
+            "reckoned_s": self.expected_s,
             "totals_s": self.totals_s,
             "missing": self.missing,
         }
@@ -107,5 +107,5 @@ def as_table(memory_bytes: int, found: EmulatedResult) -> rich.table.Table:
         table.add_column(heading, justify="right")
     for fabric, totals_s in found.totals_s.items():
         spread = str(Spread.of(totals_s))
-        table.add_row(fabric, spread, format_number(found.reckoned_s), found.verdict(fabric))
+        table.add_row(fabric, spread, format_number(found.expected_s), found.verdict(fabric))
     return table

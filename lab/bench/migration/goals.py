@@ -98,9 +98,9 @@ TOTAL = Comparison(
     "total",
     "an idle guest vs. QEMU, with zero-page detection in all cases",
     (
-        Case(OURS, travel={"streams": 1, "checksum": True}),
-        Case(FASTEST, travel={"streams": 2, "checksum": False}),
-        Case(CHECKED, travel={"streams": 2, "checksum": True}),
+        Case(OURS, options={"streams": 1, "checksum": True}),
+        Case(FASTEST, options={"streams": 2, "checksum": False}),
+        Case(CHECKED, options={"streams": 2, "checksum": True}),
         *(Case(way.name, qemu=way) for way in (PLAIN, MULTIFD)),
     ),
 )
@@ -129,30 +129,30 @@ COMPRESSED_TEXT = Comparison(
     "text",
     "memory full of text at 1 Gbit/s, with and without compression",
     (
-        Case("off", TEXT, travel=RATE_LIMITED),
-        Case("auto", TEXT, travel={**RATE_LIMITED, "compress": "auto"}),
-        Case("auto, 2 streams", TEXT, travel={**RATE_LIMITED, "compress": "auto", "streams": 2}),
+        Case("off", TEXT, options=RATE_LIMITED),
+        Case("auto", TEXT, options={**RATE_LIMITED, "compress": "auto"}),
+        Case("auto, 2 streams", TEXT, options={**RATE_LIMITED, "compress": "auto", "streams": 2}),
     ),
 )
 COMPRESSED_RANDOM = Comparison(
     "random",
     "random memory at 1 Gbit/s, with and without compression",
-    (Case("off", travel=RATE_LIMITED), Case("auto", travel={**RATE_LIMITED, "compress": "auto"})),
+    (Case("off", options=RATE_LIMITED), Case("auto", options={**RATE_LIMITED, "compress": "auto"})),
 )
 DELTAS = Comparison(
     "delta",
     "hot pages of which 64 bytes change, over 1 Gbit/s",
     (
         # "peek" skips hot pages in round 0, so later rounds would first send them whole.
-        Case("delta", RECORDS, travel={**RATE_LIMITED, "delta": "64MiB", "marking": "sent"}),
-        Case("delta, peek", RECORDS, travel={**RATE_LIMITED, "delta": "64MiB", "marking": "peek"}),
-        Case("no delta", RECORDS, travel={**RATE_LIMITED, "marking": "sent"}),
+        Case("delta", RECORDS, options={**RATE_LIMITED, "delta": "64MiB", "marking": "sent"}),
+        Case("delta, peek", RECORDS, options={**RATE_LIMITED, "delta": "64MiB", "marking": "peek"}),
+        Case("no delta", RECORDS, options={**RATE_LIMITED, "marking": "sent"}),
     ),
 )
 FORECASTS = Comparison(
     "forecast",
     "the named workloads at 1 Gbit/s, predicted and measured",
-    tuple(Case(load.name, load, travel=RATE_LIMITED, estimate_first=True) for load in LOADS),
+    tuple(Case(load.name, load, options=RATE_LIMITED, estimate_first=True) for load in LOADS),
 )
 TIMED = (
     TOTAL,
@@ -177,8 +177,8 @@ VERIFIED = Comparison(
         Case("written, 2 streams", LIGHT, "downtime", {**DOWNTIME, "streams": 2}, "full"),
         Case("written and packed", LIGHT, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
         Case("written, deltas", LIGHT, "downtime", {**DOWNTIME, "delta": "64MiB"}, "full"),
-        Case("zero pages, 2 streams", EMPTY, travel={"streams": 2}, verify="full"),
-        Case("packed hard", TEXT, travel={"compress": "zstd", "level": 9}, verify="full"),
+        Case("zero pages, 2 streams", EMPTY, options={"streams": 2}, verify="full"),
+        Case("packed hard", TEXT, options={"compress": "zstd", "level": 9}, verify="full"),
     ),
     rounds_max=2,
 )

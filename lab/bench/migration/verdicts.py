@@ -291,7 +291,7 @@ def _memory_of_all(cases: Sequence[CaseResult]) -> GoalResult:
     """Return the agents' memory overhead over all cases except those with a requested delta
     cache.
     """
-    plain = [found for found in cases if "delta" not in found.case.travel]
+    plain = [found for found in cases if "delta" not in found.case.options]
     over = [(run.max_overhead_mib, found.case.name) for found in plain for run in found.runs]
     goal = replace(MEMORY_OVERHEAD, name=f"{MEMORY_OVERHEAD.name}, all cases without deltas")
     most = f"highest in {max(over)[1]}" if over else ""
