@@ -284,7 +284,7 @@ async def test_https_endpoint_requires_trusted_certificate(
 ) -> None:
     authority, secret = make_certificate(tmp_path)
     etcd = FakeApi()
-    etcd.say("POST /v3/kv/range", (200, {"count": "7"}))
+    etcd.answers["POST /v3/kv/range"] = [(200, {"count": "7"})]
 
     async def count() -> int:
         gateway = Gateway([etcd.url])
