@@ -12,7 +12,7 @@ TINY = Comparison(
     "two ways that there are and one that there is not",
     (
         Case("plain", LIGHT),
-        Case("2 streams", LIGHT, travel={"streams": 2}),
+        Case("2 streams", LIGHT, options={"streams": 2}),
         Case("no such policy", LIGHT, "no-such-policy"),
     ),
 )
