@@ -17,16 +17,16 @@ PREFIX = "/api/v1"
 
 @dataclass
 class FakeApi:
-    """`answers` by "METHOD /path": (status, body), the last one for ever, the others once each."""
+    """`answers` maps "METHOD /path" to (status, body) pairs. The last pair repeats."""
 
     answers: dict[str, list[tuple[int, Any]]] = field(default_factory=dict)
     streams: list[bytes] = field(default_factory=list)
     asked: list[tuple[str, Any]] = field(default_factory=list)
     url: str = ""
     credentials: str = ""
-    """What the last question came with."""
+    """The credentials of the last request."""
 
-    def say(self, question: str, *answers: tuple[int, Any]) -> None:
+    def respond(self, question: str, *answers: tuple[int, Any]) -> None:
         """Set the answers to a request. Fail if the real API could not give one of them.
 
         Status 0 breaks the connection. Assign to `answers` to imitate another server.
@@ -40,7 +40,7 @@ class FakeApi:
         """Answer with `body` and the route's status for success."""
         route = find_route(request)
         assert route is not None, f"the API has no route for {request}"
-        self.say(request, (route.status, body))
+        self.respond(request, (route.status, body))
 
     def bodies(self, question: str) -> list[Any]:
         return [body for asked, body in self.asked if asked == question]
@@ -56,11 +56,11 @@ class FakeApi:
         if path == "/events" and self.streams:
             return await self.stream(request)
         answers = self.answers.get(question, [(404, error("unknown", f"no {question} here."))])
-        status, said = answers.pop(0) if len(answers) > 1 else answers[0]
+        status, reply = answers.pop(0) if len(answers) > 1 else answers[0]
         if status == 0:  # the connection breaks before there is an answer
             assert request.transport is not None
             request.transport.abort()
-        return web.json_response(said, status=status or 200)
+        return web.json_response(reply, status=status or 200)
 
     async def stream(self, request: web.Request) -> web.StreamResponse:
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})

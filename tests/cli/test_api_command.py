@@ -10,7 +10,7 @@ from cli.command import Prompter, api_command
 from cli.errors import EXIT_NO_API, EXIT_USAGE, NoApi, UsageError
 from cli.io.runner import LiveRunner, invoke
 from cli.session import Command, CommonOptions, Session
-from tests.cli import calling  # noqa: F401 - opens the event loops' shared pipe before any test
+from tests.cli import invocation  # noqa: F401 - opens the event loops' shared pipe before any test
 
 URL = "http://127.0.0.1:0"
 

@@ -19,12 +19,12 @@ from tests.cli.fake_api import FakeApi, error
 )
 def test_answer_that_breaks_the_contract_is_refused(request_line, answer, named):
     with pytest.raises(AssertionError, match=f"like this: .*{named}"):
-        FakeApi().say(request_line, answer)
+        FakeApi().respond(request_line, answer)
 
 
 def test_partial_rows_errors_and_broken_connections_are_accepted():
     api, answers = FakeApi(), [(200, {"name": "a"}), (404, error("unknown-vm", "No.")), (0, None)]
 
-    api.say("GET /vms/a", *answers)
+    api.respond("GET /vms/a", *answers)
 
     assert api.answers == {"GET /vms/a": answers}

@@ -7,9 +7,9 @@ import rich.console
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from cli.io.runner import LiveRunner, invoke
-from tests.cli.calling import PROGRAM, call
 from tests.cli.commands.test_nodes import node
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import PROGRAM, call
 
 FAILED_BEFORE = {"report": "first", "result": "ClusterNotApproved"}
 
@@ -20,8 +20,8 @@ def cluster(name: str = "C2", validation: Any = None) -> dict[str, Any]:
 
 
 def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
-    api.say("POST /clusters", (201, {}))
-    api.say("GET /clusters/C2/cluster", (200, cluster()))
+    api.respond("POST /clusters", (201, {}))
+    api.respond("GET /clusters/C2/cluster", (200, cluster()))
 
     result = call(api.url, "cluster", "create", "C2", "node3")
 
@@ -31,10 +31,10 @@ def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
 
 
 def test_create_after_failed_validation_requires_force(api: FakeApi) -> None:
-    api.say(
+    api.respond(
         "POST /clusters", (409, error("validation-failed", "It has failed (force).")), (201, {})
     )
-    api.say("GET /clusters/C2/cluster", (200, cluster(validation=FAILED_BEFORE)))
+    api.respond("GET /clusters/C2/cluster", (200, cluster(validation=FAILED_BEFORE)))
 
     refused = call(api.url, "cluster", "create", "C2", "node3")
     assert (refused.code, refused.err) == (EXIT_FAILED, "hvlab: It has failed (force).\n")
@@ -45,8 +45,8 @@ def test_create_after_failed_validation_requires_force(api: FakeApi) -> None:
 
 
 def test_list_shows_validation_results_and_free_nodes(api: FakeApi) -> None:
-    api.say("GET /clusters", (200, [cluster("C1", FAILED_BEFORE), cluster()]))
-    api.say("GET /status", (200, {"available": ["node9"]}))
+    api.respond("GET /clusters", (200, [cluster("C1", FAILED_BEFORE), cluster()]))
+    api.respond("GET /status", (200, {"available": ["node9"]}))
 
     result = call(api.url, "cluster", "list")
 
@@ -54,9 +54,9 @@ def test_list_shows_validation_results_and_free_nodes(api: FakeApi) -> None:
 
 
 def test_remove_requires_confirmation(api: FakeApi) -> None:
-    api.say("DELETE /clusters/C2/cluster", (200, {"cluster": "C2"}))
-    api.say("GET /clusters/C2/nodes", (200, [node(name="node3")]))
-    api.say("GET /status", (200, {"available": []}), (200, {"available": ["node3"]}))
+    api.respond("DELETE /clusters/C2/cluster", (200, {"cluster": "C2"}))
+    api.respond("GET /clusters/C2/nodes", (200, [node(name="node3")]))
+    api.respond("GET /status", (200, {"available": []}), (200, {"available": ["node3"]}))
 
     assert call(api.url, "cluster", "remove", "C2").code == EXIT_USAGE
     assert api.asked == []
@@ -68,17 +68,17 @@ def test_remove_requires_confirmation(api: FakeApi) -> None:
 def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:
     disk = {"id": "6001", "role": "Available Storage", "clustered": True, "state": "Online"}
     gone = {**disk, "clustered": False}
-    api.say(
+    api.respond(
         "DELETE /cluster",
         *((409, error(code, "Not yet.")) for code in ("witness-remains", "disks-remain")),
         (409, error("view-pending", "Not yet.")),
         (200, {"cluster": "C1"}),
     )
-    api.say("GET /nodes", (200, []))
-    api.say("GET /status", (200, {"cluster": "C1", "available": []}))
-    api.say("GET /disks", (200, [{**disk, "volume": ""}]), (200, [{**gone, "volume": ""}]))
-    api.say("PUT /quorum", (200, {}))
-    api.say("DELETE /disks/6001", (409, error("disk-busy", "It moves.")))
+    api.respond("GET /nodes", (200, []))
+    api.respond("GET /status", (200, {"cluster": "C1", "available": []}))
+    api.respond("GET /disks", (200, [{**disk, "volume": ""}]), (200, [{**gone, "volume": ""}]))
+    api.respond("PUT /quorum", (200, {}))
+    api.respond("DELETE /disks/6001", (409, error("disk-busy", "It moves.")))
 
     # By the cluster's name it is the same, below its own path.
     for question in [*api.answers]:
@@ -95,16 +95,16 @@ def test_remove_releases_the_witness_and_disks_first(api: FakeApi) -> None:
 
 
 def test_cluster_option_applies_to_one_command_only(api: FakeApi) -> None:
-    api.say("GET /clusters/C2/nodes", (200, [node(name="node7")]))
-    api.say("GET /nodes", (200, [node()]))
+    api.respond("GET /clusters/C2/nodes", (200, [node(name="node7")]))
+    api.respond("GET /nodes", (200, [node()]))
 
     assert call(api.url, "--cluster", "C2", "node", "list", "--json").data[0]["name"] == "node7"
     assert call(api.url, "node", "list", "--json").data[0]["name"] == "node1"
 
 
 def test_cluster_option_does_not_carry_over_to_the_next_line_of_a_batch(api):
-    api.say("GET /clusters/C2/nodes", (200, [node(name="node7")]))
-    api.say("GET /nodes", (200, [node(name="node1")]))
+    api.respond("GET /clusters/C2/nodes", (200, [node(name="node7")]))
+    api.respond("GET /nodes", (200, [node(name="node1")]))
     out = io.StringIO()
     runner = LiveRunner(lambda name: api.url, out=rich.console.Console(file=out, width=160))
 

@@ -4,11 +4,11 @@ import pytest
 
 from cli import waiting
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
-from tests.cli.calling import call
 from tests.cli.commands.test_groups import group
 from tests.cli.commands.test_nodes import node
 from tests.cli.commands.test_storage import DISK, VOLUME
 from tests.cli.fake_api import error
+from tests.cli.invocation import call
 from tests.support.pwsh import needs_pwsh
 
 VM = {"name": "sql01", "node": "node1", "reason": "", "saved": False}
@@ -21,7 +21,7 @@ LOST = "sql01 and its memory were lost with node1."
 def log(api, *fates):
     """End the log at event 7 before the command, then add one event per memory outcome."""
     events = [{"index": 8, "vm": vm, "memory": fate, "text": LOST} for vm, fate in fates]
-    api.say("GET /log", (200, [{"index": 7}]), (200, events))
+    api.respond("GET /log", (200, [{"index": 7}]), (200, events))
 
 
 def operation(api, route, *rows, answer=None):
@@ -31,7 +31,7 @@ def operation(api, route, *rows, answer=None):
     elif route.startswith("/groups/") and route.endswith("/move"):
         answer = {**rows[0], "node": rows[-1]["owner"]}
     api.accept(f"POST {route}", answer or rows[0])
-    api.say(f"GET {route.rpartition('/')[0]}", *((200, row) for row in rows))
+    api.respond(f"GET {route.rpartition('/')[0]}", *((200, row) for row in rows))
 
 
 STOPS = [
@@ -44,59 +44,62 @@ STOPS = [
 ]
 
 
-@pytest.mark.parametrize(("words", "route", "row"), STOPS)
-def test_lost_memory_fails_an_operation_that_reached_its_state(api, words, route, row):
+@pytest.mark.parametrize(("args", "route", "row"), STOPS)
+def test_lost_memory_fails_an_operation_that_reached_its_state(api, args, route, row):
     operation(api, route, row)
     log(api, ("sql01", "lost"), ("sql01", "discarded"))
 
-    said = call(api.url, *words.split(), "--json")
+    result = call(api.url, *args.split(), "--json")
 
-    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "memory-lost")
-    assert said.data["memory_given_up"] == [{"vm": "sql01", "memory": "lost", "reason": LOST}]
+    assert (result.code, result.data["error"]["code"]) == (EXIT_FAILED, "memory-lost")
+    assert result.data["memory_given_up"] == [{"vm": "sql01", "memory": "lost", "reason": LOST}]
     assert api.bodies("GET /log")[-1]["after"] == "7"
 
 
-@pytest.mark.parametrize(("words", "route", "row"), STOPS)
-def test_discarded_memory_is_named_and_is_no_failure(api, words, route, row):
+@pytest.mark.parametrize(("args", "route", "row"), STOPS)
+def test_discarded_memory_is_named_and_is_no_failure(api, args, route, row):
     operation(api, route, row)
     log(api, ("sql01", "discarded"))
 
-    said = call(api.url, *words.split())
+    result = call(api.url, *args.split())
 
-    assert (said.code, "memory of sql01 was discarded" in said.out) == (EXIT_OK, True)
+    assert (result.code, "memory of sql01 was discarded" in result.out) == (EXIT_OK, True)
 
 
 def test_interrupted_save_fails_and_gives_the_cause(api):
     operation(api, "/vms/sql01/save", {**VM, **OFF})
     log(api, ("sql01", "lost"))
 
-    said = call(api.url, "vm", "save", "sql01")
+    result = call(api.url, "vm", "save", "sql01")
 
-    assert (said.code, LOST in said.err) == (EXIT_FAILED, True)
+    assert (result.code, LOST in result.err) == (EXIT_FAILED, True)
 
 
 def test_stop_of_a_saved_vm_says_that_the_saved_state_is_kept(api):
-    api.say("POST /vms/sql01/stop", (409, error("vm-off", "It is off.")))
-    api.say("GET /vms/sql01", (200, {**VM, **OFF, "saved": True}))
+    api.respond("POST /vms/sql01/stop", (409, error("vm-off", "It is off.")))
+    api.respond("GET /vms/sql01", (200, {**VM, **OFF, "saved": True}))
 
-    said = call(api.url, "vm", "stop", "sql01")
+    result = call(api.url, "vm", "stop", "sql01")
 
-    assert (said.code, "discard-state sql01" in said.out) == (EXIT_OK, True)
+    assert (result.code, "discard-state sql01" in result.out) == (EXIT_OK, True)
 
 
 def test_maintenance_waits_for_the_vms_of_the_volume_and_names_only_those(api):
-    api.say("POST /volumes/Volume1/maintenance", (200, VOLUME))
-    api.say("GET /vms/sql01", (200, {**VM, "state": "OfflinePending"}), (200, {**VM, **OFF}))
+    api.respond("POST /volumes/Volume1/maintenance", (200, VOLUME))
+    api.respond("GET /vms/sql01", (200, {**VM, "state": "OfflinePending"}), (200, {**VM, **OFF}))
     log(api, ("sql01", "discarded"), ("other", "lost"))
 
-    said = call(api.url, "csv", "maintenance", "Volume1", "on", "--json")
+    result = call(api.url, "csv", "maintenance", "Volume1", "on", "--json")
 
-    assert (said.code, [row["vm"] for row in said.data["memory_given_up"]]) == (EXIT_OK, ["sql01"])
+    assert (result.code, [row["vm"] for row in result.data["memory_given_up"]]) == (
+        EXIT_OK,
+        ["sql01"],
+    )
     assert len(api.bodies("GET /vms/sql01")) == 2
 
 
 @pytest.mark.parametrize(
-    ("words", "route", "row"),
+    ("args", "route", "row"),
     [
         ("vm start sql01", "/vms/sql01/start", {**VM, **OFF}),
         ("vm stop sql01", "/vms/sql01/stop", {**VM, **ON}),
@@ -116,12 +119,12 @@ def test_maintenance_waits_for_the_vms_of_the_volume_and_names_only_those(api):
         ),
     ],
 )
-def test_operation_fails_at_once_when_a_concurrent_request_reverses_it(api, words, route, row):
+def test_operation_fails_at_once_when_a_concurrent_request_reverses_it(api, args, route, row):
     operation(api, route, row)
 
-    said = call(api.url, *words.split(), "--json")
+    result = call(api.url, *args.split(), "--json")
 
-    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "superseded")
+    assert (result.code, result.data["error"]["code"]) == (EXIT_FAILED, "superseded")
 
 
 def test_move_of_an_online_group_fails_if_it_arrives_offline(api):
@@ -142,14 +145,14 @@ def test_node_stop_waits_until_the_vms_of_a_dead_node_have_failed_over(api):
 def test_volume_move_without_a_target_fails_if_the_chosen_node_does_not_get_it(api):
     operation(api, "/volumes/Volume1/move", {**VOLUME, "moving_to": "node2"}, VOLUME)
 
-    said = call(api.url, "csv", "move", "Volume1")
+    result = call(api.url, "csv", "move", "Volume1")
 
-    assert (said.code, "node1 instead of node2" in said.err) == (EXIT_FAILED, True)
+    assert (result.code, "node1 instead of node2" in result.err) == (EXIT_FAILED, True)
 
 
 def test_disk_remove_waits_until_the_disk_has_left_the_cluster(api):
-    api.say("DELETE /disks/6001", (202, {}))
-    api.say("GET /disks/6001", (200, DISK), (404, error("unknown-disk", "No such disk.")))
+    api.respond("DELETE /disks/6001", (202, {}))
+    api.respond("GET /disks/6001", (200, DISK), (404, error("unknown-disk", "No such disk.")))
 
     assert call(api.url, "disk", "remove", "6001").code == EXIT_OK
     assert len(api.bodies("GET /disks/6001")) == 2
@@ -159,15 +162,15 @@ def test_disk_remove_waits_until_the_disk_has_left_the_cluster(api):
     ("status", "left"), [("Failed", ["sql01"]), ("Failed", []), ("NotInitiated", [])]
 )
 def test_drain_fails_unless_the_cluster_calls_it_completed(api, status, left):
-    api.say("POST /nodes/node1/pause", (202, {}))
-    api.say("GET /attempts", (200, []))
-    api.say("GET /nodes", (200, [node(drain_status=status, drain_reason="It was stopped.")]))
-    api.say("GET /vms", (200, [{**VM, **ON}]), (200, [{**VM, **OFF} for _ in left]))
+    api.respond("POST /nodes/node1/pause", (202, {}))
+    api.respond("GET /attempts", (200, []))
+    api.respond("GET /nodes", (200, [node(drain_status=status, drain_reason="It was stopped.")]))
+    api.respond("GET /vms", (200, [{**VM, **ON}]), (200, [{**VM, **OFF} for _ in left]))
 
-    said = call(api.url, "drain", "node1", "--force", "--json")
+    result = call(api.url, "drain", "node1", "--force", "--json")
 
-    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "drain-failed")
-    assert said.data["left"] == left
+    assert (result.code, result.data["error"]["code"]) == (EXIT_FAILED, "drain-failed")
+    assert result.data["left"] == left
 
 
 def test_storage_move_does_not_report_the_result_of_a_later_one(api):
@@ -179,8 +182,8 @@ def test_storage_move_does_not_report_the_result_of_a_later_one(api):
 
 def test_wait_outlasts_an_outage_and_is_inconclusive_if_that_goes_on(api, monkeypatch):
     outage = (503, error("no-quorum", "There is no leader."))
-    api.say("POST /vms/sql01/start", (202, VM))
-    api.say("GET /vms/sql01", outage, (200, {**VM, **ON}), outage)
+    api.respond("POST /vms/sql01/start", (202, VM))
+    api.respond("GET /vms/sql01", outage, (200, {**VM, **ON}), outage)
     assert call(api.url, "vm", "start", "sql01").code == EXIT_OK
 
     monkeypatch.setattr(waiting, "OUTAGE_TIMEOUT_S", 0.0)
@@ -189,24 +192,24 @@ def test_wait_outlasts_an_outage_and_is_inconclusive_if_that_goes_on(api, monkey
 
 def test_migration_fails_if_the_guest_is_lost_after_the_commit(api):
     record = {"attempt": 1, "vm": "sql01", "outcome": "completed", "memory_lost": "Source died."}
-    api.say("POST /vms/sql01/migrate", (202, {"attempt": 1}))
-    api.say("GET /attempts/1", (200, record))
+    api.respond("POST /vms/sql01/migrate", (202, {"attempt": 1}))
+    api.respond("GET /attempts/1", (200, record))
 
-    said = call(api.url, "migrate", "sql01", "--json")
+    result = call(api.url, "migrate", "sql01", "--json")
 
-    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "memory-lost")
+    assert (result.code, result.data["error"]["code"]) == (EXIT_FAILED, "memory-lost")
 
 
 @needs_pwsh
 def test_cmdlets_fail_for_lost_memory_and_superseded_requests(api):
     stopped = node(state="Down", stopped=True)
-    api.say("GET /nodes", (200, [stopped]))
-    api.say("GET /groups", (200, [group(**ON)]))
+    api.respond("GET /nodes", (200, [stopped]))
+    api.respond("GET /groups", (200, [group(**ON)]))
     operation(api, "/nodes/node1/stop", stopped)
     operation(api, "/groups/sql01/stop", group(**ON))
-    api.say("GET /cluster", (200, {**CLUSTER, "state": "Running"}))
+    api.respond("GET /cluster", (200, {**CLUSTER, "state": "Running"}))
     lost = {"index": 8, "vm": "sql01", "node": "node1", "memory": "lost", "text": LOST}
-    api.say("GET /log", (200, []), (200, [lost]), (200, []))
+    api.respond("GET /log", (200, []), (200, [lost]), (200, []))
     script = """
         $ErrorActionPreference = 'Stop'
         { Stop-ClusterNode node1 }, { Stop-ClusterGroup sql01 } | ForEach-Object {

@@ -10,8 +10,8 @@ import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from cli.sconfig import UNSUPPORTED, menu
-from tests.cli.calling import Said, call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import CliResult, call
 
 WHERE = "/nodes/node1/installation"
 
@@ -26,9 +26,9 @@ def installation(**fields: Any) -> dict[str, Any]:
 
 def typed(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch, answers: str, *args: str, **fields: Any
-) -> Said:
+) -> CliResult:
     """`printf ANSWERS | hvlab sconfig node1`, of a node that is set up with these `fields`."""
-    api.say(f"GET {WHERE}", (200, installation(**fields)))
+    api.respond(f"GET {WHERE}", (200, installation(**fields)))
     monkeypatch.setattr(sys, "stdin", io.StringIO(answers))
     return call(api.url, "sconfig", "node1", *args)
 
@@ -36,7 +36,7 @@ def typed(
 def test_feature_is_installed_after_confirmation(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    api.say(f"PATCH {WHERE}", (200, installation(failover_clustering=True)))
+    api.respond(f"PATCH {WHERE}", (200, installation(failover_clustering=True)))
 
     result = typed(api, monkeypatch, "11\ny\n15\n")
 
@@ -58,7 +58,7 @@ def test_remote_management_is_enabled_in_the_submenu(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     on = {"MMC": True, "PowerShell": True, "Server Manager": False}
-    api.say(f"PATCH {WHERE}", (200, installation(remote_management=on)))
+    api.respond(f"PATCH {WHERE}", (200, installation(remote_management=on)))
 
     result = typed(api, monkeypatch, "4\n2\ny\n4\n5\n15\n")
 
@@ -70,7 +70,7 @@ def test_remote_management_is_enabled_in_the_submenu(
 def test_refusal_is_printed_and_sets_the_exit_code(
     api: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    api.say(f"PATCH {WHERE}", (409, error("node-in-cluster", "Evict it first.")))
+    api.respond(f"PATCH {WHERE}", (409, error("node-in-cluster", "Evict it first.")))
 
     result = typed(api, monkeypatch, "11\ny\n15\n", failover_clustering=True)
 
@@ -113,7 +113,7 @@ def test_json_prints_the_installation_without_a_menu(
 
 
 def test_unknown_node_is_an_error(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
-    api.say("GET /nodes/node9/installation", (404, error("unknown-node", "No such node.")))
+    api.respond("GET /nodes/node9/installation", (404, error("unknown-node", "No such node.")))
 
     result = call(api.url, "sconfig", "node9")
 
@@ -126,7 +126,7 @@ def test_ctrl_c_at_the_prompt_exits_cleanly(api: FakeApi, monkeypatch: pytest.Mo
             os.kill(os.getpid(), signal.SIGINT)
             return "11\n"
 
-    api.say(f"GET {WHERE}", (200, installation()))
+    api.respond(f"GET {WHERE}", (200, installation()))
     monkeypatch.setattr(sys, "stdin", Pressed())
 
     assert call(api.url, "sconfig", "node1").code == EXIT_OK

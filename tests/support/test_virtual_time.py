@@ -58,7 +58,7 @@ async def test_ready_io_is_handled_before_time_advances() -> None:
 
 
 def test_selector_waits_for_io_briefly_before_advancing_time() -> None:
-    with JumpingSelector(patience_s=0.001) as selector:
+    with JumpingSelector(timeout_s=0.001) as selector:
         began = time.monotonic()
 
         assert selector.select(60) == []

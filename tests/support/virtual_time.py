@@ -8,12 +8,12 @@ class JumpingSelector(selectors.DefaultSelector):
     """When no file is ready, advances the clock by the timeout instead of sleeping.
 
     It cannot see work in threads or other processes: a timer fires before they answer, unless
-    `patience_s` is long enough for them.
+    `timeout_s` is long enough for them.
     """
 
-    def __init__(self, patience_s: float = 0.0) -> None:
+    def __init__(self, timeout_s: float = 0.0) -> None:
         super().__init__()
-        self.timeout_s = patience_s  # a few ms let bytes between real local sockets arrive
+        self.timeout_s = timeout_s  # a few ms let bytes between real local sockets arrive
         self.skipped_s = 0.0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
@@ -29,8 +29,8 @@ class JumpingSelector(selectors.DefaultSelector):
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
     """An event loop on which `asyncio.sleep(3600)` takes no time and ordering is kept."""
 
-    def __init__(self, patience_s: float = 0.0) -> None:
-        self._jumping = JumpingSelector(patience_s)
+    def __init__(self, timeout_s: float = 0.0) -> None:
+        self._jumping = JumpingSelector(timeout_s)
         super().__init__(self._jumping)
 
     def time(self) -> float:

@@ -3,8 +3,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 
 def prop(name: str, value: Any, **fields: Any) -> dict[str, Any]:
@@ -28,8 +28,8 @@ STATUS = {
 
 
 def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
-    api.say("GET /status", (200, STATUS))
-    api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD, FORCED]))
+    api.respond("GET /status", (200, STATUS))
+    api.respond("GET /cluster/properties", (200, [DELAY, THRESHOLD, FORCED]))
 
     result = call(api.url, "cluster", "show")
 
@@ -40,8 +40,8 @@ def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
 
 
 def test_show_json_maps_property_names_to_values(api: FakeApi) -> None:
-    api.say("GET /status", (200, STATUS))
-    api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
+    api.respond("GET /status", (200, STATUS))
+    api.respond("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
 
     assert call(api.url, "cluster", "show", "--json").data == {
         **{"cluster": "demo", "cluster_id": "abc", "leader": "c1", "term": 4},
@@ -50,7 +50,7 @@ def test_show_json_maps_property_names_to_values(api: FakeApi) -> None:
 
 
 def test_get_is_case_insensitive(api: FakeApi) -> None:
-    api.say("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
+    api.respond("GET /cluster/properties", (200, [DELAY, THRESHOLD]))
 
     result = call(api.url, "cluster", "get", "samesubnetdelay", "SameSubnetThreshold")
 
@@ -58,7 +58,7 @@ def test_get_is_case_insensitive(api: FakeApi) -> None:
 
 
 def test_get_of_an_unknown_property_is_a_usage_error(api: FakeApi) -> None:
-    api.say("GET /cluster/properties", (200, [DELAY]))
+    api.respond("GET /cluster/properties", (200, [DELAY]))
 
     result = call(api.url, "cluster", "get", "Delay")
 
@@ -67,7 +67,7 @@ def test_get_of_an_unknown_property_is_a_usage_error(api: FakeApi) -> None:
 
 def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
     changed = [{**DELAY, "value": 500}, {**THRESHOLD, "value": 10}, FORCED]
-    api.say("PATCH /cluster/properties", (200, changed))
+    api.respond("PATCH /cluster/properties", (200, changed))
 
     result = call(api.url, "cluster", "set", "SameSubnetDelay=500", "samesubnetthreshold=10")
 
@@ -106,7 +106,7 @@ def test_invalid_assignments_are_usage_errors(
 def test_api_refusal_is_a_one_line_error(
     api: FakeApi, status: int, code: str, exit_code: int
 ) -> None:
-    api.say("PATCH /cluster/properties", (status, error(code, "It is 250 to 2000.")))
+    api.respond("PATCH /cluster/properties", (status, error(code, "It is 250 to 2000.")))
 
     result = call(api.url, "cluster", "set", "SameSubnetDelay=1")
 

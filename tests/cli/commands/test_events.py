@@ -4,8 +4,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi
+from tests.cli.invocation import call
 
 
 def happened(index: int) -> dict[str, Any]:
@@ -21,7 +21,7 @@ def happened(index: int) -> dict[str, Any]:
 
 
 def test_events_are_read_page_after_page_one_object_a_line(api: FakeApi) -> None:
-    api.say("GET /log", (200, [happened(1), happened(2)]), (200, [happened(3)]), (200, []))
+    api.respond("GET /log", (200, [happened(1), happened(2)]), (200, [happened(3)]), (200, []))
 
     result = call(api.url, "events", "--json")
 
@@ -30,7 +30,7 @@ def test_events_are_read_page_after_page_one_object_a_line(api: FakeApi) -> None
 
 
 def test_follow_resumes_after_a_gap_and_a_broken_stream(api: FakeApi) -> None:
-    api.say("GET /log", (200, [happened(1)]), (200, []))
+    api.respond("GET /log", (200, [happened(1)]), (200, []))
     api.streams = [
         b"id: 2\nevent: event\ndata: %s\n\nevent: state\ndata: {}\n\n"
         % json.dumps(happened(2)).encode(),
@@ -48,7 +48,7 @@ def test_follow_resumes_after_a_gap_and_a_broken_stream(api: FakeApi) -> None:
 
 
 def test_following_warns_and_resumes_at_the_end_of_a_shorter_log(api: FakeApi) -> None:
-    api.say("GET /log", (200, [happened(9)]), (200, []))
+    api.respond("GET /log", (200, [happened(9)]), (200, []))
     api.streams = [b'event: gap\ndata: {"after": 2}\n\n']
 
     result = call(api.url, "events", "--follow")
@@ -59,7 +59,7 @@ def test_following_warns_and_resumes_at_the_end_of_a_shorter_log(api: FakeApi) -
 
 
 def test_filter_options_become_query_parameters(api: FakeApi) -> None:
-    api.say("GET /log", (200, [happened(1)]), (200, []))
+    api.respond("GET /log", (200, [happened(1)]), (200, []))
     args = ("--since", "2023-11-14T00:00:00+00:00", "--until", "0s", "--level", "warning")
 
     result = call(
@@ -87,7 +87,7 @@ def test_filter_options_become_query_parameters(api: FakeApi) -> None:
 
 
 def test_follow_applies_the_same_filters(api: FakeApi) -> None:
-    api.say("GET /log", (200, []))
+    api.respond("GET /log", (200, []))
     other = {**happened(2), "node": "node2"}
     told = [other, {**happened(3), "level": "error"}, {**happened(4), "id": 7}, happened(5)]
     api.streams = [

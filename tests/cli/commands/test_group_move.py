@@ -3,8 +3,8 @@
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK
-from tests.cli.calling import call
 from tests.cli.commands.test_groups import group
+from tests.cli.invocation import call
 
 MOVING = group(state="Pending", moving_to="node2")
 MOVE = ("group", "move", "sql01", "--to", "node2")
@@ -21,10 +21,10 @@ MOVE = ("group", "move", "sql01", "--to", "node2")
     ],
 )
 def test_move_that_misses_its_target_fails(api, args, after, expected):
-    api.say("GET /groups", (200, [group()]))
+    api.respond("GET /groups", (200, [group()]))
     before = [(200, group())] if args == MOVE else []  # the shell takes it from the list
-    api.say("GET /groups/sql01", *before, (200, MOVING), (200, after))
-    api.say("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
+    api.respond("GET /groups/sql01", *before, (200, MOVING), (200, after))
+    api.respond("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
 
     result = call(api.url, *args)
 
@@ -33,7 +33,7 @@ def test_move_that_misses_its_target_fails(api, args, after, expected):
 
 
 def test_move_of_a_starting_group_ends_when_it_is_online(api):
-    api.say("GET /groups/sql01", (200, group(state="Pending")), (200, group(owner="node2")))
-    api.say("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
+    api.respond("GET /groups/sql01", (200, group(state="Pending")), (200, group(owner="node2")))
+    api.respond("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
 
     assert call(api.url, *MOVE).code == EXIT_OK

@@ -3,8 +3,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 VM = "Virtual Machine sql01"
 CONFIGURATION = "Virtual Machine Configuration sql01"
@@ -28,7 +28,7 @@ def group(**fields: Any) -> dict[str, Any]:
 
 
 def test_list_shows_state_owner_and_wait_reason(api: FakeApi) -> None:
-    api.say("GET /groups", (200, [group(), group(name="web01", reason="no node has memory")]))
+    api.respond("GET /groups", (200, [group(), group(name="web01", reason="no node has memory")]))
 
     result = call(api.url, "group", "list")
 
@@ -37,7 +37,7 @@ def test_list_shows_state_owner_and_wait_reason(api: FakeApi) -> None:
 
 
 def test_show_lists_resources_and_settings(api: FakeApi) -> None:
-    api.say("GET /groups/sql01", (200, group()))
+    api.respond("GET /groups/sql01", (200, group()))
 
     result = call(api.url, "group", "show", "sql01")
 
@@ -46,7 +46,7 @@ def test_show_lists_resources_and_settings(api: FakeApi) -> None:
 
 
 def test_set_sends_numbers_and_lists(api: FakeApi) -> None:
-    api.say("PATCH /groups/sql01", (200, group()))
+    api.respond("PATCH /groups/sql01", (200, group()))
 
     code = call(
         api.url, "group", "set", "sql01", "FailoverThreshold=2", "PreferredOwners=node1,node2"
@@ -60,8 +60,8 @@ def test_set_sends_numbers_and_lists(api: FakeApi) -> None:
 
 def test_move_waits_for_the_previous_state_on_the_new_owner(api: FakeApi) -> None:
     pending = group(state="Pending", owner="node2")
-    api.say("GET /groups/sql01", (200, group()), (200, pending), (200, group(owner="node2")))
-    api.say("POST /groups/sql01/move", (202, {**pending, "node": "node2"}))
+    api.respond("GET /groups/sql01", (200, group()), (200, pending), (200, group(owner="node2")))
+    api.respond("POST /groups/sql01/move", (202, {**pending, "node": "node2"}))
 
     result = call(api.url, "group", "move", "sql01", "--to", "node2")
 
@@ -70,8 +70,10 @@ def test_move_waits_for_the_previous_state_on_the_new_owner(api: FakeApi) -> Non
 
 
 def test_a_move_that_ends_failed_is_exit_code_1(api: FakeApi) -> None:
-    api.say("GET /groups/sql01", (200, group()), (200, group(state="Failed", reason="No memory.")))
-    api.say("POST /groups/sql01/move", (202, group(state="Pending", node="node2")))
+    api.respond(
+        "GET /groups/sql01", (200, group()), (200, group(state="Failed", reason="No memory."))
+    )
+    api.respond("POST /groups/sql01/move", (202, group(state="Pending", node="node2")))
 
     result = call(api.url, "group", "move", "sql01")
 
@@ -85,14 +87,14 @@ def test_a_move_that_ends_failed_is_exit_code_1(api: FakeApi) -> None:
     ("word", "state", "done"), [("start", "Online", "started"), ("stop", "Offline", "stopped")]
 )
 def test_start_and_stop_wait_for_the_state(api: FakeApi, word: str, state: str, done: str) -> None:
-    api.say(f"POST /groups/sql01/{word}", (202, group(state="Pending")))
-    api.say("GET /groups/sql01", (200, group(state="Pending")), (200, group(state=state)))
+    api.respond(f"POST /groups/sql01/{word}", (202, group(state="Pending")))
+    api.respond("GET /groups/sql01", (200, group(state="Pending")), (200, group(state=state)))
 
     assert call(api.url, "group", word, "sql01").out == f"sql01 was {done}: {state} on node1.\n"
 
 
 def test_reset_failures_reports_the_counts_as_zero(api: FakeApi) -> None:
-    api.say("POST /groups/sql01/reset-failures", (200, group()))
+    api.respond("POST /groups/sql01/reset-failures", (200, group()))
 
     result = call(api.url, "group", "reset-failures", "sql01")
 
@@ -100,8 +102,8 @@ def test_reset_failures_reports_the_counts_as_zero(api: FakeApi) -> None:
 
 
 def test_fail_targets_the_vm_resource_by_default(api: FakeApi) -> None:
-    api.say("POST /resources/Virtual Machine sql01/fail", (202, resource(VM)))
-    api.say(f"POST /resources/{CONFIGURATION}/fail", (202, resource(CONFIGURATION)))
+    api.respond("POST /resources/Virtual Machine sql01/fail", (202, resource(VM)))
+    api.respond(f"POST /resources/{CONFIGURATION}/fail", (202, resource(CONFIGURATION)))
 
     assert call(api.url, "group", "fail", "sql01").code == EXIT_OK
     assert call(api.url, "group", "fail", "sql01", "--resource", CONFIGURATION).code == EXIT_OK
@@ -110,9 +112,9 @@ def test_fail_targets_the_vm_resource_by_default(api: FakeApi) -> None:
 
 @pytest.mark.parametrize("args", [["list"], ["show", VM], ["set", VM, "RestartAction=1"]])
 def test_resources_are_listed_shown_and_set(api: FakeApi, args: list[str]) -> None:
-    api.say("GET /resources", (200, [resource(VM)]))
-    api.say(f"GET /resources/{VM}", (200, resource(VM)))
-    api.say(f"PATCH /resources/{VM}", (200, resource(VM)))
+    api.respond("GET /resources", (200, [resource(VM)]))
+    api.respond(f"GET /resources/{VM}", (200, resource(VM)))
+    api.respond(f"PATCH /resources/{VM}", (200, resource(VM)))
 
     result = call(api.url, "resource", *args)
 
@@ -120,7 +122,7 @@ def test_resources_are_listed_shown_and_set(api: FakeApi, args: list[str]) -> No
 
 
 def test_possible_owners_are_a_list(api: FakeApi) -> None:
-    api.say(f"PATCH /resources/{VM}", (200, resource(VM)))
+    api.respond(f"PATCH /resources/{VM}", (200, resource(VM)))
 
     call(api.url, "resource", "set", VM, "possibleowners=node1,node2")
 
@@ -147,7 +149,7 @@ def test_possible_owners_are_a_list(api: FakeApi) -> None:
 def test_unknown_name_or_out_of_range_value_is_a_one_line_error(
     api: FakeApi, args: list[str], question: str, status: int, exit_code: int
 ) -> None:
-    api.say(question, (status, error("some-code", "That is not so: name another.")))
+    api.respond(question, (status, error("some-code", "That is not so: name another.")))
 
     result = call(api.url, *args)
 

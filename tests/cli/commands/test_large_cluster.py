@@ -6,15 +6,15 @@ import pytest
 
 from cli.errors import EXIT_OK, EXIT_USAGE
 from coordinator.io.api.schemas import from_status
-from tests.cli.calling import call
+from tests.cli.invocation import call
 from tests.coordinator.status.large import LargeClusterApi
 
 NODES = string.ascii_letters + string.digits + "_-"
 
 
 def serve(api, staged):
-    api.say("GET /status/summary", (200, from_status.summary(staged.snapshot())))
-    api.say("GET /status", (200, from_status.status(staged.snapshot())))
+    api.respond("GET /status/summary", (200, from_status.summary(staged.snapshot())))
+    api.respond("GET /status", (200, from_status.status(staged.snapshot())))
 
 
 def lines(result):
@@ -58,7 +58,7 @@ def test_status_of_a_healthy_cluster_says_so_and_json_is_whole(api):
 
 
 def test_list_passes_its_filters_and_names_the_next_page(api):
-    api.say("GET /vms", (200, [{"name": name} for name in ("web 1", "web 2", "web 3")]))
+    api.respond("GET /vms", (200, [{"name": name} for name in ("web 1", "web 2", "web 3")]))
     args = ("vm", "list", "web*", "--node", "a", "--state", "failed", "--limit", "2")
 
     shown = lines(call(api.url, *args))
@@ -73,7 +73,7 @@ def test_list_passes_its_filters_and_names_the_next_page(api):
 
 @pytest.mark.parametrize("kind", ["vm", "group", "resource", "node", "vhd"])
 def test_an_empty_list_says_whether_it_was_filtered(api, kind):
-    api.say(f"GET /{kind}s", (200, []))
+    api.respond(f"GET /{kind}s", (200, []))
 
     assert lines(call(api.url, kind, "list"))[0].startswith("There are no")
     assert api.asked == [(f"GET /{kind}s", {})]
@@ -83,7 +83,7 @@ def test_an_empty_list_says_whether_it_was_filtered(api, kind):
 
 def test_a_very_long_list_has_every_row_as_plain_text(api):
     names = [f"[b]{number}" for number in range(1500)]
-    api.say("GET /vms", (200, [{"name": name, "state": "Online"} for name in names]))
+    api.respond("GET /vms", (200, [{"name": name, "state": "Online"} for name in names]))
 
     shown = lines(call(api.url, "vm", "list"))
 

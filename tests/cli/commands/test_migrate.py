@@ -6,8 +6,8 @@ import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from cli.render.progress import status_line
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 ASKED = "POST /vms/sql01/migrate"
 
@@ -28,7 +28,7 @@ ASKED = "POST /vms/sql01/migrate"
 def test_request_contains_only_given_options_and_defaults(
     api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
-    api.say(ASKED, (409, error("node-busy", "Node node2 is busy.")))
+    api.respond(ASKED, (409, error("node-busy", "Node node2 is busy.")))
 
     assert call(api.url, "migrate", "sql01", *args).code == EXIT_FAILED
 
@@ -62,7 +62,7 @@ def test_queued_migration_shows_its_reason() -> None:
 @pytest.mark.parametrize(("word", "rate"), [("118MB/s", 118_000_000), ("0", 0)])
 def test_node_rate_sets_or_clears_the_migration_limit(api: FakeApi, word: str, rate: int) -> None:
     row = {"name": "node1", "state": "Up", "votes": 1, "migration_rate_bytes_per_s": rate}
-    api.say("PUT /nodes/node1/migration-rate", (200, row))
+    api.respond("PUT /nodes/node1/migration-rate", (200, row))
 
     result = call(api.url, "node", "rate", "node1", word)
 
@@ -77,7 +77,7 @@ def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
         **{"name": "csv", "state": "Up", "role": 1, "metric": 1000, "subnet": "10.0.0.0/24"},
         "migration_rate_bytes_per_s": 10**7,
     }
-    api.say("PATCH /networks/csv", (200, row))
+    api.respond("PATCH /networks/csv", (200, row))
 
     result = call(api.url, "network", "set", "csv", "--rate", "10MB/s")
 
@@ -97,7 +97,9 @@ def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
     ],
 )
 def test_both_spellings_of_a_flag_set_the_same_field(api, flags, field, value):
-    api.say("POST /vms/sql01/migrate", (409, {"error": {"code": "node-busy", "message": "Busy."}}))
+    api.respond(
+        "POST /vms/sql01/migrate", (409, {"error": {"code": "node-busy", "message": "Busy."}})
+    )
 
     call(api.url, "migrate", "sql01", *flags)
 

@@ -1,8 +1,8 @@
 import time
 
 from cli.errors import EXIT_FAILED
-from tests.cli.calling import call
 from tests.cli.fake_api import error
+from tests.cli.invocation import call
 
 DONE = {
     **{"attempt": 1, "vm": "sql01", "source": "node1", "target": "node2", "state": "Closed"},
@@ -15,7 +15,7 @@ QUEUED = {**RUNNING, "attempt": 4, "state": "Queued", "target": None}
 
 def test_list_shows_every_stage_and_the_reason_of_a_failure(api):
     rows = [{**row, "asked_at": time.time() - 7300} for row in (QUEUED, RUNNING, FAILED, DONE)]
-    api.say("GET /attempts", (200, rows))
+    api.respond("GET /attempts", (200, rows))
 
     out = call(api.url, "migrations").out
 
@@ -30,9 +30,9 @@ def test_list_shows_every_stage_and_the_reason_of_a_failure(api):
 
 
 def test_unknown_vm_is_an_error_and_not_an_empty_list(api):
-    api.say("GET /attempts", (200, []))
-    api.say("GET /vms/sql01", (200, {}))
-    api.say("GET /vms/sql1", (404, error("unknown-vm", "There is no VM 'sql1'.")))
+    api.respond("GET /attempts", (200, []))
+    api.respond("GET /vms/sql01", (200, {}))
+    api.respond("GET /vms/sql1", (404, error("unknown-vm", "There is no VM 'sql1'.")))
 
     assert call(api.url, "migrations", "sql01", "--json").data == []
     assert call(api.url, "migrations", "sql1").code == EXIT_FAILED

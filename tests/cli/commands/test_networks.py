@@ -3,8 +3,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 CSV: dict[str, Any] = {
     **{"name": "csv", "state": "Partitioned", "role": 1, "metric": 1000, "subnet": "127.3.0.0/16"},
@@ -18,8 +18,8 @@ ORDER: dict[str, Any] = {
 
 
 def test_list_and_show_print_role_metric_and_interfaces(api: FakeApi) -> None:
-    api.say("GET /networks", (200, [CSV]))
-    api.say("GET /networks/csv", (200, CSV))
+    api.respond("GET /networks", (200, [CSV]))
+    api.respond("GET /networks/csv", (200, CSV))
 
     assert "1000 (automatic)" in call(api.url, "network", "list").out
     shown = call(api.url, "network", "show", "csv").out
@@ -38,7 +38,7 @@ def test_list_and_show_print_role_metric_and_interfaces(api: FakeApi) -> None:
 def test_set_sends_only_the_given_options(
     api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
-    api.say("PATCH /networks/csv", (200, CSV))
+    api.respond("PATCH /networks/csv", (200, CSV))
 
     assert call(api.url, "network", "set", "csv", *args).code == EXIT_OK
     assert api.bodies("PATCH /networks/csv") == [body]
@@ -61,7 +61,7 @@ def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragme
 
 
 def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
-    api.say("GET /migration-networks", (200, ORDER))
+    api.respond("GET /migration-networks", (200, ORDER))
 
     result = call(api.url, "network", "order")
 
@@ -82,7 +82,7 @@ def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
 def test_order_sends_the_named_networks(
     api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
-    api.say("PUT /migration-networks", (200, ORDER))
+    api.respond("PUT /migration-networks", (200, ORDER))
 
     assert call(api.url, "network", "order", *args).code == EXIT_OK
     assert api.bodies("PUT /migration-networks") == [body]
@@ -105,7 +105,7 @@ def test_order_default_with_names_is_a_usage_error(api: FakeApi) -> None:
 def test_api_refusal_message_is_printed(
     api: FakeApi, args: list[str], question: str, status: int, exit_code: int
 ) -> None:
-    api.say(question, (status, error("some-code", "It may not be: choose another.")))
+    api.respond(question, (status, error("some-code", "It may not be: choose another.")))
 
     result = call(api.url, "network", *args)
 

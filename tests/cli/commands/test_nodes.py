@@ -3,8 +3,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 from tests.cli.render.test_quorum import quorum
 
 
@@ -20,7 +20,7 @@ def node(**fields: Any) -> dict[str, Any]:
 
 
 def test_list_shows_state_and_memory(api: FakeApi) -> None:
-    api.say("GET /nodes", (200, [node(), node(name="node2", state="Down", stopped=True)]))
+    api.respond("GET /nodes", (200, [node(), node(name="node2", state="Down", stopped=True)]))
 
     result = call(api.url, "node", "list")
 
@@ -30,7 +30,7 @@ def test_list_shows_state_and_memory(api: FakeApi) -> None:
 
 
 def test_show_prints_lease_addresses_and_routes(api: FakeApi) -> None:
-    api.say("GET /nodes/node1", (200, node()))
+    api.respond("GET /nodes/node1", (200, node()))
 
     result = call(api.url, "node", "show", "node1")
 
@@ -38,7 +38,7 @@ def test_show_prints_lease_addresses_and_routes(api: FakeApi) -> None:
 
 
 def test_show_prints_cached_images_as_part_of_free_memory(api: FakeApi) -> None:
-    api.say("GET /nodes/node1", (200, node(memory_kept_bytes=2**30)))
+    api.respond("GET /nodes/node1", (200, node(memory_kept_bytes=2**30)))
 
     result = call(api.url, "node", "show", "node1")
 
@@ -49,9 +49,9 @@ def test_show_prints_cached_images_as_part_of_free_memory(api: FakeApi) -> None:
     ("word", "state"), [("stop", "Down"), ("start", "Up"), ("start", "Paused")]
 )
 def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) -> None:
-    api.say(f"POST /nodes/node1/{word}", (202, {"node": "node1"}))
+    api.respond(f"POST /nodes/node1/{word}", (202, {"node": "node1"}))
     rows = (node(state=one, stopped=word == "stop") for one in ("Joining", state))
-    api.say("GET /nodes/node1", *((200, row) for row in rows))
+    api.respond("GET /nodes/node1", *((200, row) for row in rows))
 
     result = call(api.url, "node", word, "node1")
 
@@ -63,15 +63,15 @@ def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) 
     [("stop", "node-stopped", "Down"), ("start", "node-not-stopped", "Up")],
 )
 def test_stop_and_start_are_idempotent(api: FakeApi, word: str, code: str, state: str) -> None:
-    api.say(f"POST /nodes/node1/{word}", (409, error(code, "It is already.")))
-    api.say("GET /nodes/node1", (200, node(state=state, stopped=word == "stop")))
+    api.respond(f"POST /nodes/node1/{word}", (409, error(code, "It is already.")))
+    api.respond("GET /nodes/node1", (200, node(state=state, stopped=word == "stop")))
 
     assert call(api.url, "node", word, "node1").code == EXIT_OK
 
 
 def test_pause_and_resume_send_their_requests(api: FakeApi) -> None:
-    api.say("POST /nodes/node1/pause", (202, {"node": "node1"}))
-    api.say("POST /nodes/node1/resume", (202, {"node": "node1"}))
+    api.respond("POST /nodes/node1/pause", (202, {"node": "node1"}))
+    api.respond("POST /nodes/node1/resume", (202, {"node": "node1"}))
 
     assert call(api.url, "node", "pause", "node1").code == EXIT_OK
     assert call(api.url, "node", "resume", "node1").code == EXIT_OK
@@ -79,15 +79,15 @@ def test_pause_and_resume_send_their_requests(api: FakeApi) -> None:
 
 
 def test_a_node_joins(api: FakeApi) -> None:
-    api.say("POST /nodes", (201, {}))
-    api.say("GET /nodes/node5", (200, node(name="node5")))
+    api.respond("POST /nodes", (201, {}))
+    api.respond("GET /nodes/node5", (200, node(name="node5")))
 
     assert call(api.url, "node", "join", "node5").out == "node5 has joined: Up.\n"
 
 
 @pytest.mark.parametrize("votes", [0, 1])
 def test_weight_sets_the_nodes_vote(api: FakeApi, votes: int) -> None:
-    api.say("PATCH /nodes/node1", (200, quorum()))
+    api.respond("PATCH /nodes/node1", (200, quorum()))
 
     assert call(api.url, "node", "weight", "node1", str(votes)).code == EXIT_OK
     assert api.bodies("PATCH /nodes/node1") == [{"weight": votes}]
@@ -99,7 +99,7 @@ def test_weight_sets_the_nodes_vote(api: FakeApi, votes: int) -> None:
 def test_evict_proceeds_after_confirmation(
     api: FakeApi, args: list[str], types: str | None
 ) -> None:
-    api.say("DELETE /nodes/node3", (200, {"node": "node3"}))
+    api.respond("DELETE /nodes/node3", (200, {"node": "node3"}))
 
     assert call(api.url, "node", "evict", "node3", *args, types=types).code == EXIT_OK
 
@@ -139,7 +139,9 @@ def test_evict_without_confirmation_sends_no_request(
 def test_api_refusal_message_is_printed(
     api: FakeApi, args: list[str], question: str, code: str
 ) -> None:
-    api.say(question, (404 if code.startswith("unknown") else 409, error(code, "It may not be.")))
+    api.respond(
+        question, (404 if code.startswith("unknown") else 409, error(code, "It may not be."))
+    )
 
     result = call(api.url, "node", *args)
 

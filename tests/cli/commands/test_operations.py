@@ -3,8 +3,8 @@
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.commands.test_nodes import node
+from tests.cli.invocation import call
 
 
 def cluster(state, node_state):
@@ -14,54 +14,56 @@ def cluster(state, node_state):
 
 def test_cluster_stop_waits_until_it_is_stopped(api):
     api.accept("POST /cluster/stop", cluster("Stopping", "Up"))
-    api.say("GET /cluster", (200, cluster("Stopping", "Up")), (200, cluster("Stopped", "Down")))
+    api.respond("GET /cluster", (200, cluster("Stopping", "Up")), (200, cluster("Stopped", "Down")))
 
-    said = call(api.url, "cluster", "stop")
+    result = call(api.url, "cluster", "stop")
 
-    assert (said.code, said.out) == (EXIT_OK, "Cluster C1 is Stopped: node1 Down.\n")
+    assert (result.code, result.out) == (EXIT_OK, "Cluster C1 is Stopped: node1 Down.\n")
 
 
 def test_cluster_start_passes_its_option_and_waits_for_the_nodes(api):
     api.accept("POST /cluster/start", cluster("Running", "Joining"))
-    api.say("GET /cluster", (200, cluster("Running", "Joining")), (200, cluster("Running", "Up")))
+    api.respond(
+        "GET /cluster", (200, cluster("Running", "Joining")), (200, cluster("Running", "Up"))
+    )
 
-    said = call(api.url, "cluster", "start", "--ignore-persistent-state")
+    result = call(api.url, "cluster", "start", "--ignore-persistent-state")
 
-    assert (said.code, "node1 Up" in said.out) == (EXIT_OK, True)
+    assert (result.code, "node1 Up" in result.out) == (EXIT_OK, True)
     assert api.asked[0] == ("POST /cluster/start", {"ignore_persistent_state": True})
 
 
 @pytest.mark.parametrize(("state", "code"), [("Online", EXIT_OK), ("Failed", EXIT_FAILED)])
 def test_resource_start_reports_the_final_state(api, state, code):
     pending = {"name": "Disk", "state": "OnlinePending", "reason": ""}
-    api.say("POST /resources/Disk/start", (202, pending))
-    api.say("GET /resources/Disk", (200, pending), (200, {**pending, "state": state}))
+    api.respond("POST /resources/Disk/start", (202, pending))
+    api.respond("GET /resources/Disk", (200, pending), (200, {**pending, "state": state}))
 
-    said = call(api.url, "resource", "start", "Disk")
+    result = call(api.url, "resource", "start", "Disk")
 
-    assert (said.code, said.out) == (code, f"Disk: {state}.\n")
+    assert (result.code, result.out) == (code, f"Disk: {state}.\n")
 
 
 def test_a_drain_passes_its_target_and_need_not_wait(api):
-    api.say("POST /nodes/node1/pause", (202, {"node": "node1"}))
-    api.say("GET /nodes/node1", (200, node(drain_status="InProgress")))
+    api.respond("POST /nodes/node1/pause", (202, {"node": "node1"}))
+    api.respond("GET /nodes/node1", (200, node(drain_status="InProgress")))
 
-    said = call(api.url, "drain", "node1", "--to", "node2", "--force", "--no-wait")
+    result = call(api.url, "drain", "node1", "--to", "node2", "--force", "--no-wait")
 
-    assert (said.code, "InProgress" in said.out) == (EXIT_OK, True)
+    assert (result.code, "InProgress" in result.out) == (EXIT_OK, True)
     assert api.asked[0][1] == {"drain": True, "to": "node2", "force": True}
 
 
 def test_a_failed_failback_fails_the_resume(api):
-    api.say("POST /nodes/node1/resume", (202, {"node": "node1"}))
+    api.respond("POST /nodes/node1/resume", (202, {"node": "node1"}))
     states = [(200, node(failback_status=state)) for state in ("InProgress", "Failed")]
-    api.say("GET /nodes/node1", *states)
+    api.respond("GET /nodes/node1", *states)
 
-    said = call(api.url, "resume", "node1", "--failback", "immediate")
+    result = call(api.url, "resume", "node1", "--failback", "immediate")
 
-    assert (said.code, api.asked[0][1]) == (EXIT_FAILED, {"failback": "Immediate"})
+    assert (result.code, api.asked[0][1]) == (EXIT_FAILED, {"failback": "Immediate"})
 
 
-@pytest.mark.parametrize("words", [("node", "clear", "node1"), ("disk", "clear-reservation", "2")])
-def test_clearing_needs_a_confirmation(api, words):
-    assert (call(api.url, *words).code, api.asked) == (EXIT_USAGE, [])
+@pytest.mark.parametrize("args", [("node", "clear", "node1"), ("disk", "clear-reservation", "2")])
+def test_clearing_needs_a_confirmation(api, args):
+    assert (call(api.url, *args).code, api.asked) == (EXIT_USAGE, [])

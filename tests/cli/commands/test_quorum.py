@@ -4,15 +4,15 @@ import pytest
 
 from cli.confirmation import QUORUM_PHRASE
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 from tests.cli.render.test_quorum import quorum
 
 DISK = {"kind": "Disk", "path": "/srv/w"}
 
 
 def test_show_lists_voters_and_tolerated_failures(api: FakeApi) -> None:
-    api.say("GET /quorum", (200, quorum()))
+    api.respond("GET /quorum", (200, quorum()))
 
     result = call(api.url, "quorum", "show")
 
@@ -22,7 +22,7 @@ def test_show_lists_voters_and_tolerated_failures(api: FakeApi) -> None:
 
 
 def test_show_json_is_the_api_response(api: FakeApi) -> None:
-    api.say("GET /quorum", (200, quorum()))
+    api.respond("GET /quorum", (200, quorum()))
 
     assert call(api.url, "quorum", "show", "--json").data == quorum()
 
@@ -49,7 +49,7 @@ def test_show_json_is_the_api_response(api: FakeApi) -> None:
 def test_set_sends_the_mode_and_its_witness_kind(
     api: FakeApi, args: list[str], body: dict[str, Any]
 ) -> None:
-    api.say("PUT /quorum", (200, quorum()))
+    api.respond("PUT /quorum", (200, quorum()))
 
     assert call(api.url, "quorum", "set", *args).code == EXIT_OK
     assert api.bodies("PUT /quorum") == [body]
@@ -108,7 +108,7 @@ def test_mode_without_its_witness_is_a_usage_error(
 def test_api_refusal_message_is_printed(
     api: FakeApi, status: int, code: str, message: str, exit_code: int
 ) -> None:
-    api.say("PUT /quorum", (status, error(code, message)))
+    api.respond("PUT /quorum", (status, error(code, message)))
 
     result = call(api.url, "quorum", "set", "DiskOnly", "--witness", "/x")
 
@@ -125,14 +125,14 @@ def test_api_refusal_message_is_printed(
     ],
 )
 def test_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[str]) -> None:
-    api.say("POST /quorum/force", (200, quorum(forced=True)))
+    api.respond("POST /quorum/force", (200, quorum(forced=True)))
 
     assert call(api.url, "quorum", "force", "node1", "node2", *args).code == EXIT_OK
     assert api.bodies("POST /quorum/force") == [{"nodes": ["node1", "node2"], "oath": True}]
 
 
 def test_force_prompts_for_confirmation(api: FakeApi) -> None:
-    api.say("POST /quorum/force", (200, quorum(forced=True)))
+    api.respond("POST /quorum/force", (200, quorum(forced=True)))
 
     result = call(api.url, "quorum", "force", "node1", types=QUORUM_PHRASE)
 

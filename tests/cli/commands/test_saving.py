@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 VM: dict[str, Any] = {"name": "sql01", "node": "node1", "home": "Volume1", "reason": ""}
 OFF_AND_SAVED = {**VM, "state": "Offline", "wish": "off", "saved": True}
@@ -25,9 +25,9 @@ def copying(**fields: Any) -> dict[str, Any]:
 
 
 def test_save_waits_until_the_vm_is_saved(api: FakeApi) -> None:
-    api.say("POST /vms/sql01/save", (202, VM))
+    api.respond("POST /vms/sql01/save", (202, VM))
     pending = {**VM, "state": "OfflinePending", "wish": "off", "saved": False}
-    api.say("GET /vms/sql01", (200, pending), (200, OFF_AND_SAVED))
+    api.respond("GET /vms/sql01", (200, pending), (200, OFF_AND_SAVED))
 
     result = call(api.url, "vm", "save", "sql01")
 
@@ -35,8 +35,8 @@ def test_save_waits_until_the_vm_is_saved(api: FakeApi) -> None:
 
 
 def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> None:
-    api.say("POST /vms/sql01/save", (202, VM))
-    api.say("GET /vms/sql01", (200, {**VM, "state": "Online", "wish": "on", "saved": False}))
+    api.respond("POST /vms/sql01/save", (202, VM))
+    api.respond("GET /vms/sql01", (200, {**VM, "state": "Online", "wish": "on", "saved": False}))
 
     result = call(api.url, "vm", "save", "sql01")
 
@@ -44,8 +44,8 @@ def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> 
 
 
 def test_export_shows_progress_and_result(api: FakeApi) -> None:
-    api.say("POST /vms/sql01/export", (202, {"vm": "sql01", "transfer": 2}))
-    api.say("GET /vms/sql01", (200, copying()), (200, copying(outcome="completed")))
+    api.respond("POST /vms/sql01/export", (202, {"vm": "sql01", "transfer": 2}))
+    api.respond("GET /vms/sql01", (200, copying()), (200, copying(outcome="completed")))
 
     result = call(api.url, "vm", "export", "sql01", "/srv")
 
@@ -58,9 +58,9 @@ def test_import_sends_the_manifest_and_reports_failure(api: FakeApi, tmp_path: P
     folder = tmp_path / "sql01"
     folder.mkdir()
     (folder / "sql01.json").write_text(json.dumps(TOLD))
-    api.say("POST /imports", (202, {"vm": "sql01", "transfer": 1}))
-    api.say("GET /vms/sql01", (404, error("unknown-vm", "There is no VM 'sql01'.")))
-    api.say("GET /log", (200, [{"text": "sql01 was not imported: a disk is damaged."}]))
+    api.respond("POST /imports", (202, {"vm": "sql01", "transfer": 1}))
+    api.respond("GET /vms/sql01", (404, error("unknown-vm", "There is no VM 'sql01'.")))
+    api.respond("GET /log", (200, [{"text": "sql01 was not imported: a disk is damaged."}]))
 
     result = call(api.url, "vm", "import", str(folder), "--volume", "Volume2")
 

@@ -7,8 +7,8 @@ import pytest
 
 from cli.errors import EXIT_NO_API, EXIT_USAGE
 from hvlab._paths import child_environment
-from tests.cli.calling import call
 from tests.cli.fake_api import error
+from tests.cli.invocation import call
 
 FIRST, SECOND = ({"cluster": None, "available": [node]} for node in ("node1", "node2"))
 OUTAGE = error("stopping", "The coordinator is stopping.")
@@ -16,7 +16,7 @@ OUTAGE = error("stopping", "The coordinator is stopping.")
 
 @pytest.mark.parametrize("as_json", [False, True])
 def test_watch_prints_changes_survives_an_outage_and_ends_with_ctrl_c(api, as_json):
-    api.say("GET /status", *[(200, FIRST)] * 3, *[(409, OUTAGE)] * 2, (200, SECOND))
+    api.respond("GET /status", *[(200, FIRST)] * 3, *[(409, OUTAGE)] * 2, (200, SECOND))
     argv = [sys.executable, "-m", "cli", "status", "--interval", "50ms", "--api", api.url]
 
     with subprocess.Popen(

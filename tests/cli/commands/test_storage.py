@@ -9,8 +9,8 @@ import pytest
 from cli.confirmation import DISK_PHRASE
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Inconclusive
 from cli.waiting import wait_for_row
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error, serving
+from tests.cli.invocation import call
 
 DISK: dict[str, Any] = {
     **{"name": "Cluster Disk 1", "id": "6001", "clustered": True, "state": "Online"},
@@ -31,8 +31,8 @@ AT = "/volumes/Volume1"
 
 
 def test_disks_are_listed_and_shown_with_their_paths(api: FakeApi) -> None:
-    api.say("GET /disks", (200, [DISK, FREE]))
-    api.say("GET /disks/Cluster Disk 1", (200, DISK))
+    api.respond("GET /disks", (200, [DISK, FREE]))
+    api.respond("GET /disks/Cluster Disk 1", (200, DISK))
 
     assert "Cluster Disk 1" in call(api.url, "disk", "list").out
     free = call(api.url, "disk", "list", "--available").out
@@ -41,19 +41,19 @@ def test_disks_are_listed_and_shown_with_their_paths(api: FakeApi) -> None:
 
 
 def test_all_disks_are_added_that_are_not_in_the_cluster(api: FakeApi) -> None:
-    api.say("GET /disks", (200, [DISK, FREE]))
-    api.say("POST /disks", (201, FREE))
-    api.say("GET /disks/6002", (200, {**FREE, "state": "Online", "name": "Cluster Disk 2"}))
+    api.respond("GET /disks", (200, [DISK, FREE]))
+    api.respond("POST /disks", (201, FREE))
+    api.respond("GET /disks/6002", (200, {**FREE, "state": "Online", "name": "Cluster Disk 2"}))
 
-    said = call(api.url, "disk", "add", "--json")
-    assert said.code == EXIT_OK
+    result = call(api.url, "disk", "add", "--json")
+    assert result.code == EXIT_OK
     assert api.bodies("POST /disks") == [{"disk": "6002"}]
 
 
 def test_disk_owner_is_shown_or_changed(api: FakeApi) -> None:
     where = "/disks/Cluster Disk 1"
-    api.say(f"GET {where}", (200, DISK))
-    api.say(f"POST {where}/owner", (202, DISK))
+    api.respond(f"GET {where}", (200, DISK))
+    api.respond(f"POST {where}/owner", (202, DISK))
 
     assert "owned by node1" in call(api.url, "disk", "owner", "Cluster Disk 1").out
     assert call(api.url, "disk", "owner", "Cluster Disk 1", "node1").code == EXIT_OK
@@ -62,15 +62,15 @@ def test_disk_owner_is_shown_or_changed(api: FakeApi) -> None:
 
 def test_csv_enable_sets_the_enable_shared_volumes_property(api: FakeApi) -> None:
     rows = [{"name": "SharedVolumesRoot", "value": "ClusterStorage"}]
-    api.say("PATCH /cluster/properties", (200, rows))
+    api.respond("PATCH /cluster/properties", (200, rows))
 
     assert "ClusterStorage" in call(api.url, "csv", "enable").out
     assert api.bodies("PATCH /cluster/properties") == [{"EnableSharedVolumes": "Enabled"}]
 
 
 def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeApi) -> None:
-    api.say("GET /volumes", (200, [VOLUME]))
-    api.say(f"GET {AT}", (200, VOLUME))
+    api.respond("GET /volumes", (200, [VOLUME]))
+    api.respond(f"GET {AT}", (200, VOLUME))
 
     assert "ClusterStorage" in call(api.url, "csv", "show").out
     shown = call(api.url, "csv", "show", "Volume1").out
@@ -78,7 +78,7 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
 
 
 @pytest.mark.parametrize(
-    ("words", "route", "body"),
+    ("args", "route", "body"),
     [
         (
             ["add", "Cluster Disk 1", "--force"],
@@ -92,56 +92,56 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
     ],
 )
 def test_csv_commands_send_the_expected_request(
-    api: FakeApi, words: list[str], route: str, body: dict[str, Any]
+    api: FakeApi, args: list[str], route: str, body: dict[str, Any]
 ) -> None:
     api.accept(f"POST {route}", VOLUME)
-    api.say(f"GET {AT}", (200, VOLUME))
+    api.respond(f"GET {AT}", (200, VOLUME))
 
-    assert call(api.url, "csv", *words).code == EXIT_OK
+    assert call(api.url, "csv", *args).code == EXIT_OK
     assert api.bodies(f"POST {route}") == [body]
 
 
 def test_csv_list_prints_the_same_as_show_without_a_name(api: FakeApi) -> None:
-    api.say("GET /volumes", (200, [VOLUME]))
+    api.respond("GET /volumes", (200, [VOLUME]))
 
     assert call(api.url, "csv", "list") == call(api.url, "csv", "show")
     assert call(api.url, "csv", "list", "--json").data == [VOLUME]
 
 
 @pytest.mark.parametrize(
-    "words", [("csv", "move", "Volume1", "--to", "node2"), ("disk", "owner", "6001", "node2")]
+    "args", [("csv", "move", "Volume1", "--to", "node2"), ("disk", "owner", "6001", "node2")]
 )
-def test_move_that_ends_on_another_node_fails_and_names_it(api: FakeApi, words) -> None:
+def test_move_that_ends_on_another_node_fails_and_names_it(api: FakeApi, args) -> None:
     for at, action, row in ((AT, "move", VOLUME), ("/disks/6001", "owner", DISK)):
-        api.say(f"POST {at}/{action}", (202, {**row, "moving_to": "node2"}))
-        api.say(f"GET {at}", (200, {**row, "owner": "node3"}))
+        api.respond(f"POST {at}/{action}", (202, {**row, "moving_to": "node2"}))
+        api.respond(f"GET {at}", (200, {**row, "owner": "node3"}))
 
-    failed = call(api.url, *words, "--json")
+    failed = call(api.url, *args, "--json")
 
     assert (failed.code, failed.data["error"]["code"]) == (EXIT_FAILED, "moved-elsewhere")
     assert "node3 instead of node2" in failed.data["error"]["message"]
-    assert call(api.url, *words, "--no-wait").code == EXIT_OK
+    assert call(api.url, *args, "--no-wait").code == EXIT_OK
 
 
 def test_csv_check_with_findings_exits_with_code_1(api: FakeApi) -> None:
     sound = {"volume": "Volume1", "epoch": 3, "files": 2, "sound": True, "findings": []}
-    hurt = {**sound, "sound": False, "findings": ["block 7 belongs to two files"]}
-    api.say(f"POST {AT}/check", (200, sound), (200, hurt))
+    corrupted = {**sound, "sound": False, "findings": ["block 7 belongs to two files"]}
+    api.respond(f"POST {AT}/check", (200, sound), (200, corrupted))
 
     assert call(api.url, "csv", "check", "Volume1").code == EXIT_OK
-    said = call(api.url, "csv", "check", "Volume1")
-    assert (said.code, "two files" in said.out) == (EXIT_FAILED, True)
+    result = call(api.url, "csv", "check", "Volume1")
+    assert (result.code, "two files" in result.out) == (EXIT_FAILED, True)
 
 
 def test_api_refusal_message_is_printed(api: FakeApi) -> None:
-    api.say(f"DELETE {AT}", (409, error("volume-in-use", "Volume1 has files of sql01 (5947).")))
+    api.respond(f"DELETE {AT}", (409, error("volume-in-use", "Volume1 has files of sql01 (5947).")))
 
-    said = call(api.url, "csv", "remove", "Volume1")
-    assert (said.code, "5947" in said.err) == (EXIT_FAILED, True)
+    result = call(api.url, "csv", "remove", "Volume1")
+    assert (result.code, "5947" in result.err) == (EXIT_FAILED, True)
 
 
 @pytest.mark.parametrize(
-    ("words", "says"),
+    ("args", "fragment"),
     [
         (["csv", "redirect", "Volume1", "maybe"], "expected on or off"),
         (["csv", "move"], "Missing argument"),
@@ -155,26 +155,26 @@ def test_api_refusal_message_is_printed(api: FakeApi) -> None:
         ),
     ],
 )
-def test_invalid_arguments_send_no_request(api: FakeApi, words: list[str], says: str) -> None:
-    said = call(api.url, *words)
+def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragment: str) -> None:
+    result = call(api.url, *args)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [["--confirm", DISK_PHRASE], ["--oath", DISK_PHRASE], ["--oath", " Those nodes  are OFF. "]],
 )
-def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, words: list[str]) -> None:
-    api.say("POST /disks/Cluster Disk 1/force", (200, DISK))
+def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, args: list[str]) -> None:
+    api.respond("POST /disks/Cluster Disk 1/force", (200, DISK))
 
-    assert call(api.url, "disk", "force", "Cluster Disk 1", *words).code == EXIT_OK
+    assert call(api.url, "disk", "force", "Cluster Disk 1", *args).code == EXIT_OK
     assert api.bodies("POST /disks/Cluster Disk 1/force") == [{"oath": True}]
 
 
 @pytest.mark.parametrize(
-    ("words", "types", "says"),
+    ("args", "types", "fragment"),
     [
         ([], None, f'pass --confirm "{DISK_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
@@ -182,22 +182,24 @@ def test_disk_force_proceeds_with_the_confirmation_option(api: FakeApi, words: l
     ],
 )
 def test_disk_force_without_its_confirmation_sends_no_request(
-    api: FakeApi, words: list[str], types: str | None, says: str
+    api: FakeApi, args: list[str], types: str | None, fragment: str
 ) -> None:
-    said = call(api.url, "disk", "force", "Cluster Disk 1", *words, types=types)
+    result = call(api.url, "disk", "force", "Cluster Disk 1", *args, types=types)
 
-    assert (said.code, says in said.err) == (EXIT_USAGE, True)
+    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 def test_vm_create_prints_the_volume_and_passes_local(api: FakeApi) -> None:
-    api.say("POST /vms", (201, {}))
-    api.say("GET /vms/x", (200, {"name": "x", "state": "Online", "node": "node1", "home": "V2"}))
+    api.respond("POST /vms", (201, {}))
+    api.respond(
+        "GET /vms/x", (200, {"name": "x", "state": "Online", "node": "node1", "home": "V2"})
+    )
 
-    said = call(api.url, "vm", "create", "x", "--memory", "1MiB")
+    result = call(api.url, "vm", "create", "x", "--memory", "1MiB")
 
     assert (
-        said.out.strip()
+        result.out.strip()
         == "x was created with 1 MiB of memory: Online on node1, with its files on V2."
     )
     assert "volume" not in api.bodies("POST /vms")[0]
@@ -216,12 +218,12 @@ CLOSED = moving("Closed", "completed", 100)
 
 
 def test_storage_move_waits_through_a_coordinator_outage(api: FakeApi) -> None:
-    api.say("POST /vms/sql01/move-storage", (202, {"vm": "sql01", "move": 1}))
-    api.say("GET /vms/sql01", moving("Copying", None, 10), *[(0, None)] * 5, CLOSED)
+    api.respond("POST /vms/sql01/move-storage", (202, {"vm": "sql01", "move": 1}))
+    api.respond("GET /vms/sql01", moving("Copying", None, 10), *[(0, None)] * 5, CLOSED)
 
-    said = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
+    result = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
-    assert (said.code, "10 % of" in said.err) == (EXIT_OK, True)
+    assert (result.code, "10 % of" in result.err) == (EXIT_OK, True)
 
 
 class Impatient(FakeApi):
@@ -229,7 +231,7 @@ class Impatient(FakeApi):
 
     async def answer(self, request: Any) -> Any:
         if request.method == "POST" and request.path.endswith("/cancel-storage-move"):
-            self.say("GET /vms/sql01", CLOSED)
+            self.respond("GET /vms/sql01", CLOSED)
         elif request.method == "GET" and not self.bodies("GET /vms/sql01"):
             os.kill(os.getpid(), signal.SIGINT)
         return await super().answer(request)
@@ -238,14 +240,16 @@ class Impatient(FakeApi):
 @pytest.mark.live
 def test_ctrl_c_that_is_too_late_for_a_move_of_storage_shows_how_it_ended() -> None:
     with serving(Impatient()) as api:
-        api.say("POST /vms/sql01/move-storage", (202, {"vm": "sql01", "move": 1}))
-        api.say("GET /vms/sql01", moving("Switched", None, 100))
-        api.say("POST /vms/sql01/cancel-storage-move", (409, error("no-move", "It is decided.")))
+        api.respond("POST /vms/sql01/move-storage", (202, {"vm": "sql01", "move": 1}))
+        api.respond("GET /vms/sql01", moving("Switched", None, 100))
+        api.respond(
+            "POST /vms/sql01/cancel-storage-move", (409, error("no-move", "It is decided."))
+        )
 
-        said = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
+        result = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
-    assert (said.code, "It is decided." in said.err) == (EXIT_OK, True)
-    assert "Moved the files of sql01 to Volume2" in said.out
+    assert (result.code, "It is decided." in result.err) == (EXIT_OK, True)
+    assert "Moved the files of sql01 to Volume2" in result.out
 
 
 class Waiting:

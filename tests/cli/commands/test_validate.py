@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 LINE = {"result": "Warning", "text": "Node node1 has one adapter only."}
 KNOWN = {"name": "Validate IP Configuration", "category": "Network", "description": "Addresses."}
@@ -29,9 +29,9 @@ PAGE = {"report": ROW["report"], "html": "<!doctype html>"}
 @pytest.fixture
 def validated(api: FakeApi) -> FakeApi:
     """An API whose validation finishes after a while."""
-    api.say("POST /validations", (202, {"validation": 3}))
-    api.say("GET /validations/3", (200, RUNNING), (200, RUNNING), (200, ROW))
-    api.say("GET /validations/3/report", (200, PAGE))
+    api.respond("POST /validations", (202, {"validation": 3}))
+    api.respond("GET /validations/3", (200, RUNNING), (200, RUNNING), (200, ROW))
+    api.respond("GET /validations/3/report", (200, PAGE))
     return api
 
 
@@ -40,16 +40,16 @@ def test_validate_prints_progress_and_warnings_and_writes_the_report(
 ) -> None:
     file = tmp_path / "report.html"
 
-    said = call(validated.url, "validate", "node1", "node2", "--report", str(file))
+    result = call(validated.url, "validate", "node1", "node2", "--report", str(file))
 
-    assert said.code == EXIT_OK
-    assert said.err.splitlines() == ["Nodes try every way."]
-    for words in (
+    assert result.code == EXIT_OK
+    assert result.err.splitlines() == ["Nodes try every way."]
+    for fragment in (
         "node1, node2, 1 test in 2.5 s",
         "Warning: Validate IP Configuration: Node node1 has one adapter only.",
         "ClusterConditionallyApproved: Look at the warnings first.",
     ):
-        assert words in said.out
+        assert fragment in result.out
     assert file.read_text() == PAGE["html"]
     assert validated.bodies("POST /validations") == [
         {"nodes": ["node1", "node2"], "include": [], "ignore": []}
@@ -58,11 +58,13 @@ def test_validate_prints_progress_and_warnings_and_writes_the_report(
 
 def test_unapproved_validation_exits_with_code_1(validated: FakeApi) -> None:
     bad = {**ROW, "result": "ClusterNotApproved"}
-    validated.say("GET /validations/3", (200, bad))
+    validated.respond("GET /validations/3", (200, bad))
 
-    said = call(validated.url, "validate", "--include", "Network", "--ignore", "Storage", "--json")
+    result = call(
+        validated.url, "validate", "--include", "Network", "--ignore", "Storage", "--json"
+    )
 
-    assert (said.code, said.data, said.err) == (EXIT_FAILED, bad, "")
+    assert (result.code, result.data, result.err) == (EXIT_FAILED, bad, "")
     assert validated.bodies("POST /validations") == [
         {"nodes": [], "include": ["Network"], "ignore": ["Storage"]}
     ]
@@ -70,18 +72,18 @@ def test_unapproved_validation_exits_with_code_1(validated: FakeApi) -> None:
 
 def test_inconclusive_validation_exits_4_and_is_not_called_unapproved(validated: FakeApi) -> None:
     row = {**ROW, "result": "ClusterNotApproved", "inconclusive": True}
-    validated.say("GET /validations/3", (200, row))
+    validated.respond("GET /validations/3", (200, row))
 
-    said = call(validated.url, "validate")
+    result = call(validated.url, "validate")
 
-    assert said.code == EXIT_INCONCLUSIVE
-    assert f"Inconclusive: {row['sentence']}" in said.out
+    assert result.code == EXIT_INCONCLUSIVE
+    assert f"Inconclusive: {row['sentence']}" in result.out
 
 
 def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: FakeApi) -> None:
-    validated.say("GET /validation-tests", (200, [KNOWN]))
-    validated.say("GET /validations", (200, [LISTED]))
-    validated.say("GET /validations/3", (200, ROW))
+    validated.respond("GET /validation-tests", (200, [KNOWN]))
+    validated.respond("GET /validations", (200, [LISTED]))
+    validated.respond("GET /validations/3", (200, ROW))
 
     assert "Validate IP Configuration" in call(validated.url, "validate", "--list").out
     assert "Test-Cluster on 2026.03.01" in call(validated.url, "validate", "--kept").out
@@ -91,7 +93,7 @@ def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: Fak
 
 def test_api_refusal_and_unwritable_report_are_one_line_errors(validated: FakeApi) -> None:
     nowhere = call(validated.url, "validate", "--report", "/no/such/folder/x.html")
-    validated.say("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
+    validated.respond("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
     unknown = call(validated.url, "validate", "--include", "x")
 
     assert (nowhere.code, "cannot write /no/such/folder/x.html" in nowhere.err) == (

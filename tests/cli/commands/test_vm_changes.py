@@ -3,7 +3,7 @@
 import pytest
 
 from cli.errors import EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
+from tests.cli.invocation import call
 
 DISK = {"number": 1, "volume": "Volume1", "path": "sql01/disk1.vhd", "size_bytes": 1 << 20}
 VM = {"name": "sql01", "state": "Offline", "node": "node1", "home": "Volume1", "folder": "sql01"}
@@ -48,7 +48,9 @@ def test_incomplete_or_conflicting_options_are_usage_errors(api, line):
 
 
 def test_show_lists_the_volume_the_disks_and_the_missing_role(api):
-    api.say("GET /vms/sql01", (200, {**VM, "disks": [DISK], "clustered": False, "notes": "[b]x"}))
+    api.respond(
+        "GET /vms/sql01", (200, {**VM, "disks": [DISK], "clustered": False, "notes": "[b]x"})
+    )
     shown = call(api.url, "vm", "show", "sql01").out
     assert all(
         text in shown for text in ("Volume1/sql01/disk1.vhd, 1 MiB", "no cluster role", "[b]x")
@@ -57,8 +59,12 @@ def test_show_lists_the_volume_the_disks_and_the_missing_role(api):
 
 def test_make_ha_prints_the_warnings_of_its_report(api):
     check = {"name": "Network", "result": "Warning", "message": "No switch: node2."}
-    api.say(
+    api.respond(
         "POST /vms/sql01/make-ha", (200, {"vm": "sql01", "result": "Warning", "checks": [check]})
     )
-    said = call(api.url, "vm", "make-ha", "sql01")
-    assert (said.code, "node2" in said.out, "with warnings" in said.out) == (EXIT_OK, True, True)
+    result = call(api.url, "vm", "make-ha", "sql01")
+    assert (result.code, "node2" in result.out, "with warnings" in result.out) == (
+        EXIT_OK,
+        True,
+        True,
+    )

@@ -6,7 +6,7 @@ import pytest
 
 from cli.errors import EXIT_OK, EXIT_USAGE
 from protocol.vm_settings.table import DEFAULT_SETTINGS, STORED_SETTINGS, StoredSettings
-from tests.cli.calling import call
+from tests.cli.invocation import call
 from tests.support.vm_settings import SAMPLES, options
 
 VM = {"name": "sql01", "state": "Offline", "node": "node1", "home": "", "folder": "sql01"}
@@ -17,7 +17,7 @@ MANIFEST = {
 
 
 def test_set_requests_every_setting_with_its_type(api):
-    api.say("PATCH /vms/sql01", (200, VM))
+    api.respond("PATCH /vms/sql01", (200, VM))
 
     assert call(api.url, "vm", "set", "sql01", *options(SAMPLES)).code == EXIT_OK
     assert api.bodies("PATCH /vms/sql01") == [SAMPLES]
@@ -30,7 +30,7 @@ def test_number_outside_its_range_is_a_usage_error(api, count):
 
 def test_show_lists_a_stored_setting_unless_it_has_its_default(api):
     answers = (DEFAULT_SETTINGS, StoredSettings.read(SAMPLES))
-    api.say("GET /vms/sql01", *((200, VM | settings.values()) for settings in answers))
+    api.respond("GET /vms/sql01", *((200, VM | settings.values()) for settings in answers))
 
     plain, changed = (call(api.url, "vm", "show", "sql01").out for _ in answers)
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 
 
 def cause(share: float | None, sentence: str, *evidence: dict[str, Any]) -> dict[str, Any]:
@@ -48,7 +48,7 @@ WHY = {
 def test_numeric_argument_selects_an_attempt_and_any_other_a_vm(
     api: FakeApi, name: str, asked: str
 ) -> None:
-    api.say(f"GET {asked}", (200, WHY))
+    api.respond(f"GET {asked}", (200, WHY))
 
     result = call(api.url, "why", name, "--json")
 
@@ -56,7 +56,7 @@ def test_numeric_argument_selects_an_attempt_and_any_other_a_vm(
 
 
 def test_output_shows_shares_times_and_evidence_and_merges_small_causes(api: FakeApi) -> None:
-    api.say("GET /attempts/7/why", (200, WHY))
+    api.respond("GET /attempts/7/why", (200, WHY))
 
     lines = call(api.url, "why", "7").out.splitlines()
 
@@ -74,7 +74,7 @@ def test_output_shows_shares_times_and_evidence_and_merges_small_causes(api: Fak
 
 def test_unknown_vm_is_a_one_line_error(api: FakeApi) -> None:
     sentence = "There is no VM 'ghost': name one that exists."
-    api.say("GET /vms/ghost/why", (404, error("unknown-vm", sentence)))
+    api.respond("GET /vms/ghost/why", (404, error("unknown-vm", sentence)))
 
     result = call(api.url, "why", "ghost")
 

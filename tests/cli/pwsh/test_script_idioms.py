@@ -39,7 +39,7 @@ def server():
             "GET /disks": [disk(2, "node1", 1), disk(1, "node1", 2), disk(3, "node2", 2)],
         }.items():
             for prefix in ("", "/clusters/C1"):
-                api.say(request.replace(" ", f" {prefix}", 1), (200, body))
+                api.respond(request.replace(" ", f" {prefix}", 1), (200, body))
         with PowerShell(api.url, default_node="node1") as session:
             yield api, session
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
+from tests.cli.invocation import call
 from tests.cli.render.test_tables import RECORD
 
 
@@ -47,7 +47,7 @@ WHERE = "POST /vms/sql01/estimate"
 
 
 def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeApi) -> None:
-    api.say(WHERE, (200, ESTIMATE))
+    api.respond(WHERE, (200, ESTIMATE))
 
     result = call(api.url, "estimate", "sql01", "--to", "node2")
 
@@ -69,7 +69,7 @@ def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeAp
 
 
 def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
-    api.say(WHERE, (200, ESTIMATE))
+    api.respond(WHERE, (200, ESTIMATE))
 
     result = call(
         api.url,
@@ -113,7 +113,7 @@ def test_estimate_options_are_sent_in_bytes_and_seconds(api: FakeApi) -> None:
 def test_api_refusal_is_a_one_line_error(
     api: FakeApi, status: int, code: str, sentence: str
 ) -> None:
-    api.say(WHERE, (status, error(code, sentence)))
+    api.respond(WHERE, (status, error(code, sentence)))
 
     result = call(api.url, "estimate", "sql01")
 
@@ -131,7 +131,7 @@ def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str]) -> Non
 
 
 def test_the_estimate_of_a_drain_moves_nothing(api: FakeApi) -> None:
-    api.say("POST /nodes/node1/estimate", (200, DRAIN))
+    api.respond("POST /nodes/node1/estimate", (200, DRAIN))
 
     result = call(api.url, "drain", "node1", "--estimate")
 
@@ -143,15 +143,15 @@ def test_the_estimate_of_a_drain_moves_nothing(api: FakeApi) -> None:
 
 def drained(api: FakeApi) -> None:
     vm: dict[str, Any] = {"name": "sql01", "state": "Online", "node": "node1"}
-    api.say("GET /vms", (200, [vm]), (200, [{**vm, "node": "node2"}]))
-    api.say("GET /attempts", (200, []))
-    api.say("POST /nodes/node1/pause", (202, {"node": "node1"}))
-    api.say("GET /nodes", (200, [{"name": "node1", "state": "Paused", "draining": False}]))
+    api.respond("GET /vms", (200, [vm]), (200, [{**vm, "node": "node2"}]))
+    api.respond("GET /attempts", (200, []))
+    api.respond("POST /nodes/node1/pause", (202, {"node": "node1"}))
+    api.respond("GET /nodes", (200, [{"name": "node1", "state": "Paused", "draining": False}]))
 
 
 def test_drain_prints_its_forecast_and_the_actual_duration(api: FakeApi) -> None:
     drained(api)
-    api.say("POST /nodes/node1/estimate", (200, DRAIN))
+    api.respond("POST /nodes/node1/estimate", (200, DRAIN))
 
     result = call(api.url, "drain", "node1")
 
@@ -163,7 +163,7 @@ def test_drain_prints_its_forecast_and_the_actual_duration(api: FakeApi) -> None
 
 def test_drain_proceeds_if_the_forecast_fails(api: FakeApi) -> None:
     drained(api)
-    api.say("POST /nodes/node1/estimate", (503, error("not-sampled", "It did not answer.")))
+    api.respond("POST /nodes/node1/estimate", (503, error("not-sampled", "It did not answer.")))
 
     result = call(api.url, "drain", "node1", "--json")
 
@@ -180,8 +180,8 @@ def test_migration_record_shows_the_prediction(api: FakeApi) -> None:
         "predicted": predicted,
         "explained": {"sentence": "As predicted."},
     }
-    api.say("POST /vms/sql01/migrate", (202, {"attempt": 7}))
-    api.say("GET /attempts/7", (200, record))
+    api.respond("POST /vms/sql01/migrate", (202, {"attempt": 7}))
+    api.respond("GET /attempts/7", (200, record))
 
     result = call(api.url, "migrate", "sql01")
 

@@ -9,7 +9,7 @@ from tests.cli.fake_api import FakeApi, error, serving
 
 async def test_write_with_a_lost_response_is_inconclusive_and_not_retried() -> None:
     with serving(FakeApi()) as fake:
-        fake.say("POST /vms", (0, None))
+        fake.respond("POST /vms", (0, None))
 
         with pytest.raises(Inconclusive) as lost:
             await Api([fake.url]).post("/vms", {"name": "sql01"})
@@ -20,7 +20,7 @@ async def test_write_with_a_lost_response_is_inconclusive_and_not_retried() -> N
 
 async def test_read_with_a_lost_response_is_retried() -> None:
     with serving(FakeApi()) as fake:
-        fake.say("GET /vms", (0, None), (200, []))
+        fake.respond("GET /vms", (0, None), (200, []))
 
         assert await Api([fake.url]).get("/vms", node=None) == []
 
@@ -29,8 +29,8 @@ async def test_client_skips_followers_and_unreachable_coordinators() -> None:
     with serving(FakeApi()) as gone:
         pass
     with serving(FakeApi()) as follower, serving(FakeApi()) as leader:
-        follower.say("POST /vms", (421, error("not-leader", "Another one leads.")))
-        leader.say("POST /vms", (201, {"name": "sql01"}))
+        follower.respond("POST /vms", (421, error("not-leader", "Another one leads.")))
+        leader.respond("POST /vms", (201, {"name": "sql01"}))
 
         made = await Api([gone.url, follower.url, leader.url]).post("/vms", {})
 
@@ -39,7 +39,7 @@ async def test_client_skips_followers_and_unreachable_coordinators() -> None:
 
 async def test_refusal_has_message_and_code() -> None:
     with serving(FakeApi()) as fake:
-        fake.say("POST /vms", (409, error("no-volume", "No volume has room.")))
+        fake.respond("POST /vms", (409, error("no-volume", "No volume has room.")))
 
         with pytest.raises(Refused, match=r"^No volume has room") as refusal:
             await Api([fake.url]).post("/vms", {})

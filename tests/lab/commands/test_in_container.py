@@ -10,8 +10,8 @@ from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
 from lab.commands.program import program
 from lab.errors import LabError
-from tests.cli.calling import PROGRAM  # noqa: F401 - opens the pipe that all event loops share
 from tests.cli.fake_api import FakeApi, serving
+from tests.cli.invocation import PROGRAM  # noqa: F401 - opens the pipe that all event loops share
 
 NETWORKS = [{"name": "csv", "role": 1}, {"name": "storage", "role": 0}]
 NODE = {"name": "node1", "addresses": {"csv": "10.0.3.1", "storage": "10.0.8.1"}}
@@ -35,9 +35,9 @@ CONTAINER = "$(docker compose -p lab ps -q node1)"
 def test_error_has_the_docker_command(args, expected, tmp_path, monkeypatch):
     out = io.StringIO()
     with serving(FakeApi()) as api:
-        api.say("GET /nodes/node1", (200, NODE))
-        api.say("GET /networks", (200, NETWORKS))
-        api.say("GET /networks/csv", (200, NETWORKS[0]))
+        api.respond("GET /nodes/node1", (200, NODE))
+        api.respond("GET /networks", (200, NETWORKS))
+        api.respond("GET /networks/csv", (200, NETWORKS[0]))
         monkeypatch.setenv("HVLAB_API", api.url)
         monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
         monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "lab")

@@ -92,7 +92,7 @@ def test_bash_script_completes_from_the_api_and_is_silent_without_one(tmp_path):
     """
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     with serving(FakeApi()) as api:
-        api.say("GET /vms", (200, [{"name": name} for name in NAMES["VM"]]))
+        api.respond("GET /vms", (200, [{"name": name} for name in NAMES["VM"]]))
         env = {"PATH": path, "HVLAB_API": api.url, "HVLAB_HOME": str(tmp_path)}
         done = subprocess.run(
             ["bash", "-c", script], env=child_environment(env), capture_output=True, text=True

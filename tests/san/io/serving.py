@@ -55,12 +55,12 @@ async def serving(state: Path, *more: str, size: str = "64MiB") -> AsyncIterator
         await process.wait()
 
 
-async def run_tool(*args: str, patience_s: float = 60.0) -> tuple[int, str]:
+async def run_tool(*args: str, timeout_s: float = 60.0) -> tuple[int, str]:
     """Run a program and return its exit code and output."""
     process = await asyncio.create_subprocess_exec(
         *args, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )
-    async with asyncio.timeout(patience_s):
+    async with asyncio.timeout(timeout_s):
         output, _ = await process.communicate()
     assert process.returncode is not None
     return process.returncode, output.decode(errors="replace")

@@ -37,9 +37,9 @@ def api(server):
     api = server[0]
     api.answers.clear()
     api.asked.clear()
-    api.say("GET /cluster", (200, CLUSTER))
-    api.say("GET /clusters", (200, [CLUSTER]))
-    api.say("GET /groups/vm0", (200, group()))
+    api.respond("GET /cluster", (200, CLUSTER))
+    api.respond("GET /clusters", (200, [CLUSTER]))
+    api.respond("GET /groups/vm0", (200, group()))
     return api
 
 
@@ -100,12 +100,12 @@ def test_unsupported_cmdlet_takes_any_arguments_and_gives_its_reason(ps):
 )
 def test_pipeline_over_many_groups_makes_few_requests(api, ps, pipeline):
     groups = [group(f"vm{number}") for number in range(1000)]
-    api.say("GET /groups", (200, groups))
-    api.say("GET /nodes", (200, [node()]))
-    api.say("GET /nodes/node1", (200, node()))
+    api.respond("GET /groups", (200, groups))
+    api.respond("GET /nodes", (200, [node()]))
+    api.respond("GET /nodes/node1", (200, node()))
     for row in groups:
-        api.say(f"GET /groups/{row['name']}", (200, row))
-        api.say(f"GET /resources/Virtual Machine {row['name']}", (200, row["resources"][0]))
+        api.respond(f"GET /groups/{row['name']}", (200, row))
+        api.respond(f"GET /resources/Virtual Machine {row['name']}", (200, row["resources"][0]))
 
     assert len(ps(pipeline)) == 1000
     assert len(api.asked) < 40  # one to four, and up to three more for each stall of a busy machine
@@ -113,7 +113,7 @@ def test_pipeline_over_many_groups_makes_few_requests(api, ps, pipeline):
 
 @pytest.mark.parametrize("pause", ["", "Start-Sleep -Milliseconds 20"])
 def test_polling_one_object_sees_it_change(api, ps, pause):
-    api.say("GET /groups/vm0", (200, group(state="Pending")), (200, group(owner="node2")))
+    api.respond("GET /groups/vm0", (200, group(state="Pending")), (200, group(owner="node2")))
 
     script = (
         f"$g = Get-ClusterGroup vm0; while ($g.State -ne 'Online') {{ {pause} }}; $g.OwnerNode.Name"
@@ -123,8 +123,8 @@ def test_polling_one_object_sees_it_change(api, ps, pause):
 
 
 def test_object_of_a_cluster_without_quorum_is_not_silently_stale(api, ps):
-    api.say("GET /groups/vm0", (200, group()), (503, error("no-quorum", "There is no quorum.")))
-    api.say("GET /groups", (503, error("no-quorum", "There is no quorum.")))
+    api.respond("GET /groups/vm0", (200, group()), (503, error("no-quorum", "There is no quorum.")))
+    api.respond("GET /groups", (503, error("no-quorum", "There is no quorum.")))
 
     result = ps.run("""
         $g = Get-ClusterGroup vm0; Start-Sleep -Milliseconds 600
@@ -155,8 +155,8 @@ def test_object_of_a_cluster_without_quorum_is_not_silently_stale(api, ps):
     ],
 )
 def test_wait_of_a_drain_also_takes_seconds(api, ps, command, target):
-    api.say("POST /nodes/node1/pause", (202, {"wait": True}))
-    api.say("GET /nodes/node1", (200, node()))
+    api.respond("POST /nodes/node1/pause", (202, {"wait": True}))
+    api.respond("GET /nodes/node1", (200, node()))
 
     assert ps(f"{command} | % DrainStatus") == ["InProgress"]
     ((_, body),) = writes(api)
@@ -168,16 +168,16 @@ def test_wait_of_a_drain_also_takes_seconds(api, ps, command, target):
     [("", False, "InProgress"), ("", True, "Completed"), ("-Wait", False, "Completed")],
 )
 def test_drain_is_awaited_as_the_personality_or_the_switch_says(api, ps, switch, default, status):
-    api.say("POST /nodes/node1/pause", (202, {"wait": default}))
-    api.say("GET /nodes/node1", *[(200, node())] * 3, (200, node(drain_status="Completed")))
+    api.respond("POST /nodes/node1/pause", (202, {"wait": default}))
+    api.respond("GET /nodes/node1", *[(200, node())] * 3, (200, node(drain_status="Completed")))
 
     assert ps(f"(Suspend-ClusterNode node1 -Drain {switch}).DrainStatus") == [status]
 
 
 def test_failed_migration_is_an_error_with_its_reason_and_windows_code(api, ps):
     failed = {"outcome": "failed", "ended_at": 1, "reason": "no network", "hresult": "0x800713AB"}
-    api.say("POST /vms/vm0/migrate", (202, {"attempt": 7}))
-    api.say("GET /attempts/7", (200, ATTEMPT), (200, {**ATTEMPT, **failed}))
+    api.respond("POST /vms/vm0/migrate", (202, {"attempt": 7}))
+    api.respond("GET /attempts/7", (200, ATTEMPT), (200, {**ATTEMPT, **failed}))
 
     output = ps("""
         try { Move-ClusterVirtualMachineRole vm0 node2 -ErrorAction Stop }
@@ -190,8 +190,8 @@ def test_failed_migration_is_an_error_with_its_reason_and_windows_code(api, ps):
 
 def test_migration_reports_progress(api, ps):
     copying = {**ATTEMPT, "state": "Copying", "live": {"pages_sent": 50, "pages_total": 100}}
-    api.say("POST /vms/vm0/migrate", (202, {"attempt": 7}))
-    api.say(
+    api.respond("POST /vms/vm0/migrate", (202, {"attempt": 7}))
+    api.respond(
         "GET /attempts/7", (200, copying), (200, {**ATTEMPT, "outcome": "completed", "ended_at": 1})
     )
 
@@ -218,9 +218,9 @@ def test_migration_reports_progress(api, ps):
     ],
 )
 def test_group_that_ends_in_an_unexpected_state_is_an_error(api, ps, command, after, text):
-    api.say("POST /groups/vm0/start", (202, {}))
-    api.say("POST /groups/vm0/move", (202, {"node": "node2"}))
-    api.say("GET /groups/vm0", (200, group()), (200, after))
+    api.respond("POST /groups/vm0/start", (202, {}))
+    api.respond("POST /groups/vm0/move", (202, {"node": "node2"}))
+    api.respond("GET /groups/vm0", (200, group()), (200, after))
 
     result = ps.run(command)
 
@@ -229,25 +229,25 @@ def test_group_that_ends_in_an_unexpected_state_is_an_error(api, ps, command, af
 
 
 def test_start_waits_for_a_volume_that_is_being_mounted(api, ps):
-    api.say("POST /groups/vm0/start", (409, error("volume-offline", "Not yet.")), (202, {}))
+    api.respond("POST /groups/vm0/start", (409, error("volume-offline", "Not yet.")), (202, {}))
 
     assert ps("(Start-ClusterGroup vm0).State") == ["Online"]
     assert len(writes(api)) == 2
 
 
 def test_wait_outlasts_a_loss_of_quorum(api, ps):
-    api.say("POST /groups/vm0/start", (202, {}))
+    api.respond("POST /groups/vm0/start", (202, {}))
     outage = (503, error("no-quorum", "There is no quorum."))
-    api.say("GET /groups/vm0", (200, group(state="Offline")), outage, (200, group()))
+    api.respond("GET /groups/vm0", (200, group(state="Offline")), outage, (200, group()))
 
     assert ps("(Start-ClusterGroup vm0).State") == ["Online"]
 
 
 def test_disk_that_does_not_become_a_volume_says_why(api, ps):
     disk = {"name": "Cluster Disk 1", "id": "6001", "reason": "it is not blank"}
-    api.say("GET /disks/Cluster Disk 1", (200, disk))
-    api.say("POST /volumes", (201, {}))
-    api.say("GET /volumes", (200, []))
+    api.respond("GET /disks/Cluster Disk 1", (200, disk))
+    api.respond("POST /volumes", (201, {}))
+    api.respond("GET /volumes", (200, []))
 
     (failure,) = ps.run("Add-ClusterSharedVolume 'Cluster Disk 1'").errors
 
@@ -256,8 +256,8 @@ def test_disk_that_does_not_become_a_volume_says_why(api, ps):
 
 def test_nodes_that_failed_validation_need_force(api, ps):
     refusal = (409, error("validation-failed", "Their last validation failed."))
-    api.say("POST /clusters", refusal, (201, {}))
-    api.say("GET /clusters/C1/cluster", (200, CLUSTER))
+    api.respond("POST /clusters", refusal, (201, {}))
+    api.respond("GET /clusters/C1/cluster", (200, CLUSTER))
 
     (failure,) = ps.run("New-Cluster C1 -Node node1").errors
     assert ps("(New-Cluster C1 -Node node1 -Force).Name") == ["C1"]
@@ -273,7 +273,7 @@ def test_dependency_report_escapes_names(api, ps, tmp_path):
         {**row, "name": "Disk", "depends_on": []},
         {**row, "name": "<VM>", "depends_on": ["Disk"]},
     ]
-    api.say("GET /resources", (200, rows))
+    api.respond("GET /resources", (200, rows))
 
     ps(f"Push-Location '{tmp_path}'; Get-ClusterResourceDependencyReport; Pop-Location")
 

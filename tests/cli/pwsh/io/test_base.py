@@ -48,9 +48,9 @@ def ps(session, server):
         installation("bare2", False),
         installation("shut3", True, False),
     ]
-    server.say("GET /installations", (200, nodes))
+    server.respond("GET /installations", (200, nodes))
     members = [{"name": name} for name in ("node1", "shut3", "dead4")]
-    server.say("GET /clusters", (200, [{"name": "C1", "nodes": members}]))
+    server.respond("GET /clusters", (200, [{"name": "C1", "nodes": members}]))
     session(f"$env:HVLAB_API = '{server.url}'; $env:HVLAB_TOKEN = ''")
     return session
 
@@ -82,7 +82,7 @@ def test_names_stay_one_segment_of_the_path(ps, server, name):
 def test_write_is_retried_only_if_it_definitely_had_no_effect(
     ps, server, status, code, exit_code, attempts
 ):
-    server.say("POST /vms/a/make-ha", (status, error(code or "no-leader", "No.")), (200, {}))
+    server.respond("POST /vms/a/make-ha", (status, error(code or "no-leader", "No.")), (200, {}))
 
     result = ps.run("[Hvlab.Api]::Lab.Post((Path /vms/a/make-ha), $null)")
 
@@ -92,10 +92,10 @@ def test_write_is_retried_only_if_it_definitely_had_no_effect(
 
 def test_client_finds_the_leader_and_sends_the_token(ps, server):
     with serving(FakeApi()) as follower:
-        follower.say("GET /status", (200, {"leader": "a", "leader_api": server.url}))
-        follower.say("POST /vms/a/make-ha", (421, error("not-leader", "No.")))
-        server.say("GET /status", (200, {"leader": "a"}))
-        server.say("POST /vms/a/make-ha", (200, {}))
+        follower.respond("GET /status", (200, {"leader": "a", "leader_api": server.url}))
+        follower.respond("POST /vms/a/make-ha", (421, error("not-leader", "No.")))
+        server.respond("GET /status", (200, {"leader": "a"}))
+        server.respond("POST /vms/a/make-ha", (200, {}))
         for urls in (follower.url, f"http://127.0.0.1:1, {follower.url},{server.url}/api/v1/"):
             ps(f"$env:HVLAB_API = '{urls}'; $env:HVLAB_TOKEN = ' secret '")
             ps("[Hvlab.Api]::Lab.Post((Path /vms/a/make-ha), $null)")
@@ -186,7 +186,7 @@ def test_remote_sessions_have_their_own_state_and_their_nodes_features(ps):
 
 def test_session_breaks_when_its_node_goes_away(ps, server):
     ps("$global:session = New-PSSession node1")
-    server.say("GET /installations", (200, []))
+    server.respond("GET /installations", (200, []))
 
     result = ps.run("Invoke-Command $session { Start-Sleep 200 }; $session.State")
 
@@ -225,7 +225,7 @@ def test_only_nodes_that_answer_pass_test_connection(ps):
 
 
 def test_feature_is_installed_once(ps, server):
-    server.say("PATCH /nodes/bare2/installation", (200, installation("bare2")))
+    server.respond("PATCH /nodes/bare2/installation", (200, installation("bare2")))
 
     output = ps("""
         (Get-WindowsFeature Failover-Clustering -ComputerName bare2).Installed

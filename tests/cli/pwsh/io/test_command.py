@@ -15,7 +15,7 @@ import pytest
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from cli.pwsh.io.install import find_pwsh
 from cli.pwsh.io.launch import MODULES, OFFLINE
-from tests.cli.calling import call
+from tests.cli.invocation import call
 from tests.support.pwsh import ANSWERED_WITHIN_S, needs_pwsh
 
 pytestmark = needs_pwsh
@@ -31,8 +31,8 @@ def lab(api):
         {"node": name, "member": True, "failover_clustering": True, "remote_management": ways}
         for name in ("node1", "node2")
     ]
-    api.say("GET /installations", (200, nodes))
-    api.say("GET /clusters", (200, [{"name": "C1", "nodes": [{"name": "node1"}]}]))
+    api.respond("GET /installations", (200, nodes))
+    api.respond("GET /clusters", (200, [{"name": "C1", "nodes": [{"name": "node1"}]}]))
     return api
 
 

@@ -139,7 +139,7 @@ ExposedReceiver = tuple[socket.socket, "queue.Queue[StreamEvent]", Memory, PageR
 
 @contextmanager
 def exposed_receiver(
-    vm_pages: int = 16, patience_s: float = WAIT_TIMEOUT_S
+    vm_pages: int = 16, timeout_s: float = WAIT_TIMEOUT_S
 ) -> Iterator[ExposedReceiver]:
     """Yield a receiver and the raw socket at its other end."""
     arrivals: queue.Queue[StreamEvent] = queue.Queue()
@@ -152,7 +152,7 @@ def exposed_receiver(
             on_arrival=arrivals.put,
             fresh=np.ones(vm_pages, dtype=np.bool_),
             decoder=create_decoder(),
-            progress_timeout_s=patience_s,
+            progress_timeout_s=timeout_s,
         )
         receiver.start()
         try:

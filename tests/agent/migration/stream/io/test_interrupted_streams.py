@@ -42,7 +42,7 @@ def test_source_disconnect_mid_batch_raises_peer_unreachable(runs: Runs) -> None
 
 
 def test_a_silent_source_ends_in_an_error_within_the_progress_timeout() -> None:
-    with exposed_receiver(patience_s=0.05) as (peer, arrivals, _, _):
+    with exposed_receiver(timeout_s=0.05) as (peer, arrivals, _, _):
         peer.sendall(batch(Kind.PAGES, 7, 0, 0, 4) + b"\xff" * PAGE_BYTES)
 
         error = failure(arrivals)

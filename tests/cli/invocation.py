@@ -20,7 +20,7 @@ PROGRAM = functools.cache(build)
 
 
 @dataclass(frozen=True)
-class Said:
+class CliResult:
     code: int
     out: str
     err: str
@@ -30,23 +30,23 @@ class Said:
         return json.loads(self.out)
 
 
-def call(url: str, *args: str, patience_s: float = 0.0, types: str | None = None) -> Said:
-    """`hvlab WORDS` against the API at `url`, on a terminal of 160 columns that is no terminal.
+def call(url: str, *args: str, timeout_s: float = 0.0, types: str | None = None) -> CliResult:
+    """Run `hvlab ARGS` against the API at `url`, with 160 columns and no terminal.
 
-    `types` is what the person answers to every question; None: there is nobody to ask.
+    `types` is the answer to every prompt; None means that the run is not interactive.
     """
     out, err = io.StringIO(), io.StringIO()
 
     def find_api(name: str | None) -> str:
         return url
 
-    desk = LiveRunner(
+    runner = LiveRunner(
         find_api,
         out=rich.console.Console(file=out, width=160),
         stderr=rich.console.Console(file=err, width=160),
-        timeout_s=patience_s,
+        timeout_s=timeout_s,
         look_every_s=0.001,
         read_answer=lambda question: types,
     )
-    code = invoke(PROGRAM, args, desk, (CliError,))
-    return Said(code, out.getvalue(), err.getvalue())
+    code = invoke(PROGRAM, args, runner, (CliError,))
+    return CliResult(code, out.getvalue(), err.getvalue())
