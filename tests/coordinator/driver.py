@@ -34,7 +34,7 @@ from tests.coordinator.builders import TIMING, config, spec
 
 
 class World:
-    """A core, a store and agents. `intercept_txn` can replace the result of a transaction."""
+    """A core, a store and agents. `spoil` can replace the result of a transaction."""
 
     def __init__(self, names: str = "abc", leader: str = "c1", store: MemoryStore | None = None):
         self.store = store or MemoryStore()

@@ -1,4 +1,4 @@
-"""What is asked becomes one plan; what became of the plan is told to who asked."""
+"""Each request becomes one plan, and the plan's outcome is returned to the caller."""
 
 import inspect
 import re
@@ -147,7 +147,7 @@ REQUESTS: list[Request] = [
 ]
 
 
-def test_every_request_there_is_becomes_a_plan_that_answers_its_asker() -> None:
+def test_every_request_type_maps_to_plan_with_its_request_id() -> None:
     assert {type(body) for body in REQUESTS} == {
         kind for kind in vars(requests).values() if Request in getattr(kind, "__bases__", ())
     }
@@ -184,7 +184,7 @@ def test_second_plan_for_a_request_type_is_rejected() -> None:
             pass
 
 
-def test_what_was_done_is_answered_with_what_it_was_done_to() -> None:
+def test_accepted_response_identifies_affected_object() -> None:
     world = formed("abc")
 
     assert world.ask(CreateVm(SQL, spec(), C, True)) == Accepted(
@@ -207,7 +207,7 @@ def test_a_refused_request_changes_no_row(body: Request) -> None:
     assert world.store.range("", limit=100_000) == before
 
 
-def test_who_asked_for_a_membership_is_told_it_is_unknown_when_the_leader_lets_go() -> None:
+def test_pending_form_request_gets_unknown_outcome_on_leadership_loss() -> None:
     world = World("abc")
     world.make_all_reachable()
     world.begin()
@@ -224,7 +224,7 @@ def test_who_asked_for_a_membership_is_told_it_is_unknown_when_the_leader_lets_g
     assert "lost leadership" in answer.message
 
 
-def test_a_name_that_is_used_again_starts_on_nodes_that_have_seen_its_epochs() -> None:
+def test_recreated_vm_starts_at_higher_epoch_and_clears_tombstone() -> None:
     world = with_vm(formed())
     world.ask(StopVm(SQL))
     world.after(2)
@@ -238,7 +238,7 @@ def test_a_name_that_is_used_again_starts_on_nodes_that_have_seen_its_epochs() -
     assert {row.key for row in world.store.range("deleted/")} == set()
 
 
-def test_the_second_answer_to_a_stop_does_not_release_a_vm_that_was_started_since() -> None:
+def test_duplicate_stop_report_does_not_release_restarted_vm() -> None:
     world = with_vm(formed())
     agent = world["a"]
     world.ask(StopVm(SQL))

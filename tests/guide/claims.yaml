@@ -66,7 +66,7 @@ Live migration overview:
       - tests/live/test_guide.py::test_guide_commands_produce_the_documented_output[set-up-a-virtual-machine-for-live-migration]
   - claim: Only one node at a time runs a VM and holds its state.
     tests:
-      - tests/live/test_safety.py::test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migration
+      - tests/live/test_safety.py::test_vm_runs_exactly_once_whichever_node_is_killed_during_migration
       - tests/live/test_safety.py::test_guests_of_a_frozen_agent_stop_by_themselves_before_they_start_elsewhere
 
 Network recommendations:
@@ -107,7 +107,7 @@ Network recommendations:
 Processor compatibility:
   - claim: A setting lets a VM migrate to a node with a different processor version.
     tests:
-      - tests/coordinator/groups/test_processors.py::test_a_compatible_vm_goes_to_an_older_processor_and_any_vm_to_a_newer_one
+      - tests/coordinator/groups/test_processors.py::test_compatible_vm_migrates_to_older_cpu_and_any_vm_to_newer
   - claim: The VM continues there without a restart.
     tests:
       - tests/live/test_processors.py::test_guest_keeps_its_cpu_features_and_migrates_only_to_compatible_nodes
@@ -120,19 +120,19 @@ Processor compatibility:
       - tests/console/live/test_guide.py::test_guide_step_can_be_completed_with_the_mouse[set-processor-compatibility]
   - claim: With the setting, the VM gets only the features common to all of the vendor's virtualization-capable processors.
     tests:
-      - tests/coordinator/groups/test_processors.py::test_a_guest_goes_on_wherever_all_that_it_was_given_is
+      - tests/coordinator/groups/test_processors.py::test_compatibility_requires_same_vendor_and_all_guest_features
   - claim: The setting does not allow migration between vendors.
     tests:
-      - tests/coordinator/groups/test_processors.py::test_no_running_vm_goes_from_one_maker_to_the_other
+      - tests/coordinator/groups/test_processors.py::test_live_migration_between_cpu_vendors_is_refused
   - claim: Without the setting, the VM gets all features of its node's processor.
     tests:
       - tests/live/test_processors.py::test_guest_keeps_its_cpu_features_and_migrates_only_to_compatible_nodes
-      - tests/coordinator/groups/test_processors.py::test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them
+      - tests/coordinator/groups/test_processors.py::test_migration_refusal_names_missing_features_and_node
   - claim: The setting also makes it easier to move a highly available VM, or to restore one on different hardware.
     tests:
-      - tests/coordinator/vms/test_saving.py::test_saved_memory_goes_on_only_with_the_processor_that_it_was_given
-      - tests/coordinator/vms/test_saving.py::test_that_of_a_compatible_vm_goes_on_with_an_older_one
-      - tests/coordinator/vms/test_transfers.py::test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given
+      - tests/coordinator/vms/test_saving.py::test_restore_requires_cpu_features_of_saved_guest
+      - tests/coordinator/vms/test_saving.py::test_saved_vm_in_compatibility_mode_restores_on_older_cpu
+      - tests/coordinator/vms/test_transfers.py::test_import_creates_stopped_vm_with_saved_state_and_processor
 
 Steps for implementing live migration:
   - claim: Performed in order, the steps lead to a live migration.

@@ -1,4 +1,4 @@
-"""Three members of etcd, two coordinators, three agents: leaders die, freeze and wake."""
+"""Three etcd members, two coordinators and three agents, with leaders killed and frozen."""
 
 import asyncio
 from collections.abc import Callable
@@ -36,7 +36,7 @@ async def status_at(one: CoordinatorRecord) -> Data:
 
 
 async def leading_store(lab: LabRecord) -> str:
-    """The member of etcd that leads the others."""
+    """Return the etcd member that is the Raft leader."""
     async with aiohttp.ClientSession() as http:
         for member in lab.stores:
             url = f"{member.url}/v3/maintenance/status"
@@ -56,7 +56,7 @@ async def led_by_another(cluster: Cluster, than: str) -> CoordinatorRecord:
 
 
 async def follows(one: CoordinatorRecord, other: str) -> Data:
-    """What its API says once it names `other` as the leader."""
+    """Return its status once it names `other` as the leader."""
 
     async def look() -> Data | None:
         status = await status_at(one)
@@ -66,7 +66,7 @@ async def follows(one: CoordinatorRecord, other: str) -> Data:
 
 
 async def refused_everywhere(cluster: Cluster, old_term: int) -> None:
-    """Nothing under the old term is written, whichever member of etcd is asked."""
+    """Check that every etcd member rejects a write under the old term."""
     for member in cluster.lab.stores:
         if not is_running(member.process):
             continue
@@ -78,7 +78,7 @@ async def refused_everywhere(cluster: Cluster, old_term: int) -> None:
         assert isinstance(result, StaleTerm)
 
 
-async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_obeyed_again(
+async def test_killed_or_frozen_leader_is_replaced_and_fenced(
     tmp_path: Path, failure_logs: list[Path], record_property: Callable[[str, object], None]
 ) -> None:
     async with live_cluster(3, tmp_path, failure_logs, more=SEVERAL) as cluster:
@@ -117,7 +117,7 @@ async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_ob
 
 
 async def ended_one_way(cluster: Cluster, number: int) -> None:
-    """The migration that ran when its coordinator died has one outcome, and the VM runs once."""
+    """Check that the interrupted migration has one outcome and the VM runs once."""
     record = await cluster.wait_ended(number)
     node = {"completed": "node2", "failed": "node1"}[record["outcome"]]
     assert (await cluster.wait_online("sql01"))["node"] == node
@@ -125,7 +125,7 @@ async def ended_one_way(cluster: Cluster, number: int) -> None:
 
 
 async def only_reads(follower: CoordinatorRecord, leading: CoordinatorRecord) -> None:
-    """A follower shows what the leader wrote, and sends whoever wants a change to it."""
+    """Check that a follower serves reads and directs changes to the leader."""
     api = Client(follower.ready["api"])
     assert {vm["name"]: vm["state"] for vm in await api.get("/vms")} == {"web01": "Online"}
     assert {node["name"]: node["state"] for node in await api.get("/nodes")} == dict.fromkeys(

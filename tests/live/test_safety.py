@@ -1,6 +1,4 @@
-"""What is killed or frozen, and what must be true all the same. Guests are watched in their own
-shared memory, so that nobody who was hurt is asked.
-"""
+"""Safety when processes are killed or frozen, observed in the guests' shared memory."""
 
 import signal
 import sqlite3
@@ -28,7 +26,7 @@ STAND_MAX_S = 1.0
 BUSY = "sweep:rate=4GB/s"
 
 
-async def test_guests_run_on_without_a_coordinator_and_the_migration_ends_one_way(
+async def test_guests_survive_coordinator_loss_and_the_migration_has_one_outcome(
     tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     async with live_cluster(3, tmp_path, failure_logs) as cluster:
@@ -86,7 +84,7 @@ async def test_guests_of_a_frozen_agent_stop_by_themselves_before_they_start_els
         assert running_on(cluster.lab, "sql01") == [row["node"]]
 
 
-async def test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migration(
+async def test_vm_runs_exactly_once_whichever_node_is_killed_during_migration(
     tmp_path: Path, failure_logs: list[Path]
 ) -> None:
     async with live_cluster(4, tmp_path, failure_logs) as cluster:
@@ -142,7 +140,7 @@ def closed(found: list[WorkerProbe]) -> list[WorkerProbe]:
 
 
 class Watched:
-    """How long a guest stood still at most, from look to look."""
+    """Tracks the longest guest stall between samples."""
 
     def __init__(self, guest: WorkerProbe) -> None:
         self._guest = guest

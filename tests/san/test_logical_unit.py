@@ -1,4 +1,4 @@
-"""What one unit answers, and what it wants done before it does."""
+"""A logical unit's responses, and the medium operations that must precede them."""
 
 import pytest
 from hypothesis import given
@@ -95,7 +95,7 @@ def operations(outcome: CommandResult | Work) -> tuple[object, ...]:
 # ---- the medium
 
 
-def test_reads_and_writes_are_work_for_the_medium(unit: LogicalUnit) -> None:
+def test_io_commands_produce_medium_operations(unit: LogicalUnit) -> None:
     data = (BLOCK, BLOCK)
     assert operations(unit.execute(A, Read(5, 2))) == (ReadMedium(5, 2),)
     assert operations(unit.execute(A, Write(5, 2, True), data)) == (
@@ -122,7 +122,7 @@ def test_a_verified_write_is_read_back(unit: LogicalUnit) -> None:
     assert compare == CompareMedium(0, 1, (BLOCK,))
 
 
-def test_blocks_are_filled_or_given_back(unit: LogicalUnit) -> None:
+def test_write_same_and_unmap_produce_fill_or_unmap_operations(unit: LogicalUnit) -> None:
     ones = b"\1" * 512
 
     assert operations(unit.execute(A, WriteSame(3, 4), (ones,))) == (FillMedium(3, 4, ones, 0),)
@@ -139,7 +139,9 @@ def test_blocks_are_filled_or_given_back(unit: LogicalUnit) -> None:
 @pytest.mark.parametrize(
     "command", [Read(5, 0), Write(5, 0), Verify(5, 0), WriteVerified(5, 0), Unmap(0)]
 )
-def test_no_blocks_are_no_work(unit: LogicalUnit, command: Command) -> None:
+def test_zero_length_command_succeeds_without_medium_operation(
+    unit: LogicalUnit, command: Command
+) -> None:
     assert unit.execute(A, command) == CommandResult(Status.GOOD)
 
 
@@ -168,7 +170,7 @@ def test_a_range_beyond_the_end_unmaps_nothing(unit: LogicalUnit) -> None:
     assert refused_with(unit.execute(A, Unmap(len(listed)), (listed,))) == 0x2100
 
 
-def test_too_much_at_once_is_refused() -> None:
+def test_transfer_above_maximum_length_is_refused() -> None:
     unit = LogicalUnit(UnitProperties(NAA, 1 << 32))
     most = BlockLimits.read(data_of(unit.execute(A, Inquiry(255, 0xB0)))).transfer_max
 
@@ -200,21 +202,21 @@ def test_a_read_only_unit_is_not_written() -> None:
         (Failure.UNRECORDED, 0x4400),
     ],
 )
-def test_a_failure_is_told_and_the_unit_goes_on(
+def test_medium_failure_returns_sense_code_and_unit_stays_usable(
     unit: LogicalUnit, failure: Failure, code: int
 ) -> None:
     assert refused_with(unit.on_failure(ReadMedium(5, 1), failure, 5)) == code
     assert unit.admit(A, Write(0, 1)) is None
 
 
-def test_a_removed_file_is_a_unit_that_is_not_there(unit: LogicalUnit) -> None:
+def test_removed_file_makes_unit_report_lun_not_supported(unit: LogicalUnit) -> None:
     assert refused_with(unit.on_failure(FlushMedium(), Failure.GONE)) == 0x2500
 
     assert refused_with(unit.execute(A, Read(0, 1))) == 0x2500
     assert data_of(unit.execute(A, Inquiry()))[0] == 0x7F
 
 
-def test_after_a_lost_flush_nothing_is_written_and_reads_go_on(unit: LogicalUnit) -> None:
+def test_failed_flush_refuses_writes_but_allows_reads(unit: LogicalUnit) -> None:
     unit.on_failure(FlushMedium(), Failure.UNSYNCED)
 
     assert refused_with(unit.admit(A, Write(0, 1))) == 0x0C00
@@ -225,7 +227,7 @@ def test_after_a_lost_flush_nothing_is_written_and_reads_go_on(unit: LogicalUnit
 # ---- reservations
 
 
-def test_a_stranger_reads_and_does_not_write(unit: LogicalUnit) -> None:
+def test_unregistered_nexus_can_read_but_not_write(unit: LogicalUnit) -> None:
     register(unit, A, 1)
     reserve(unit, A, OutAction.RESERVE, 1)
 
@@ -234,7 +236,7 @@ def test_a_stranger_reads_and_does_not_write(unit: LogicalUnit) -> None:
     assert unit.admit(A, Write(0, 1)) is None
 
 
-def test_what_was_admitted_is_refused_if_the_key_went_meanwhile(unit: LogicalUnit) -> None:
+def test_admitted_write_is_refused_if_key_is_preempted_before_execution(unit: LogicalUnit) -> None:
     register(unit, A, 1)
     register(unit, B, 2)
     reserve(unit, A, OutAction.RESERVE, 1)
@@ -246,7 +248,7 @@ def test_what_was_admitted_is_refused_if_the_key_went_meanwhile(unit: LogicalUni
     assert unit.execute(B, Write(0, 1), (BLOCK,)) == CommandResult(Status.RESERVATION_CONFLICT)
 
 
-def test_a_fence_is_answered_after_the_tasks_have_ended_and_the_record_is_safe(
+def test_preempt_and_abort_waits_for_aborted_tasks_and_saves_record(
     unit: LogicalUnit,
 ) -> None:
     register(unit, A, 1)
@@ -268,7 +270,7 @@ def test_a_registration_is_durable_before_it_is_answered(unit: LogicalUnit) -> N
     assert save.record.registrations == ((A, 7),)
 
 
-def test_keys_are_shown_only_when_they_are_durable_and_the_aborted_have_ended(
+def test_read_keys_waits_for_aborted_tasks_and_saved_record(
     unit: LogicalUnit,
 ) -> None:
     register(unit, A, 1)
@@ -281,7 +283,7 @@ def test_keys_are_shown_only_when_they_are_durable_and_the_aborted_have_ended(
     assert Keys.read(data_of(outcome)).keys == (1,)
 
 
-def test_a_fence_of_a_key_that_is_gone_waits_for_its_tasks_too(unit: LogicalUnit) -> None:
+def test_preempt_of_unknown_key_waits_for_aborted_tasks_before_conflict(unit: LogicalUnit) -> None:
     register(unit, A, 1)
 
     outcome = reserve(unit, A, OutAction.PREEMPT_AND_ABORT, 1, 2)
@@ -289,7 +291,7 @@ def test_a_fence_of_a_key_that_is_gone_waits_for_its_tasks_too(unit: LogicalUnit
     assert outcome == Work((AwaitAborted(),), CommandResult(Status.RESERVATION_CONFLICT))
 
 
-def test_reservations_outlive_the_program(unit: LogicalUnit) -> None:
+def test_reservations_are_restored_from_saved_record(unit: LogicalUnit) -> None:
     register(unit, A, 1)
     save = operations(reserve(unit, A, OutAction.RESERVE, 1))[-1]
     assert isinstance(save, SaveReservations)
@@ -300,7 +302,7 @@ def test_reservations_outlive_the_program(unit: LogicalUnit) -> None:
     assert again.admit(A, Write(0, 1)) is None
 
 
-def test_only_what_takes_a_key_away_by_itself_waits_for_its_own_tasks() -> None:
+def test_register_is_ordered_but_preempt_and_write_are_not() -> None:
     assert is_ordered(PersistentReserveOut(OutAction.REGISTER))
     assert not is_ordered(PersistentReserveOut(OutAction.PREEMPT_AND_ABORT))
     assert not is_ordered(Write(0, 1))
@@ -315,7 +317,7 @@ def test_parameters_of_the_wrong_length_are_refused(unit: LogicalUnit) -> None:
 # ---- unit attentions
 
 
-def test_an_attention_is_told_once_before_anything_else(unit: LogicalUnit) -> None:
+def test_unit_attention_is_reported_once_and_not_to_inquiry(unit: LogicalUnit) -> None:
     unit.attentions.on_login(A)
 
     assert data_of(unit.execute(A, Inquiry()))
@@ -333,7 +335,7 @@ def test_request_sense_takes_the_attention_as_data(unit: LogicalUnit) -> None:
 # ---- what it says of itself
 
 
-def test_it_names_its_size_its_id_and_its_pages(unit: LogicalUnit) -> None:
+def test_unit_reports_capacity_id_and_vpd_pages(unit: LogicalUnit) -> None:
     assert Capacity.read16(data_of(unit.execute(A, ReadCapacity16()))) == Capacity(
         BLOCKS, 512, True, 3
     )
@@ -344,7 +346,7 @@ def test_it_names_its_size_its_id_and_its_pages(unit: LogicalUnit) -> None:
         assert data_of(unit.execute(A, Inquiry(255, page)))[1] == page
 
 
-def test_an_answer_is_cut_to_the_room_there_is(unit: LogicalUnit) -> None:
+def test_response_is_truncated_to_allocation_length(unit: LogicalUnit) -> None:
     assert len(data_of(unit.execute(A, Inquiry(5)))) == 5
     assert len(data_of(unit.execute(A, ReadCapacity16(12)))) == 12
     assert len(data_of(unit.execute(A, ModeSense(0x3F, 4)))) == 4
@@ -358,7 +360,7 @@ def test_an_unknown_page_is_refused(unit: LogicalUnit) -> None:
 
 
 @given(st.binary(min_size=6, max_size=16), st.binary(max_size=64))
-def test_whatever_comes_it_is_answered_or_made_work(block: bytes, data: bytes) -> None:
+def test_arbitrary_cdb_is_refused_answered_or_scheduled(block: bytes, data: bytes) -> None:
     unit = LogicalUnit(UnitProperties(NAA, BLOCKS))
     try:
         command = read_command(block)
@@ -373,5 +375,5 @@ def test_whatever_comes_it_is_answered_or_made_work(block: bytes, data: bytes) -
     assert isinstance(outcome, CommandResult | Work)
 
 
-def test_a_unit_that_is_ready_says_so(unit: LogicalUnit) -> None:
+def test_unit_ready_command_returns_good(unit: LogicalUnit) -> None:
     assert unit.execute(A, TestUnitReady()) == CommandResult(Status.GOOD)

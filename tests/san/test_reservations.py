@@ -59,7 +59,7 @@ def register(held: Reservations, nexus: Nexus, key: int) -> Change:
 
 
 def reserved(kind: Kind) -> Reservations:
-    """A holds, B is registered, C is a stranger."""
+    """A holds the reservation, B is registered and C is not."""
     held = Reservations()
     register(held, A, 1)
     register(held, B, 2)
@@ -100,7 +100,7 @@ COMMANDS: list[tuple[Command, Access]] = [
 
 
 @pytest.mark.parametrize("kind", list(Kind), ids=lambda kind: kind.name)
-def test_access_is_that_of_the_table(kind: Kind) -> None:
+def test_access_matches_spc_table_for_each_reservation_type(kind: Kind) -> None:
     held = reserved(kind)
     reads, writes, stranger_reads, stranger_writes = TABLE[kind]
 
@@ -115,11 +115,11 @@ def test_access_is_that_of_the_table(kind: Kind) -> None:
 
 
 @pytest.mark.parametrize(("command", "access"), COMMANDS, ids=lambda it: type(it).__name__)
-def test_each_command_stands_in_its_row(command: Command, access: Access) -> None:
+def test_each_command_has_expected_access_class(command: Command, access: Access) -> None:
     assert access_of(command) is access
 
 
-def test_without_a_reservation_everybody_may_everything() -> None:
+def test_all_access_is_allowed_without_reservation() -> None:
     held = Reservations()
     register(held, A, 1)
 
@@ -140,7 +140,7 @@ def test_a_wrong_key_conflicts_and_changes_nothing() -> None:
     assert held.generation == 1
 
 
-def test_registration_is_of_one_nexus() -> None:
+def test_registration_applies_to_one_nexus_only() -> None:
     other_path = Nexus(A.initiator, "0000000000ff")
     held = Reservations()
 
@@ -159,7 +159,7 @@ def test_named_ports_and_all_target_ports_are_registered_at_once() -> None:
 
 
 @pytest.mark.parametrize("port", ["iqn.only", "iqn.x,i,0xzz", ",i,0x000000000001"])
-def test_a_port_that_is_none_registers_nobody(port: str) -> None:
+def test_malformed_transport_id_registers_nobody(port: str) -> None:
     held = Reservations()
 
     with pytest.raises(IllegalRequest) as refused:
@@ -169,7 +169,7 @@ def test_a_port_that_is_none_registers_nobody(port: str) -> None:
     assert not held.keys
 
 
-def test_the_holder_that_unregisters_releases_and_the_others_are_told() -> None:
+def test_unregistering_holder_releases_reservation_and_notifies_others() -> None:
     held = reserved(PR5)
 
     change = out(held, A, OutAction.REGISTER, 1, 0)
@@ -217,7 +217,7 @@ def test_the_holder_that_preempts_its_own_key_keeps_its_registration() -> None:
     assert set(change.attentions) == wanted
 
 
-def test_taking_the_reservation_over_as_it_was_tells_only_the_removed() -> None:
+def test_preempt_with_same_type_notifies_only_removed_registrants() -> None:
     held = reserved(PR5)
     register(held, C, 3)
 
@@ -226,7 +226,7 @@ def test_taking_the_reservation_over_as_it_was_tells_only_the_removed() -> None:
     assert change.attentions == ((A, REGISTRATIONS_PREEMPTED),)
 
 
-def test_what_all_hold_is_taken_with_the_key_0_only() -> None:
+def test_all_registrants_reservation_is_preempted_only_with_key_zero() -> None:
     held = reserved(Kind.WRITE_ALL_REGISTRANTS)
     register(held, C, 3)
 
@@ -260,7 +260,7 @@ def test_every_change_makes_a_record_with_a_higher_number(
 
 
 @pytest.mark.parametrize("action", [OutAction.REGISTER_AND_IGNORE, OutAction.RESERVE])
-def test_only_register_names_further_ports(action: OutAction) -> None:
+def test_only_register_may_specify_additional_ports(action: OutAction) -> None:
     held = reserved(PR5)
 
     register(held, A, 0)
@@ -280,7 +280,7 @@ def test_a_key_that_nobody_has_conflicts() -> None:
         out(held, A, OutAction.PREEMPT_AND_ABORT, 1, 77)
 
 
-def test_who_was_preempted_cannot_reserve_any_more() -> None:
+def test_preempted_nexus_cannot_reserve() -> None:
     held = reserved(PR5)
     out(held, A, OutAction.PREEMPT, 1, 2)
 
@@ -296,7 +296,9 @@ def test_who_was_preempted_cannot_reserve_any_more() -> None:
         (OutAction.PREEMPT, PR5, 0x2600),
     ],
 )
-def test_what_makes_no_sense_is_refused(action: OutAction, kind: int, code: int) -> None:
+def test_invalid_reservation_type_or_zero_key_is_illegal_request(
+    action: OutAction, kind: int, code: int
+) -> None:
     held = reserved(PR5)
 
     with pytest.raises(IllegalRequest) as refused:

@@ -1,4 +1,4 @@
-"""Long random lives of persistent reservations, beside a naive model of the standard."""
+"""Long random command sequences for persistent reservations, against a reference model."""
 
 from hypothesis import settings
 from hypothesis import strategies as st
@@ -19,7 +19,7 @@ KINDS = st.sampled_from([int(kind) for kind in Kind])
 
 
 class LongLife(RuleBasedStateMachine):
-    """The machine and the model are told the same, and must say the same."""
+    """Applies each command to the implementation and the model, and compares them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -86,7 +86,7 @@ class LongLife(RuleBasedStateMachine):
 
     @rule(nexus=NEXUS, kind=KINDS, aborts=st.booleans())
     def takes_over(self, nexus: Nexus, kind: int, aborts: bool) -> None:
-        """A registrant aims at the holder, which may be itself or another with the same key."""
+        """Preempt the holder, which may be the sender or another nexus with the same key."""
         held = self.held
         key = held.keys.get(nexus, 0)
         victim = held.keys[held.holder] if held.holder else 0
@@ -103,7 +103,7 @@ class LongLife(RuleBasedStateMachine):
 
     @rule()
     def restarts(self) -> None:
-        """What was registered with persistence is there again; only the generation is not."""
+        """Restart: persistent registrations are restored, and the generation is reset."""
         kept = Reservations(read_record(write_record(self.held.record())))
         if self.held.persists:
             assert (kept.keys, kept.kind) == (self.held.keys, self.held.kind)

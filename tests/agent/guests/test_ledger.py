@@ -35,14 +35,14 @@ def booted(disk: ModelDisk, work: Workload = WORK) -> tuple[Guest, Pages]:
 
 
 def on_disk(disk: ModelDisk, size: int = 512) -> dict[int, int]:
-    """The sum of each whole entry, by its sequence."""
+    """Return the checksum of each intact entry by sequence number."""
     blocks = np.frombuffer(bytes(disk.content), np.uint8)
     blocks = blocks[: len(blocks) // size * size].reshape(-1, size)
     found = [parse_block(block, ENTRY) for block in blocks]
     return {block.sequence: block.checksum for block in found if block is not None}
 
 
-def test_entries_come_to_disk_and_memory_alike_and_count_when_they_are_stable() -> None:
+def test_entries_match_on_disk_and_in_memory_and_count_once_durable() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
 
@@ -57,14 +57,14 @@ def test_entries_come_to_disk_and_memory_alike_and_count_when_they_are_stable() 
     assert {entry.sequence: entry.checksum for entry in entries} == on_disk(disk)
 
 
-def test_no_more_than_a_window_is_under_way() -> None:
+def test_outstanding_writes_are_limited_to_window() -> None:
     guest, _ = booted(ModelDisk(DISK_BYTES))
 
     assert guest.step(1000) == WINDOW
     assert guest.step(1000) == 0
 
 
-def test_an_entry_is_acknowledged_only_with_all_before_it() -> None:
+def test_entries_are_acknowledged_in_order() -> None:
     disk = ModelDisk(DISK_BYTES, seed=3)
     guest, memory = booted(disk)
     guest.step(WINDOW)
@@ -80,7 +80,7 @@ def test_an_entry_is_acknowledged_only_with_all_before_it() -> None:
     assert guest.steps == WINDOW
 
 
-def test_entries_bear_the_epoch_under_which_they_were_begun() -> None:
+def test_entries_record_epoch_at_submission() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
     for epoch in (3, 4):
@@ -100,7 +100,7 @@ def test_entries_bear_the_epoch_under_which_they_were_begun() -> None:
 def test_a_ledger_can_be_stopped_and_moved_after_any_step(
     cuts: list[tuple[int, int, bool]], seed: int
 ) -> None:
-    """Also while it looks for its end, and with requests that were not begun yet."""
+    """Including during recovery, and with requests that have not started yet."""
     disk = ModelDisk(DISK_BYTES, seed)
     _, old = booted(disk)
     for _ in range(30):
@@ -161,7 +161,7 @@ def test_no_acknowledged_entry_is_lost_wherever_the_ledger_crashes(
         disk.crash(memory)
 
 
-def test_a_full_disk_is_written_around() -> None:
+def test_ledger_wraps_around_when_disk_is_full() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
     for _ in range(3 * PLACES):
@@ -174,7 +174,7 @@ def test_a_full_disk_is_written_around() -> None:
     assert sorted(on_disk(disk)) == list(range(2 * PLACES + 1, 3 * PLACES + 1))
 
 
-def test_a_ledger_whose_acknowledged_entries_are_gone_refuses_to_go_on() -> None:
+def test_recovery_fails_on_gap_in_acknowledged_entries() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
     for _ in range(40):
@@ -186,7 +186,7 @@ def test_a_ledger_whose_acknowledged_entries_are_gone_refuses_to_go_on() -> None
         booted(disk)
 
 
-def test_another_owners_entries_are_none_of_this_ledger() -> None:
+def test_recovery_ignores_entries_of_other_ledger() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
     guest.step(5)
@@ -213,7 +213,7 @@ def test_a_ledger_marks_every_page_that_it_or_its_device_changed() -> None:
         disk.serve(memory)
 
 
-def test_a_ledger_without_its_registers_or_with_another_block_does_not_go_on() -> None:
+def test_invalid_registers_block_size_or_phase_are_rejected() -> None:
     memory = memory_of()
     with pytest.raises(InvalidRegisters, match="not contain the registers of a ledger guest"):
         guest_in(memory).step(1)
@@ -225,14 +225,14 @@ def test_a_ledger_without_its_registers_or_with_another_block_does_not_go_on() -
         guest_in(memory).step(1)
 
 
-def test_a_ledger_without_a_disk_or_with_too_small_a_one_says_so() -> None:
+def test_missing_or_too_small_disk_is_rejected() -> None:
     with pytest.raises(DiskCorrupt, match="the VM has none"):
         guest_in(memory_of(), WORK, 0)
     with pytest.raises(DiskCorrupt, match="at least 33280 bytes"):
         guest_in(memory_of(), WORK, 512)
 
 
-def test_a_guest_whose_request_was_refused_goes_no_further() -> None:
+def test_refused_disk_request_stops_guest() -> None:
     from agent.guests.disk_queue import DiskQueue
 
     disk = ModelDisk(DISK_BYTES)
@@ -246,7 +246,7 @@ def test_a_guest_whose_request_was_refused_goes_no_further() -> None:
         guest.step(1)
 
 
-def test_a_ledger_broken_in_memory_is_seen() -> None:
+def test_torn_entry_in_memory_is_detected() -> None:
     disk = ModelDisk(DISK_BYTES)
     guest, memory = booted(disk)
     guest.step(6)

@@ -68,7 +68,7 @@ MessageT = TypeVar("MessageT")
 
 
 class Coordinator:
-    """A scripted coordinator. `incarnation` is the incarnation of the latest Hello."""
+    """A scripted coordinator. `life` is the incarnation of the latest Hello."""
 
     def __init__(self) -> None:
         self.links: asyncio.Queue[Link] = asyncio.Queue()

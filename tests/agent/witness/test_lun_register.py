@@ -1,6 +1,4 @@
-"""Several nodes at one disk witness, with the san's own units between them: every command of every
-node may come before or after every other one, be aborted, or be lost with its session.
-"""
+"""Nodes race for a disk witness on the SAN's units; commands interleave, abort or get lost."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -43,7 +41,7 @@ BLOCK = 512
 
 
 class Disk:
-    """A unit of the san and its medium; writes take a while, in which they may be aborted."""
+    """A SAN unit and its medium; writes stay in flight and may be aborted."""
 
     def __init__(self, chance: Random) -> None:
         self.chance = chance
@@ -55,7 +53,7 @@ class Disk:
         self.aborted: set[Nexus] = set()
 
     def arrived(self, nexus: Nexus) -> None:
-        """A login: what the session before had under way has ended, one way or the other."""
+        """Log in; the previous session's in-flight write ends first."""
         self._end(nexus)
         self.units.on_login(nexus)
 
@@ -100,7 +98,7 @@ class Disk:
         return Response(Outcome.DONE, bytes(data)) if fine else _told(work.answer)
 
     def end(self, nexus: Nexus) -> Response:
-        """The write of this nexus is answered."""
+        """Complete this nexus's write and return its response."""
         if nexus in self.aborted:
             self.aborted.discard(nexus)
             return Response(Outcome.ABORTED)
@@ -131,7 +129,7 @@ def _told(answer: CommandResult) -> Response:
 
 @dataclass
 class Node:
-    """One node's life and what it is about to say to the disk."""
+    """One node incarnation and its next command to the disk."""
 
     name: str
     disk: Disk
@@ -149,7 +147,7 @@ class Node:
         self.live()
 
     def live(self) -> None:
-        """Another life of the node, over the same nexus."""
+        """Start a new incarnation of the node on the same nexus."""
         self.boot_count += 1
         self.register = WitnessRegister(Incarnation(f"{self.name}#{self.boot_count}"), BLOCK)
         self.cut()
@@ -244,7 +242,7 @@ class RegisterModel:
 
 @settings(max_examples=25, deadline=None)
 @given(st.integers(0, 2**32 - 1), st.integers(2, 4))
-def test_nobody_writes_a_version_that_another_has_written(seed: int, nodes: int) -> None:
+def test_each_version_is_written_by_at_most_one_node(seed: int, nodes: int) -> None:
     model = RegisterModel(Random(seed), nodes)
     for _ in range(700):
         try:
@@ -275,7 +273,7 @@ def held_by(disk: Disk) -> tuple[Nexus | None, Kind | None]:
     return reservations.holder, reservations.kind
 
 
-def test_from_the_first_hold_on_the_disk_is_never_without_a_holder(pair: Sequence[Node]) -> None:
+def test_disk_stays_reserved_after_first_write(pair: Sequence[Node]) -> None:
     a, b = pair
     assert drive(a.disk, a.nexus, a.register.write_if(0, record("a#1")))
     assert held_by(a.disk) == (a.nexus, Kind.WRITE_EXCLUSIVE)
@@ -287,7 +285,7 @@ def test_from_the_first_hold_on_the_disk_is_never_without_a_holder(pair: Sequenc
     assert held_by(a.disk) == (b.nexus, Kind.WRITE_EXCLUSIVE)
 
 
-def test_who_names_an_old_version_does_not_take_the_disk_from_its_holder(
+def test_write_with_stale_version_does_not_preempt_holder(
     pair: Sequence[Node],
 ) -> None:
     a, b = pair

@@ -49,7 +49,7 @@ def test_a_node_without_room_is_not_chosen() -> None:
     assert best_node(core_state(world), 4096 * MIB) is None
 
 
-def test_a_vm_fits_on_its_own_node_though_its_memory_is_counted_there() -> None:
+def test_vm_memory_is_not_counted_twice_on_its_current_node() -> None:
     world = with_vm(formed(a={"memory_bytes": 64 * MIB}))
     state = core_state(world)
 
@@ -65,7 +65,7 @@ def test_a_migration_under_way_takes_memory_on_both_nodes() -> None:
     assert owned_bytes(core_state(world)) == {A: 64 * MIB, B: 64 * MIB}
 
 
-def test_paused_nodes_and_nodes_that_cannot_be_told_accept_no_groups() -> None:
+def test_paused_and_disconnected_nodes_accept_no_groups() -> None:
     world = formed()
     world.ask(PauseNode(A, False))
     world.disconnect("b")
@@ -120,7 +120,7 @@ def test_only_possible_owners_get_a_group() -> None:
     assert best_node(harness.state, MIB, {C}, group=group(possible=("c",))) is None
 
 
-def test_groups_of_one_class_keep_apart_as_long_as_they_can() -> None:
+def test_anti_affinity_separates_groups_when_possible() -> None:
     harness = PlanHarness()
     classes = {"AntiAffinityClassNames": ("dc",)}
     with_group(harness, group("dc1", **classes), "a")
@@ -140,7 +140,7 @@ def test_a_node_that_is_being_stopped_accepts_no_groups() -> None:
     assert not accepts_groups(harness.state, A)
 
 
-def test_after_a_failure_the_next_down_the_list_is_taken_round_its_end() -> None:
+def test_failover_picks_next_node_in_list_and_wraps_around() -> None:
     harness = PlanHarness()
     chosen = [next_node(harness.state, MIB, group(), node, set()) for node in (A, B, C)]
     assert chosen == [B, C, A]
@@ -151,7 +151,7 @@ def test_after_a_failure_the_next_down_the_list_is_taken_round_its_end() -> None
 
 
 def slow_best(harness: PlanHarness, row: GroupRow, size: int) -> NodeName | None:
-    """Every rule by itself, over all rows."""
+    """Reference placement: apply each rule separately to all rows."""
     state = harness.state
     vms = list(state.cache.vms.values())
     found = []
@@ -193,7 +193,7 @@ vms = st.tuples(st.sampled_from("abcd"), st.integers(1, 8), st.sampled_from(["",
     st.integers(1, 16),
     st.sets(st.sampled_from("abcd")),
 )
-def test_placement_is_what_the_obvious_slow_way_finds(
+def test_placement_matches_reference_implementation(
     owned: list[tuple[str, int, str]],
     preferred: tuple[str, ...],
     possible: tuple[str, ...],
@@ -216,7 +216,7 @@ def test_placement_is_what_the_obvious_slow_way_finds(
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcd"), st.booleans()), max_size=30))
-def test_the_tally_is_what_counting_all_rows_finds(changes: list[tuple[int, str, bool]]) -> None:
+def test_ownership_index_matches_full_scan(changes: list[tuple[int, str, bool]]) -> None:
     harness = PlanHarness("abcd")
     for number, owner, gone in changes:
         name = VmName(f"vm{number}")

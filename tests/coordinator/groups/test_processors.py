@@ -1,4 +1,4 @@
-"""What a guest is given of a processor, and what follows for where it can go."""
+"""Guest processor features and how they restrict migration and placement."""
 
 from dataclasses import replace
 
@@ -58,7 +58,7 @@ def target_of(harness: PlanHarness, target: NodeName | None = None) -> NodeName:
 
 
 @given(ANY, ANY)
-def test_a_guest_goes_on_wherever_all_that_it_was_given_is(
+def test_compatibility_requires_same_vendor_and_all_guest_features(
     here: Processor, there: Processor
 ) -> None:
     with_all = with_host_processor(spec(), here).processor
@@ -69,7 +69,7 @@ def test_a_guest_goes_on_wherever_all_that_it_was_given_is(
     assert is_compatible(with_common, there) is same_maker
 
 
-def test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them() -> None:
+def test_migration_refusal_names_missing_features_and_node() -> None:
     assert refused(harness_of(NEW, OLD, NEW), B) == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node b lacks (21502):"
         " choose c, or turn it off and make it compatible."
@@ -77,19 +77,19 @@ def test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them() -> N
 
 
 @pytest.mark.parametrize("compatible", [False, True])
-def test_no_running_vm_goes_from_one_maker_to_the_other(compatible: bool) -> None:
+def test_live_migration_between_cpu_vendors_is_refused(compatible: bool) -> None:
     assert refused(harness_of(NEW, OTHER, compatible=compatible), B) == (
         "VM sql01 runs on a processor from Intel, but node b has one from AMD (21502): turn it"
         " off and start it there."
     )
 
 
-def test_a_compatible_vm_goes_to_an_older_processor_and_any_vm_to_a_newer_one() -> None:
+def test_compatible_vm_migrates_to_older_cpu_and_any_vm_to_newer() -> None:
     assert target_of(harness_of(NEW, OLD, compatible=True), B) == B
     assert target_of(harness_of(OLD, NEW), B) == B
 
 
-def test_placement_passes_by_what_a_running_vm_cannot_go_on_on() -> None:
+def test_target_selection_skips_nodes_with_incompatible_cpu() -> None:
     harness = harness_of(NEW, OLD, OTHER, NEW)
     harness.vm(WEB, owner="d")
 
@@ -97,7 +97,7 @@ def test_placement_passes_by_what_a_running_vm_cannot_go_on_on() -> None:
     assert DrainForecast(A, 1).place(harness.state, harness.row()) == NodeName("d")
 
 
-def test_where_no_other_processor_will_do_that_is_the_reason_and_not_memory() -> None:
+def test_refusal_blames_cpu_not_memory_when_no_node_is_compatible() -> None:
     harness = harness_of(NEW, OLD, OTHER)
     message = refused(harness, None)
 
@@ -110,7 +110,7 @@ def test_where_no_other_processor_will_do_that_is_the_reason_and_not_memory() ->
     assert refusal.code == "other-processor"
 
 
-def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None:
+def test_failover_gives_guest_the_cpu_features_of_new_node() -> None:
     harness = harness_of(NEW, OTHER)
     given_before = harness.row().spec.processor
     harness.die("a")
@@ -121,7 +121,7 @@ def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None
     assert harness.row().owner == B
 
 
-def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
+def test_cpu_compatibility_mode_changes_only_while_vm_is_off() -> None:
     harness = harness_of(NEW, OLD)
 
     refusal = harness.declined(SetVmPlan(ASKER, SetVm(SQL, {"compatible": True})))
@@ -146,7 +146,7 @@ def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
         ((), Similarity.ALIKE),
     ],
 )
-def test_nodes_are_as_alike_as_running_vms_can_go_from_each_to_each(
+def test_cpus_are_classified_by_migration_compatibility(
     processors: tuple[Processor, ...], expected: Similarity
 ) -> None:
     assert compare_processors(processors) is expected

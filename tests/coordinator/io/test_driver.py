@@ -1,4 +1,4 @@
-"""The driver carries out what the core wants, tells it all that happens, and decides nothing."""
+"""The I/O driver executes the core's actions and feeds events back to it."""
 
 import asyncio
 from typing import Any
@@ -17,7 +17,7 @@ from tests.coordinator.store.instant_store import InstantStore
 
 
 class Shaky(InstantStore):
-    """Says for some transactions that it does not know, or that it could not."""
+    """A store that fails or returns an unknown outcome for chosen calls."""
 
     def __init__(self, *troubles: Exception | None, lost: bool = False) -> None:
         super().__init__()
@@ -42,7 +42,7 @@ class Shaky(InstantStore):
 
 @pytest.mark.parametrize("lost", [True, False])
 @pytest.mark.parametrize("trouble", [StoreIndefinite("no answer"), StoreError("disk full")])
-async def test_a_transaction_without_a_clear_answer_is_sent_again_as_it_was(
+async def test_failed_or_indefinite_transaction_is_retried_unchanged(
     trouble: Exception, lost: bool
 ) -> None:
     store = Shaky(lost=lost)
@@ -58,12 +58,12 @@ async def test_a_transaction_without_a_clear_answer_is_sent_again_as_it_was(
         assert [vm["name"] for vm in await bench.get("/vms")] == ["sql01"]
 
 
-async def test_a_term_that_could_not_be_had_is_asked_for_again() -> None:
+async def test_take_term_is_retried_after_store_error() -> None:
     async with coordinator(Shaky(StoreError("busy"))) as bench:
         assert (await bench.until("/status", leader="here"))["term"] >= 1
 
 
-async def test_an_agent_that_leaves_is_missed_and_welcomed_back() -> None:
+async def test_disconnected_agent_is_detected_and_welcomed_on_reconnect() -> None:
     async with coordinator() as bench:
         agent = ScriptedAgent("node1")
         await bench.form(agent)
@@ -91,7 +91,7 @@ async def test_a_second_link_of_a_node_ends_the_first() -> None:
         assert (await bench.get("/status"))["available"] == ["node1"]
 
 
-async def test_what_only_a_coordinator_says_ends_the_link_that_says_it() -> None:
+async def test_agent_sending_coordinator_message_is_disconnected() -> None:
     async with coordinator() as bench:
         async with await open_link(*bench.control) as link:
             await link.send(Ping(ClusterId("lab"), Term(1), 1))
@@ -102,7 +102,7 @@ async def test_what_only_a_coordinator_says_ends_the_link_that_says_it() -> None
         assert (await bench.get("/status"))["available"] == []
 
 
-async def test_an_agent_that_does_not_read_is_hung_up_on_and_nobody_waits_for_it() -> None:
+async def test_agent_with_full_outbox_is_disconnected() -> None:
     async with coordinator() as bench:
         await bench.form(ScriptedAgent("node1"))
         outbox = next(iter(bench.driver._outboxes))
@@ -132,7 +132,7 @@ async def test_an_error_of_the_core_ends_the_driver() -> None:
     assert caught.value.subgroup(AssertionError) is not None
 
 
-async def test_a_message_that_no_frame_can_hold_ends_its_own_link_and_no_other() -> None:
+async def test_unencodable_message_closes_only_its_link() -> None:
     async with coordinator() as bench:
         first, second = ScriptedAgent("node1"), ScriptedAgent("node2")
         await bench.form(first, second)

@@ -50,7 +50,7 @@ MIGRATION = NetworkName("migration")
 
 
 class Led:
-    """An orchestrator on a harness, with one attempt to migrate sql01 from a to b."""
+    """An orchestrator on a stage, with one attempt to migrate sql01 from a to b."""
 
     def __init__(self) -> None:
         self.harness = PlanHarness()

@@ -24,7 +24,7 @@ def aborted(epoch: int) -> Decided:
     return Decided(*HEAD, AttemptId(1), SQL, Epoch(epoch), Decision.ABORTED, ORPHAN_REASON)
 
 
-def test_an_attempt_that_a_row_keeps_open_is_no_orphan() -> None:
+def test_attempt_with_open_row_is_not_an_orphan() -> None:
     harness = PlanHarness()
     harness.vm()
     harness.attempt()
@@ -34,7 +34,7 @@ def test_an_attempt_that_a_row_keeps_open_is_no_orphan() -> None:
 
 
 @pytest.mark.parametrize("known", ["nothing", "another VM's", "another life's", "aborted"])
-def test_a_skeleton_that_nobody_waits_for_is_destroyed(known: str) -> None:
+def test_orphaned_target_reservation_is_aborted(known: str) -> None:
     harness = PlanHarness()
     harness.vm()
     if known == "another VM's":
@@ -48,18 +48,18 @@ def test_a_skeleton_that_nobody_waits_for_is_destroyed(known: str) -> None:
     assert orders(harness, report()) == (aborted(2),)
 
 
-def test_a_source_that_has_not_consented_keeps_its_vm_under_its_epoch() -> None:
+def test_orphaned_source_keeps_vm_if_it_has_not_requested_commit() -> None:
     assert orders(PlanHarness(), report(is_source=True)) == (aborted(1),)
 
 
-def test_a_source_that_has_consented_stops_its_vm() -> None:
+def test_orphaned_source_stops_vm_if_it_has_requested_commit() -> None:
     said = report(is_source=True, step=Step.COMMIT, consented=True)
 
     assert orders(PlanHarness(), said) == (StopVm(*HEAD, SQL, Epoch(1)), aborted(1))
 
 
 @pytest.mark.parametrize("step", [Step.RESUME, Step.ANNOUNCE, Step.PULL])
-def test_what_was_decided_already_is_not_decided_again(step: Step) -> None:
+def test_orphan_past_its_decision_gets_no_cleanup_order(step: Step) -> None:
     assert orders(PlanHarness(), report(step=step)) == ()
     assert orders(PlanHarness(), report(is_source=True, step=step, consented=True)) == ()
 

@@ -75,7 +75,7 @@ def lived_in() -> PlanHarness:
     return harness
 
 
-def test_status_has_the_fields_of_the_contract_and_no_others_within() -> None:
+def test_status_has_exactly_the_public_fields() -> None:
     status = snapshot(lived_in()).status
 
     assert [key for key in status if key not in STATUS_SINCE] == STATUS
@@ -86,7 +86,7 @@ def test_status_has_the_fields_of_the_contract_and_no_others_within() -> None:
     assert status["volumes"] == []
 
 
-def test_a_vm_an_attempt_and_its_rounds_have_the_fields_of_the_contract() -> None:
+def test_vm_attempt_and_round_have_the_public_fields() -> None:
     seen = snapshot(lived_in())
 
     assert list(seen.vms[0])[: len(VM)] == VM
@@ -95,7 +95,7 @@ def test_a_vm_an_attempt_and_its_rounds_have_the_fields_of_the_contract() -> Non
     assert list(seen.groups[0])[:4] == GROUP
 
 
-def test_a_picture_is_plain_data_that_later_changes_leave_alone() -> None:
+def test_snapshot_is_json_serialisable_and_unaffected_by_later_changes() -> None:
     harness = lived_in()
     seen = snapshot(harness)
     before = json.dumps([seen.status, seen.vms, seen.nodes, seen.attempts, seen.view])
@@ -114,7 +114,7 @@ def test_lazy_vms_equal_the_eager_ones_and_are_built_once() -> None:
     assert lazy.vms is lazy.vms
 
 
-def test_what_the_picture_says_of_a_cluster_in_peace() -> None:
+def test_status_of_healthy_cluster() -> None:
     status = snapshot(lived_in()).status
 
     assert (status["cluster"], status["leader"], status["term"]) == ("test", "c1", 3)
@@ -136,7 +136,7 @@ def test_what_the_picture_says_of_a_cluster_in_peace() -> None:
     assert {network["state"] for network in status["networks"]} == {"Up"}
 
 
-def test_who_does_not_lead_says_so_and_why() -> None:
+def test_status_without_quorum_shows_no_leader_and_the_reason() -> None:
     harness = PlanHarness()
     harness.die("b")
     harness.die("c")
@@ -148,7 +148,7 @@ def test_who_does_not_lead_says_so_and_why() -> None:
     assert snapshot(harness).waiting == ""
 
 
-def test_a_vm_shows_what_its_owner_reports_and_runs_only_under_the_rows_epoch() -> None:
+def test_vm_is_shown_running_only_if_owner_reports_current_epoch() -> None:
     harness = PlanHarness()
     harness.vm(epoch=2)
     shown: dict[str, Any] = snapshot(harness).vms[0]
@@ -174,7 +174,7 @@ def test_a_vm_that_waits_or_failed_says_why() -> None:
     ]
 
 
-def test_memory_is_shown_with_what_migrations_have_reserved() -> None:
+def test_free_memory_excludes_migration_reservations() -> None:
     harness = PlanHarness(memory_bytes=100 * MIB)
     harness.vm()
     harness.attempt()
@@ -183,7 +183,7 @@ def test_memory_is_shown_with_what_migrations_have_reserved() -> None:
     assert free == {"a": 36 * MIB, "b": 36 * MIB, "c": 100 * MIB}
 
 
-def test_kept_images_are_counted_to_what_is_free() -> None:
+def test_cached_images_count_as_free_memory() -> None:
     harness = PlanHarness(memory_bytes=100 * MIB)
     agent = harness.state.agents.by_node(NodeName("b"))
     assert agent is not None
@@ -194,7 +194,7 @@ def test_kept_images_are_counted_to_what_is_free() -> None:
     assert free_bytes(harness.state, NodeName("b")) == 100 * MIB
 
 
-def test_an_attempt_under_way_shows_what_was_seen_of_it_so_far() -> None:
+def test_active_attempt_shows_live_progress() -> None:
     harness = PlanHarness()
     harness.vm()
     row = harness.attempt()
@@ -210,7 +210,7 @@ def test_an_attempt_under_way_shows_what_was_seen_of_it_so_far() -> None:
     assert snapshot(harness).attempts[0]["state"] == "Open"
 
 
-def test_connected_nodes_of_no_cluster_can_be_formed_of_or_joined() -> None:
+def test_connected_node_without_cluster_is_listed_as_available() -> None:
     harness = PlanHarness()
     assert snapshot(harness).available == ()
     harness.names = "abcd"
@@ -222,7 +222,7 @@ def test_connected_nodes_of_no_cluster_can_be_formed_of_or_joined() -> None:
     assert [node["name"] for node in snapshot(harness).nodes] == ["a", "b", "c"]
 
 
-def test_the_view_tells_who_has_acknowledged_it() -> None:
+def test_view_status_lists_acknowledging_nodes() -> None:
     harness = PlanHarness()
     held = harness.state.committed_view
     newest = harness.view("a", "b", "c", number=2, held=held)

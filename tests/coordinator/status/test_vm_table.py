@@ -85,7 +85,7 @@ def change_something(harness, random):
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_random_changes(seed):
+def test_incremental_status_matches_rebuild_after_random_changes(seed):
     random, harness, table, seen = Random(seed), PlanHarness(), VmTable(), set()
     for _ in range(600):
         change_something(harness, random)
@@ -99,7 +99,7 @@ def test_random_changes(seed):
 
 
 @pytest.mark.parametrize("seed", range(LONG_SEED_COUNT, LONG_SEED_COUNT + 2))
-def test_leader_and_follower_in_a_simulation_with_faults(seed):
+def test_leader_and_follower_status_match_rebuild_under_simulated_faults(seed):
     runner, follower, seen = SeedRunner(seed), FollowerCore(config("follower")), set()
     cluster, known = runner.cluster, {}
     cluster.start()

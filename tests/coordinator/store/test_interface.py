@@ -1,7 +1,4 @@
-"""What every store must do: the same on SQLite, in memory, and in an obvious slow model.
-
-`io/test_etcd.py` asks the very same of an etcd, which needs a loop with a real clock.
-"""
+"""The store contract on SQLite and in memory. `io/test_etcd.py` reruns it on a real etcd."""
 
 import random
 from collections.abc import AsyncIterator, Callable
@@ -46,7 +43,7 @@ async def store(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
 
 
 class DumbStore:
-    """Slow and obvious: keeps every change it ever made, and reads by walking through them."""
+    """Reference model: keeps every change and answers reads by scanning them."""
 
     def __init__(self) -> None:
         self.history: list[Row] = []
@@ -89,14 +86,14 @@ class DumbStore:
         return tuple(r for r in rows if r.key.startswith(prefix) and r.key > after_key)[:limit]
 
     def changed_since(self, prefix: str, revision: int) -> list[Row]:
-        """The last change of each key, if it is young enough, in the order of revisions."""
+        """Return each key's last change at or after `revision`, in revision order."""
         last = {row.key: row for row in self.history if row.key.startswith(prefix)}
         rows = [row for row in last.values() if row.revision >= revision]
         return sorted(rows, key=lambda row: (row.revision, row.key))
 
 
 def a_txn(chance: random.Random, model: DumbStore) -> Txn:
-    """Mostly right: most compares name the row's revision, most terms are the leader's."""
+    """Generate a random transaction, usually with current revisions and term."""
 
     def revision(key: str) -> int:
         right = model.newest(key).revision
@@ -132,12 +129,12 @@ async def watched_rows(
 
 
 @pytest.mark.parametrize("seed", range(12))
-async def test_random_transactions_end_as_in_the_obvious_model(store: Store, seed: int) -> None:
+async def test_random_transactions_match_reference_model(store: Store, seed: int) -> None:
     assert await play(store, seed) == ALL_KINDS, "the sequence is too tame"
 
 
 async def play(store: Store, seed: int) -> set[type[Result]]:
-    """The store and the model side by side; the kinds of results that came of it."""
+    """Compare store and model on random operations. Return the result types seen."""
     chance, model = random.Random(seed), DumbStore()
     kinds: set[type[Result]] = set()
     for step in range(40):
@@ -161,12 +158,12 @@ async def play(store: Store, seed: int) -> set[type[Result]]:
     return kinds
 
 
-async def test_nobody_leads_before_a_term_was_taken(store: Store) -> None:
+async def test_transaction_before_first_term_is_stale(store: Store) -> None:
     assert await store.transact(Txn(1, puts=(Put("vm/a", {}),))) == StaleTerm(0)
     assert await store.get("term") == Row("term", None, 0)
 
 
-async def test_a_new_term_stops_the_leader_of_the_old_one(store: Store) -> None:
+async def test_new_term_fences_writes_of_old_term(store: Store) -> None:
     old = await store.take_term(0, "c1")
     assert await store.transact(Txn(old, puts=(Put("vm/a", {"n": 1}),))) == Applied(2)
 
@@ -182,7 +179,7 @@ async def test_a_term_above_the_stores_own_is_refused_too(store: Store) -> None:
     assert await store.transact(Txn(term + 1, puts=(Put("vm/a", {}),))) == StaleTerm(term)
 
 
-async def test_a_restored_store_starts_above_all_that_agents_have_seen(store: Store) -> None:
+async def test_take_term_honours_minimum_and_always_increases(store: Store) -> None:
     assert await store.take_term(17, "c1") == 17
     assert await store.take_term(3, "c1") == 18
 
@@ -199,7 +196,7 @@ async def test_of_two_compare_and_sets_on_one_row_one_wins(store: Store) -> None
     assert await store.transact(abort) == Conflict((Row("attempt/1", {"d": "committed"}, 3),))
 
 
-async def test_a_row_deleted_and_made_again_is_another_row(store: Store) -> None:
+async def test_recreated_row_conflicts_with_its_old_revision(store: Store) -> None:
     term = await store.take_term(0, "c1")
     await store.transact(Txn(term, puts=(Put("vm/a", {}),)))
     seen = (await store.get("vm/a")).revision
@@ -219,7 +216,7 @@ async def test_a_conflict_changes_no_row_and_no_revision(store: Store) -> None:
     assert await store.transact(Txn(term)) == Applied(1)
 
 
-async def test_a_deletion_of_nothing_takes_no_revision(store: Store) -> None:
+async def test_deleting_missing_key_does_not_advance_revision(store: Store) -> None:
     term = await store.take_term(0, "c1")
     assert await store.transact(Txn(term, deletes=(Delete("vm/a"),))) == Applied(1)
 
@@ -236,7 +233,7 @@ async def test_a_long_range_is_read_in_pages(store: Store) -> None:
     assert read == keys
 
 
-async def test_a_watch_tells_what_was_and_then_what_happens(store: Store) -> None:
+async def test_watch_replays_history_then_streams_changes(store: Store) -> None:
     term = await store.take_term(0, "c1")
     await store.transact(Txn(term, puts=(Put("vm/a", {"n": 1}), Put("vm/b", {}))))
     async with aclosing(store.watch("vm/", 2)) as watch:
@@ -249,7 +246,7 @@ async def test_a_watch_tells_what_was_and_then_what_happens(store: Store) -> Non
         assert await anext(watch) == Row("vm/b", None, 4)
 
 
-async def test_a_watch_of_the_future_leaves_out_the_past(store: Store) -> None:
+async def test_watch_from_future_revision_skips_earlier_changes(store: Store) -> None:
     term = await store.take_term(0, "c1")
     await store.transact(Txn(term, puts=(Put("vm/a", {}),)))
     async with aclosing(store.watch("vm/", 4)) as watch:
@@ -269,7 +266,7 @@ async def test_watches_end_when_the_store_is_closed(store: Store) -> None:
     assert seen == ["term", "vm/a"]
 
 
-async def test_a_closed_store_says_so(store: Store) -> None:
+async def test_closed_store_raises_on_every_operation(store: Store) -> None:
     await store.close()
     await store.close()
     for ask in (
@@ -303,7 +300,7 @@ async def test_a_transaction_that_is_too_big_is_refused_before_it_starts(store: 
         (lambda: Txn(1, puts=tuple(Put(f"{n}", {}) for n in range(ROWS_MAX + 1))), "rows in one"),
     ],
 )
-def test_transactions_that_no_backend_could_keep_are_refused_at_birth(
+def test_invalid_transaction_is_refused_on_construction(
     make: Callable[[], Txn], fragment: str
 ) -> None:
     with pytest.raises(ValueError, match=fragment):

@@ -175,7 +175,7 @@ ROWS: list[Any] = [
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: type(row).__name__)
-def test_every_row_survives_the_store(row: Any) -> None:
+def test_every_row_round_trips(row: Any) -> None:
     assert type(row).read(unpack(pack(row.data()))) == row
 
 
@@ -188,9 +188,7 @@ def test_every_row_survives_the_store(row: Any) -> None:
     ],
     ids=["attempt", "node", "network"],
 )
-def test_a_row_from_before_there_was_a_choice_reads_as_the_default(
-    row: Any, later: set[str]
-) -> None:
+def test_fields_missing_from_older_rows_get_defaults(row: Any, later: set[str]) -> None:
     data = {key: value for key, value in row.data().items() if key not in later}
 
     read = type(row).read(unpack(pack(data)))
@@ -207,7 +205,7 @@ def test_the_samples_leave_no_field_at_its_default(row: Any) -> None:
             assert getattr(row, field.name) != field.default, field.name
 
 
-def test_a_view_holds_only_once_it_is_the_held_one() -> None:
+def test_view_is_committed_only_if_it_equals_held_view() -> None:
     newer = dataclasses.replace(VIEW, number=ViewNumber(8))
 
     assert ViewRow(VIEW, VIEW, Term(1)).is_committed
@@ -215,7 +213,7 @@ def test_a_view_holds_only_once_it_is_the_held_one() -> None:
     assert not ViewRow(VIEW, None, Term(1)).is_committed
 
 
-def test_a_book_knows_what_it_learned_and_forgets_what_was_deleted() -> None:
+def test_cache_applies_puts_and_deletes_and_ignores_events() -> None:
     cache = StoreCache()
     open_one = dataclasses.replace(ATTEMPT, ended_at=None)
 

@@ -26,7 +26,7 @@ from tests.coordinator.plan_harness import LAB, SQL, WEB, B, PlanHarness, incarn
 
 
 class Tended:
-    """Runs the VM reconciler on a harness and collects its plans and orders."""
+    """Runs the VM reconciler on a stage and collects its plans and orders."""
 
     def __init__(self, harness: PlanHarness | None = None) -> None:
         self.harness = harness or PlanHarness()

@@ -1,4 +1,4 @@
-"""The rows of VMs that are saved: a file counts from when it is whole until a guest goes on."""
+"""Saved VMs: the saved state is valid from when it is complete until the guest resumes."""
 
 from dataclasses import replace
 
@@ -40,7 +40,7 @@ NEW, OLD = PROCESSORS["Xeon 5500"], PROCESSORS["Xeon 5400"]
 
 
 def saved(harness: PlanHarness) -> VmRow:
-    """Its owner has written it and said so."""
+    """Save the VM and record its owner's confirmation."""
     harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
     assert (harness.row().on, harness.row().saves) == (False, True)
     harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "", saved=True))
@@ -57,7 +57,7 @@ def test_a_saved_vm_is_off_and_its_row_names_the_file() -> None:
     assert row.spec.saved == SavedState(E1, A), "without a volume it is on its node"
 
 
-def test_a_start_uses_the_file_only_once_its_memory_is_there() -> None:
+def test_saved_state_survives_start_until_consumed_once() -> None:
     harness = PlanHarness()
     harness.vm()
     saved(harness)
@@ -72,13 +72,13 @@ def test_a_start_uses_the_file_only_once_its_memory_is_there() -> None:
 
 
 def on_a_volume(harness: PlanHarness) -> PlanHarness:
-    """The file is where all nodes read it; volumes themselves are none of this test's."""
+    """Give the VM a saved state that all nodes can read, without modelling a volume."""
     row = harness.vm()
     harness.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(E1))).data())
     return harness
 
 
-def test_a_start_that_is_cut_leaves_the_file_for_the_next() -> None:
+def test_failover_during_restore_keeps_saved_state() -> None:
     harness = on_a_volume(PlanHarness())
     harness.die("a")
     harness.view("bc", number=2)
@@ -92,7 +92,7 @@ def test_a_start_that_is_cut_leaves_the_file_for_the_next() -> None:
     )
 
 
-def test_a_restored_guest_that_is_turned_off_before_it_went_on_keeps_the_file() -> None:
+def test_turning_off_before_guest_resumes_keeps_saved_state() -> None:
     harness = on_a_volume(PlanHarness())
     harness.write(StopVmPlan(ASKER, StopVm(SQL)))
 
@@ -101,7 +101,7 @@ def test_a_restored_guest_that_is_turned_off_before_it_went_on_keeps_the_file() 
     assert harness.row().spec.saved == SavedState(E1)
 
 
-def test_a_file_that_cannot_be_read_fails_the_group_and_stays() -> None:
+def test_unreadable_saved_state_fails_group_and_is_kept_until_discarded() -> None:
     harness = on_a_volume(PlanHarness())
     harness.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("RestartAction", 0),)))
     harness.write(RecordStopped(SQL, incarnation_of("a"), E1, "the saved state is damaged"))
@@ -113,7 +113,7 @@ def test_a_file_that_cannot_be_read_fails_the_group_and_stays() -> None:
     assert harness.declined(DiscardStatePlan(ASKER, DiscardState(SQL))).code == "not-saved"
 
 
-def test_what_could_not_be_saved_is_on_again() -> None:
+def test_failed_save_leaves_vm_running() -> None:
     harness = PlanHarness()
     harness.vm()
     harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
@@ -124,7 +124,7 @@ def test_what_could_not_be_saved_is_on_again() -> None:
     assert ids_of(write_set) == [9035]
 
 
-def test_what_could_not_be_saved_and_has_to_leave_is_turned_off() -> None:
+def test_failed_save_on_stopping_node_turns_vm_off() -> None:
     harness = PlanHarness()
     harness.vm()
     harness.node("a", stopped=True)
@@ -137,7 +137,7 @@ def test_what_could_not_be_saved_and_has_to_leave_is_turned_off() -> None:
     assert harness.row().spec.saved is None, "it was told to be turned off"
 
 
-def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> None:
+def test_worker_death_during_save_logs_memory_loss() -> None:
     harness = PlanHarness()
     harness.vm()
     harness.write(SaveVmPlan(ASKER, SaveVm(SQL)))
@@ -156,7 +156,7 @@ def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> 
         ({"epoch": 2}, "vm-pending"),
     ],
 )
-def test_only_what_runs_is_saved(fields: dict[str, object], code: str) -> None:
+def test_save_is_refused_unless_vm_is_running(fields: dict[str, object], code: str) -> None:
     harness = PlanHarness()
     harness.vm(**fields)
     if code == "vm-pending":
@@ -165,7 +165,7 @@ def test_only_what_runs_is_saved(fields: dict[str, object], code: str) -> None:
     assert harness.declined(SaveVmPlan(ASKER, SaveVm(SQL))).code == code
 
 
-def test_the_offline_action_counts_where_other_nodes_can_read_the_file() -> None:
+def test_offline_action_saves_only_vm_on_shared_volume() -> None:
     harness = PlanHarness()
     row = harness.vm()
     shared = replace(row, spec=replace(row.spec, home=VolumeName("Volume1")))
@@ -195,7 +195,7 @@ def with_processors(harness: PlanHarness, **processors: object) -> None:
         agent.hello = replace(agent.hello, processor=processor)  # type: ignore[arg-type]
 
 
-def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> None:
+def test_restore_requires_cpu_features_of_saved_guest() -> None:
     harness = PlanHarness("ab")
     with_processors(harness, a=OLD, b=OLD)
     harness.vm(on=False, live=False)
@@ -215,7 +215,7 @@ def test_saved_memory_goes_on_only_with_the_processor_that_it_was_given() -> Non
     assert (harness.row().owner, harness.row().spec.processor) == (B, NEW)
 
 
-def test_that_of_a_compatible_vm_goes_on_with_an_older_one() -> None:
+def test_saved_vm_in_compatibility_mode_restores_on_older_cpu() -> None:
     harness = PlanHarness("ab")
     with_processors(harness, a=OLD, b=OLD)
     row = harness.vm(on=False, live=False)
@@ -227,7 +227,7 @@ def test_that_of_a_compatible_vm_goes_on_with_an_older_one() -> None:
     assert (harness.row().live, harness.row().spec.processor) == (True, given.processor)
 
 
-def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
+def test_locally_saved_vm_is_pinned_to_its_node() -> None:
     harness = PlanHarness()
     harness.vm()
     saved(harness)

@@ -42,7 +42,7 @@ def number(harness: PlanHarness) -> int:
     return transfer.number
 
 
-def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
+def test_export_blocks_changes_to_vm_until_it_ends() -> None:
     harness = exporting(PlanHarness())
     row = harness.row()
     harness.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(Epoch(1)))).data())
@@ -66,7 +66,7 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
     harness.write(StartVmPlan(ASKER, StartVm(SQL)))
 
 
-def test_an_export_that_failed_says_so_and_can_be_asked_for_again() -> None:
+def test_failed_export_is_logged_and_can_be_retried() -> None:
     harness = exporting(PlanHarness())
 
     assert ids_of(harness.write(EndTransfer(SQL, number(harness), "no room"))) == [9039]
@@ -78,14 +78,14 @@ def test_an_export_that_failed_says_so_and_can_be_asked_for_again() -> None:
 
 
 @pytest.mark.parametrize("fields", [{}, {"on": False}])
-def test_what_is_not_off_is_not_exported(fields: dict[str, bool]) -> None:
+def test_export_is_refused_unless_vm_is_off(fields: dict[str, bool]) -> None:
     harness = PlanHarness()
     harness.vm(**fields)
 
     assert harness.declined(EXPORT).code == "vm-on"
 
 
-def test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given() -> None:
+def test_import_creates_stopped_vm_with_saved_state_and_processor() -> None:
     harness = PlanHarness()
     harness.write(IMPORT)
 
@@ -96,7 +96,7 @@ def test_an_import_makes_a_vm_that_is_off_and_goes_on_with_what_it_was_given() -
     assert harness.declined(IMPORT).code == "vm-exists"
 
 
-def test_of_an_import_that_failed_nothing_is_left() -> None:
+def test_failed_import_removes_the_vm() -> None:
     harness = PlanHarness()
     harness.write(IMPORT)
 

@@ -1,4 +1,4 @@
-"""The life of a VM: its role, settings, name and virtual disks, and moving it while it is off."""
+"""Changing a VM's role, settings, name and virtual disks, and moving it while it is off."""
 
 from dataclasses import replace
 
@@ -251,7 +251,7 @@ def test_deleted_file_is_removed_by_the_next_leader_and_its_path_is_not_reused_a
     accept(world, CreateVhd("Volume1/sql01/disk1.vhd", MIB))
 
 
-def test_disk_that_the_workload_needs_stays(world):
+def test_disk_required_by_workload_cannot_be_removed(world):
     ledger = replace(WITH_DISK, workload=Workload("ledger"))
     accept(world, CreateVm(SQL, ledger, A, False))
     assert refuse(world, RemoveVmDisk(SQL, 1)).code == "no-disk"

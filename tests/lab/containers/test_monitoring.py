@@ -1,4 +1,4 @@
-"""What Grafana and Prometheus are told exists: no registry is needed to see that."""
+"""Grafana and Prometheus configuration refers to things that exist; needs no image registry."""
 
 import json
 import re
@@ -32,7 +32,7 @@ def dashboard() -> Any:
 
 
 def labels_told() -> dict[str, set[str]]:
-    """Of each metric the labels that it has in a cluster with one of everything."""
+    """Return each metric's labels in a cluster with one object of every kind."""
     harness = PlanHarness()
     harness.vm()
     migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
@@ -43,7 +43,7 @@ def labels_told() -> dict[str, set[str]]:
     return {sample.name: set(sample.labels) for family in told for sample in family.samples}
 
 
-def test_every_query_of_the_dashboard_asks_for_metrics_and_labels_that_a_lab_has() -> None:
+def test_dashboard_queries_use_only_exported_metrics_and_labels() -> None:
     known, asked = labels_told(), set[str]()
     for panel in dashboard()["panels"]:
         for target in panel["targets"]:
@@ -59,7 +59,7 @@ def test_every_query_of_the_dashboard_asks_for_metrics_and_labels_that_a_lab_has
     assert len(asked) > 10
 
 
-def test_the_dashboard_has_panels_of_their_own_place_and_the_datasource_that_is_provided() -> None:
+def test_panels_have_unique_ids_and_positions_and_the_provisioned_datasource() -> None:
     panels = dashboard()["panels"]
     (source,) = data("monitoring/datasource.yaml")["datasources"]
 
@@ -70,7 +70,7 @@ def test_the_dashboard_has_panels_of_their_own_place_and_the_datasource_that_is_
 
 
 def unknown(written: Any, read: Any, at: str = "") -> list[str]:
-    """What Grafana's own model of a dashboard makes nothing of, or something else."""
+    """Return the fields that Grafana's dashboard model drops or changes."""
     match written, read:
         case dict(), dict():
             pairs = [(f"{at}.{key}", written[key], read.get(key)) for key in written]
@@ -83,7 +83,7 @@ def unknown(written: Any, read: Any, at: str = "") -> list[str]:
     return [one for name, *pair in pairs for one in unknown(*pair, name)]
 
 
-def test_grafana_has_a_meaning_for_every_word_of_the_dashboard() -> None:
+def test_dashboard_round_trips_through_the_grafana_model() -> None:
     register_default_plugins()
 
     def read(written: Any) -> Any:
@@ -95,7 +95,7 @@ def test_grafana_has_a_meaning_for_every_word_of_the_dashboard() -> None:
     assert unknown(wrong, read(wrong)) == [".panels[0].fieldConfig.colour: red"]
 
 
-def test_what_containers_are_given_is_there_and_only_this_machine_reaches_them() -> None:
+def test_monitoring_services_mount_existing_files_and_bind_to_loopback() -> None:
     services = data("compose.monitoring.yaml")["services"]
 
     for service in services.values():
@@ -106,7 +106,7 @@ def test_what_containers_are_given_is_there_and_only_this_machine_reaches_them()
         assert all(port.startswith("127.0.0.1:") for port in service["ports"])
 
 
-def test_prometheus_looks_for_coordinators_where_every_lab_has_them() -> None:
+def test_prometheus_discovers_coordinators_by_an_alias_in_every_compose_file() -> None:
     (job,) = data("monitoring/prometheus.yaml")["scrape_configs"]
 
     (found,) = job["dns_sd_configs"]

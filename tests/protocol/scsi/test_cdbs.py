@@ -1,4 +1,4 @@
-"""Command blocks: what is asked is what is understood, and nonsense is refused with sense."""
+"""SCSI command descriptor blocks round-trip, and invalid ones are refused with sense data."""
 
 import pytest
 from hypothesis import given
@@ -78,7 +78,7 @@ COMMANDS = st.one_of(
 
 
 @given(COMMANDS)
-def test_a_command_survives_its_bytes(command: Command) -> None:
+def test_command_round_trips_through_cdb(command: Command) -> None:
     block = cdb(command)
 
     assert read_command(block) == command
@@ -110,7 +110,7 @@ def test_any_flags_of_a_known_operation_are_read_or_refused(opcode: int, rest: b
     assert code == 0x2400
 
 
-def test_the_blocks_are_those_of_the_standard() -> None:
+def test_cdbs_have_standard_layout() -> None:
     assert cdb(Read(0x01020304, 5, fua=True, form=10)).hex() == "28080102030400000500"
     assert cdb(Write(1, 2, dpo=True)).hex() == "8a10" + "0000000000000001" + "000000020000"
     assert cdb(Read(1, 256, form=6)).hex() == "080000010000"
@@ -140,7 +140,7 @@ def test_the_refusal_names_the_field(block: str, code: int, field: int | None) -
     assert (refused.value.sense.code, refused.value.sense.field) == (code, field)
 
 
-def test_the_data_of_a_command_have_the_length_that_it_names() -> None:
+def test_data_out_length_follows_from_command() -> None:
     assert data_out_bytes(Write(0, 8), 4096) == 32768
     assert data_out_bytes(WriteSame(0, 100), 512) == 512
     assert data_out_bytes(Verify(0, 8, 1), 512) == 4096

@@ -9,7 +9,7 @@ from protocol.scsi.sense import IllegalRequest
 
 @pytest.mark.parametrize("form", [6, 10])
 @pytest.mark.parametrize("bare", [False, True])
-def test_writes_may_wait_in_a_cache_and_the_unit_says_so(form: int, bare: bool) -> None:
+def test_caching_page_reports_write_cache_enabled(form: int, bare: bool) -> None:
     data = write_modes(ModeSense(8, no_block_descriptors=bare, form=form), 100, 512)
 
     blocks = data[3] if form == 6 else int.from_bytes(data[6:8], "big")
@@ -20,19 +20,19 @@ def test_writes_may_wait_in_a_cache_and_the_unit_says_so(form: int, bare: bool) 
     assert announced == len(data)
 
 
-def test_nothing_of_it_can_be_changed() -> None:
+def test_no_mode_parameter_is_changeable() -> None:
     asked = ModeSense(0x3F, control=PageControl.CHANGEABLE, no_block_descriptors=True)
 
     assert write_modes(asked, 100, 512)[4:].hex() == "0812" + "00" * 18 + "0a0a" + "00" * 10
 
 
-def test_a_read_only_unit_shows_it() -> None:
+def test_read_only_unit_sets_write_protect_bit() -> None:
     assert write_modes(ModeSense(8), 100, 512, read_only=True)[2] & 0x80
 
 
 @pytest.mark.parametrize(
     "asked", [ModeSense(5), ModeSense(8, subpage=1), ModeSense(8, control=PageControl.SAVED)]
 )
-def test_what_is_not_there_is_refused(asked: ModeSense) -> None:
+def test_unsupported_page_subpage_or_saved_values_are_refused(asked: ModeSense) -> None:
     with pytest.raises(IllegalRequest):
         write_modes(asked, 100, 512)

@@ -1,4 +1,4 @@
-"""Parameter data of persistent reservations, both ways."""
+"""Encoding and decoding of persistent reservation parameter data."""
 
 import contextlib
 
@@ -36,18 +36,20 @@ GENERATION = st.integers(0, (1 << 32) - 1)
         st.none() | st.lists(PORT, max_size=3).map(tuple),
     )
 )
-def test_what_is_sent_along_is_what_arrives(parameters: OutParameters) -> None:
+def test_out_parameters_round_trip(parameters: OutParameters) -> None:
     assert OutParameters.read(parameters.write()) == parameters
 
 
 @given(st.binary(max_size=120))
-def test_any_parameters_are_understood_or_illegal(data: bytes) -> None:
+def test_arbitrary_bytes_parse_or_raise_illegal_request(data: bytes) -> None:
     with contextlib.suppress(IllegalRequest):
         assert isinstance(OutParameters.read(data), OutParameters)
 
 
 @given(GENERATION, st.lists(KEY, max_size=8).map(tuple))
-def test_keys_survive_and_a_cut_answer_shows_the_first(generation: int, keys: tuple[int]) -> None:
+def test_keys_round_trip_and_truncated_response_gives_first_key(
+    generation: int, keys: tuple[int]
+) -> None:
     data = Keys(generation, keys).write()
 
     assert Keys.read(data) == Keys(generation, keys)
@@ -55,7 +57,7 @@ def test_keys_survive_and_a_cut_answer_shows_the_first(generation: int, keys: tu
 
 
 @given(GENERATION, KEY, st.none() | KIND)
-def test_a_reservation_survives(generation: int, key: int, kind: Kind | None) -> None:
+def test_reservation_round_trips(generation: int, key: int, kind: Kind | None) -> None:
     held = Reservation(generation, key if kind else 0, kind)
 
     assert Reservation.read(held.write()) == held
@@ -68,20 +70,20 @@ def test_a_reservation_survives(generation: int, key: int, kind: Kind | None) ->
         max_size=4,
     ).map(tuple),
 )
-def test_full_status_survives(generation: int, registrants: tuple[Registrant, ...]) -> None:
+def test_full_status_round_trips(generation: int, registrants: tuple[Registrant, ...]) -> None:
     status = FullStatus(generation, registrants)
 
     assert FullStatus.read(status.write()) == status
 
 
 @given(st.binary(max_size=100))
-def test_any_answer_is_understood_or_a_bad_response(data: bytes) -> None:
+def test_arbitrary_bytes_parse_or_raise_bad_response(data: bytes) -> None:
     for kind in (Keys, Reservation, Capabilities, FullStatus):
         with contextlib.suppress(BadResponse):
             assert isinstance(kind.read(data), kind)
 
 
-def test_capabilities_tell_all_six_types() -> None:
+def test_capabilities_report_all_six_reservation_types() -> None:
     data = Capabilities(persists=True).write()
 
     assert data.hex() == "00080d81ea010000"

@@ -1,6 +1,4 @@
-"""Guests with disks, in real workers: what they ask, what they are answered, and that they can be
-moved at any moment without losing a page or an entry.
-"""
+"""Guests with disks in real workers: disk I/O, faults, and migration without data loss."""
 
 import os
 from dataclasses import replace
@@ -73,7 +71,7 @@ async def test_a_ledger_writes_disk_and_memory_in_lockstep(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
-async def test_a_ledger_that_is_moved_to_and_fro_has_no_gap_and_no_entry_twice(
+async def test_ledger_has_no_gaps_or_duplicates_after_repeated_migration(
     tmp_path: Path, tracker: str
 ) -> None:
     async with nodes(tmp_path, tracker) as (here, there, volume):
@@ -92,7 +90,7 @@ async def test_a_ledger_that_is_moved_to_and_fro_has_no_gap_and_no_entry_twice(
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
-async def test_pages_that_a_disk_has_filled_are_found_like_those_that_the_guest_wrote(
+async def test_pages_filled_by_disk_reads_are_tracked_as_dirty(
     tmp_path: Path, tracker: str
 ) -> None:
     """The guest reads at random, and every read changes a buffer: `moved` compares all pages."""
@@ -107,12 +105,10 @@ async def test_pages_that_a_disk_has_filled_are_found_like_those_that_the_guest_
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
-async def test_what_a_disk_fills_in_while_the_guest_stands_still_is_found_too(
+async def test_pages_filled_by_disk_reads_during_pause_are_migrated(
     tmp_path: Path, tracker: str
 ) -> None:
-    """The guest itself wrote these pages before the last look, if ever: only the reads changed them
-    since.
-    """
+    """After the last dirty scan only completing reads change these pages."""
     async with nodes(tmp_path, tracker) as (here, there, volume):
         await with_guest(here, DATABASE)
         await more(here, 200)
@@ -138,7 +134,7 @@ async def test_what_a_disk_fills_in_while_the_guest_stands_still_is_found_too(
         assert np.array_equal(pages(here), pages(there))
 
 
-async def test_at_the_pause_answers_are_awaited_and_brought_into_the_pages(tmp_path: Path) -> None:
+async def test_pause_drains_outstanding_disk_requests(tmp_path: Path) -> None:
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)
@@ -160,7 +156,7 @@ async def test_at_the_pause_answers_are_awaited_and_brought_into_the_pages(tmp_p
         await more(here, 20)
 
 
-async def test_a_disk_that_fails_is_a_delay_and_not_an_error(tmp_path: Path) -> None:
+async def test_failing_disk_stalls_guest_until_it_recovers(tmp_path: Path) -> None:
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)
@@ -176,7 +172,7 @@ async def test_a_disk_that_fails_is_a_delay_and_not_an_error(tmp_path: Path) -> 
         assert stuck == VmDiskStalled(VM, "The volume is gone.")
 
 
-async def test_a_guest_that_a_fault_holds_says_all_the_same_that_it_stands_for_an_attempt(
+async def test_guest_paused_by_fault_still_reports_pause_for_migration(
     tmp_path: Path,
 ) -> None:
     async with nodes(tmp_path) as (here, _, volume):
@@ -219,7 +215,7 @@ async def test_after_an_aborted_attempt_the_source_goes_on_under_the_next_epoch(
 async def test_a_guest_whose_disk_is_not_back_after_an_aborted_attempt_is_held_until_it_is(
     tmp_path: Path,
 ) -> None:
-    """A disk of the VM's own went to the target at S10, and comes back."""
+    """The VM's private disk moved to the target at S10 and now moves back."""
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)
@@ -258,7 +254,7 @@ async def test_a_ledger_that_boots_elsewhere_has_every_acknowledged_entry(tmp_pa
         assert links == [stable[number].checksum for number in range(1, steps(there))]
 
 
-async def test_a_ledger_without_a_disk_is_no_vm(tmp_path: Path) -> None:
+async def test_ledger_without_disk_fails_to_start(tmp_path: Path) -> None:
     async with nodes(tmp_path) as (here, _, _volume):
         here.vms.create(VmName("sql02"), E, replace(LEDGER, disks=()), Hold.NONE)
         failed = await here.wait_for(VmFailed)
@@ -266,7 +262,7 @@ async def test_a_ledger_without_a_disk_is_no_vm(tmp_path: Path) -> None:
         assert "the VM has none" in failed.reason
 
 
-async def test_a_ledger_in_too_small_a_vm_is_told_so_by_its_worker(tmp_path: Path) -> None:
+async def test_ledger_with_too_little_memory_fails_to_start(tmp_path: Path) -> None:
     async with nodes(tmp_path) as (here, _, _volume):
         here.vms.create(VM, E, replace(LEDGER, memory_bytes=64 << 10), Hold.NONE)
         failed = await here.wait_for(VmFailed)
@@ -289,7 +285,7 @@ async def test_a_vm_whose_disk_does_not_answer_can_be_ended(
 # ---- A lost disk, and requests from a guest that must not send any
 
 
-async def test_a_disk_that_is_lost_for_this_life_of_the_node_is_told_as_gone(
+async def test_preempted_registration_is_reported_as_disk_lost(
     tmp_path: Path,
 ) -> None:
     async with nodes(tmp_path) as (here, _, volume):
@@ -304,7 +300,7 @@ async def test_a_disk_that_is_lost_for_this_life_of_the_node_is_told_as_gone(
         await here.vms.destroy(VM)
 
 
-async def test_a_disk_that_a_newer_epoch_has_opened_elsewhere_is_told_as_gone(
+async def test_disk_opened_elsewhere_at_newer_epoch_is_reported_as_lost(
     tmp_path: Path,
 ) -> None:
     async with nodes(tmp_path) as (here, _, volume):
@@ -318,8 +314,8 @@ async def test_a_disk_that_a_newer_epoch_has_opened_elsewhere_is_told_as_gone(
         await here.vms.destroy(VM)
 
 
-async def test_an_older_openings_refusal_is_no_end_while_it_is_opened_anew(tmp_path: Path) -> None:
-    """After an aborted attempt the source lives by the next epoch, which the target had opened."""
+async def test_stale_epoch_error_during_reopen_is_not_disk_loss(tmp_path: Path) -> None:
+    """After an abort the source uses the next epoch, which the target had opened."""
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)
@@ -331,10 +327,10 @@ async def test_an_older_openings_refusal_is_no_end_while_it_is_opened_anew(tmp_p
         assert not [event for event in here.events if isinstance(event, VmDiskLost)]
 
 
-async def test_what_is_asked_while_the_guest_stands_for_an_attempt_is_refused_and_told(
+async def test_disk_request_during_migration_pause_is_rejected_and_reported_once(
     tmp_path: Path,
 ) -> None:
-    """Here the worker asks all the same, as one would that does not keep to its holds."""
+    """Simulates a worker that ignores its holds and submits requests anyway."""
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await more(here, 20)

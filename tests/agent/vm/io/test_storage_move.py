@@ -38,7 +38,7 @@ NEW = f"{V2}{DATA}"
 
 
 class TwoVolumes(ModelVolume):
-    """What is on Volume2 goes by its name."""
+    """A model volume that stores Volume2's files under a path prefix."""
 
     full = ""
     """Why Volume2 takes no new disk."""
@@ -81,7 +81,7 @@ def assert_has_all(here: Machine, volumes: TwoVolumes, path: str) -> None:
     assert all(stable[entry.sequence] == entry for entry in acknowledged)
 
 
-async def test_both_places_have_every_entry_until_one_is_left(tmp_path: Path) -> None:
+async def test_source_and_mirror_have_every_entry_after_sync(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
         copied = await here.wait_for(MirrorProgressed)
@@ -95,7 +95,7 @@ async def test_both_places_have_every_entry_until_one_is_left(tmp_path: Path) ->
         assert volumes.texts[f"{V2}/{VM}/{VM}.json"]
 
 
-async def test_after_the_switch_the_guest_goes_on_in_the_new_place_alone(tmp_path: Path) -> None:
+async def test_guest_writes_only_to_new_disk_after_switch(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
         await here.wait_for(MirrorSynced)
@@ -110,7 +110,7 @@ async def test_after_the_switch_the_guest_goes_on_in_the_new_place_alone(tmp_pat
 
 
 @pytest.mark.parametrize("late", [False, True])
-async def test_a_place_that_is_left_is_closed_and_the_guest_goes_on_in_the_old_one(
+async def test_aborted_mirror_is_closed_and_guest_continues_on_old_disk(
     tmp_path: Path, late: bool
 ) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
@@ -125,7 +125,7 @@ async def test_a_place_that_is_left_is_closed_and_the_guest_goes_on_in_the_old_o
         assert_has_all(here, volumes, DATA)
 
 
-async def test_a_place_that_cannot_be_made_is_told_of_and_the_next_move_may_succeed(
+async def test_destination_create_failure_is_reported_and_next_move_succeeds(
     tmp_path: Path,
 ) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
@@ -159,7 +159,7 @@ async def test_a_vm_that_ends_while_its_files_move_leaves_nothing_open(tmp_path:
         assert volumes.open_count == 0
 
 
-async def test_what_was_switched_migrates_live_from_its_new_place(tmp_path: Path) -> None:
+async def test_vm_can_live_migrate_after_storage_move(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, there, volumes):
         here.vms.mirror(MOVE)
         await here.wait_for(MirrorSynced)
@@ -171,7 +171,7 @@ async def test_what_was_switched_migrates_live_from_its_new_place(tmp_path: Path
         assert_has_all(there, volumes, NEW)
 
 
-async def test_an_epoch_that_comes_while_files_move_counts_once_it_is_decided(
+async def test_epoch_change_during_storage_move_applies_after_switch(
     tmp_path: Path,
 ) -> None:
     async with ledger(tmp_path) as (here, _, volumes):

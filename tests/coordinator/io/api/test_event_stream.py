@@ -1,4 +1,4 @@
-"""Subscribers lose no event, however slow they are or however long they were away."""
+"""Event stream subscribers lose no event, even when slow or reconnecting."""
 
 import asyncio
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ def line(text: str) -> dict[str, Any]:
 
 
 def transactions(term: int, events: int, text: str = "") -> Iterator[Txn]:
-    """That many events as an earlier coordinator has left them."""
+    """Yield transactions that write `events` events, as an earlier leader would."""
     for first in range(1, events + 1, 100):
         last = min(first + 99, events)
         puts = [Put(event_key(i), line(f"event {i}{text}")) for i in range(first, last + 1)]
@@ -45,7 +45,7 @@ async def indexes(stream: Stream, until: int) -> list[int]:
     return seen
 
 
-async def test_a_subscriber_is_told_of_what_happens_from_now_on() -> None:
+async def test_new_subscriber_gets_current_state_and_only_new_events() -> None:
     async with coordinator(store_with(5)) as bench, bench.events() as stream:
         assert (await stream.next("state"))["cluster"] is None
 
@@ -59,7 +59,7 @@ async def test_a_subscriber_is_told_of_what_happens_from_now_on() -> None:
             responses.Status.model_validate(state)
 
 
-async def test_who_comes_back_goes_on_behind_the_last_event_it_has_seen() -> None:
+async def test_stream_resumes_after_last_event_id() -> None:
     many = CACHED_EVENTS + 2 * PAGE_EVENTS + 1
     async with coordinator(store_with(many)) as bench:
         await bench.until("/status", leader="here")
@@ -71,7 +71,7 @@ async def test_who_comes_back_goes_on_behind_the_last_event_it_has_seen() -> Non
             assert await indexes(stream, newest) == [newest - 1, newest]
 
 
-async def test_events_of_many_transactions_come_in_order_and_once_to_all() -> None:
+async def test_every_subscriber_gets_each_event_once_in_order() -> None:
     async with coordinator() as bench:
         async with bench.events("?after=0") as one, bench.events("?after=0") as other:
             await bench.form(ScriptedAgent("node1"))
@@ -84,7 +84,7 @@ async def test_events_of_many_transactions_come_in_order_and_once_to_all() -> No
             assert await indexes(other, newest) == list(range(1, newest + 1))
 
 
-async def test_a_subscriber_that_reads_nothing_holds_up_nobody_and_loses_no_event(
+async def test_stalled_subscriber_blocks_no_others_and_loses_no_event(
     tmp_path: Path,
 ) -> None:
     store = await SqliteStore.open(tmp_path / "store.sqlite")
@@ -104,7 +104,7 @@ async def test_a_subscriber_that_reads_nothing_holds_up_nobody_and_loses_no_even
     await store.close()
 
 
-async def test_progress_is_told_with_the_live_state_of_its_attempt() -> None:
+async def test_progress_event_carries_live_state_of_attempt() -> None:
     async with coordinator() as bench:
         source, target = ScriptedAgent("node1", requests_commit=False), ScriptedAgent("node2")
         await bench.form(source, target)
@@ -126,7 +126,7 @@ async def test_progress_is_told_with_the_live_state_of_its_attempt() -> None:
             assert "the link broke" in event["text"]
 
 
-async def test_progress_that_comes_faster_than_it_is_told_is_told_as_it_is_at_last() -> None:
+async def test_rapid_progress_updates_are_coalesced() -> None:
     async with coordinator() as bench:
         source = ScriptedAgent("node1", requests_commit=False)
         await bench.form(source, ScriptedAgent("node2"))
@@ -170,7 +170,7 @@ async def test_one_subscriber_too_many_is_refused() -> None:
 
 
 class Unreadable(InstantStore):
-    """A store whose ranges fail from some moment on."""
+    """A store whose range reads fail once `broken` is set."""
 
     broken = False
 
@@ -180,7 +180,7 @@ class Unreadable(InstantStore):
         return await super().range(prefix, after_key, limit)
 
 
-async def test_a_log_that_cannot_be_read_ends_the_stream_with_where_to_resume() -> None:
+async def test_unreadable_log_ends_stream_with_resume_index() -> None:
     store = Unreadable(store_with(3).backend)
     async with coordinator(store) as bench:
         await bench.until("/status", leader="here")

@@ -187,7 +187,7 @@ async def test_virtual_disks_are_filtered_and_paged_by_volume_and_path():
         assert (await api.read("vhds", **unknown))[0] == 404
 
 
-async def test_a_list_has_each_lasting_vm_once_while_others_come_and_go():
+async def test_list_has_each_surviving_vm_once_during_concurrent_changes():
     api = LargeClusterApi(SMALL)
     reading, number = asyncio.create_task(api.names("vms")), 0
     while not reading.done():
@@ -202,7 +202,7 @@ async def test_a_list_has_each_lasting_vm_once_while_others_come_and_go():
     assert set(vms(*range(number, SMALL))) <= set(names)
 
 
-async def test_a_list_that_loses_its_cluster_is_an_error_and_not_short():
+async def test_cache_reset_during_list_raises_instead_of_truncating():
     api = LargeClusterApi(SMALL)
     await api.read("statusSummary")
     reading = asyncio.create_task(api.read("vms"))

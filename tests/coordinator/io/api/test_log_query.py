@@ -1,4 +1,4 @@
-"""The log is found by time, level, node, id and group, however long it is."""
+"""Log queries by time, level, node, id and group, including on long logs."""
 
 from typing import Any
 
@@ -26,7 +26,7 @@ def event(index: int) -> dict[str, Any]:
 
 
 class CountedStore(InstantStore):
-    """Knows how many rows it was asked for, and how many at once."""
+    """A store that records the number of rows returned by each range read."""
 
     def __init__(self, truth: MemoryStore) -> None:
         super().__init__(truth)
@@ -66,7 +66,7 @@ FILTERS = [
 
 
 @pytest.mark.parametrize("wanted", FILTERS)
-async def test_every_filter_finds_what_the_slow_way_finds(wanted: LogFilter) -> None:
+async def test_log_filters_match_linear_scan(wanted: LogFilter) -> None:
     store, expected = store_of(2000), slowly(2000, wanted)
 
     back = await read_newest(store, 50, wanted)
@@ -76,7 +76,7 @@ async def test_every_filter_finds_what_the_slow_way_finds(wanted: LogFilter) -> 
     assert [e["index"] for e in forth] == expected[:50]
 
 
-async def test_reading_on_from_the_last_event_leaves_nothing_out() -> None:
+async def test_paging_forward_through_log_misses_no_event() -> None:
     store, wanted = store_of(2000), LogFilter(level="error")
     found: list[int] = []
 

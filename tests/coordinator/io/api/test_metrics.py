@@ -1,4 +1,4 @@
-"""What Prometheus is told is what the picture shows, under names that stay."""
+"""Prometheus metrics match the status snapshot and have documented names."""
 
 from pathlib import Path
 from typing import Any
@@ -33,7 +33,7 @@ def metrics_of(snapshot: StatusSnapshot, **events: int) -> dict[str, Metric]:
 
 
 def value(family: Metric, suffix: str = "", **labels: str) -> float:
-    """Of the one sample that has these labels."""
+    """Return the value of the only sample with these labels."""
     (found,) = (
         sample.value
         for sample in family.samples
@@ -52,7 +52,7 @@ def ended(harness: PlanHarness, outcome: Outcome, **fields: Any) -> None:
     )
 
 
-def test_nodes_votes_and_vms_are_those_of_the_picture() -> None:
+def test_node_vote_and_vm_metrics_match_status_snapshot() -> None:
     harness = PlanHarness()
     harness.vm()
     harness.vm(WEB, owner="c", on=False, live=False)
@@ -69,7 +69,7 @@ def test_nodes_votes_and_vms_are_those_of_the_picture() -> None:
     assert value(metrics["hvlab_vms"], node="c", state="Offline") == 1
 
 
-def test_a_migration_is_counted_by_its_outcome_and_measured_if_it_completed() -> None:
+def test_completed_migration_updates_counters_and_histograms() -> None:
     harness = PlanHarness()
     harness.vm()
     ended(harness, Outcome.COMPLETED, parts=(("pause", 0.001), ("commit", 0.004)))
@@ -86,7 +86,7 @@ def test_a_migration_is_counted_by_its_outcome_and_measured_if_it_completed() ->
     assert value(metrics["hvlab_migration_wire_bytes"], "_total") == ROUND.wire_bytes
 
 
-def test_one_that_failed_is_counted_and_not_measured() -> None:
+def test_failed_migration_is_counted_but_not_timed() -> None:
     harness = PlanHarness()
     harness.vm()
     ended(harness, Outcome.FAILED)
@@ -97,7 +97,7 @@ def test_one_that_failed_is_counted_and_not_measured() -> None:
     assert value(metrics["hvlab_migration_seconds"], "_count") == 0
 
 
-def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
+def test_active_migration_exports_bytes_sent_and_rate() -> None:
     harness = PlanHarness()
     harness.vm()
     row = harness.attempt()
@@ -109,7 +109,7 @@ def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
     assert value(metrics["hvlab_migration_sent_bytes_per_second"]) == 500 * PAGE_BYTES
 
 
-def test_one_that_follows_leaves_all_that_could_be_counted_twice_to_the_leader() -> None:
+def test_follower_exports_only_leadership_and_term() -> None:
     seen = snapshot(PlanHarness(), Phase.DEPOSED)
     seen = seen.with_parts(overview={**seen.overview, "followers": ["c2"]})
 
@@ -133,7 +133,7 @@ def test_every_metric_is_documented(family: Metric) -> None:
     assert f"`{name}`" in API.read_text()
 
 
-async def test_prometheus_reads_what_has_happened_since_it_first_asked() -> None:
+async def test_metrics_endpoint_counts_events_since_first_scrape() -> None:
     async with coordinator() as bench:
         url = f"{bench.url.removesuffix('/api/v1')}/metrics"
         async with bench.http.get(url) as first:

@@ -1,4 +1,4 @@
-"""Several clusters with one coordinator, on real sockets: whose a node is, and where it goes."""
+"""Several clusters under one coordinator, on real sockets: node ownership and routing."""
 
 import asyncio
 import contextlib
@@ -28,7 +28,7 @@ Stores = dict[int, MemoryStore]
 
 
 class Returning(ScriptedAgent):
-    """It connects again whenever its link has ended, and forgets a cluster that lets it go."""
+    """An agent that always reconnects, and forgets its cluster when it is evicted."""
 
     away = False
 
@@ -138,7 +138,7 @@ async def test_a_second_cluster_is_formed_and_has_an_api_of_its_own() -> None:
         assert (await lab.call("GET", "/clusters/C3/vms"))[1]["error"]["code"] == "unknown-cluster"
 
 
-async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> None:
+async def test_node_can_join_another_cluster_only_after_eviction() -> None:
     async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3", "node4")
         await lab.form("C1", "node1")
@@ -156,7 +156,7 @@ async def test_a_node_goes_from_one_cluster_to_another_once_it_was_let_go() -> N
         assert await lab.members() == {"C1": ["node1", "node4"], "C2": ["node2", "node3"]}
 
 
-async def test_after_a_restart_each_node_finds_its_own_cluster_and_who_was_away_is_told() -> None:
+async def test_after_restart_nodes_rejoin_own_clusters_or_learn_of_removal() -> None:
     stores: Stores = {}
     async with cluster_host(stores) as lab:
         await lab.start("node1", "node2", "node3")
@@ -178,7 +178,7 @@ async def test_after_a_restart_each_node_finds_its_own_cluster_and_who_was_away_
         assert (await lab.form("C4", "node2"))[1]["leader"] == "here/2", "its room was vacant"
 
 
-async def test_two_clusters_that_reach_for_one_node_do_not_both_have_it() -> None:
+async def test_concurrent_claims_on_one_node_have_one_winner() -> None:
     async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3")
         await lab.form("C1", "node1")
@@ -195,7 +195,7 @@ async def test_two_clusters_that_reach_for_one_node_do_not_both_have_it() -> Non
         assert sum("node3" in nodes for nodes in (await lab.members()).values()) == 1
 
 
-async def test_who_hangs_up_while_a_cluster_is_formed_leaves_no_node_between_two() -> None:
+async def test_client_disconnect_during_forming_leaves_node_in_one_cluster() -> None:
     async with cluster_host({}) as lab:
         await lab.start("node1", "node2")
         await lab.form("C1", "node1")
@@ -211,7 +211,7 @@ async def test_who_hangs_up_while_a_cluster_is_formed_leaves_no_node_between_two
         assert status == 201 or body["error"]["code"] == "node-taken"
 
 
-async def test_nodes_that_never_heard_that_they_are_a_cluster_find_it_after_a_crash() -> None:
+async def test_nodes_unaware_of_their_cluster_are_routed_to_it_after_restart() -> None:
     stores: Stores = {}
     async with cluster_host(stores) as lab:
         await lab.start("node1", "node2")
@@ -228,7 +228,7 @@ async def test_nodes_that_never_heard_that_they_are_a_cluster_find_it_after_a_cr
         assert found["incarnation"] == lab.nodes["node2"].incarnation
 
 
-async def test_how_a_node_is_set_up_is_told_and_changed_from_every_cluster() -> None:
+async def test_installation_api_covers_nodes_of_all_clusters() -> None:
     async with cluster_host({}) as lab:
         await lab.start("node1", "node2", "node3")
         await lab.form("C1", "node1")

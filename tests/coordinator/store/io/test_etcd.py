@@ -109,7 +109,7 @@ async def test_random_transactions_match_reference_model(store: Store, seed: int
     assert await contract.play(store, seed) == contract.ALL_KINDS
 
 
-WITHOUT_A_STORE = "test_transactions_that_no_backend_could_keep_are_refused_at_birth"
+WITHOUT_A_STORE = "test_invalid_transaction_is_refused_on_construction"
 globals().update(
     (name, test)
     for name, test in vars(contract).items()
@@ -208,7 +208,7 @@ async def test_unreachable_etcd_raises_store_error() -> None:
 
 @asynccontextmanager
 async def answering(reply: bytes) -> AsyncIterator[str]:
-    """Run a server that reads one request, sends `reply` and closes the connection."""
+    """Run a server that reads one request, sends `said` and closes the connection."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = await reader.readuntil(b"\r\n\r\n")

@@ -1,4 +1,4 @@
-"""Post-copy of a guest with a disk: its queue comes before it runs, its memory afterwards."""
+"""Post-copy of a guest with a disk: its disk queue arrives before it runs, its memory after."""
 
 from pathlib import Path
 
@@ -68,7 +68,7 @@ async def pulled(here: Machine, there: Machine, epoch: Epoch, attempt: AttemptId
 
 
 @needs_kernel_tracking
-async def test_a_ledger_that_is_pulled_to_and_fro_has_no_gap_and_no_entry_twice(
+async def test_ledger_has_no_gaps_or_duplicates_after_repeated_postcopy(
     tmp_path: Path,
 ) -> None:
     async with nodes(tmp_path, KERNEL) as (here, there, volume):

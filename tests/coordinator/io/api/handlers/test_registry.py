@@ -1,4 +1,4 @@
-"""The page about the API names every route, and no refusal that does not exist."""
+"""The API reference lists every route, and only error codes that exist."""
 
 import re
 from pathlib import Path
@@ -14,7 +14,7 @@ PAGE = (ROOT / "docs/reference/api.md").read_text()
 
 
 class Nobody:
-    """A place that nobody sits at: routes are only listed here."""
+    """A stub backend that must not be called; these tests only list routes."""
 
     def snapshot(self) -> Any:
         raise AssertionError("nobody is asked")
@@ -32,7 +32,7 @@ def table() -> list[tuple[str, str]]:
     return [(r.method, r.path) for r in routes(Handlers(nobody, feed, Timing()))]
 
 
-def test_every_path_has_its_place_on_the_page() -> None:
+def test_api_reference_lists_every_route() -> None:
     words = set(re.findall(r"/[\w/{}-]+", PAGE))
     ends = set(re.findall(r"\.\.\.(/[\w-]+)", PAGE))
 
@@ -49,7 +49,7 @@ def test_no_route_is_listed_twice() -> None:
     assert len(set(table())) == len(table())
 
 
-def test_every_code_on_the_page_is_one_that_the_code_gives() -> None:
+def test_every_documented_error_code_exists_in_source() -> None:
     said = re.findall(r"^\| (\d{3} `.*?) \|", PAGE[PAGE.index("## Error codes") :], re.MULTILINE)
     codes = {code for cell in said for code in re.findall(r"`([a-z-]+)`", cell)}
     sources = "".join(path.read_text() for path in (ROOT / "coordinator").rglob("*.py"))
