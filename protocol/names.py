@@ -313,6 +313,7 @@ class VmSpec:
     - `saved`: the saved state to resume from; None to boot.
     - `folder`: the folder with its files; empty if that has the VM's name. A rename keeps it.
     - `guest`: what it boots under QEMU; None for a synthetic guest, which runs `workload`.
+    - `import_id`: tells imports of one export apart, which have the same seed; else 0.
     """
 
     memory_bytes: int
@@ -328,6 +329,7 @@ class VmSpec:
     saved: SavedState | None = None
     folder: str = field(default="", metadata={"optional": True})
     guest: LinuxGuest | None = field(default=None, metadata={"optional": True})
+    import_id: int = field(default=0, metadata={"optional": True})
 
     def folder_of(self, vm: VmName) -> VmName:
         """Return the name of the VM's folder. Volumes also record its epochs under this name."""

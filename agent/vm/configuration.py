@@ -27,6 +27,7 @@ def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -
         "seed": spec.seed,
         "disks": [disk.entry for disk in spec.disks],
         **_guest(spec),
+        **({"import_id": spec.import_id} if spec.import_id else {}),
     }
     return json.dumps(content, indent=1)
 

@@ -170,6 +170,7 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
         "saved": spec.saved and [spec.saved.epoch, spec.saved.node],
         **({"folder": spec.folder} if spec.folder else {}),
         **({"guest": shallow_dict(spec.guest)} if spec.guest else {}),
+        **({"import_id": spec.import_id} if spec.import_id else {}),
         **({} if files == _usual_files(spec.disks, spec.processor) else {"files": files}),
     }
 
@@ -202,6 +203,7 @@ def read_spec(data: Data) -> VmSpec:
         saved=SavedState(*data["saved"]) if data.get("saved") else None,
         folder=data.get("folder", ""),
         guest=LinuxGuest(**data["guest"]) if "guest" in data else None,
+        import_id=data.get("import_id", 0),
     )
 
 

@@ -79,6 +79,9 @@ class ImportVmPlan(Operation[ImportVm]):
         key = vm_key(self.body.create.vm)
         created = VmRow.read(dict(write_set.puts)[key])
         row = self._with_saved_state(created)
+        # Older agents, which list no volumes, would reject the field.
+        if all(agent.storage and agent.storage.lists_volumes for agent in core_state.agents):
+            row = replace(row, spec=replace(row.spec, import_id=int(core_state.wall * 1000)))
         agent = requirements.choose_copier(core_state, row)
         if isinstance(agent, Declined):
             return agent

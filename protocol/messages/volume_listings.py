@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from protocol.disks import DiskId
-from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
+from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName, VmSpec
 
 LISTED_MAX = 256
 """Maximum number of folders, and of virtual disks, in one part of a listing."""
@@ -25,7 +25,7 @@ class ListVolume:
 class ListedFolder:
     """A folder with a VM's configuration.
 
-    - `seed`: identifies the VM; None if the configuration is unreadable.
+    - `seed`, `import_id`: identify the VM. `seed` is None if the configuration is unreadable.
     - `epoch`: the highest at which the VM has opened a file on the volume.
     - `has_saved_state`: whether it holds a complete saved state.
     - `saved_epoch`: the epoch of that save; None if there is none or its metadata is unreadable.
@@ -36,6 +36,13 @@ class ListedFolder:
     epoch: Epoch
     has_saved_state: bool = False
     saved_epoch: Epoch | None = None
+    import_id: int = 0
+
+    def belongs_to(self, spec: VmSpec) -> bool:
+        return (self.seed, self.import_id) == (spec.seed, spec.import_id)
+
+    def belongs_to_other(self, spec: VmSpec) -> bool:
+        return self.seed is not None and not self.belongs_to(spec)
 
 
 @dataclass(frozen=True, slots=True)

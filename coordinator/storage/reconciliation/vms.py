@@ -94,14 +94,14 @@ class _Correction:
             (folder.epoch, row.volume)
             for row, contents in self._volumes.values()
             if (folder := contents.folder(vm.folder)) is not None
-            and folder.seed == vm.spec.seed
+            and folder.belongs_to(vm.spec)
             and self._may_adopt(vm, row)
         ]
         if not copies or group_disks.rows_of(self._state, vm.spec):
             return vm
         (epoch, volume), own = max(copies), self._folder_on(vm.spec.home, vm)
         is_known = not vm.spec.home or vm.spec.home in self._volumes
-        is_gone = is_known and (own is None or own.seed not in (None, vm.spec.seed))
+        is_gone = is_known and (own is None or own.belongs_to_other(vm.spec))
         if not is_gone and epoch <= max(vm.epoch, 0 if own is None else own.epoch):
             return vm
         if is_running and not (is_gone and vm.spec.home):
@@ -123,7 +123,7 @@ class _Correction:
     def _leave_foreign_folder(self, vm: VmRow) -> VmRow:
         """Give the VM another folder if a later VM of its name has taken its own."""
         found = self._folder_on(vm.spec.home, vm)
-        if found is None or found.seed in (None, vm.spec.seed):
+        if found is None or not found.belongs_to_other(vm.spec):
             return vm
         folder = namesakes.choose_folder(self._state, vm.name)
         self._report(

@@ -14,6 +14,7 @@ from coordinator.requests import (
     DeleteVhd,
     DeleteVm,
     ExportVm,
+    ImportVm,
     MoveVmStorage,
     RemoveSharedVolume,
     RemoveVmDisk,
@@ -438,3 +439,23 @@ def test_format_erases_detached_disks_that_have_no_file_yet(force, listed):
     cluster.ask(AddSharedVolume("Cluster Disk 2", force))
 
     assert cluster.detached == listed
+
+
+@pytest.mark.parametrize(("later_ms", "folder"), [(0, "web"), (1, "web-2")])
+def test_later_import_of_the_same_export_is_another_vm(later_ms, folder):
+    cluster = Cluster()
+    spec = replace(on_volume(), disks=())
+    cluster.ask(ImportVm(CreateVm("web", spec, A, False), "/exports/web"))
+    web = VmRow.read(cluster.world.row("vm/web"))
+    agent = cluster.world[web.transfer.node]
+    header = agent.known, agent.term, agent.incarnation
+    agent.send(messages.TransferEnded(*header, "web", web.transfer.number, ""))
+    cluster.world.after(3)
+    assert web.spec.import_id
+    cluster.one.folders.append(
+        ListedFolder("web", SEED, 0, import_id=web.spec.import_id + later_ms)
+    )
+
+    cluster.new_leader()
+
+    assert VmRow.read(cluster.world.row("vm/web")).folder == folder

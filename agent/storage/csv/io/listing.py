@@ -55,10 +55,17 @@ def _is_vhd(path: str, folder: VmName, entry: Entry) -> bool:
 async def _describe_folder(
     mount: Mount, folder: VmName, epoch: Epoch, is_saved: bool
 ) -> ListedFolder:
-    seed = _number(await _read_json(mount, configuration_path(folder)), "seed", INT_MAX)
+    configuration = await _read_json(mount, configuration_path(folder))
     state = await _read_json(mount, metadata_path(folder)) if is_saved else None
     saved = _number(state, "epoch", NUMBER_MAX)
-    return ListedFolder(folder, seed, epoch, is_saved, None if saved is None else Epoch(saved))
+    return ListedFolder(
+        folder,
+        _number(configuration, "seed", INT_MAX),
+        epoch,
+        is_saved,
+        None if saved is None else Epoch(saved),
+        _number(configuration, "import_id", INT_MAX) or 0,
+    )
 
 
 async def _read_json(mount: Mount, path: str) -> Any:

@@ -132,7 +132,7 @@ async def test_listing_has_disks_with_epochs_and_folders_with_seed_and_saved_sta
         await volumes.make_vhd(VOLUME, path, MIB)
     await (await volumes.open_vhd(VOLUME, PATH, VM, Epoch(3))).close()
     await (await volumes.open_vhd(VOLUME, "/vm1/saved/memory.vhd", VM, Epoch(4))).close()
-    await volumes.write_text(VOLUME, "/vm1/vm1.json", '{"seed": 7}')
+    await volumes.write_text(VOLUME, "/vm1/vm1.json", '{"seed": 7, "import_id": 9}')
     await volumes.write_text(VOLUME, "/vm1/saved/state.json", '{"epoch": 4}')
     await volumes.write_text(VOLUME, "/vm1/vm1.json.0123abcd.new", "x" * 1000)
     await volumes.write_text(VOLUME, "/damaged/damaged.json", "[" * 5000)
@@ -142,7 +142,7 @@ async def test_listing_has_disks_with_epochs_and_folders_with_seed_and_saved_sta
 
     assert folders == (
         messages.ListedFolder("damaged", None, 0),
-        messages.ListedFolder("vm1", 7, 4, has_saved_state=True, saved_epoch=4),
+        messages.ListedFolder("vm1", 7, 4, has_saved_state=True, saved_epoch=4, import_id=9),
     )
     assert vhds == (
         messages.ListedVhd("loose.vhd", MIB),
