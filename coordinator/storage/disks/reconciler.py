@@ -142,12 +142,12 @@ class DiskReconciler:
 
     def on_commit(self, plan: Plan, write_set: WriteSet) -> None:
         """React to a committed transaction that may affect disks."""
+        if isinstance(plan, ReconcileVolumes):
+            self._on_reconciled(plan)  # first, or `reconcile` would queue the plan again
         keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
         if self._context.state.cache.disks and any(map(self._affects_disks, keys)):
             self.reconcile()
         self._moves.on_commit(plan)
-        if isinstance(plan, ReconcileVolumes):
-            self._on_reconciled(plan)
         if any(FILE_IN_THE_WAY in log_entry.text for log_entry in write_set.log_entries):
             self._listings.relist()
         if isinstance(plan, CheckSharedVolumePlan):

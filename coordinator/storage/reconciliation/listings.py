@@ -9,7 +9,7 @@ OnlinePending, so that no VM starts from it.
 import itertools
 from dataclasses import dataclass, field
 
-from coordinator.storage.disks import queries
+from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.disks.owners import RecordOwned
 from coordinator.storage.disks.reconciled import awaits_reconciliation, listing_owner
@@ -68,8 +68,12 @@ class VolumeListings:
             row is not None
             and is_owned_at(row, mount.incarnation, mount.epoch)
             and not (row.format_as or row.offline)
-            and awaits_reconciliation(state, row)
+            and (awaits_reconciliation(state, row) or self._awaits_fence(row))
         )
+
+    def _awaits_fence(self, row: DiskRow) -> bool:
+        """Return whether a mount that waited for reconciliation now waits for its fence."""
+        return row.id in self._mounts and bool(fencing.pending_fences(self._context.state, row))
 
     def relist(self) -> None:
         """Reconcile all volumes again, because a node has met a file that the database lacks."""
