@@ -49,7 +49,7 @@ test: setup ## run the pure and simulated tests and some live ones; as root, ins
 	@$(PYTEST) -m "not extended" tests
 
 test-extended: setup ## run the other live tests, the slow tests and the seeds
-	@HVLAB_TEST_ALL_SEEDS=1 $(PYTEST) -m extended tests
+	@$(PYTEST) -m extended tests
 
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile -m "not live and not slow" \

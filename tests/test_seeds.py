@@ -1,8 +1,8 @@
 """Run 150 short and 2 long seeds: invariants hold after every event, the cluster recovers, and the
 faults cover the steps of a migration.
 
-With HVLAB_TEST_ALL_SEEDS=1, as in `make test-extended`, there are 500 and 10, which must cover
-every pair of a fault and a step.
+With HVLAB_TEST_ALL_SEEDS=1, as in `make sim`, there are 500 and 10, which must cover every pair of
+a fault and a step.
 """
 
 import os
