@@ -31,8 +31,9 @@ async def test_memory_map_shows_dirty_pages_and_the_migration_stays_intact(tmp_p
     assert first[0]["not_sent_bytes"] > first[-1]["not_sent_bytes"]
     assert first[0]["not_sent"][-1] == 100
     assert (first[-1]["not_sent"][0], any(first[-1]["dirty"])) == (0, True)
-    assert 0 < first[-1]["round_sent_bytes"] < first[-1]["round_s"] * 16e6
-    assert first[-1]["round_written_bytes"] >= first[-1]["dirty_bytes"]
+    sending = [one for one in first if one["round_s"]]  # a map may fall between two rounds
+    assert 0 < sending[-1]["round_sent_bytes"] < sending[-1]["round_s"] * 16e6
+    assert sending[-1]["round_written_bytes"] >= sending[-1]["dirty_bytes"]
     assert fetching[0]["dirty_bytes"] >= fetching[-1]["dirty_bytes"] > 0
     for one in maps:
         assert len(one["dirty"]) * one["cell_bytes"] == one["memory_bytes"] == MEMORY_BYTES
