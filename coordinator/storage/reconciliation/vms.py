@@ -123,11 +123,15 @@ class _Correction:
     def _leave_foreign_folder(self, vm: VmRow) -> VmRow:
         """Give the VM another folder if a later VM of its name has taken its own."""
         found = self._folder_on(vm.spec.home, vm)
-        if found is None or not found.belongs_to_other(vm.spec):
+        if found is not None and not found.belongs_to_other(vm.spec):
+            return vm
+        # A VM that was deleted since may have left its disks, but no configuration to identify it.
+        listed = self._volumes.get(vm.spec.home)
+        if found is None and not (listed and listed[1].epoch(vm.folder) > vm.epoch):
             return vm
         folder = namesakes.choose_folder(self._state, vm.name)
         self._report(
-            f"the folder {vm.folder} on {vm.spec.home} belongs to another VM, so it gets the "
+            f"the folder {vm.folder} on {vm.spec.home} was taken by a later VM, so it gets the "
             f"folder {folder}"
         )
         disks = tuple(

@@ -470,3 +470,14 @@ def test_volume_comes_online_only_after_unknown_incarnations_are_fenced_once():
     texts = [row.value["text"] for row in cluster.world.store.range("event/")]
     (fenced,) = (number for number, text in enumerate(texts) if "b-after-the-backup from" in text)
     assert any("(Volume1) is online" in text for text in texts[fenced:])
+
+
+def test_disk_that_a_later_vm_of_the_same_name_left_behind_is_listed_and_not_written():
+    cluster = Cluster()
+    cluster.put(cluster.one, epoch=3)
+    cluster.one.folders = []
+
+    cluster.new_leader()
+
+    assert cluster.orders(messages.StartVm) == []
+    assert cluster.detached == {f"Volume1/{DISK}"}
