@@ -56,7 +56,7 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
     "Automation": ("shell", "inventory", "batch", "token"),
     "Faults and testing": (
         *("fault", "power", "play", "incident", "whatif"),
-        *("chaos", "sim", "record", "check", "bench", "experiment"),
+        *("chaos", "sim", "record", "check", "bench", "experiment", "trace"),
     ),
     "Labs and this machine": (
         *("list", "logs", "topology", "hosts", "secret"),

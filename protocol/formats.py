@@ -1,9 +1,10 @@
-"""Format versions of exports and saved states, and the check that their readers apply."""
+"""Format versions of exports, saved states and traces, and the check that their readers apply."""
 
 from protocol.errors import Refused
 
 EXPORT_FORMAT = 2
 SAVED_STATE_FORMAT = 2
+TRACE_FORMAT = 1
 
 
 def check_format(document: object, subject: str, supported: int) -> None:

@@ -219,13 +219,16 @@ class Workload:
     """A guest workload: `name` dirties `rate_bytes_per_s` over a working set of `set_bytes`.
 
     Guests with a disk write blocks of `block_bytes`. 0 selects the workload's default for any of
-    the three; `idle` ignores them all.
+    the three; `idle` ignores them all. So does `trace`, which replays `trace`, a built-in name or
+    an absolute path on the nodes, at `speed` times the recorded speed.
     """
 
     name: str
     rate_bytes_per_s: int = 0
     set_bytes: int = 0
     block_bytes: int = 0
+    trace: str = field(default="", metadata={"optional": True})
+    speed: float = field(default=1.0, metadata={"optional": True})
 
 
 class DiskFile(enum.Enum):
@@ -434,8 +437,8 @@ class VmSpec:
 
     @property
     def filled_pages(self) -> int:
-        """The pages that get content before the guest boots."""
-        return 0 if self.fill is Fill.ZERO else self.usable_pages
+        """The pages that get content before the guest boots. A trace fills its own."""
+        return 0 if self.fill is Fill.ZERO or self.workload.trace else self.usable_pages
 
     @property
     def volumes(self) -> tuple[VolumeName, ...]:

@@ -1,6 +1,9 @@
 """Parse, validate and format workload specifications such as `hotspot:rate=50MB/s,set=64MiB`."""
 
+import posixpath
 import re
+from dataclasses import replace
+from pathlib import Path
 
 from protocol.names import PAGE_BYTES, Fill, VmSpec, Workload
 from protocol.units import BYTES_MAX, exact_size, parse_rate, parse_size
@@ -11,9 +14,13 @@ DISK_WORKLOADS = ("ledger", "database")
 WORKLOADS = (
     *("idle", "uniform", "hotspot", "sweep", "wave", *DISK_WORKLOADS),
     *("zipf", "hotcold", "gc", "flush", "records"),
-    "service",
+    *("service", "trace"),
 )
 """The names of all workloads."""
+
+BUILTIN_TRACES = ("idle", "redis", "web")
+TRACE_SPEED_MIN, TRACE_SPEED_MAX = 0.001, 1000
+TRACE_TEXT_CHARS_MAX = 1024
 
 LINUX_WORKLOAD = Workload("linux")
 """Stands in for the workload of a Linux guest, which runs its own programs."""
@@ -37,6 +44,8 @@ def parse_workload(text: str) -> Workload:
     name, colon, rest = text.strip().partition(":")
     if name not in WORKLOADS:
         raise ValueError(f"unknown workload {name!r}: choose one of {', '.join(WORKLOADS)}")
+    if name == "trace":
+        return _parse_trace(rest)
     if colon and not rest:
         raise ValueError(
             f"invalid workload {text!r}: remove the trailing colon or add a setting such as "
@@ -47,6 +56,38 @@ def parse_workload(text: str) -> Workload:
     block = _parse_block_size(name, settings)
     rate = _parse_workload_rate(name, settings["rate"], block) if "rate" in settings else 0
     return Workload(name, rate, parse_size(settings["set"]) if "set" in settings else 0, block)
+
+
+def _parse_trace(text: str) -> Workload:
+    """Parse `FILE` or `FILE,speed=2`. The file's name may contain commas."""
+    if len(text) > TRACE_TEXT_CHARS_MAX:
+        raise ValueError(f"the trace's path is longer than {TRACE_TEXT_CHARS_MAX} characters")
+    file, *settings = re.split(r",\s*(?=\w+\s*=)", text, maxsplit=1)
+    if not (file := file.strip()) or not file.isprintable():
+        raise ValueError(
+            f"invalid trace {file!r}: expected trace:FILE, or a built-in trace such as trace:redis"
+        )
+    match = re.fullmatch(r"speed\s*=\s*([0-9]*\.?[0-9]+)x?", settings[0] if settings else "speed=1")
+    if match is None or not TRACE_SPEED_MIN <= float(match[1]) <= TRACE_SPEED_MAX:
+        raise ValueError(
+            f"invalid trace setting {settings[0]!r}: expected a speed from {TRACE_SPEED_MIN} to "
+            f"{TRACE_SPEED_MAX}, such as speed=2"
+        )
+    return Workload("trace", trace=file, speed=float(match[1]))
+
+
+def resolve_trace(text: str, folder: Path) -> str:
+    """Make the path of a workload's trace file, if any, absolute. Raises ValueError."""
+    workload = parse_workload(text)
+    if workload.trace in ("", *BUILTIN_TRACES):
+        return text
+    path = folder / posixpath.expanduser(workload.trace)  # Path's may raise
+    return format_workload(replace(workload, trace=str(path.absolute())))
+
+
+def trace_fields(workload: Workload) -> dict[str, object]:
+    """Return the fields that only the stored form of a trace workload has."""
+    return {"trace": workload.trace, "speed": workload.speed} if workload.trace else {}
 
 
 def _parse_settings(text: str, name: str, rest: str) -> dict[str, str]:
@@ -133,6 +174,9 @@ def check_workload_disks(workload: Workload, disks_bytes: tuple[int, ...]) -> st
 
 def format_workload(workload: Workload) -> str:
     """Return the text that `parse_workload` reads back as `workload`, without default values."""
+    if workload.trace:
+        speed = "" if workload.speed == 1 else f",speed={workload.speed}".removesuffix(".0")
+        return f"trace:{workload.trace}{speed}"
     settings, block = [], block_bytes(workload)
     if rate := workload.rate_bytes_per_s:
         in_blocks = block and rate % block == 0

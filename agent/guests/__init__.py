@@ -1,8 +1,8 @@
 """Guest workloads. A guest's whole state is in the VM's memory and disk, so it migrates with them.
 
 workloads.py defines the `Guest` interface, and factory.py picks the implementation. writers.py and
-distributions.py dirty memory, ledger.py and database.py use a disk, and service.py answers network
-clients.
+distributions.py dirty memory, replay.py follows a trace, ledger.py and database.py use a disk, and
+service.py answers network clients.
 """
 
 from agent.guests.factory import create_guest

@@ -22,7 +22,7 @@ def create_guest(
     if clients is not None:
         return Service(workload, memory, clients, marks, processor)
     match workload.name:
-        case "idle":
+        case "idle" | "trace":  # the worker creates a `Replay` once it has read the file
             return Idle()
         case "ledger":
             return Ledger(workload, memory, disk_bytes, marks)

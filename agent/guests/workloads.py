@@ -9,6 +9,7 @@ from protocol.workload import DISK_WORKLOADS, SERVICE_BYTES_MIN, WORKLOADS, bloc
 
 _RATES_BYTES_PER_S = {
     "idle": 0,
+    "trace": 0,
     "uniform": 20_000_000,
     "hotspot": 50_000_000,
     "sweep": 50_000_000,

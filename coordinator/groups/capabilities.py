@@ -22,7 +22,7 @@ def linux_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
 def is_too_old(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """Return whether the node's agent is a released one, and would reject the specification."""
     is_new = spec.memory_in_use or has_growing_disks(spec) or spec.booted_processors > 1
-    agent = state.agents.by_node(node) if is_new else None
+    agent = state.agents.by_node(node) if is_new or spec.workload.trace else None
     return agent is not None and not agent.hello.reconfigures_vms
 
 
@@ -57,6 +57,11 @@ def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Decline
             message = (
                 f"The agent of node {node} is too old for {vm}, which has a dynamic or "
                 "differencing disk: upgrade the node, or use fixed disks."
+            )
+        elif spec.workload.trace:
+            message = (
+                f"The agent of node {node} is too old for {vm}, which replays a trace: upgrade the "
+                "node."
             )
         elif spec.booted_processors > 1:
             message = (

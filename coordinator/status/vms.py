@@ -21,6 +21,7 @@ from protocol.names import Hold, LinuxGuest, ResourceState
 from protocol.vm_files import local_node
 from protocol.vm_settings.table import GENERATED_SPEC_SETTINGS, spec_values
 from protocol.vm_switch import service_endpoints
+from protocol.workload import trace_fields
 
 Data = dict[str, Any]
 
@@ -90,6 +91,7 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
             "name": work.name,
             "rate_bytes_per_s": work.rate_bytes_per_s,
             "set_bytes": work.set_bytes,
+            **trace_fields(work),
         },
         "steps": None,
         "dirty_bytes_per_s": None,

@@ -32,6 +32,7 @@ from protocol.names import (
 )
 from protocol.processors import Maker, Processor
 from protocol.vm_settings.named_fields import named_data, read_named
+from protocol.workload import trace_fields
 
 Data = Mapping[str, Any]
 
@@ -162,6 +163,7 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
             "rate_bytes_per_s": spec.workload.rate_bytes_per_s,
             "set_bytes": spec.workload.set_bytes,
             "block_bytes": spec.workload.block_bytes,
+            **trace_fields(spec.workload),
         },
         "disks": [disk.entry for disk in spec.disks],
         "home": spec.home,

@@ -31,6 +31,7 @@ from protocol.vm_settings.table import (
     spec_values,
 )
 from protocol.workload import (
+    BUILTIN_TRACES,
     LINUX_BYTES_MIN,
     LINUX_IMAGE_BYTES_MIN,
     LINUX_WORKLOAD,
@@ -115,6 +116,12 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
     if spec.guest is not None:
         return _check_linux(spec, spec.guest)
     workload = spec.workload
+    if workload.trace not in ("", *BUILTIN_TRACES) and not workload.trace.startswith("/"):
+        message = (
+            f"Invalid trace {workload.trace!r}: expected an absolute path on the nodes, or one of "
+            f"{', '.join(BUILTIN_TRACES)}."
+        )
+        return Declined(422, "bad-workload", message)
     if workload.rate_bytes_per_s < 0 or not 0 <= workload.set_bytes <= size:
         message = (
             f"Invalid working set of {workload.set_bytes} bytes at {workload.rate_bytes_per_s} "

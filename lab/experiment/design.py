@@ -1,11 +1,12 @@
 """Read an experiment file and expand it into cases. See docs/reference/experiments.md."""
 
 import contextlib
+import functools
 import itertools
 import json
 import math
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any
@@ -22,8 +23,10 @@ from lab.topology.topology import Topology, find_topology
 from lab.topology.values import parse_link_rate
 from protocol.errors import Refused
 from protocol.io.text_file import read_text_file
+from protocol.names import VmSpec
+from protocol.traces.io.files import load_trace_for
 from protocol.units import parse_rate, parse_seconds, parse_size
-from protocol.workload import parse_workload
+from protocol.workload import parse_workload, resolve_trace
 
 CASES_MAX, REPEATS_MAX = 1000, 1000
 DEFAULTS = {"memory": "256MiB", "workload": "idle", "fill": "random", "policy": "2008r2"}
@@ -160,8 +163,9 @@ def _expand(file: _File, path: Path) -> Experiment:
     with _at(("policies",)):
         registry = load_policies([Path(name) for name in policies])
     trials: dict[str, Trial] = {}
+    check_trace = functools.lru_cache(maxsize=16)(load_trace_for)
     for given in _combinations(file):
-        trial = _trial(given, file, path.parent)
+        trial = _trial(given, file, path.parent, check_trace)
         with _at(given["policy"][1]):
             registry.find(trial.case.policy)
         if trials.setdefault(trial.case.name, trial) is not trial:
@@ -220,7 +224,12 @@ def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
         yield {key: (_scalar(key, *entry), entry[1]) for key, entry in given.items()}
 
 
-def _trial(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) -> Trial:
+def _trial(
+    given: Mapping[str, tuple[Any, KeyPath]],
+    file: _File,
+    folder: Path,
+    check: Callable[[VmSpec], object],
+) -> Trial:
     levels = {key: given[key][0] for key in file.factors}
     values = {key: value for key, (value, _) in given.items() if key in SETTINGS}
     for key, value in values.items():
@@ -229,9 +238,8 @@ def _trial(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) 
             is_whole = value == f"{{{word}}}"
             text = str(values[key]).replace(f"{{{word}}}", str(levels[word]))
             values[key] = levels[word] if is_whole else text
-    workload = re.sub(
-        r"(?<=^trace:)[^,]+", lambda file: _trace(folder, file[0]), str(values["workload"])
-    )
+    with _at(given["workload"][1]):
+        workload = resolve_trace(str(values["workload"]), folder)
     options = {key: value for key, value in values.items() if key in OPTIONS}
     try:
         MigrateBody.model_validate_json(json.dumps(options))
@@ -244,6 +252,9 @@ def _trial(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) 
     with _at(given["link"][1] if "link" in given else ()):
         link = parse_link_rate(values["link"]) if values.get("link") else 0
     parsed = parse_workload(workload)
+    if parsed.trace:
+        with _at(given["workload"][1]):
+            check(VmSpec(vm.memory, parsed, vm.fill, 0))
     sizes = parsed.rate_bytes_per_s, parsed.set_bytes
     load = Load(workload, workload.partition(":")[0], *sizes, values["fill"], workload)
     named = _PLACEHOLDER.findall(str(given.get("name", "")))
@@ -252,8 +263,3 @@ def _trial(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) 
     policy, verify = options.pop("policy"), options.pop("verify", "off")
     entry = "" if named or "name" in levels else str(values.get("name", ""))
     return Trial(Case(name, load, policy, options, verify), vm.memory, link, levels, entry)
-
-
-def _trace(folder: Path, name: str) -> str:
-    """Resolve a trace file beside the experiment. Other names are left to the cluster."""
-    return str((folder / name).resolve()) if (folder / name).is_file() else name

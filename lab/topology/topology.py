@@ -67,7 +67,7 @@ from protocol.vm_settings.drives import is_windows_path
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.table import GENERATED_SETTINGS
 from protocol.windows.personalities import Feature, Personality
-from protocol.workload import format_workload, parse_workload
+from protocol.workload import format_workload, parse_workload, resolve_trace
 
 _WORKLOAD_SCHEMA = {"type": "string", "examples": ["idle", "hotspot:rate=50MB/s,set=64MiB"]}
 
@@ -425,7 +425,7 @@ def load_topology(path: Path) -> Topology:
 
 def _resolve_files(vm: Vm, topology_path: Path) -> Vm:
     """Make the paths of a VM's files absolute. They are relative to the topology file."""
-    found = {}
+    found = {"workload": resolve_trace(vm.workload, topology_path.parent)}
     for key in ("kernel", "initrd", "disk_image", "iso"):
         if (given := getattr(vm, key)) and not is_windows_path(given):
             file = topology_path.parent / os.path.expanduser(given)  # noqa: PTH111 - Path's may raise

@@ -53,6 +53,11 @@ def read_text_file(path: Path, bytes_max: int) -> str:
             content += chunk
             if len(content) > bytes_max:
                 raise OSError(errno.EFBIG, too_large)
+    return decode_text(content)
+
+
+def decode_text(content: bytes | bytearray) -> str:
+    """Return a file's content as text, with `\\n` as the line ending."""
     try:
         text = content.decode(_detect_encoding(bytes(content[:2])), _FALLBACK)
     except UnicodeError as exc:

@@ -87,8 +87,25 @@ def test_disk_workload_round_trips_through_text(workload: Workload) -> None:
 
 @given(
     st.builds(
-        Workload, st.sampled_from(WORKLOADS), st.integers(0, BYTES_MAX), st.integers(0, BYTES_MAX)
+        Workload,
+        st.sampled_from([name for name in WORKLOADS if name != "trace"]),
+        st.integers(0, BYTES_MAX),
+        st.integers(0, BYTES_MAX),
+    )
+    | st.builds(
+        Workload,
+        st.just("trace"),
+        trace=st.sampled_from(["redis", "/a, b:c/ü.json"]),
+        speed=st.floats(0.001, 1000),
     )
 )
 def test_every_workload_round_trips_through_text(workload: Workload) -> None:
     assert parse_workload(format_workload(workload)) == workload
+
+
+@pytest.mark.parametrize(
+    "text", ["trace", "trace:", "trace:a,speed=0", "trace:a,speed=1001", "trace:a,rate=1MB/s"]
+)
+def test_trace_without_file_or_with_invalid_setting_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="invalid trace"):
+        parse_workload(text)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from agent.guests import Guest, create_guest, rate_bytes_per_s, unit_bytes
 from agent.guests.disk_queue import DiskQueue
+from agent.guests.replay import Replay
 from agent.guests.service import ConnectionPages
 from agent.io.clock import boottime_ns
 from agent.memory.io import uffd_missing
@@ -28,7 +29,9 @@ from agent.vm.io.fill import fill_memory
 from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError
 from protocol.io.realtime import THIS_THREAD, unboost
-from protocol.names import Hold, VmSpec
+from protocol.names import PAGE_BYTES, Hold, VmSpec
+from protocol.traces.io.files import load_trace_for
+from protocol.traces.trace import MICROSECONDS
 from protocol.vm_settings.adapter_list import client_obstacle, macs_of
 from protocol.workload import block_bytes
 
@@ -140,7 +143,9 @@ class Worker:
     def run(self) -> int:
         """Run the guest, and return the exit status of the process."""
         try:
-            if self._config.boot:
+            if self._config.spec.workload.trace:
+                self._load_trace()
+            elif self._config.boot:
                 self._fill()
             if self._config.spec.workload.name == "idle":
                 return self._report_exit(
@@ -165,6 +170,17 @@ class Worker:
             self._control.set_filled(done_bytes)
             self._wait(0)
         self._guest.boot(spec.seed)
+
+    def _load_trace(self) -> None:
+        """Create the guest of a trace workload, and boot it if the VM is new."""
+        spec, shared = self._config.spec, self._shared
+        marks = shared.marks.marks if shared.marks else None
+        self._guest = replay = Replay(load_trace_for(spec), shared.memory.array, marks)
+        self._units_per_s = MICROSECONDS * spec.workload.speed
+        if self._config.boot:
+            replay.boot(spec.seed)
+            for _ in replay.fill():
+                self._wait(0)
 
     def _connect_adapter(self) -> None:
         """Connect the network adapter, for as long as the guest may run."""
@@ -244,7 +260,10 @@ class Worker:
             elif throttle.is_open:
                 done = self._step(int(budget))
                 budget -= done
-                self._written_bytes += done * self._unit_bytes
+                if isinstance(guest, Replay):
+                    self._written_bytes = guest.written_pages * PAGE_BYTES
+                else:
+                    self._written_bytes += done * self._unit_bytes
                 sleep_s = self._next_step_delay_s(budget, done)
             else:
                 self._complete_disk_io()

@@ -23,7 +23,7 @@ from cli.waiting import wait_for_vm
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 from protocol.vm_settings.table import GENERATED_SETTINGS
-from protocol.workload import WORKLOADS, parse_workload
+from protocol.workload import WORKLOADS, resolve_trace
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 Compatible = Annotated[
@@ -79,7 +79,7 @@ def request_body(
     """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
         memory_bytes = parse_size(memory, PAGE_BYTES)
-        parse_workload(workload)
+        workload = resolve_trace(workload, Path())
         sizes = [parse_size(size, SECTOR_BYTES) for size in disks or ()]
     except ValueError as exc:
         raise UsageError(str(exc)) from exc
@@ -159,7 +159,7 @@ def create(
     workload: Annotated[
         str,
         typer.Option(
-            help="Guest workload, such as hotspot:rate=50MB/s,set=64MiB. "
+            help="Guest workload, such as hotspot:rate=50MB/s,set=64MiB or trace:FILE,speed=2. "
             f"Kinds: {', '.join(WORKLOADS)}."
         ),
     ] = "idle",

@@ -19,7 +19,7 @@ from protocol.names import PAGE_BYTES, Workload
 from protocol.workload import DISK_WORKLOADS
 
 PAGES = 64
-BUSY = [name for name in WORKLOADS if name not in ("idle", "service", *DISK_WORKLOADS)]
+BUSY = [name for name in WORKLOADS if name not in ("idle", "service", "trace", *DISK_WORKLOADS)]
 
 
 def memory_of(pages: int = PAGES) -> Pages:
@@ -179,5 +179,5 @@ def test_invalid_workload_is_rejected_with_reason(workload: Workload, wrong: str
 def test_every_workload_is_valid_with_defaults() -> None:
     for name in WORKLOADS:
         assert validate_workload(Workload(name), 4 << 20) is None
-        assert (rate_bytes_per_s(Workload(name)) > 0) == (name != "idle")
+        assert (rate_bytes_per_s(Workload(name)) > 0) == (name not in ("idle", "trace"))
     assert "at least 8KiB" in (validate_workload(Workload("wave"), 4096) or "")

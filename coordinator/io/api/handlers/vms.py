@@ -75,7 +75,7 @@ from protocol.units import exact_size
 from protocol.vm_settings.adapter_list import with_adapters, with_new_adapter
 from protocol.vm_settings.drives import DvdDrive
 from protocol.vm_settings.table import GENERATED_SETTINGS, StoredSettings, with_spec_values
-from protocol.workload import LINUX_WORKLOAD
+from protocol.workload import BUILTIN_TRACES, LINUX_WORKLOAD
 
 
 class VmHandlers:
@@ -118,8 +118,12 @@ class VmHandlers:
                 return error(INVALID, "bad-disk-image", refused.message)
         if body.start and (refusal := await self._check_boot_files(body.kernel, body.initrd)):
             return refusal
-        created = await self._core.ask(create_vm_request(body), CREATED)
-        return self._with_vm(created, body.name)
+        request = create_vm_request(body)
+        if body.workload.trace and body.guest != "linux":
+            folders = self._core.snapshot.state.config.node_folders
+            if refusal := await asyncio.to_thread(_check_trace, request.spec, folders):
+                return refusal
+        return self._with_vm(await self._core.ask(request, CREATED), body.name)
 
     async def _check_boot_files(self, kernel: str | None, initrd: str | None) -> Reply | None:
         """Refuse a start that would fail on every node, if the nodes use this machine's files."""
@@ -306,6 +310,19 @@ def check_guest(body: CreateBody) -> Reply | None:
         _with_adapters(body, VmSpec(body.memory, body.workload, body.fill, 0))
     except ValueError as invalid:
         return error(INVALID, "bad-adapter", str(invalid))
+    return None
+
+
+def _check_trace(spec: VmSpec, node_folders: tuple[str, ...]) -> Reply | None:
+    """Refuse a trace that no node could replay, if the nodes read the same file as this process."""
+    from protocol.traces.io.files import load_trace_for  # deferred: it imports numpy
+
+    name, is_shared = spec.workload.trace, node_folders and all(map(os.path.isdir, node_folders))
+    try:
+        if name in BUILTIN_TRACES or (is_shared and name.startswith("/")):
+            load_trace_for(spec)
+    except Refused as refused:
+        return error(INVALID, "bad-workload", refused.message)
     return None
 
 

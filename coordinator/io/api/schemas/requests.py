@@ -75,7 +75,7 @@ def _parse_seconds(value: object) -> object:
 def _parse_workload(value: object) -> Workload:
     if not isinstance(value, str):
         raise ValueError("not a string")
-    return parse_workload(_check_length(value))
+    return parse_workload(value if value.startswith("trace:") else _check_length(value))
 
 
 def _parse_timestamp(value: object) -> object:

@@ -1,0 +1,86 @@
+"""Reads and writes trace files, which may be compressed with gzip or xz."""
+
+import contextlib
+import gzip
+import json
+import lzma
+import os
+import zlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from protocol.errors import Refused
+from protocol.io.text_file import decode_text
+from protocol.json_text import parse_json
+from protocol.names import PAGE_BYTES, VmSpec
+from protocol.traces.trace import Trace, read_trace, trace_data
+from protocol.units import MIB, exact_size
+from protocol.workload import BUILTIN_TRACES
+
+FILE_BYTES_MAX = 64 * MIB
+BUILTIN_FOLDER = Path(__file__).parent.parent / "builtin"
+_DECOMPRESSORS: dict[bytes, Callable[..., Any]] = {b"\x1f\x8b": gzip.open, b"\xfd7": lzma.open}
+
+
+def read_text(path: Path) -> str:
+    """Return the text of a trace or CSV file, decompressed. Raises OSError or ValueError."""
+    with path.open("rb") as file:
+        decompress = _DECOMPRESSORS.get(file.peek(2)[:2], contextlib.nullcontext)
+        try:
+            with decompress(file) as plain:
+                content = plain.read(FILE_BYTES_MAX + 1)
+        except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile) as error:
+            raise ValueError(f"it is damaged or incomplete ({error})") from None
+    if len(content) > FILE_BYTES_MAX:
+        raise ValueError(f"it is too large: the limit is {exact_size(FILE_BYTES_MAX)} of text")
+    return decode_text(content)
+
+
+def load_trace(name: str) -> Trace:
+    """Load a built-in trace or a file. Raises `Refused`."""
+    path = BUILTIN_FOLDER / f"{name}.json.xz" if name in BUILTIN_TRACES else Path(name)
+    try:
+        if not path.is_file():  # a FIFO would block
+            raise ValueError(f"expected a file, or one of {', '.join(BUILTIN_TRACES)}")
+        text = read_text(path)
+        if not text.lstrip().startswith("{"):
+            raise ValueError("it is not a JSON object; hvlab trace import converts a CSV file")
+        return read_trace(parse_json(text))
+    except (OSError, ValueError) as error:
+        reason = getattr(error, "strerror", None) or error
+        raise Refused(f"Cannot read the trace {name}: {reason}.") from None
+
+
+def load_trace_for(spec: VmSpec) -> Trace:
+    """Load the trace of a VM's workload, and check that it fits. Raises `Refused`."""
+    trace, usable_bytes = load_trace(spec.workload.trace), spec.usable_pages * PAGE_BYTES
+    if trace.needed_bytes > usable_bytes:
+        raise Refused(
+            f"The trace {spec.workload.trace} does not fit in {exact_size(usable_bytes)}: let the "
+            f"VM use {exact_size(trace.memory_bytes)} of memory."
+        )
+    return trace
+
+
+def save_trace(trace: Trace, path: Path) -> None:
+    """Replace the file atomically, compressed if its name ends in .gz or .xz. Raises OSError."""
+    data = trace_data(trace)
+    rows = ",\n".join(f"  {json.dumps(row)}" for row in data.pop("intervals"))
+    head = json.dumps(data, indent=1).removesuffix("\n}")
+    content = f'{head},\n "intervals": [\n{rows}\n ]\n}}\n'.encode()
+    if len(content) > FILE_BYTES_MAX:
+        raise OSError(0, f"the trace has more than {exact_size(FILE_BYTES_MAX)} of text")
+    if path.suffix == ".gz":
+        content = gzip.compress(content, mtime=0)
+    elif path.suffix == ".xz":
+        content = lzma.compress(content)
+    if path.exists() and not path.is_file():  # such as /dev/stdout
+        path.write_bytes(content)
+        return
+    partial = path.resolve().with_name(f".trace-{os.getpid()}")
+    try:
+        partial.write_bytes(content)
+        partial.replace(path.resolve())
+    finally:
+        partial.unlink(missing_ok=True)
