@@ -37,11 +37,7 @@ def build_iovecs(runs: Runs, array: NDArray[np.uint64]) -> Vectors:
 
 def piece_checksums(array: NDArray[np.uint64], runs: Runs) -> list[int]:
     """Return the checksum of each piece of a batch, computed in place."""
-    if len(runs) > 1:
-        return [checksum_in_place(array, piece) for piece in batches(runs, PIECE_PAGES)]
-    first, end = int(runs.starts[0]), int(runs.ends[0])
-    starts = range(first, end, PIECE_PAGES)
-    return [page_checksum(array[at : min(at + PIECE_PAGES, end)]) for at in starts]
+    return [checksum_in_place(array, piece) for piece in batches(runs, PIECE_PAGES)]
 
 
 def checksum_in_place(array: NDArray[np.uint64], runs: Runs) -> int:

@@ -32,7 +32,6 @@ from agent.migration.stream.io.pages import (
     build_iovecs,
     checksum_in_place,
     gather,
-    piece_checksums,
 )
 from agent.migration.stream.io.tls_connection import create_stream
 from protocol.errors import BadBatch, ClusterError
@@ -224,8 +223,10 @@ class PageReceiver:
         pieces to resend.
         """
         self._mark_written(runs)
-        self._receive_memory(runs)
-        checksums = piece_checksums(self._array, runs)
+        pieces, checksums = page_runs.batches(runs, PIECE_PAGES), []
+        for piece in pieces:  # each is still in the CPU's cache
+            self._receive_memory(piece)
+            checksums.append(checksum_in_place(self._array, piece))
         trailer = memoryview(bytearray(trailer_bytes(runs.pages)))
         self._stream.receive_into(trailer)
         counters.wire_bytes += len(trailer)
@@ -236,7 +237,6 @@ class PageReceiver:
             )
             if actual != expected
         ]
-        pieces = page_runs.batches(runs, PIECE_PAGES) if mismatched else []
         if header.kind is Kind.LIVE:
             self._stream.send(encode_reply(mismatched))
             self._record_mismatches([pieces[number] for number in mismatched], header, counters)

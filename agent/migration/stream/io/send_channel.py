@@ -44,8 +44,8 @@ from agent.migration.stream.io.connection import Stream
 from agent.migration.stream.io.pages import (
     PageStore,
     build_iovecs,
+    checksum_in_place,
     gather,
-    piece_checksums,
 )
 from agent.migration.stream.io.round import Round, StreamCounters
 from agent.migration.stream.token_bucket import batch_pages
@@ -235,8 +235,11 @@ class SendChannel:
         if len(self._unacked) > UNACKED_MAX:
             self._process_reply(job)
         self._send_header(job, Kind.SUMMED if job.is_paused else Kind.LIVE, runs)
-        trailer = encode_checksums(piece_checksums(self._array, runs))
-        self._send_memory(runs)
+        checksums = []
+        for piece in page_runs.batches(runs, PIECE_PAGES):  # the target reads one meanwhile
+            checksums.append(checksum_in_place(self._array, piece))
+            self._send_memory(piece)
+        trailer = encode_checksums(checksums)
         self.stream.send(trailer)
         self.counters.wire_bytes += len(trailer)
         self.counters.count(Kind.SUMMED, runs.pages)
