@@ -328,6 +328,13 @@ class DigestMemory:
 
 
 @dataclass(frozen=True, slots=True)
+class LoadDeviceState:
+    """Begin to load the device state from the last pages. `OpenStorage` waits for the result."""
+
+    attempt: AttemptId
+
+
+@dataclass(frozen=True, slots=True)
 class OpenStorage:
     """Open the VM's disks on the target (S10). Completes with `StorageReady` or `StorageFailed`."""
 
@@ -454,6 +461,7 @@ Action = (
     | SendToPeer
     | Reserve
     | DigestMemory
+    | LoadDeviceState
     | OpenStorage
     | CloseStorage
     | MirrorStorage

@@ -391,6 +391,8 @@ class Driver:
                 (self._source if self._source.has(attempt) else self._target).digest(action)
             case actions.MapMemory(attempt):
                 self._source.map_memory(action, partial(self._may_map, attempt))
+            case actions.LoadDeviceState(attempt):
+                self._target.load_device_state(attempt)
             case actions.OpenStorage():
                 self._target.open_storage(action)
             case actions.CloseStorage(vm):

@@ -14,6 +14,7 @@ from agent.actions import (
     CloseStorage,
     DestroyVm,
     DigestMemory,
+    LoadDeviceState,
     SendToCoordinator,
     SendToPeer,
     SetHolds,
@@ -147,7 +148,8 @@ def step(
         case Listening(), SourceConnected():
             return Receiving(), ()
         case Receiving(), RoundArrived(_, number, pages):
-            return Receiving(number, state.in_blackout), (_ack_round(order, number, pages),)
+            load = _load_early(order) if state.in_blackout else ()  # only the last round follows
+            return Receiving(number, state.in_blackout), (*load, _ack_round(order, number, pages))
         case Receiving(last_round), PeerMessageReceived(_, StopDecided()):
             return Receiving(last_round, in_blackout=True), ()
         case Receiving(last_round), PeerMessageReceived(
@@ -322,10 +324,21 @@ def _ack_round(order: Reserve, number: int, pages: int) -> SendToPeer:
     return SendToPeer(order.attempt, RoundReceived(order.attempt, number, pages))
 
 
+def _load_early(order: Reserve) -> tuple[Action, ...]:
+    """Load the device state while the source learns that the last pages have arrived.
+
+    Until then the memory holds the state of an earlier migration. Loading may write to the memory,
+    so a digest comes first.
+    """
+    is_possible = order.spec.has_device_state and order.verify is Verify.OFF
+    return (LoadDeviceState(order.attempt),) if is_possible else ()
+
+
 def _on_state_complete(device: DeviceState, order: Reserve) -> StepResult:
     """Confirm the pages and the device state, with a digest if the source sent one."""
     if order.verify is Verify.OFF or not device.digest:
-        return Received(), (SendToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0)),)
+        received = SendToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0))
+        return Received(), (*_load_early(order), received)
     return Digesting(), (DigestMemory(order.attempt, order.verify),)
 
 

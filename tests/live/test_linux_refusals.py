@@ -107,6 +107,15 @@ async def test_refused_save_resumes_the_guest(lab, worker, fault, refused, reaso
     await assert_still_runs(lab, worker)
 
 
+async def test_guest_runs_on_after_a_save_that_began_before_the_pause_fails(lab, worker, fault):
+    fault.write_text("broken")
+
+    ended = await lab.move()
+
+    assert "QEMU could not save the device state" in ended["reason"]
+    await assert_still_runs(lab, worker)
+
+
 async def test_cancel_ends_a_stalled_transfer_of_the_device_state(lab, worker, fault):
     fault.with_name("stalled").unlink(missing_ok=True)
     fault.write_text("stalled")

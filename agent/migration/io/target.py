@@ -423,10 +423,14 @@ class Target:
 
         Completes with `StorageReady` or `StorageFailed`, or `VmFailed` if the state does not load.
         """
-        incoming = self._attempts[order.attempt]
-        if incoming.vm.spec.has_device_state:
+        self.load_device_state(order.attempt)
+        self._spawn(self._open_storage(order, self._attempts[order.attempt]))
+
+    def load_device_state(self, attempt: AttemptId) -> None:
+        """Begin to load the VM's device state, unless it has none or that has begun."""
+        incoming = self._attempts[attempt]
+        if incoming.vm.spec.has_device_state and incoming.load_job is None:
             incoming.load_job = self._spawn(self._load_device_state(incoming))
-        self._spawn(self._open_storage(order, incoming))
 
     async def _load_device_state(self, incoming: IncomingMigration) -> None:
         if incoming.postcopy is not None:

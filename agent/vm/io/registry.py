@@ -451,6 +451,8 @@ class VmManager:
     ) -> None:
         await worker.wait_paused()
         pending = worker.pending_requests
+        if vm.spec.guest is not None:  # it runs on while QEMU begins its save
+            ordered_s = max(ordered_s, worker.changed_ns / 1e9)
         if pending or not worker.pause_failure:
             self._feed(GuestPaused(name, worker.steps, boottime() - ordered_s, pending))
         await worker.wait_quiesced()

@@ -84,7 +84,7 @@ from protocol.messages import (
     StopDecided,
     StorageOpened,
 )
-from protocol.names import AttemptId, Decision, Epoch, Hold, Step, Verify
+from protocol.names import AttemptId, Decision, Epoch, Hold, LinuxGuest, Step, Verify
 from tests.agent.builders import CLUSTER, SPEC, TERM, VM, here, incarnation_of, member
 from tests.agent.transitions import declared, explore_transitions
 
@@ -315,6 +315,26 @@ def test_pages_and_state_may_come_in_any_order(late: bool) -> None:
 
     assert state == Digesting()
     assert actions[-1] == DigestMemory(A, Verify.FULL)
+
+
+LINUX = replace(BLIND, spec=replace(BLIND.spec, guest=LinuxGuest()))
+LOAD = agent.actions.LoadDeviceState(A)
+
+
+@pytest.mark.parametrize(
+    ("state", "order", "loads"),
+    [
+        (Receiving(0, in_blackout=True), LINUX, True),
+        (AwaitingLastPages(replace(DEVICE, digest=b"")), LINUX, True),
+        (Receiving(0), LINUX, False),  # the memory has the state of an earlier migration
+        (Receiving(0, in_blackout=True), replace(LINUX, verify=Verify.FULL), False),
+        (Receiving(0, in_blackout=True), BLIND, False),
+    ],
+)
+def test_device_state_loads_as_soon_as_the_last_round_has_arrived(state, order, loads) -> None:
+    _, actions = step(state, RoundArrived(A, 1, 3), order, here(), 1.0)
+
+    assert (LOAD in actions) == loads
 
 
 OPENS = agent.actions.OpenStorage(A, VM, Epoch(E + 1))

@@ -28,6 +28,13 @@ class Request:
         return self.error and f"QEMU refused the command {self.command}: {self.error.rstrip('.')}."
 
 
+@dataclass(frozen=True, slots=True)
+class Event:
+    name: str
+    data: dict[str, Any]
+    unix_s: float
+
+
 class Monitor:
     """Sends commands, which QEMU answers in order, and collects events."""
 
@@ -52,8 +59,8 @@ class Monitor:
         self._unanswered.append(request := Request(command))
         return request
 
-    def receive(self) -> list[tuple[str, dict[str, Any]]]:
-        """Read from the readable socket, and return the events as (name, data).
+    def receive(self) -> list[Event]:
+        """Read from the readable socket, and return the events.
 
         Raises MonitorClosed at its end.
         """
@@ -67,7 +74,9 @@ class Monitor:
         events = []
         for message in map(json.loads, lines):
             if "event" in message:
-                events.append((message["event"], message.get("data", {})))
+                stamp = message["timestamp"]
+                unix_s = stamp["seconds"] + stamp["microseconds"] / 1e6
+                events.append(Event(message["event"], message.get("data", {}), unix_s))
             elif "QMP" not in message:
                 request = self._unanswered.popleft()
                 request.is_answered, request.result = True, message.get("return")

@@ -16,7 +16,6 @@ import select
 import socket
 import time
 from collections.abc import Callable
-from typing import Any
 
 from agent.io.clock import boottime, boottime_ns
 from agent.memory.io import uffd_missing
@@ -34,11 +33,12 @@ from agent.vm.io.worker import (
     WorkerConfig,
 )
 from agent.vm.qemu.console_tail import ConsoleTail
-from agent.vm.qemu.device_state import STREAM_BYTES_MAX, DeviceState, decode_state, encode_state
+from agent.vm.qemu.device_state import DeviceState, decode_state, encode_state
 from agent.vm.qemu.io.device import DeviceContext
 from agent.vm.qemu.io.devices import create_devices
-from agent.vm.qemu.io.monitor import MonitorClosed, Request
+from agent.vm.qemu.io.monitor import Event, MonitorClosed, Request
 from agent.vm.qemu.io.process import QemuProcess
+from agent.vm.qemu.io.state_transfer import StateTransfer
 from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError, Refused
 from protocol.io.realtime import THIS_THREAD, unboost
@@ -54,15 +54,16 @@ _POLL_S = 0.01
 _HELD_POLL_S = 0.05
 _THROTTLED_POLL_S = 0.001
 _QUIESCE_MAX_S, _QUIESCE_POLL_S = 0.02, 0.0002
+_EARLY_SAVE_MAX_S = 0.02
+"""How long the guest may run on while QEMU begins its save. Less than `LEASE_MARGIN_S`."""
+
 _SLOW_STOP_S = 0.05
 """After this long, a pause is acknowledged although QEMU still waits for its disk."""
 
-_RECEIVE_BYTES = 64 << 10
 _SAVE_MAX_S = 20.0
 _CONTINUE_MAX_S = 8.0
 """How long a refused `cont` is repeated: less than the agent waits, to keep QEMU's reason."""
 
-_TRANSFER_ENDS = ("completed", "failed", "cancelled")
 _PING_INTERVAL_S = 1.0
 _RESETS_MAX, _RESETS_WINDOW_MS = 8, 5000
 """So many resets in so much running time are a boot loop. One reboot can take two."""
@@ -113,10 +114,17 @@ class QemuWorker:
         self._stop_refusal = ""
         """Why QEMU did not stop the guest. The whole process is then frozen instead."""
 
-        self._transfer_status = ""
-        self._state_socket: socket.socket | None = None
-        """The socket from which QEMU will read the device state. None once the load has begun."""
+        self._has_continued = False
+        """The guest ran after `stop` was sent. QEMU continues it if an early save fails."""
 
+        self._changed_ns = 0
+        """When QEMU stopped or continued the guest, until that has been acknowledged."""
+
+        self._save: StateTransfer | None = None
+        self._load: StateTransfer | None = None
+        """Begun before the pause, so that its setup is not part of the blackout."""
+
+        self._is_loading = False
         self._resets_ms: collections.deque[int] = collections.deque(maxlen=_RESETS_MAX)
         self._has_replied = False
 
@@ -135,7 +143,7 @@ class QemuWorker:
             if self._is_powered_off:
                 return self._report_exit(EXIT_DONE, POWERED_OFF)
             ending = self._qemu.describe_exit()
-            if self._transfer_status and self._state_socket is None and not self._has_state:
+            if self._is_loading:
                 ending = f"The device state did not load. {ending}"
             return self._report_exit(EXIT_FAILED, ending)
         except (ClusterError, OSError) as error:
@@ -167,7 +175,8 @@ class QemuWorker:
         self._control.set_tracked_pid(qemu.pid)
         self._control.set_address(address)
         if not self._config.boot:
-            self._prepare_load()
+            self._load = StateTransfer(self._monitor, "migrate-incoming")
+            self._complete(*self._load.requests)
         if not (self._config.boot or self._config.is_incoming):
             self._load_state()  # from a saved VM
 
@@ -180,8 +189,9 @@ class QemuWorker:
 
     def _resume(self) -> None:
         assert self._has_state, "the guest was released before its device state was loaded"
-        self._is_halted, self._is_saved, self._stop_refusal = False, False, ""
         self._qemu.set_frozen(False)
+        self._end_save()
+        self._is_halted, self._is_saved, self._stop_refusal = False, False, ""
         deadline_s = boottime() + _CONTINUE_MAX_S
         while True:
             request = self._monitor.send("cont")
@@ -240,7 +250,25 @@ class QemuWorker:
                 break
             time.sleep(_QUIESCE_POLL_S)
             self._poll(0)
+        self._changed_ns = 0
+        if self._control.command.holds == Hold.ATTEMPT and self._context.has_lease():
+            self._begin_save_early()
+        self._send_stop()
+
+    def _begin_save_early(self) -> None:
+        """Have QEMU set up its save and write the firmware while the guest still runs.
+
+        QEMU then stops the guest by itself, and goes straight on to the devices. `_settle` reports
+        any failure.
+        """
+        with contextlib.suppress(OSError):
+            save = self._save = StateTransfer(self._monitor, "migrate")
+            deadline_s = boottime() + _EARLY_SAVE_MAX_S
+            self._poll_until(lambda: self._is_halted or save.has_ended or boottime() >= deadline_s)
+
+    def _send_stop(self) -> None:
         self._stop, self._stop_sent_s = self._monitor.send("stop"), boottime()
+        self._has_continued = False
 
     def _wait_until_runnable(self) -> None:
         """Complete the stop, and stay paused until the guest may run.
@@ -251,6 +279,8 @@ class QemuWorker:
         acked_sequence = settled_sequence = None
         while True:
             command = self._control.command
+            if not command.holds & _HOLDS_THAT_SAVE:
+                self._abandon_save()
             self._finish_stop()
             is_stopping = self._stop is not None and self._context.has_lease()
             self._qemu.set_frozen(not (self._is_halted or is_stopping))
@@ -274,12 +304,24 @@ class QemuWorker:
             if self._control.command == command:  # a save or load may have consumed the wake-up
                 self._poll(_HELD_POLL_S if command.holds and self._stop is None else _POLL_S)
 
+    def _abandon_save(self) -> None:
+        """Cancel an early save without waiting. `stop` is not answered while one is stalled."""
+        if (save := self._save) is None or save.status == "completed":
+            return
+        if save.has_ended:
+            self._end_save()
+        elif self._context.has_lease():  # QEMU then continues the guest
+            save.cancel()
+
     def _finish_stop(self) -> None:
         if self._stop is not None and self._stop.is_answered:
             self._stop_refusal = self._stop.refusal
             self._stop, self._is_halted = None, not self._stop_refusal
             for device in self._devices:
                 device.on_stopped()
+        if self._has_continued and self._stop is None and self._is_halted:
+            self._is_halted = False
+            self._send_stop()
 
     def _settle(self, holds: Hold) -> str:
         """Save the device state if the holds need it. Return why that failed, or an empty text."""
@@ -318,64 +360,58 @@ class QemuWorker:
         self._is_saved = True
 
     def _receive_state(self) -> bytes:
-        """Have QEMU serialise its devices to a socket: newer releases refuse a file."""
+        """Have QEMU serialise its devices, unless it has begun to."""
         try:
-            ours, theirs = _state_socket_pair()
+            save = self._save = self._save or StateTransfer(self._monitor, "migrate")
         except OSError as error:
             raise QemuRefused(f"Cannot receive QEMU's device state: {error.strerror}.") from None
-        stream, deadline_s = bytearray(), boottime() + _SAVE_MAX_S
-        with ours:
-            with theirs:
-                self._begin_transfer("migrate", theirs.fileno())
-            while True:
-                has_ended = self._transfer_status in _TRANSFER_ENDS  # then all has been sent
-                is_open = _receive_available(ours, stream)
-                is_wanted = self._control.command.holds & _HOLDS_THAT_SAVE
-                if has_ended or not is_wanted or boottime() >= deadline_s:
-                    break
-                self._poll(_POLL_S, (ours, select.POLLIN) if is_open else None)
+        deadline_s = boottime() + _SAVE_MAX_S
+        self._poll_until(
+            lambda: (
+                save.has_ended
+                or not self._control.command.holds & _HOLDS_THAT_SAVE
+                or boottime() >= deadline_s
+            )
+        )
+        has_ended = save.has_ended
+        self._end_save()
+        self._complete(*save.requests)
         if not has_ended:
-            self._wait_for(self._monitor.send("migrate_cancel"))
-            self._poll_until(lambda: self._transfer_status in _TRANSFER_ENDS)
             raise QemuRefused(f"QEMU did not save the device state within {_SAVE_MAX_S:g} s.")
-        if self._transfer_status != "completed":
+        if save.status != "completed":
             self._wait_for(query := self._monitor.send("query-migrate"))
-            cause = (query.result or {}).get("error-desc", self._transfer_status)
+            cause = (query.result or {}).get("error-desc", save.status)
             raise QemuRefused(f"QEMU could not save the device state: {cause}.")
-        return bytes(stream)
+        return bytes(save.stream)
 
-    def _prepare_load(self) -> None:
-        """Start QEMU's incoming migration early, so that its setup is not part of the blackout."""
-        self._state_socket, theirs = _state_socket_pair()
-        with theirs:
-            self._begin_transfer("migrate-incoming", theirs.fileno())
+    def _end_save(self) -> None:
+        """Take the rest of the stream, or cancel a save that is still going on."""
+        if (save := self._save) is None:
+            return
+        save.cancel()
+        self._poll_until(lambda: save.has_ended)
+        with save.socket:
+            save.receive()
+        self._save = None
 
     def _load_state(self) -> None:
         """Load the device state from the VM's last pages. QEMU exits if it does not accept it."""
         state = decode_state(self._shared.memory.view[self._config.spec.ram_pages * PAGE_BYTES :])
-        sock, self._state_socket = self._state_socket, None
-        assert sock is not None, "QEMU does not wait for a device state"
-        rest = memoryview(state.stream)
-        with sock, contextlib.suppress(ConnectionError):  # the monitor reports why QEMU exited
+        load, rest, self._is_loading = self._load, memoryview(state.stream), True
+        assert load is not None, "QEMU does not wait for a device state"
+        with load.socket, contextlib.suppress(ConnectionError):  # the monitor reports QEMU's exit
             while rest:
                 with contextlib.suppress(BlockingIOError):
-                    rest = rest[sock.send(rest) :]
+                    rest = rest[load.socket.send(rest) :]
                 if rest:
-                    self._poll(_POLL_S, (sock, select.POLLOUT))
-        self._poll_until(lambda: self._transfer_status in _TRANSFER_ENDS)
-        if self._transfer_status != "completed":
+                    self._poll(_POLL_S, writable=load.socket)
+        self._poll_until(lambda: load.has_ended)
+        if load.status != "completed":
             raise Refused(f"The device state did not load. {self._qemu.describe_exit()}")
         self._ran_ns, self._has_state = state.steps * 1_000_000, True
+        self._load, self._is_loading = None, False
         self._control.set_loaded()
         os.eventfd_write(self._shared.reply_fd, 1)
-
-    def _begin_transfer(self, command: str, fd: int) -> None:
-        """Start QEMU's own migration to or from a descriptor."""
-        self._transfer_status = "setup"
-        self._complete(
-            self._monitor.send("getfd", {"fdname": "state"}, fd),
-            self._monitor.send(command, {"uri": "fd:state"}),
-        )
 
     # ---- The poll loop
 
@@ -393,11 +429,10 @@ class QemuWorker:
         while not is_done():
             self._poll(_POLL_S)
 
-    def _poll(self, timeout_s: float, also: tuple[socket.socket, int] | None = None) -> None:
+    def _poll(self, timeout_s: float, writable: socket.socket | None = None) -> None:
         """Wait for anything to happen, then serve the devices and the monitor.
 
-        `also` is another socket and its poll events. Raises AgentGone or MonitorClosed if
-        that process has exited.
+        Raises AgentGone or MonitorClosed if that process has exited.
         """
         if self._has_replied:  # a boost for a command lasts only until it is answered
             self._has_replied = False
@@ -405,8 +440,10 @@ class QemuWorker:
         shared, poll = self._shared, select.poll()
         for fd in (shared.command_fd, shared.agent_fd, self._monitor.fd):
             poll.register(fd, select.POLLIN)
-        if also is not None:
-            poll.register(*also)
+        if writable is not None:
+            poll.register(writable, select.POLLOUT)
+        if (save := self._save) is not None and save.is_open:
+            poll.register(save.socket, select.POLLIN)
         for device in self._devices:
             for fd, events in device.watched().items():
                 poll.register(fd, events)
@@ -415,12 +452,16 @@ class QemuWorker:
             raise AgentGone
         if shared.command_fd in ready:
             os.eventfd_read(shared.command_fd)
+        if save is not None and save.socket.fileno() in ready:
+            save.receive()
         received = self._monitor.receive() if self._monitor.fd in ready else []
-        self._is_powered_off |= any(name == "SHUTDOWN" and data["guest"] for name, data in received)
+        self._is_powered_off |= any(
+            one.name == "SHUTDOWN" and one.data["guest"] for one in received
+        )
         for device in self._devices:
             device.service(ready)
-        for name, data in received:  # after the devices, so that the console is up to date
-            self._on_event(name, data)
+        for event in received:  # after the devices, so that the console is up to date
+            self._on_event(event)
         if not self._control.is_spec_applied:
             self._reconfigure()
 
@@ -431,12 +472,15 @@ class QemuWorker:
             self._control.set_spec_applied()
             os.eventfd_write(self._shared.reply_fd, 1)
 
-    def _on_event(self, name: str, data: dict[str, Any]) -> None:
-        if name == "STOP":
-            self._is_halted = True
-        elif name == "MIGRATION":
-            self._transfer_status = data["status"]
-        elif name == "RESET" and data["guest"]:
+    def _on_event(self, event: Event) -> None:
+        if event.name in ("STOP", "RESUME"):
+            age_s = max(0.0, time.time() - event.unix_s)
+            self._changed_ns = boottime_ns() - int(age_s * 1e9)
+            self._is_halted |= event.name == "STOP"
+            self._has_continued |= event.name == "RESUME"
+        elif event.name == "MIGRATION" and (transfer := self._save or self._load):
+            transfer.status = event.data["status"]
+        elif event.name == "RESET" and event.data["guest"]:
             self._on_reset()
 
     def _on_reset(self) -> None:
@@ -454,30 +498,13 @@ class QemuWorker:
             )
 
     def _reply(self, command: Command, state: WorkerState, now_ns: int) -> None:
-        self._control.write_reply(command.sequence, state, self._control.granted_epoch, now_ns)
+        at_ns, self._changed_ns = self._changed_ns or now_ns, 0
+        self._control.write_reply(command.sequence, state, self._control.granted_epoch, at_ns)
         os.eventfd_write(self._shared.reply_fd, 1)
         self._has_replied = True
 
     def _report_exit(self, status: int, reason: str) -> int:
         self._control.set_reason(reason)
+        self._changed_ns = 0
         self._reply(self._control.command, WorkerState.ENDED, boottime_ns())
         return status
-
-
-def _state_socket_pair() -> tuple[socket.socket, socket.socket]:
-    """Return our end, which does not block, and QEMU's. Large buffers save waits in the pause."""
-    ours, theirs = socket.socketpair()
-    for sock in (ours, theirs):
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, STREAM_BYTES_MAX)
-    ours.setblocking(False)
-    return ours, theirs
-
-
-def _receive_available(sock: socket.socket, stream: bytearray) -> bool:
-    """Append what has arrived to `stream`, and return whether more may come."""
-    try:
-        while data := sock.recv(_RECEIVE_BYTES):
-            stream += data
-    except BlockingIOError:
-        return True
-    return False
