@@ -186,8 +186,9 @@ class Estimator:
         self, vm: VmRow, target: NodeName | None, migration_options: MigrationOptions
     ) -> PathEstimate:
         state = self.context.state
+        memory_bytes, is_linux = expected_memory_bytes(vm.spec), vm.spec.guest is not None
         path = estimate_path(
-            state, vm.owner, target, expected_memory_bytes(vm.spec), migration_options
+            state, vm.owner, target, memory_bytes, migration_options, is_linux=is_linux
         )
         return replace(path, savings=estimate_savings(state, vm, target, migration_options))
 

@@ -43,6 +43,7 @@ DEFAULT_ENCRYPTED_THROUGHPUT = Spread(3e8, 5e7, 2e9)
 DEFAULT_LIMIT_UTILIZATION = Spread(0.985, 0.93, 1.02)
 DEFAULT_ROUND_OVERHEAD_S = Spread(0.0005, 0.0, 0.005)
 DEFAULT_SWITCHOVER_S = Spread(0.012, 0.003, 0.08)
+DEFAULT_LINUX_SWITCHOVER_S = Spread(0.02, 0.008, 0.12)
 DEFAULT_SETUP_FACTOR = Spread(1.0, 0.3, 5.0)
 """As a multiple of `typical_setup_s`: the time to reserve memory, connect and clean up."""
 
@@ -60,8 +61,13 @@ def estimate_path(
     target: NodeName | None,
     memory_bytes: int,
     migration_options: MigrationOptions,
+    *,
+    is_linux: bool = False,
 ) -> PathEstimate:
-    """Estimate throughput and overheads for migrating `memory_bytes` from `source` to `target`."""
+    """Estimate throughput and overheads for migrating `memory_bytes` from `source` to `target`.
+
+    The switchover is learnt from the same kind of guest, because a Linux guest's includes QEMU's.
+    """
     newest = list(islice(usable_attempts(state.cache.attempts.newest_first()), CANDIDATES_MAX))
     rows, scope = _relevant_attempts(newest, source, target)
     limit = rate_limit(state, source, target, migration_options)
@@ -73,6 +79,8 @@ def estimate_path(
         scope,
         unknown,
     )
+    same_kind = [row for row in newest if _is_linux(state, row) == is_linux]
+    switchovers = [_switchover_s(row) for row in _relevant_attempts(same_kind, source, target)[0]]
     typical_s = typical_setup_s(memory_bytes)
     setup = estimate_spread([_setup_factor(row) for row in rows], DEFAULT_SETUP_FACTOR, noise=0.2)
     return PathEstimate(
@@ -81,9 +89,17 @@ def estimate_path(
             [cost for row in rows for cost in _round_overheads(row)], DEFAULT_ROUND_OVERHEAD_S
         ),
         Spread(setup.likely * typical_s, setup.least * typical_s, setup.most * typical_s),
-        estimate_spread([_switchover_s(row) for row in rows], DEFAULT_SWITCHOVER_S, noise=0.3),
+        estimate_spread(
+            switchovers, DEFAULT_LINUX_SWITCHOVER_S if is_linux else DEFAULT_SWITCHOVER_S, noise=0.3
+        ),
         basis,
     )
+
+
+def _is_linux(state: CoreState, row: AttemptRow) -> bool | None:
+    """Return None if the attempt's VM no longer exists."""
+    vm = state.cache.vms.get(row.vm)
+    return None if vm is None else vm.spec.guest is not None
 
 
 def previous_write_samples(state: CoreState, vm: VmName, since: int = 0) -> tuple[Window, ...]:
@@ -213,9 +229,9 @@ def _round_overheads(row: AttemptRow) -> list[float]:
 
 
 def _switchover_s(row: AttemptRow) -> float:
-    """Return the blackout without the last pages and the verification."""
+    """Return the blackout without the last pages, their comparison and the verification."""
     parts = sum(seconds for name, seconds in row.parts if name != "verify")
-    return max(0.0, parts - row.rounds[-1].seconds)
+    return max(0.0, parts - row.rounds[-1].seconds - row.rounds[-1].compare_s)
 
 
 def _setup_factor(row: AttemptRow) -> float:

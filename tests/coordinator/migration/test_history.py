@@ -1,19 +1,22 @@
 """Path estimates are derived from comparable earlier migrations."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from coordinator.migration.history import (
     DEFAULT_ENCRYPTED_THROUGHPUT,
+    DEFAULT_LINUX_SWITCHOVER_S,
     DEFAULT_THROUGHPUT,
     SETUP_S,
     estimate_path,
     previous_write_samples,
 )
+from coordinator.store.rows import vm_key
 from protocol.messages import PathEstimate, Spread, Window
 from protocol.migration_options import Compress, Marking, MigrationOptions
-from protocol.names import AttemptId, NetworkName, VmName
+from protocol.names import AttemptId, LinuxGuest, NetworkName, VmName
 from tests.coordinator.migration.samples import PREDICTION, WINDOWS, completed
 from tests.coordinator.plan_harness import SQL, A, B, C, PlanHarness
 
@@ -35,6 +38,7 @@ def test_path_estimate_without_history_uses_defaults() -> None:
 
 def test_throughput_is_estimated_from_migrations_between_same_nodes() -> None:
     harness = PlanHarness()
+    harness.vm()
     completed(harness, 1, speed=100e6)
     completed(harness, 2, speed=120e6)
     completed(harness, 3, speed=900e6, target="c")
@@ -45,6 +49,23 @@ def test_throughput_is_estimated_from_migrations_between_same_nodes() -> None:
     assert way.wire_bytes_per_s.least < 100e6 < 120e6 < way.wire_bytes_per_s.most
     assert way.basis == "the last 2 migrations between a and b"
     assert way.switch_s.likely == pytest.approx(0.01)
+
+
+def test_switchover_is_learnt_for_each_kind_of_guest() -> None:
+    def switch_s(is_linux):
+        path = estimate_path(harness.state, A, B, MEMORY, MigrationOptions(), is_linux=is_linux)
+        return path.switch_s.likely
+
+    harness = PlanHarness()
+    row = harness.vm()
+    completed(harness, 1)
+    assert switch_s(True) == DEFAULT_LINUX_SWITCHOVER_S.likely
+
+    linux = replace(row, name="web", spec=replace(row.spec, guest=LinuxGuest()))
+    harness.put(vm_key("web"), linux.data())
+    completed(harness, 2, vm="web", parts=(("pause", 0.05), ("last pages", (1 << 20) / 100e6)))
+
+    assert (switch_s(False), switch_s(True)) == pytest.approx((0.01, 0.05))
 
 
 def test_throughput_estimate_falls_back_to_other_node_pairs() -> None:
