@@ -16,9 +16,9 @@ from cli.pwsh.io.install import REMEDY, find_pwsh
 from lab.containers import engine
 from lab.net.netns.rootless import CLONE_NEWNS, CLONE_NEWUSER
 from lab.process.namespaces import CLONE_NEWNET, missing_capabilities
-from linux_image.io.apt import WITHOUT_APT, apt_problem
 from linux_image.io.cache import find_image
-from linux_image.recipe import ImageError
+from linux_image.io.packages import check_requirements
+from linux_image.recipe import BuildError, ImageError
 from protocol.io.realtime import can_boost
 
 PROGRAMS = (
@@ -91,9 +91,11 @@ def check_linux_image() -> Check:
     try:
         if find_image() is not None:
             problem = None
-        elif lack := apt_problem():
-            problem, remedy = f"not built, and {lack}", WITHOUT_APT
-            cost = "Linux VMs need a kernel or a bootable disk image of your own"
+        else:
+            check_requirements()
+    except BuildError as error:
+        problem, remedy = f"not built, and {error.problem}", error.remedy
+        cost = "Linux VMs need a kernel or a bootable disk image of your own"
     except ImageError as error:
         problem, _, remedy = error.message.rpartition(": ")
         cost = "VMs cannot boot the built-in Linux"

@@ -2,6 +2,20 @@
 
 from protocol.errors import Refused
 
+SUITE = "bookworm"
+RELEASE_KEY = (
+    "mDMEY865UxYJKwYBBAHaRw8BAQdAd7Z0srwuhlB6JKFkcf4HU4SSS/xcRfwEQWzrcrf6AEq0SURlYmlhbiBTdGFi"
+    "bGUgUmVsZWFzZSBLZXkgKDEyL2Jvb2t3b3JtKSA8ZGViaWFuLXJlbGVhc2VAbGlzdHMuZGViaWFuLm9yZz6IlgQT"
+    "FggAPhYhBE1k/sEZwgKQZ9bnkfjSWFuHg9SBBQJjzrlTAhsDBQkPCZwABQsJCAcCBhUKCQgLAgQWAgMBAh4BAheA"
+    "AAoJEPjSWFuHg9SBSgwBAP9qpeO5z1s5m4D4z3TcqDo1wez6DNya27QWWoG/4oBsAQCEN8Z00DXagPHbwrvsY2t9"
+    "BCsT+PgnSn9biobwX7bDDg=="
+)
+"""The public key that signs Debian 12's releases, from the package debian-archive-keyring.
+
+Its fingerprint is 4D64FEC119C2029067D6E791F8D2585B8783D481, and it expires in January 2031. Other
+distributions have no such keyring, or one that is too old.
+"""
+
 KERNEL_PACKAGE = "linux-image-cloud-amd64"
 PACKAGES = ("busybox-static", "dropbear-bin", "e2fsprogs", "redis-tools")
 
@@ -90,3 +104,11 @@ LINKS = {"init": "bin/busybox", "bin/sh": "busybox", "sbin": "bin", "var/run": "
 
 class ImageError(Refused):
     """The image is missing or damaged, or cannot be built on this machine."""
+
+
+class BuildError(ImageError):
+    """The packages cannot be downloaded or used."""
+
+    def __init__(self, problem: str, remedy: str) -> None:
+        super().__init__(f"cannot build the Linux guest image, as {problem}: {remedy}")
+        self.problem, self.remedy = problem, remedy

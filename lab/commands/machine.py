@@ -8,10 +8,11 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import NoLinuxImage
+from cli.errors import Interrupted, NoLinuxImage
 from cli.session import Json, examples
 from lab.commands.labs import print_json
-from linux_image.io.cache import LinuxImage, build_image, image_folder, read_image
+from lab.process.interrupts import interrupt_on_termination
+from linux_image.io.cache import INTERRUPTED, LinuxImage, build_image, image_folder, read_image
 from linux_image.recipe import PACKAGES, ImageError
 
 group = typer.Typer(no_args_is_help=True, help="Build the image of the built-in Linux guest.")
@@ -70,11 +71,15 @@ def build(
 ) -> None:
     """Build a small Linux with a shell, ssh, HTTP and Redis from Debian's packages.
 
-    It uses this machine's apt sources, needs no root and installs nothing. The first
+    It works on any distribution, needs no root and installs nothing. The mirror is the one in
+    $HVLAB_DEBIAN_MIRROR, or else the one that apt or debootstrap knows. The first
     hvlab vm create --guest linux runs it by itself.
     """
     try:
-        image = build_image(_resolve(folder), force=force)
+        with interrupt_on_termination():
+            image = build_image(_resolve(folder), force=force)
+    except KeyboardInterrupt:
+        raise Interrupted(INTERRUPTED) from None
     except ImageError as error:
         raise NoLinuxImage(error.message) from None
     _describe(image, as_json)

@@ -80,7 +80,6 @@ def _read(tree: Path, pattern: str, folders: Iterable[str]) -> bytes:
                 target = path.readlink()
                 path = tree / target.relative_to("/") if target.root else path.parent / target
             return path.read_bytes()
-    raise recipe.ImageError(
-        f"cannot build the Linux guest image, as the packages contain no {pattern}: "
-        "use the apt sources of Debian 12 or 13"
+    raise recipe.BuildError(
+        f"the packages contain no {pattern}", "name another mirror in HVLAB_DEBIAN_MIRROR"
     )

@@ -6,8 +6,9 @@ An image is a folder with `kernel`, `initrd` and `image.json`. It appears comple
 import hashlib
 import json
 import os
+import shutil
+import signal
 import sys
-import tempfile
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,6 +20,10 @@ from protocol.io.user_cache import NoCache, cache_folder, locked
 
 VARIABLE = "HVLAB_LINUX_IMAGE"
 KERNEL, INITRD, MANIFEST = "kernel", "initrd", "image.json"
+SCRATCH = "hvlab-build.tmp"
+"""The build's folder inside the image's, so that the next build removes what a killed one left."""
+
+INTERRUPTED = "the build of the Linux guest image was interrupted: run hvlab image build again"
 
 Note = Callable[[str], None]
 
@@ -111,14 +116,18 @@ def build_image(folder: Path, note: Note = _print_note, *, force: bool = False) 
                 return image
             if not (folder / MANIFEST).exists():
                 _refuse_foreign_files(folder)
-            note(f"building the Linux guest image in {folder} (once; about 45 MB to download)")
-            with tempfile.TemporaryDirectory(prefix="hvlab-image-") as scratch:
-                _build(folder, Path(scratch))
+            note(f"building the Linux guest image in {folder} (once; about 50 MB to download)")
+            shutil.rmtree(folder / SCRATCH, ignore_errors=True)
+            try:
+                (folder / SCRATCH).mkdir()
+                _build(folder, folder / SCRATCH)
+            finally:
+                shutil.rmtree(folder / SCRATCH, ignore_errors=True)
             image = read_image(folder)
     except OSError as error:
         raise ImageError(
             f"cannot build the Linux guest image in {folder} ({error.strerror}): "
-            f"name a writable folder with 100 MB of free space in {VARIABLE}"
+            f"name a writable folder with 300 MB of free space in {VARIABLE}"
         ) from None
     assert image is not None
     return image
@@ -135,8 +144,8 @@ def _refuse_foreign_files(folder: Path) -> None:
 
 def _build(folder: Path, scratch: Path) -> None:
     # Imported here, because every agent imports this module and few build an image.
-    from linux_image.io.apt import unpack_packages
     from linux_image.io.build import make_initrd, make_kernel
+    from linux_image.io.packages import unpack_packages
 
     tree, packages = unpack_packages(scratch)
     files = {KERNEL: make_kernel(tree), INITRD: make_initrd(tree)}
@@ -148,17 +157,22 @@ def _build(folder: Path, scratch: Path) -> None:
     }
     files[MANIFEST] = json.dumps(manifest, indent=1).encode()
     for name, content in files.items():
-        with (folder / f"{name}.new").open("wb") as file:
+        with (scratch / name).open("wb") as file:
             file.write(content)
             file.flush()
             os.fsync(file.fileno())
+    pending = (scratch / MANIFEST).replace(folder / f"{MANIFEST}.new")
     (folder / MANIFEST).unlink(missing_ok=True)
-    for name in files:  # by renaming, since a running QEMU has the old files mapped
-        (folder / f"{name}.new").replace(folder / name)
+    for name in (KERNEL, INITRD):  # by renaming, since a running QEMU has the old files mapped
+        (scratch / name).replace(folder / name)
+    pending.replace(folder / MANIFEST)
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         print(build_image(Path(sys.argv[1]).absolute() if sys.argv[1:] else image_folder()).folder)
     except ImageError as error:
         sys.exit(f"hvlab: {error}")
+    except KeyboardInterrupt:
+        sys.exit(f"hvlab: {INTERRUPTED}")

@@ -1,9 +1,7 @@
-"""The guest image: its archive format, its cache, and the errors of a build."""
+"""The guest image: its archive format and its cache."""
 
 import json
-import os
 import subprocess
-import sys
 
 import pytest
 
@@ -76,28 +74,3 @@ def test_build_never_overwrites_a_users_kernel(tmp_path):
         build_image(tmp_path, force=True)
 
     assert (tmp_path / "kernel").read_text() == "mine"
-
-
-def build(tmp_path, **variables):
-    argv = [sys.executable, "-m", "protocol.linux_image.io.cache", tmp_path / "image"]
-    environ = {**os.environ, **variables}
-    done = subprocess.run(argv, env=environ, capture_output=True, text=True, check=False)
-    assert done.returncode == 1
-    assert find_image({VARIABLE: str(tmp_path / "image")}) is None
-    return done.stderr.splitlines()[-1]
-
-
-def test_without_apt_it_points_to_the_container_image(tmp_path):
-    error = build(tmp_path, PATH=str(tmp_path))
-
-    assert "apt-get is not installed" in error
-    assert "container image" in error
-
-
-@needs_program("apt-get", "apt")
-def test_sources_without_the_kernel_are_named(tmp_path):
-    (tmp_path / "apt.conf").write_text(f'Dir::Etc "{tmp_path}";')
-
-    error = build(tmp_path, APT_CONFIG=str(tmp_path / "apt.conf"))
-
-    assert "sources have no linux-image-cloud-amd64" in error
