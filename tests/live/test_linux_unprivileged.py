@@ -1,6 +1,10 @@
 """An ordinary user migrates a Linux guest on loopback, also without ptrace and userfaultfd."""
 
+import contextlib
 import json
+import os
+import socket
+import struct
 import subprocess
 from pathlib import Path
 
@@ -9,10 +13,11 @@ import pytest
 from linux_image.io.cache import VARIABLE, require_image
 from tests.live.cli import ROOT, WITHIN_S, Cli
 from tests.support import without_tracing
-from tests.support.needs import needs_kernel_tracking, needs_linux_guest
-from tests.support.unprivileged import unprivileged
+from tests.support.needs import needs_kernel_tracking, needs_linux_guest, needs_program
+from tests.support.other_user import ask, other_users_socket
+from tests.support.unprivileged import NOBODY, unprivileged
 
-pytestmark = [pytest.mark.live, needs_linux_guest]
+pytestmark = [pytest.mark.live, needs_linux_guest, needs_program("ssh", "openssh-client")]
 
 TOPOLOGY = """
 name: plain
@@ -20,6 +25,18 @@ timing: {delay: 2s, threshold: 10}
 networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
 nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
 """
+
+
+def check_only_owner_reaches(redis):
+    """The lab's owner is nobody, so the other user is the one before."""
+    request = b"INCR private\r\n"
+    for linger in (1, 0):  # a client that does not wait: it resets, or closes
+        with other_users_socket(NOBODY - 1) as hasty, contextlib.suppress(ConnectionError):
+            hasty.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", linger, 0))
+            hasty.connect(redis)
+            hasty.sendall(request)
+    assert ask(other_users_socket(NOBODY - 1), redis, request) == b""
+    assert ask(other_users_socket(NOBODY), redis, request) == b":1\r\n"
 
 
 @pytest.mark.parametrize("may_trace", [pytest.param(True, marks=needs_kernel_tracking), False])
@@ -41,6 +58,13 @@ def test_pre_copy_works_and_post_copy_falls_back(tmp_path, may_trace):
     hvlab("up", str(cli.topology))
     try:
         hvlab("vm", "create", "lin", "--guest", "linux", "--memory", "128MiB")
+        if not may_trace:
+            wait = "until redis-cli ping; do sleep 0.1; done"
+            argv = [*prefix, *cli.argv("vm", "ssh", "lin", "--", wait)]
+            subprocess.run(argv, cwd=ROOT, env=env, timeout=2 * WITHIN_S, check=True)
+            if os.geteuid() == 0:
+                host, port = hvlab("vm", "show", "lin")["ports"]["redis"].split(":")
+                check_only_owner_reaches((host, int(port)))
         moved = hvlab(
             *("migrate", "lin", "--verify", "full", "--policy", "post-copy", "--downtime", "10us"),
             *("--rate", "50MB/s"),

@@ -10,9 +10,9 @@ import pytest
 from tests.support.unprivileged import NOBODY
 
 WITHIN_S = 60.0
-_SEND_SOCKET = f"""
-import array, os, socket
-os.setuid({NOBODY})
+_SEND_SOCKET = """
+import array, os, socket, sys
+os.setuid(int(sys.argv[1]))
 made = socket.socket()
 socket.send_fds(socket.socket(fileno=0), [b"x"], [made.fileno()])
 """
@@ -20,11 +20,13 @@ socket.send_fds(socket.socket(fileno=0), [b"x"], [made.fileno()])
 needs_other_user = pytest.mark.skipif(os.geteuid() != 0, reason="acting as another user needs root")
 
 
-def other_users_socket():
-    """Return a TCP socket that a child process has created as the user nobody."""
+def other_users_socket(uid=NOBODY):
+    """Return a TCP socket that a child process has created as the user `uid`."""
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        subprocess.run([sys.executable, "-IS", "-c", _SEND_SOCKET], stdin=theirs, check=True)
+        subprocess.run(
+            [sys.executable, "-IS", "-c", _SEND_SOCKET, str(uid)], stdin=theirs, check=True
+        )
         return socket.socket(fileno=socket.recv_fds(ours, 1, 1)[1][0])
 
 

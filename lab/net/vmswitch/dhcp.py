@@ -7,7 +7,7 @@ import struct
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface
 
-from lab.net.vmswitch.forwarding import BROADCAST, ETHERNET_BYTES, IPV4
+from lab.net.vmswitch.forwarding import BROADCAST, ETHERNET_BYTES, IPV4, checksum
 
 SERVER_MAC = b"\x52\x56\x00\x00\x00\x00"
 SERVER_PORT, CLIENT_PORT = 67, 68
@@ -98,10 +98,8 @@ def parse_options(data: bytes) -> dict[int, bytes]:
 def _broadcast_frame(source: IPv4Address, body: bytes) -> bytes:
     datagram = _UDP_HEADER.pack(SERVER_PORT, CLIENT_PORT, _UDP_HEADER.size + len(body)) + body
 
-    def ip_header(checksum: int) -> bytes:
+    def ip_header(check: int) -> bytes:
         length = _IP.size + len(datagram)
-        return _IP.pack(0x45, length, 64, _UDP, checksum, source.packed, b"\xff" * 4)
+        return _IP.pack(0x45, length, 64, _UDP, check, source.packed, b"\xff" * 4)
 
-    # The ones' complement sum of 16-bit words is the remainder modulo 0xFFFF.
-    checksum = -int.from_bytes(ip_header(0)) % 0xFFFF
-    return BROADCAST + SERVER_MAC + IPV4 + ip_header(checksum) + datagram
+    return BROADCAST + SERVER_MAC + IPV4 + ip_header(checksum(ip_header(0))) + datagram

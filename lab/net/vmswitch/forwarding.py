@@ -7,7 +7,8 @@ IPV4, ARP = b"\x08\x00", b"\x08\x06"
 BROADCAST = b"\xff" * 6
 ETHERNET_BYTES = 14
 _IP_DESTINATION = struct.Struct(">30xI")
-_TCP, _SYN = 6, 0x02
+_TCP, _SYN, _RST_ACK = 6, 0x02, 0x14
+_IP_HEADER, _TCP_HEADER = struct.Struct(">BxH4xBBH8s"), struct.Struct(">HH4xIBB2xH2x")
 
 
 def is_group(mac: bytes) -> bool:
@@ -19,8 +20,36 @@ def is_syn(frame: bytes) -> bool:
     """Return whether `frame` is a TCP segment with the SYN flag."""
     if len(frame) < _IP_DESTINATION.size or frame[12:14] != IPV4 or frame[23] != _TCP:
         return False
-    flags_at = ETHERNET_BYTES + 4 * (frame[ETHERNET_BYTES] & 0xF) + 13
+    flags_at = _tcp_offset(frame) + 13
     return len(frame) > flags_at and bool(frame[flags_at] & _SYN)
+
+
+def _tcp_offset(frame: bytes) -> int:
+    return ETHERNET_BYTES + 4 * (frame[ETHERNET_BYTES] & 0xF)
+
+
+def source_port(syn: bytes) -> int:
+    return int.from_bytes(syn[_tcp_offset(syn) :][:2])
+
+
+def refusal_of(syn: bytes) -> bytes:
+    """Return the RST with which a closed port answers `syn`."""
+    source, destination, sequence = struct.unpack_from(">HHI", syn, _tcp_offset(syn))
+    addresses = syn[30:34] + syn[26:30]
+    ip = (0x45, _IP_HEADER.size + _TCP_HEADER.size, 64, _TCP)
+    tcp = (destination, source, (sequence + 1) % 2**32, 0x50, _RST_ACK)
+    pseudo_header = addresses + bytes((0, _TCP, 0, _TCP_HEADER.size))
+    return (
+        (syn[6:12] + syn[:6] + IPV4)
+        + _IP_HEADER.pack(*ip, checksum(_IP_HEADER.pack(*ip, 0, addresses)), addresses)
+        + _TCP_HEADER.pack(*tcp, checksum(pseudo_header + _TCP_HEADER.pack(*tcp, 0)))
+    )
+
+
+def checksum(data: bytes) -> int:
+    """Return the Internet checksum of an even number of bytes."""
+    # The ones' complement sum of 16-bit words is the remainder modulo 0xFFFF.
+    return -int.from_bytes(data) % 0xFFFF
 
 
 def may_forward(frame: bytes, mac: bytes, subnet: IPv4Network) -> bool:

@@ -16,7 +16,8 @@ from collections.abc import Iterator
 from ipaddress import IPv4Network
 
 from agent.vm.qemu.io.probe import find_qemu
-from lab.net.vmswitch.forwarding import is_syn
+from lab.net.vmswitch.forwarding import is_syn, refusal_of, source_port
+from lab.net.vmswitch.io.listed_clients import ListedClients
 from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
 from protocol.io.owner_gate import OwnerGate
 from protocol.vm_switch import SERVICES, client_port, guest_address
@@ -69,6 +70,7 @@ class Gateway:
                     preexec_fn=die_with_parent,
                 )
             cleanup.pop_all()
+        self._listed = None if _may_borrow() else ListedClients(self._process.pid, self._gate)
 
     def failure(self) -> str:
         """Return why the process has exited, or "" while it runs."""
@@ -83,9 +85,9 @@ class Gateway:
         """Enlarge the accept queues of the forwarded ports, once they are open.
 
         libslirp listens with a backlog of 1, so clients that connect together would wait seconds
-        for their retransmitted SYNs.
+        for their retransmitted SYNs. Without `pidfd_getfd` they do.
         """
-        if self._has_backlog:
+        if self._has_backlog or self._listed is not None:
             return
         count = 0
         with contextlib.suppress(OSError):
@@ -105,11 +107,24 @@ class Gateway:
         """
         if any(map(is_syn, frames)):
             try:
+                if self._listed is not None:
+                    return self._refuse_except(self._listed.admitted_ports(self._sockets()), frames)
                 self._reset_other_users()
             except OSError as error:
                 log.error("dropped a connection, as its user cannot be checked: %s", error)
                 return [frame for frame in frames if not is_syn(frame)]
         return frames
+
+    def _refuse_except(self, ports: set[int], frames: list[bytes]) -> list[bytes]:
+        """Answer the SYNs from other ports in the guest's place, and return the other frames."""
+        passed = []
+        for frame in frames:
+            if not is_syn(frame) or source_port(frame) in ports:
+                passed.append(frame)
+            else:
+                with contextlib.suppress(OSError):  # the SYN is sent again
+                    self.frames.send(refusal_of(frame), socket.MSG_DONTWAIT)
+        return passed
 
     def _reset_other_users(self) -> None:
         """Check every new socket: a SYN does not say which client address it stands for."""
@@ -159,6 +174,15 @@ class Gateway:
         self._process.wait()
         self._errors.close()
         self.frames.close()
+
+
+def _may_borrow() -> bool:
+    """Return whether `pidfd_getfd` works, by trying it on this process."""
+    with contextlib.suppress(OSError), contextlib.ExitStack() as cleanup:
+        cleanup.callback(os.close, pidfd := pidfd_open(os.getpid()))
+        os.close(pidfd_getfd(pidfd, pidfd))
+        return True
+    return False
 
 
 def _is_listener(sock: socket.socket) -> bool:
