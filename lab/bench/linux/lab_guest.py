@@ -34,7 +34,7 @@ class LabGuest:
         if record["outcome"] != "completed":
             raise GuestLost(f"the migration ended as {record['outcome']}: {record['reason']}")
         self._target = record["source"]
-        predicted, prepare_s = record["predicted"], record["steps"]["S4"]
+        predicted, prepare_s = record["predicted"], record["steps"]["S5"]  # the memory is populated
         return Migrated(
             total_s=await time_to_resume_s(cluster, record) - prepare_s,
             prepare_s=prepare_s,

@@ -6,18 +6,20 @@ import importlib.util
 import shutil
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
 
+from agent.memory.io.compare_tracker import COMPARE
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
-from agent.vm.qemu.io.probe import find_qemu, probe_linux
+from agent.vm.qemu.io.probe import TRACKER_VARIABLE, find_qemu, probe_linux
 from lab.bench.linux.clients import GapProbe, GuestLost, fill, longest_gap_s, redis_load
 from lab.bench.linux.lab_guest import LabGuest
 from lab.bench.linux.qemu_guest import QemuGuest
-from lab.bench.linux.results import LOADS, OURS, REDIS, VARIANTS, LinuxResult, Sample, Variant
+from lab.bench.linux.results import LARGE, LOADS, OURS, REDIS, SMALL, LinuxResult, Sample, Variant
 from lab.bench.qemu.qmp import read_version
 from lab.cluster import make_topology, running_cluster
+from lab.deploy.launch import Programs
 from lab.experiment.testbed import HEADROOM_BYTES, NODES
 from lab.home import Home
 from linux_image.io.cache import require_image
@@ -25,9 +27,9 @@ from linux_image.recipe import ImageError
 from protocol.units import exact_size, plural
 from protocol.workload import LINUX_IMAGE_BYTES_MIN
 
-ROUNDS_MAX = 5
-MEMORY_BYTES_MAX = 256 << 20
-"""The guest uses no more, so more would only add zero pages."""
+ROUNDS_MAX = 15
+SMALL_BYTES_MAX, LARGE_BYTES = 256 << 20, 2 << 30
+"""The guest uses about 120 MiB of either."""
 
 WARM_UP_S, AFTER_S = 1.0, 0.5
 """The client is watched this long before a migration, and after it, while the target warms up."""
@@ -52,39 +54,62 @@ async def measure_linux(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> LinuxResult:
     """Run the benchmark. Raises LabError if hvlab loses its guest; QEMU's is booted again."""
-    memory_bytes = min(max(memory_bytes, LINUX_IMAGE_BYTES_MIN), MEMORY_BYTES_MAX)
+    memory_bytes = min(max(memory_bytes, LINUX_IMAGE_BYTES_MIN), SMALL_BYTES_MAX)
     program = find_qemu()
     assert program is not None, "missing_requirement() finds that"
     result = LinuxResult(
         f"Linux with {exact_size(memory_bytes)} under QEMU {_version(program)} (TCG), "
         f"{plural(rounds, 'round')}"
     )
-    memory = exact_size(memory_bytes + HEADROOM_BYTES)
-    topology = make_topology(len(NODES), memory=memory, delay="2s")
-    async with running_cluster(topology, Home(folder / "home")) as cluster:
-        note("linux: booting the guests")
-        ours = LabGuest(cluster, memory_bytes)
-        await ours.create()
-        address = str(IPv4Address(ours.address) - 1)  # in the lab's own range, and unused
-        theirs = QemuGuest(program, require_image(), memory_bytes, address)
-        async with contextlib.aclosing(theirs):
+    home = Home(folder / "home")
+    for size, variants in ((memory_bytes, SMALL), (LARGE_BYTES, LARGE)):
+        async with contextlib.AsyncExitStack() as stack:
+            note(f"linux: booting the guests with {exact_size(size)}")
+            ours = {
+                compares: await stack.enter_async_context(_lab_guest(home, size, compares))
+                for compares in sorted({variant.compares for variant in variants})
+            }
+            address = str(IPv4Address(ours[False].address) - 1)  # in the lab's range, and unused
+            theirs = QemuGuest(program, require_image(), size, address)
+            stack.push_async_callback(theirs.aclose)
             await theirs.boot()
             for load in LOADS:
                 if load == REDIS:
-                    await asyncio.gather(fill(ours.redis), fill(theirs.redis))
+                    await asyncio.gather(
+                        fill(theirs.redis), *(fill(x.redis) for x in ours.values())
+                    )
                 for number in range(rounds):
-                    note(f"linux: {load}, round {number + 1} of {rounds}")
-                    await _run_round(result, ours, theirs, load, number)
+                    note(f"linux: {exact_size(size)}, {load}, round {number + 1} of {rounds}")
+                    await _run_round(result, variants, ours, theirs, load, number)
     return result
 
 
+@contextlib.asynccontextmanager
+async def _lab_guest(home: Home, memory_bytes: int, compares: bool) -> AsyncIterator[LabGuest]:
+    """Run the guest in a lab of its own, whose agents compare pages if `compares`."""
+    memory = exact_size(memory_bytes + HEADROOM_BYTES)
+    name = COMPARE if compares else "default"
+    topology = make_topology(len(NODES), name=name, memory=memory, delay="2s")
+    prefix = ("env", f"{TRACKER_VARIABLE}={COMPARE}") if compares else ()
+    async with running_cluster(topology, home, Programs((*prefix, *Programs().agent))) as cluster:
+        guest = LabGuest(cluster, memory_bytes)
+        await guest.create()
+        yield guest
+
+
 async def _run_round(
-    result: LinuxResult, ours: LabGuest, theirs: QemuGuest, load: str, number: int
+    result: LinuxResult,
+    variants: Sequence[Variant],
+    ours: dict[bool, LabGuest],
+    theirs: QemuGuest,
+    load: str,
+    number: int,
 ) -> None:
-    first = number % len(VARIANTS)
-    for variant in (*VARIANTS[first:], *VARIANTS[:first]):
+    first = number % len(variants)
+    for variant in (*variants[first:], *variants[:first]):
         try:
-            result.samples.append(await _measure(ours, theirs, variant, load, number))
+            sample = await _measure(ours[variant.compares], theirs, variant, load, number)
+            result.samples.append(sample)
         except GuestLost as error:
             if variant.qemu is None:
                 raise

@@ -19,13 +19,29 @@ class Variant:
     name: str
     qemu: QemuConfig | None = None
     options: dict[str, Any] = field(default_factory=dict)
+    compares: bool = False
+    """Dirty pages are found by comparison, instead of by the kernel."""
 
 
 OURS = Variant("hvlab")
 OURS_TIGHT = Variant("hvlab, 20 ms", options={"policy": "downtime", "downtime": "20ms"})
+OURS_COMPARING = Variant("hvlab, comparing", compares=True)
+OURS_LARGE = Variant("hvlab, 2 GiB")
 THEIRS = Variant(MULTIFD.name, MULTIFD)
 THEIRS_TIGHT = Variant("QEMU, 20 ms", QemuConfig("QEMU, 20 ms", downtime_ms=20))
-VARIANTS = (OURS, THEIRS, OURS_TIGHT, THEIRS_TIGHT)
+THEIRS_LARGE = Variant(f"{MULTIFD.name}, 2 GiB", MULTIFD)
+SMALL = (OURS, THEIRS, OURS_TIGHT, THEIRS_TIGHT, OURS_COMPARING)
+LARGE = (OURS_LARGE, THEIRS_LARGE)
+VARIANTS = (*SMALL, *LARGE)
+
+GOALS = (
+    ("total time vs. QEMU multifd", 0.9, OURS, THEIRS, "total, s"),
+    ("client's gap vs. QEMU, both 20 ms", 1.1, OURS_TIGHT, THEIRS_TIGHT, "client's gap, ms"),
+    ("blackout vs. QEMU, both 20 ms", 1.5, OURS_TIGHT, THEIRS_TIGHT, "blackout, ms"),
+    ("total time vs. QEMU multifd, 2 GiB", 0.5, OURS_LARGE, THEIRS_LARGE, "total, s"),
+    ("total time, comparing vs. the kernel's tracking", 2.0, OURS_COMPARING, OURS, "total, s"),
+)
+"""Each has a name, the highest ratio, the measured variant, its baseline and a key of `COLUMNS`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,16 +100,6 @@ class LinuxResult:
         return [one for one in self.samples if (one.load, one.variant) == (load, variant.name)]
 
     def goals(self) -> list[GoalResult]:
-        goals = (
-            ("total time vs. QEMU multifd", 1.0, OURS, THEIRS, "total, s"),
-            (
-                "client's gap vs. QEMU, both 20 ms",
-                1.25,
-                OURS_TIGHT,
-                THEIRS_TIGHT,
-                "client's gap, ms",
-            ),
-        )
         return [
             GoalResult(
                 Goal(f"{name}, {load}", limit),
@@ -101,7 +107,7 @@ class LinuxResult:
                 missing="no round has both migrations",
             )
             for load in LOADS
-            for name, limit, ours, theirs, column in goals
+            for name, limit, ours, theirs, column in GOALS
         ]
 
     def tables(self) -> list[Table]:
