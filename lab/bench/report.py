@@ -31,39 +31,21 @@ CAPTION = (
 )
 
 
-def brief_table(result: ComparisonResult) -> Table:
-    """Return a compact table for terminals, with ranges only in the main columns."""
-    table = comparison_table(result)
-    rows = [
-        row if len(row) == 2 else [row[0], *(_brief(*pair) for pair in enumerate(row[1:], 1))]
-        for row in table.rows
-    ]
-    return Table(table.title, table.columns, rows)
-
-
-def _brief(column: int, cell: str) -> str:
-    return cell if COLUMNS[column - 2][0] in WITH_SPREAD or column == 1 else cell.split(" (")[0]
-
-
-def comparison_table(result: ComparisonResult) -> Table:
-    """Return a table with one row per case."""
-    first = result.found[0]
+def comparison_table(result: ComparisonResult, *, brief: bool = False) -> Table:
+    """Return one row per case. A `brief` table, for terminals, has ranges only in main columns."""
     headings = ["case", "vs. first", *(name for name, _, _ in COLUMNS)]
-    return Table(
-        result.comparison.about, headings, [_row(one, first) for one in result.found], CAPTION
-    )
+    rows = [_row(one, result.found[0], brief) for one in result.found]
+    return Table(result.comparison.about, headings, rows, "" if brief else CAPTION)
 
 
-def _row(found: CaseResult, first: CaseResult) -> list[str]:
+def _row(found: CaseResult, first: CaseResult, brief: bool) -> list[str]:
     if not found.runs or found.missing:
         return [label(found.case.name), f"not available: {found.missing}"]
-    cells = [found.spread(figure) for _, figure, _ in COLUMNS]
-    shown = [
-        "" if cell is None else str(cell.scaled(factor))
-        for cell, (_, _, factor) in zip(cells, COLUMNS, strict=True)
-    ]
-    relative = found.relative_to(first)
-    return [label(found.case.name), "" if relative is None else str(relative), *shown]
+    cells = [label(found.case.name), str(found.relative_to(first) or "")]
+    for heading, figure, factor in COLUMNS:
+        text = str(spread.scaled(factor)) if (spread := found.spread(figure)) else ""
+        cells.append(text.split(" (")[0] if brief and heading not in WITH_SPREAD else text)
+    return cells
 
 
 def comparison_section(result: ComparisonResult) -> Section:

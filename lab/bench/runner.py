@@ -15,14 +15,14 @@ import uvloop
 
 from lab.bench import Part
 from lab.bench.labels import label
-from lab.bench.migration import comparison_runner, marking
-from lab.bench.migration.comparisons import BY_NAME, COMPARISONS, MARKING_COMPARISON
+from lab.bench.migration import comparison_runner, comparisons, marking
 from lab.bench.migration.page_path import CHUNK_BYTES
 from lab.bench.migration.run_goals import NAMES
-from lab.bench.parts import Note, PartResult, run_part
-from lab.bench.report import brief_table, comparison_section
+from lab.bench.parts import PartResult, run_part
+from lab.bench.report import comparison_section, comparison_table
+from lab.experiment.stats import Note
 from lab.process.interrupts import interrupt_on_termination
-from lab.report.page import Machine, as_rich, render_page
+from lab.report.page import Machine, Section, as_rich, render_page
 from protocol.units import parse_size
 
 TITLE = "hvlab benchmark results"
@@ -43,11 +43,11 @@ def parse_memory(text: str) -> int:
 
 def select_benchmarks(names: Sequence[str]) -> list[str]:
     """Validate and deduplicate benchmark names. Default: all parts and the `marking` comparison."""
-    known = {part.value for part in Part} | BY_NAME.keys()
+    known = {part.value for part in Part} | set(comparisons.NAMES)
     for name in names:
         if name not in known:
             raise typer.BadParameter(f"unknown benchmark {name!r}: see hvlab bench --list")
-    return list(dict.fromkeys(names)) or [*(part.value for part in Part), MARKING_COMPARISON.name]
+    return list(dict.fromkeys(names)) or [*(part.value for part in Part), "marking"]
 
 
 def parse_goals(only: str) -> list[str]:
@@ -75,26 +75,22 @@ def listing() -> rich.table.Table:
     for part in Part:
         suffix = f"; --only selects from {', '.join(NAMES)}" if part is Part.GOALS else ""
         table.add_row(part.value, f"part of make bench{suffix}")
-    for comparison in COMPARISONS:
+    for comparison in map(comparisons.comparison, comparisons.NAMES):
         cases = "; ".join(label(case.name) for case in comparison.cases)
         table.add_row(comparison.name, f"{comparison.about}. {cases}")
     return table
 
 
-def compare(name: str, memory_bytes: int, rounds: int, note: Note) -> PartResult:
+def compare(name: str, memory_bytes: int, rounds: int, folder: Path, note: Note) -> PartResult:
     """Run one named comparison."""
-    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        work = comparison_runner.run_comparison(
-            BY_NAME[name], memory_bytes, rounds, Path(folder), note
-        )
-        found = uvloop.run(work)
-    data, tables = comparison_runner.as_data(found), [as_rich(brief_table(found))]
-    if name == MARKING_COMPARISON.name:
+    wanted = comparisons.comparison(name)
+    found = uvloop.run(comparison_runner.run_comparison(wanted, memory_bytes, rounds, folder, note))
+    data, table = comparison_runner.as_data(found), comparison_table(found, brief=True)
+    if name == "marking":
         settled = marking.plateaus(found)
         data["plateaus"] = [dataclasses.asdict(one) for one in settled]
-        tables.insert(0, as_rich(marking.table(settled)))
-        return PartResult(name, data, tables, [marking.report_section(found)])
-    return PartResult(name, data, tables, [comparison_section(found)])
+        return PartResult(data, [marking.table(settled), table], [marking.report_section(found)])
+    return PartResult(data, [table], [comparison_section(found)])
 
 
 @interrupt_on_termination()
@@ -108,28 +104,25 @@ def run(
     as_json: bool,
     only: str = "",
 ) -> None:
-    """Run the named benchmarks, print their tables and write the requested files.
-
-    Page transfer and migrations are compared with a bare send/recv loop and QEMU, heartbeats with a
-    control, failovers with the bounds in docs/concepts/protocol.md, the iSCSI target and initiator
-    with third-party ones, redirected I/O with direct I/O, and a large idle cluster with a CPU
-    budget.
-    """
+    """Run the named benchmarks, print their tables and write the requested files."""
     progress, out = rich.console.Console(stderr=True), _console(quiet=as_json)
     memory_bytes, machine = parse_memory(memory), Machine.current()
     data: dict[str, object] = {"memory_bytes": memory_bytes, "rounds": rounds}
     data["machine"], data["command"] = str(machine), shlex.join(sys.argv)
-    sections, rows = [], parse_goals(only)
+    sections, rows = list[Section](), parse_goals(only)
     requested = [*names, *([Part.GOALS.value] if rows else [])]
     for name in select_benchmarks(requested):
-        if name in BY_NAME:
-            result = compare(name, memory_bytes, rounds, progress.print)
-        else:
-            result = run_part(Part(name), memory_bytes, rounds, progress.print, rows)
-        data[result.key] = result.data
-        sections += result.sections
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            usual = memory_bytes, rounds, Path(folder), progress.print
+            if name in comparisons.NAMES:
+                result = compare(name, *usual)
+                data[name] = result.data
+            else:
+                result = run_part(Part(name), *usual, rows)
+                data[name.replace("-", "_")] = result.data
+        sections += result.sections or [Section(name.replace("-", " "), "", result.tables)]
         for table in result.tables:
-            out.print(table)
+            out.print(as_rich(table))
         # Rewrite after each benchmark so that an interrupted run keeps its results.
         if html_file is not None:
             html_file.write_text(render_page(TITLE, machine, shlex.join(sys.argv), sections))

@@ -4,7 +4,7 @@ import asyncio
 import json
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from statistics import median
@@ -14,11 +14,10 @@ from cli.pwsh.io.launch import OFFLINE, prepare
 from hvlab._paths import child_environment
 from lab.bench.cluster import scale
 from lab.errors import LabError
-from lab.experiment.stats import Spread, format_number
+from lab.experiment.stats import Note, Spread, format_number, interleaved
 from lab.home import Home
 from lab.report.page import Table
 
-ROUNDS_MAX = 5
 START_RATIO_MAX = 3.0
 COMMAND = "Get-ClusterNode"
 PIPELINE = """
@@ -29,8 +28,6 @@ $owners.Count
 """
 HVLAB = (sys.executable, "-c", "from hvlab._root import main; main()")
 """What the installed `hvlab` command runs."""
-
-Note = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,12 +88,10 @@ async def _time_starts(
     """Time both commands in each round, alternating which goes first."""
     for argv, _ in cases:
         await _run(argv, env)  # each keeps a profile of its previous start
-    for number in range(rounds):
-        note(f"shell, round {number + 1} of {rounds}")
-        for argv, samples in cases[::-1] if number % 2 else cases:
-            began_s = time.perf_counter()
-            await _run(argv, env)
-            samples.append(time.perf_counter() - began_s)
+    for _, (argv, samples) in interleaved(cases, rounds, note, "shell"):
+        began_s = time.perf_counter()
+        await _run(argv, env)
+        samples.append(time.perf_counter() - began_s)
 
 
 async def _count_requests(groups: int, env: Mapping[str, str]) -> int:

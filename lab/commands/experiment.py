@@ -12,7 +12,10 @@ from lab.errors import LabError
 
 
 def experiment(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="The experiment, a YAML file.")],
+    file: Annotated[
+        Path,
+        typer.Argument(metavar="FILE", help="A YAML file, or the name of a built-in experiment."),
+    ],
     output: Annotated[
         Path | None,
         typer.Option(

@@ -16,7 +16,7 @@ from pydantic import Field, ValidationError
 from agent.policies.io.loader import load_policies
 from coordinator.io.api.schemas.requests import CreateBody, MigrateBody
 from lab.errors import TopologyError
-from lab.experiment.testbed import VM, Case, Load
+from lab.experiment.testbed import VM, Case, two_nodes
 from lab.topology.marked_yaml import FILE_BYTES_MAX, KeyPath, did_you_mean, dotted, read_yaml
 from lab.topology.parts import Part
 from lab.topology.topology import Topology, find_topology
@@ -28,10 +28,11 @@ from protocol.traces.io.files import load_trace_for
 from protocol.units import parse_rate, parse_seconds, parse_size
 from protocol.workload import parse_workload, resolve_trace
 
+BUILTIN = Path(__file__).with_name("builtin")
 CASES_MAX, REPEATS_MAX = 1000, 1000
 DEFAULTS = {"memory": "256MiB", "workload": "idle", "fill": "random", "policy": "2008r2"}
 OPTIONS = [key for key in MigrateBody.model_fields if key not in ("to", "priority", "storage")]
-SETTINGS = ("name", "memory", "workload", "fill", "link", *OPTIONS)
+SETTINGS = ("name", "memory", "workload", "fill", "link", "qemu", *OPTIONS)
 RESULTS = ("total_s", "prepare_s", "blackout_s", "gap_s", "rounds", "pages", "wire_bytes", "cpu_s")
 COLUMNS = ("case", "repeat", "outcome", "reason", *RESULTS, "verified", "stolen_share")
 _PLACEHOLDER = re.compile(r"\{(\w+)\}")
@@ -57,41 +58,26 @@ class _File(Part):
 
 
 @dataclass(frozen=True)
-class Trial:
-    """A case with its VM size, its link rate (0: unshaped), and the factors' values as typed."""
-
-    case: Case
-    memory_bytes: int
-    link_bytes_per_s: int
-    levels: Mapping[str, Any]
-    entry: str
-    """The name of its entry in `cases`, unless that name depends on a factor."""
-
-    @property
-    def rate_bytes_per_s(self) -> int:
-        """The lower of the rate limit and the link rate; 0 without either."""
-        limit = MigrateBody.model_validate_json(json.dumps(self.case.options)).rate
-        return min(filter(None, (limit, self.link_bytes_per_s)), default=0)
-
-    @property
-    def least_s(self) -> float:
-        """A rough duration: creating the VM, and sending its memory once."""
-        return 2 + self.memory_bytes / (self.rate_bytes_per_s or 1e9)
-
-
-@dataclass(frozen=True)
 class Experiment:
     """A validated experiment. Without a `topology`, it runs on two nodes that fit its VMs."""
 
     name: str
     about: str
-    trials: Sequence[Trial]
+    cases: Sequence[Case]
     baseline: str
     repeats: int
     timeout_s: float
     plots: Sequence[Plot]
     topology: Topology | None
     policies: tuple[str, ...]
+
+    def topology_for(self, case: Case) -> Topology:
+        largest = max(one.memory_bytes for one in self.cases)
+        kept = any(one.options.get("kept") for one in self.cases)
+        topology = self.topology or two_nodes(largest, kept=kept)
+        shape = {"rate": case.link_bytes_per_s} if case.link_bytes_per_s else {}
+        networks = {name: one.model_copy(update=shape) for name, one in topology.networks.items()}
+        return topology.model_copy(update={"networks": networks, "policies": self.policies})
 
 
 def quantities(values: Sequence[Any]) -> tuple[str, list[float]]:
@@ -105,7 +91,16 @@ def quantities(values: Sequence[Any]) -> tuple[str, list[float]]:
 
 
 def load_experiment(path: Path) -> Experiment:
-    """Read and check every case. Raises TopologyError with the line of the first problem."""
+    """Read and check every case. Raises TopologyError with the line of the first problem.
+
+    A name without a suffix that is no file selects a built-in experiment.
+    """
+    if not path.suffix and not path.is_file():
+        names = {file.relative_to(BUILTIN).with_suffix("") for file in BUILTIN.rglob("*.yaml")}
+        if path not in names:
+            known = ", ".join(sorted(map(str, names)))
+            raise TopologyError(f"{path} is not a file or a built-in experiment: choose {known}")
+        path = BUILTIN / path.with_suffix(".yaml")
     try:
         document = read_yaml(read_text_file(path, FILE_BYTES_MAX), str(path))
     except OSError as error:
@@ -162,14 +157,14 @@ def _expand(file: _File, path: Path) -> Experiment:
     policies = tuple(dict.fromkeys([*(topology.policies if topology else ()), *own]))
     with _at(("policies",)):
         registry = load_policies([Path(name) for name in policies])
-    trials: dict[str, Trial] = {}
+    cases: dict[str, Case] = {}
     check_trace = functools.lru_cache(maxsize=16)(load_trace_for)
     for given in _combinations(file):
-        trial = _trial(given, file, path.parent, check_trace)
+        case = _case(given, file, path.parent, check_trace)
         with _at(given["policy"][1]):
-            registry.find(trial.case.policy)
-        if trials.setdefault(trial.case.name, trial) is not trial:
-            message = f"two cases are named {trial.case.name!r}: remove or rename one"
+            registry.find(case.policy)
+        if cases.setdefault(case.name, case) is not case:
+            message = f"two cases are named {case.name!r}: remove or rename one"
             raise _Invalid(("cases" if file.cases else "factors",), message)
     for number, plot in enumerate(file.plots):
         _require(plot.x, [*file.factors, "case"], "factor", ("plots", number, "x"))
@@ -179,20 +174,20 @@ def _expand(file: _File, path: Path) -> Experiment:
             raise ValueError(f"{file.timeout} is out of range: choose 1s to 86400s")
     x = "case" if file.cases else next(reversed(file.factors), "case")
     plots = file.plots or [Plot(x=x, y=y) for y in ("total_s", "blackout_s", "wire_bytes")]
-    baseline = _baseline(file.baseline, trials)
-    common = (file.name or path.stem, file.about, list(trials.values()), baseline, file.repeats)
+    baseline = _baseline(file.baseline, cases)
+    common = (file.name or path.stem, file.about, list(cases.values()), baseline, file.repeats)
     return Experiment(*common, timeout_s, plots, topology, policies)
 
 
-def _baseline(wanted: str | dict[str, Any], trials: Mapping[str, Trial]) -> str:
-    for name, trial in trials.items():
-        if name == wanted or (isinstance(wanted, dict) and _has(trial, wanted)):
+def _baseline(wanted: str | dict[str, Any], cases: Mapping[str, Case]) -> str:
+    for name, case in cases.items():
+        if name == wanted or (isinstance(wanted, dict) and _has(case, wanted)):
             return name
-    raise _Invalid(("baseline",), f"no case matches {wanted}: {did_you_mean(str(wanted), trials)}")
+    raise _Invalid(("baseline",), f"no case matches {wanted}: {did_you_mean(str(wanted), cases)}")
 
 
-def _has(trial: Trial, wanted: Mapping[str, Any]) -> bool:
-    return all(trial.levels.get(key) == _scalar(key, value, ()) for key, value in wanted.items())
+def _has(case: Case, wanted: Mapping[str, Any]) -> bool:
+    return all(case.levels.get(key) == _scalar(key, value, ()) for key, value in wanted.items())
 
 
 def _scalar(key: str, value: Any, place: KeyPath) -> Any:
@@ -209,11 +204,11 @@ def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
         _require(key, [*SETTINGS, *used], "factor", ("factors", key))
         if {key, f"{key}_s", f"{key}_bytes"} & {*COLUMNS, "round", "seconds"}:
             raise _Invalid(("factors", key), "a column of the results has this name: rename it")
-    for (number, case), *levels in itertools.product(
+    for (number, entry), *levels in itertools.product(
         enumerate(file.cases or [{}]), *map(enumerate, file.factors.values())
     ):
         given: dict[str, tuple[Any, KeyPath]] = {}
-        for place, part in (((), DEFAULTS), (("fixed",), file.fixed), (("cases", number), case)):
+        for place, part in (((), DEFAULTS), (("fixed",), file.fixed), (("cases", number), entry)):
             for key, value in part.items():
                 _require(key, SETTINGS, "setting", (*place, key))
                 if place and key in file.factors:
@@ -221,15 +216,15 @@ def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
                 given[key] = value, (*place, key)
         for key, (index, value) in zip(file.factors, levels, strict=True):
             given[key] = value, ("factors", key, index)
-        yield {key: (_scalar(key, *entry), entry[1]) for key, entry in given.items()}
+        yield {key: (_scalar(key, *pair), pair[1]) for key, pair in given.items()}
 
 
-def _trial(
+def _case(
     given: Mapping[str, tuple[Any, KeyPath]],
     file: _File,
     folder: Path,
     check: Callable[[VmSpec], object],
-) -> Trial:
+) -> Case:
     levels = {key: given[key][0] for key in file.factors}
     values = {key: value for key, (value, _) in given.items() if key in SETTINGS}
     for key, value in values.items():
@@ -243,23 +238,22 @@ def _trial(
     options = {key: value for key, value in values.items() if key in OPTIONS}
     try:
         MigrateBody.model_validate_json(json.dumps(options))
-        guest = {"memory": values["memory"], "workload": workload, "fill": values["fill"]}
-        vm = CreateBody.model_validate_json(json.dumps({"name": VM, **guest}))
+        body = {"memory": values["memory"], "workload": workload, "fill": values["fill"]}
+        vm = CreateBody.model_validate_json(json.dumps({"name": VM, **body}))
     except ValidationError as error:
         first = error.errors()[0]
         key = str(first["loc"][0]) if first["loc"] else "workload"
         raise _Invalid(given[key][1], f"invalid {key} {values[key]!r}: {_message(first)}") from None
     with _at(given["link"][1] if "link" in given else ()):
         link = parse_link_rate(values["link"]) if values.get("link") else 0
-    parsed = parse_workload(workload)
-    if parsed.trace:
+    if (parsed := parse_workload(workload)).trace:
         with _at(given["workload"][1]):
             check(VmSpec(vm.memory, parsed, vm.fill, 0))
-    sizes = parsed.rate_bytes_per_s, parsed.set_bytes
-    load = Load(workload, workload.partition(":")[0], *sizes, values["fill"], workload)
     named = _PLACEHOLDER.findall(str(given.get("name", "")))
     words = [f"{key}={value}" for key, value in levels.items() if key not in (*named, "name")]
     name = ", ".join(filter(None, (str(values.get("name", "")), *words))) or "default"
     policy, verify = options.pop("policy"), options.pop("verify", "off")
     entry = "" if named or "name" in levels else str(values.get("name", ""))
-    return Trial(Case(name, load, policy, options, verify), vm.memory, link, levels, entry)
+    guest = vm.memory, workload, values["fill"]
+    qemu = values.get("qemu", "")
+    return Case(name, *guest, policy, options, verify, link, qemu=qemu, levels=levels, entry=entry)

@@ -57,8 +57,8 @@ def write_results(
 
 def _factor_columns(experiment: Experiment) -> dict[str, Run]:
     """Return each case's factors as typed, and those with a unit also as plain numbers."""
-    columns = {trial.case.name: dict(trial.levels) for trial in experiment.trials}
-    for factor in experiment.trials[0].levels:
+    columns = {case.name: dict(case.levels) for case in experiment.cases}
+    for factor in experiment.cases[0].levels:
         unit, numbers = quantities([row[factor] for row in columns.values()])
         for row, number in zip(columns.values(), numbers if unit else (), strict=False):
             row[f"{factor}_{unit}"] = number
@@ -86,7 +86,7 @@ def _values(runs: Sequence[Run], case: str, result: str) -> dict[int, float]:
 def summary(experiment: Experiment, runs: Sequence[Run]) -> Table:
     """Return one row per case. Ratios are taken within a repeat."""
     rows, base = [], _values(runs, experiment.baseline, "total_s")
-    for name in (trial.case.name for trial in experiment.trials):
+    for name in (case.name for case in experiment.cases):
         totals = _values(runs, name, "total_s")
         figures = [[total / base[n] for n, total in totals.items() if base.get(n)]]
         for result, (_, scale) in SHOWN.items():
@@ -101,7 +101,7 @@ def _sections(experiment: Experiment, runs: Sequence[Run], predict: bool) -> lis
     can_plot = importlib.util.find_spec("matplotlib") is not None
     wanted = [plot for plot in experiment.plots if any(r.get(plot.y) is not None for r in runs)]
     pictures = [(_plot(experiment, runs, plot), INTERVAL) for plot in wanted if can_plot]
-    remarks = [f"{len(runs)} of {len(experiment.trials) * experiment.repeats} runs are done."]
+    remarks = [f"{len(runs)} of {len(experiment.cases) * experiment.repeats} runs are done."]
     remarks += [] if can_plot else ["For plots, install matplotlib and repeat the command."]
     title = "Forecast: nothing was migrated" if predict else "Results"
     sections = [Section(title, experiment.about, [summary(experiment, runs)], pictures, remarks)]
@@ -113,18 +113,18 @@ def _sections(experiment: Experiment, runs: Sequence[Run], predict: bool) -> lis
 
 def _plot(experiment: Experiment, runs: Sequence[Run], plot: Plot) -> str:
     """Plot a result against a factor, with a line for each combination of the other factors."""
-    levels = [trial.levels.get(plot.x, trial.case.name) for trial in experiment.trials]
+    levels = [case.levels.get(plot.x, case.name) for case in experiment.cases]
     unit, numbers = quantities(levels) if plot.x != "case" else ("", [])
     ticks = [] if numbers else list(dict.fromkeys(map(str, levels)))
     x_unit, x_scale = AXIS_UNITS.get(unit, ("", 1.0))
     y_label, y_scale = SHOWN.get(plot.y, (plot.y, 1.0))
     lines: dict[str, list[tuple[float, float, float, float]]] = {}
-    for index, trial in enumerate(experiment.trials):
-        if values := _values(runs, trial.case.name, plot.y).values():
+    for index, case in enumerate(experiment.cases):
+        if values := _values(runs, case.name, plot.y).values():
             x = numbers[index] * x_scale if numbers else ticks.index(str(levels[index]))
             y = Spread.of(values).scaled(y_scale)
-            others = [f"{key}={value}" for key, value in trial.levels.items() if key != plot.x]
-            name = "" if plot.x == "case" else ", ".join(filter(None, (trial.entry, *others)))
+            others = [f"{key}={value}" for key, value in case.levels.items() if key != plot.x]
+            name = "" if plot.x == "case" else ", ".join(filter(None, (case.entry, *others)))
             lines.setdefault(name, []).append((x, y.least, y.median, y.most))
     curves = [
         plots.Curve(name, [(p[0], p[2]) for p in sorted(points) if numbers], points)

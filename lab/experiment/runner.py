@@ -17,14 +17,12 @@ import hvlab
 from cli.errors import CliError
 from coordinator.io.api.schemas.forecast import EstimateBody
 from lab.errors import LabError, TopologyError
-from lab.experiment.design import Experiment, Trial
+from lab.experiment.design import Experiment
 from lab.experiment.results import Run, write_results
 from lab.experiment.stats import interleaved
-from lab.experiment.testbed import VM, MigrationLab, MigrationLabManager, two_nodes
+from lab.experiment.testbed import VM, Case, Testbed
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
-from lab.process.procfs import cpu_times
 from lab.report.page import Machine
-from lab.topology.topology import Topology
 from protocol.units import plural
 
 JOURNAL = "runs.jsonl"
@@ -36,6 +34,8 @@ def run_experiment(
     experiment: Experiment, folder: Path, note: Callable[[str], None], *, predict: bool = False
 ) -> dict[str, Any]:
     """Do the runs that `folder` lacks, write the results, and return them as `--json` does."""
+    if any(case.qemu for case in experiment.cases):
+        raise TopologyError(f"{experiment.name} has cases for QEMU, which only hvlab bench runs")
     experiment = replace(experiment, repeats=1) if predict else experiment
     if not (folder / JOURNAL).exists() and folder.is_dir() and any(folder.iterdir()):
         raise TopologyError(f"{folder} holds other files: choose an empty folder with --output")
@@ -44,12 +44,13 @@ def run_experiment(
         design = _fingerprint(experiment, predict)
         entries = _read(journal, design)
         done = {(entry["case"], entry["repeat"]) for entry in entries if "case" in entry}
-        order = interleaved(experiment.trials, experiment.repeats)
-        todo = [(n + 1, trial) for n, trial in order if (trial.case.name, n + 1) not in done]
-        least_s = sum(5 if predict else trial.least_s for _, trial in todo)
+        order = interleaved(experiment.cases, experiment.repeats)
+        todo = [(n + 1, case) for n, case in order if (case.name, n + 1) not in done]
+        copy_s = sum(case.memory_bytes / (case.rate_bytes_per_s or 1e9) for _, case in todo)
+        least_s = 5 * len(todo) if predict else 2 * len(todo) + copy_s
         time = f"{least_s:.0f} s" if least_s < 120 else f"{least_s / 60:.0f} min"
         note(
-            f"{experiment.name}: {plural(len(experiment.trials), 'case')}, {len(done)} runs done, "
+            f"{experiment.name}: {plural(len(experiment.cases), 'case')}, {len(done)} runs done, "
             f"{len(todo)} to do; about {time}, or more if the guests write fast."
         )
 
@@ -77,7 +78,7 @@ def _fingerprint(experiment: Experiment, predict: bool) -> str:
     """Hash what determines the measurements. Repeats, the baseline and plots may change."""
     files = [Path(name).read_bytes() for name in experiment.policies]
     topology = experiment.topology and experiment.topology.model_dump_json()
-    return hashlib.sha256(repr((experiment.trials, topology, files, predict)).encode()).hexdigest()
+    return hashlib.sha256(repr((experiment.cases, topology, files, predict)).encode()).hexdigest()
 
 
 def _read(journal: IO[bytes], design: str) -> list[Run]:
@@ -103,42 +104,31 @@ def _read(journal: IO[bytes], design: str) -> list[Run]:
 
 async def _run_all(
     experiment: Experiment,
-    todo: list[tuple[int, Trial]],
+    todo: list[tuple[int, Case]],
     predict: bool,
     record: Callable[[Run], None],
     note: Callable[[str], None],
 ) -> None:
     with tempfile.TemporaryDirectory(prefix="hvlab-experiment-") as home:
-        async with MigrationLabManager(0, Path(home)) as labs:
-            for number, (repeat, trial) in enumerate(todo, 1):
-                # A lab that cannot start ends the experiment, so that it can be continued.
-                testbed = await labs.testbed(_topology(experiment, trial))
-                testbed.memory_bytes, testbed.timeout_s = trial.memory_bytes, experiment.timeout_s
+        async with Testbed(experiment.topology_for(experiment.cases[0]), Path(home)) as testbed:
+            for number, (repeat, case) in enumerate(todo, 1):
+                if (topology := experiment.topology_for(case)) != testbed.topology:
+                    await testbed.stop()
+                testbed.topology, testbed.timeout_s = topology, experiment.timeout_s
+                await testbed.start()  # if this fails, the experiment ends and can be continued
                 try:
                     await testbed.clear()
-                    run = await (_predict if predict else _measure)(testbed, trial)
+                    run = await (_predict if predict else _measure)(testbed, case)
                 except (LabError, CliError) as error:
                     run = {"outcome": "failed", "reason": str(error)}
-                    await labs.stop()  # leftovers would disturb the next run
-                record({"case": trial.case.name, "repeat": repeat, **run})
+                    await testbed.stop()
+                record({"case": case.name, "repeat": repeat, **run})
                 result = f"{run['total_s']:.2f} s" if "total_s" in run else run["reason"]
-                note(f"[{number}/{len(todo)}] {trial.case.name}: {run['outcome']}, {result}")
+                note(f"[{number}/{len(todo)}] {case.name}: {run['outcome']}, {result}")
 
 
-def _topology(experiment: Experiment, trial: Trial) -> Topology:
-    largest = max(one.memory_bytes for one in experiment.trials)
-    kept = any(one.case.options.get("kept") for one in experiment.trials)
-    topology = experiment.topology or two_nodes(largest, kept=kept)
-    shape = {"rate": trial.link_bytes_per_s} if trial.link_bytes_per_s else {}
-    networks = {name: one.model_copy(update=shape) for name, one in topology.networks.items()}
-    return topology.model_copy(update={"networks": networks, "policies": experiment.policies})
-
-
-async def _measure(testbed: MigrationLab, trial: Trial) -> Run:
-    if trial.case.options.get("kept"):
-        await testbed.migrate(trial.case)  # leaves an image on the next target
-    before = cpu_times()
-    run = await testbed.migrate(trial.case)
+async def _measure(testbed: Testbed, case: Case) -> Run:
+    run = await testbed.measure(case)
     same = ("reason", "prepare_s", "blackout_s", "gap_s", "wire_bytes", "cpu_s", "verified")
     return {
         "outcome": "completed",
@@ -146,19 +136,18 @@ async def _measure(testbed: MigrationLab, trial: Trial) -> Run:
         "total_s": run.whole_s,
         "rounds": len(run.rounds),
         "pages": sum(row["pages"] for row in run.rounds),
-        "stolen_share": cpu_times().stolen_since(before),
+        "stolen_share": run.stolen_share,
         "each_round": run.rounds,
     }
 
 
-async def _predict(testbed: MigrationLab, trial: Trial) -> Run:
-    case = trial.case
-    await testbed.prepare(case.load)
+async def _predict(testbed: Testbed, case: Case) -> Run:
+    cluster = await testbed.prepare(case)
     body = {key: value for key, value in case.options.items() if key in EstimateBody.model_fields}
-    if trial.rate_bytes_per_s:
-        body["rate"] = f"{trial.rate_bytes_per_s}B/s"
-    body |= {"policy": case.policy, "to": testbed.nodes[1]}
-    (forecast,) = (await testbed.cluster.api.post(f"/vms/{VM}/estimate", body))["policies"]
+    if case.rate_bytes_per_s:
+        body["rate"] = f"{case.rate_bytes_per_s}B/s"
+    body |= {"policy": case.policy, "to": testbed.topology.members[1]}
+    (forecast,) = (await cluster.api.post(f"/vms/{VM}/estimate", body))["policies"]
     likely = {name: forecast[name]["likely"] for name in ("total_s", "blackout_s")}
     counts = {name: round(forecast[name]["likely"]) for name in ("rounds", "wire_bytes")}
     return {"outcome": "predicted", "reason": forecast["reason"], **likely, **counts}

@@ -1,11 +1,13 @@
 """Summary statistics and their formatting."""
 
 import statistics
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Self, TypeVar
 
 T = TypeVar("T")
+Note = Callable[[str], None]
+"""Shows a line of progress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +50,18 @@ class Spread:
         )
 
 
-def interleaved(cases: Sequence[T], rounds: int) -> Iterator[tuple[int, T]]:
+def spread_text(values: Iterable[float], scale: float = 1.0) -> str:
+    """Format the median and range of the scaled values, or a dash if there are none."""
+    scaled = [value * scale for value in values]
+    return str(Spread.of(scaled)) if scaled else "-"
+
+
+def interleaved(
+    cases: Sequence[T], rounds: int, note: Note = lambda _: None, name: str = ""
+) -> Iterator[tuple[int, T]]:
     """Yield each round's number from 0 with each case, in reverse order in every other round."""
     for number in range(rounds):
+        note(f"{name}, round {number + 1} of {rounds}")
         for case in reversed(cases) if number % 2 else cases:
             yield number, case
 

@@ -1,19 +1,23 @@
 """Migrate one VM between two nodes of a real lab and measure each migration from outside."""
 
 import contextlib
-from collections.abc import Mapping, Sequence
+import json
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from cli.errors import CliError, RequestRefused
-from lab.cluster import Cluster, make_topology, running_cluster
+from cli.errors import CliError
+from coordinator.io.api.schemas.requests import MigrateBody
+from lab.cluster import ANY_PORT, Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.experiment.flush_latency import measure_flush_s
 from lab.experiment.probe import Probe
 from lab.home import Home
+from lab.net.fabric.layout import Fabric
 from lab.polling import until
+from lab.process.procfs import cpu_times
 from lab.topology.topology import Topology
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import exact_size
@@ -24,7 +28,7 @@ HEADROOM_BYTES = 256 << 20
 COMMITTED = 20418
 """The event id of a migration's commit."""
 
-CREATE_TIMEOUT_S, MIGRATION_TIMEOUT_S, CANCEL_TIMEOUT_S = 120.0, 60.0, 10.0
+CREATE_TIMEOUT_S, MIGRATION_TIMEOUT_S = 120.0, 60.0
 POLL_INTERVAL_S = 0.1
 """Poll rarely, because each request takes CPU time from the migration."""
 
@@ -33,55 +37,36 @@ class NotAvailable(LabError):
     """The case cannot be measured on this machine; the message gives the reason."""
 
 
-class Stuck(NotAvailable):
-    """A migration could neither finish nor be cancelled, so its lab is unusable."""
-
-
-@dataclass(frozen=True, slots=True)
-class Load:
-    """A guest workload: a write pattern, a rate and a working set size."""
-
-    name: str
-    kind: str = "idle"
-    rate_bytes_per_s: int = 0
-    set_bytes: int = 0
-    fill: str = "random"
-    text: str = ""
-    """The exact workload, which is used instead of the fields above."""
-
-    @property
-    def writes(self) -> bool:
-        return self.kind != "idle"
-
-    def working_set_bytes(self, memory_bytes: int) -> int:
-        """Return the working set size, capped at half of the VM's memory."""
-        return min(self.set_bytes, memory_bytes // 2) // PAGE_BYTES * PAGE_BYTES
-
-    def workload(self, memory_bytes: int) -> str:
-        """Return the value for `hvlab vm create --workload`."""
-        if self.text or not self.writes:
-            return self.text or self.kind
-        set_bytes = self.working_set_bytes(memory_bytes)
-        return f"{self.kind}:rate={self.rate_bytes_per_s}B/s,set={set_bytes}"
-
-
 @dataclass(frozen=True)
 class Case:
-    """A configuration and workload.
-
-    `options` holds request fields; with `qemu`, QEMU migrates instead.
-    """
+    """A guest and how to migrate it. `options` holds the other fields of the request."""
 
     name: str
-    load: Load = field(default_factory=lambda: Load("idle"))
+    memory_bytes: int
+    workload: str = "idle"
+    fill: str = "random"
     policy: str = "2008r2"
     options: Mapping[str, Any] = field(default_factory=dict)
     verify: str = "off"
+    link_bytes_per_s: int = 0
     estimate_first: bool = False
-    """Request an estimate before migrating."""
+    qemu: str = ""
+    """The guest that QEMU migrates instead, `minimal` or `linux`. Only `hvlab bench` runs it."""
 
-    qemu: Any = None
-    """The `QemuConfig` of a baseline case of `hvlab bench`."""
+    levels: Mapping[str, Any] = field(default_factory=dict)
+    """The values of the experiment's factors, as typed."""
+
+    entry: str = ""
+    """The name of its entry in `cases`, unless that name depends on a factor."""
+
+    @property
+    def request(self) -> MigrateBody:
+        return MigrateBody.model_validate_json(json.dumps(self.options))
+
+    @property
+    def rate_bytes_per_s(self) -> int:
+        """The lower of the rate limit and the link rate; 0 without either."""
+        return min(filter(None, (self.request.rate, self.link_bytes_per_s)), default=0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,99 +119,33 @@ class Measurement:
             return self.memory_bytes / self.total_s
         return float(self.rounds[0]["pages"] * PAGE_BYTES / self.rounds[0]["seconds"])
 
-    @property
-    def later_bytes(self) -> int:
-        """The bytes sent after round 0."""
-        return sum(row["wire_bytes"] for row in self.rounds[1:])
 
-    @property
-    def later_page_bytes(self) -> int:
-        """The uncompressed size of the pages sent after round 0."""
-        return sum(row["pages"] * PAGE_BYTES for row in self.rounds[1:])
+async def migrate(
+    cluster: Cluster,
+    vm: str,
+    to: str = "",
+    *,
+    within_s: float = MIGRATION_TIMEOUT_S,
+    every_s: float = POLL_INTERVAL_S,
+    **options: Any,
+) -> Data:
+    """Migrate, by default to the other of NODES, and return the record.
 
-
-@dataclass
-class MigrationLab:
-    """A two-node lab with at most one VM, which runs the current case's workload."""
-
-    cluster: Cluster
-    memory_bytes: int
-    load: Load | None = None
-    nodes: Sequence[str] = NODES
-    timeout_s: float = MIGRATION_TIMEOUT_S
-
-    async def clear(self) -> None:
-        """Delete the VM so that it does not disturb the next measurement."""
-        if self.load is not None:
-            await self._stop_vm()
-            await self.cluster.api.delete(f"/vms/{VM}")
-            self.load = None
-
-    async def prepare(self, load: Load) -> None:
-        """Create a VM with `load` unless it already exists."""
-        if self.load != load:
-            await self.clear()
-            self.load = load
-            workload = load.workload(self.memory_bytes)
-            await self.cluster.create(
-                VM,
-                str(self.memory_bytes),
-                self.nodes[0],
-                workload,
-                load.fill,
-                within_s=CREATE_TIMEOUT_S,
-            )
-
-    async def migrate(self, case: Case) -> Measurement:
-        """Run and measure one migration.
-
-        Raise NotAvailable if it is refused or does not complete.
-        """
-        await self.prepare(case.load)
-        source = (await self.cluster.vm(VM))["node"]
-        target = next(node for node in self.nodes if node != source)
-        if case.estimate_first:
-            body = {"to": target, "policy": case.policy, **case.options}
-            await self.cluster.api.post(f"/vms/{VM}/estimate", body)
-        probe = Probe(self.cluster.lab, self.memory_bytes, source, target, case.load.writes)
-        with probe:
-            attempt = await self._start_migration(case, target)
-            record = await self._wait_for_end(attempt)
-            if case.load.writes and record["outcome"] == "completed":
-                await self.cluster.wait_online(VM, not_on=source)
-        if record["outcome"] != "completed":
-            raise NotAvailable(f"The migration ended as {record['outcome']}: {record['reason']}")
-        done_s = await time_to_resume_s(self.cluster, record)
-        flushed_s = measure_flush_s(self.cluster.lab.state_dir)
-        return _build_measurement(record, probe, self.memory_bytes, done_s, flushed_s)
-
-    async def _start_migration(self, case: Case, target: str) -> int:
-        body = {"to": target, "policy": case.policy, "verify": case.verify, **case.options}
-        try:
-            return int((await self.cluster.api.post(f"/vms/{VM}/migrate", body))["attempt"])
-        except RequestRefused as declined:
-            raise NotAvailable(str(declined)) from None
-
-    async def _wait_for_end(self, attempt: int) -> dict[str, Any]:
-        try:
-            return await self.cluster.wait_ended(attempt, self.timeout_s, POLL_INTERVAL_S)
-        except LabError:
-            with contextlib.suppress(CliError):
-                await self.cluster.api.post(f"/attempts/{attempt}/cancel", {})
-            message = f"The migration did not finish within {self.timeout_s:g} s"
-            try:
-                await self.cluster.wait_ended(attempt, CANCEL_TIMEOUT_S)
-            except LabError:
-                raise Stuck(f"{message} and could not be cancelled.") from None
-            raise NotAvailable(f"{message} and was cancelled.") from None
-
-    async def _stop_vm(self) -> None:
-        await self.cluster.api.post(f"/vms/{VM}/stop", {})
-
-        async def check() -> bool | None:
-            return True if (await self.cluster.vm(VM))["state"] == "Offline" else None
-
-        await until(f"{VM} did not stop", check)
+    Raises NotAvailable unless the migration completes.
+    """
+    source = (await cluster.vm(vm))["node"]
+    to = to or next(node for node in NODES if node != source)
+    if options:
+        attempt = (await cluster.api.post(f"/vms/{vm}/migrate", {"to": to, **options}))["attempt"]
+    else:
+        attempt = await cluster.migrate(vm, to)
+    try:
+        record = await cluster.wait_ended(attempt, within_s, every_s)
+    except LabError:
+        raise NotAvailable(f"The migration did not finish within {within_s:g} s.") from None
+    if record["outcome"] != "completed":
+        raise NotAvailable(f"The migration ended as {record['outcome']}: {record['reason']}")
+    return record
 
 
 def two_nodes(memory_bytes: int, *, kept: bool = False) -> Topology:
@@ -235,23 +154,21 @@ def two_nodes(memory_bytes: int, *, kept: bool = False) -> Topology:
     return make_topology(len(NODES), memory=memory, delay="1s", kept=image if kept else "")
 
 
-class MigrationLabManager:
-    """Starts a `MigrationLab` on demand, and again after `stop`."""
+@dataclass
+class Testbed:
+    """A lab with at most one VM, which moves between the first two nodes.
 
-    def __init__(
-        self,
-        memory_bytes: int,
-        folder: Path,
-        programs: Programs | None = None,
-        *,
-        kept: bool = False,
-    ) -> None:
-        self.memory_bytes = memory_bytes
-        self._folder = folder
-        self._programs = programs
-        self._topology = two_nodes(memory_bytes, kept=kept)
-        self._open = contextlib.AsyncExitStack()
-        self._testbed: MigrationLab | None = None
+    The lab starts on demand, and again after a failure, whose leftovers would disturb later runs.
+    """
+
+    topology: Topology
+    folder: Path
+    programs: Programs | None = None
+    fabric: Fabric = ANY_PORT
+    timeout_s: float = MIGRATION_TIMEOUT_S
+    _open: contextlib.AsyncExitStack = field(default_factory=contextlib.AsyncExitStack)
+    _cluster: Cluster | None = None
+    _guest: tuple[int, str, str] | None = None
 
     async def __aenter__(self) -> Self:
         return self
@@ -259,34 +176,83 @@ class MigrationLabManager:
     async def __aexit__(self, *exc: object) -> None:
         await self.stop()
 
-    async def testbed(self, topology: Topology | None = None) -> MigrationLab:
-        """Return the lab. Another `topology` replaces it, and its first two members are used."""
-        if topology not in (None, self._topology):
-            await self.stop()
-        self._topology = topology or self._topology
-        if self._testbed is None:
-            lab = running_cluster(self._topology, Home(self._folder / "home"), self._programs)
-            cluster = await self._open.enter_async_context(lab)
-            self._testbed = MigrationLab(cluster, self.memory_bytes, None, self._topology.members)
-        return self._testbed
+    async def start(self) -> Cluster:
+        if self._cluster is None:
+            home = Home(self.folder / "home")
+            lab = running_cluster(self.topology, home, self.programs, self.fabric)
+            self._cluster = await self._open.enter_async_context(lab)
+        return self._cluster
 
     async def stop(self) -> None:
-        """Stop the lab, whatever its state."""
-        self._testbed = None
+        self._cluster = self._guest = None
         await self._open.aclose()
 
     async def clear(self) -> None:
-        if self._testbed is not None:
-            await self._testbed.clear()
+        """Delete the VM so that it does not disturb the next measurement."""
+        if (cluster := self._cluster) is None or self._guest is None:
+            return
 
-    async def migrate(self, case: Case) -> Measurement:
+        async def is_offline() -> bool | None:
+            return (await cluster.vm(VM))["state"] == "Offline" or None
+
+        await cluster.api.post(f"/vms/{VM}/stop", {})
+        await until(f"{VM} did not stop", is_offline)
+        await cluster.api.delete(f"/vms/{VM}")
+        self._guest = None
+
+    async def prepare(self, case: Case) -> Cluster:
+        """Create the case's VM unless it already exists."""
+        cluster, node = await self.start(), self.topology.members[0]
+        if self._guest != (guest := (case.memory_bytes, case.workload, case.fill)):
+            await self.clear()
+            self._guest = guest
+            size = str(case.memory_bytes)
+            await cluster.create(VM, size, node, *guest[1:], within_s=CREATE_TIMEOUT_S)
+        return cluster
+
+    async def measure(self, case: Case) -> Measurement:
+        """Run and measure one migration. Raises NotAvailable if it does not complete."""
         try:
-            return await (await self.testbed()).migrate(case)
+            cluster = await self.prepare(case)
+            if case.options.get("kept"):
+                await self._measure(cluster, case)  # leaves an image on the next target
+            return await self._measure(cluster, case)
         except (LabError, CliError) as error:
-            await self.stop()  # leftovers would disturb the next case
-            if isinstance(error, NotAvailable):
-                raise
+            await self.stop()
             raise NotAvailable(str(error)) from error
+
+    async def _measure(self, cluster: Cluster, case: Case) -> Measurement:
+        source = (await cluster.vm(VM))["node"]
+        target = next(node for node in self.topology.members if node != source)
+        options = {"policy": case.policy, **case.options}
+        if case.estimate_first:
+            await cluster.api.post(f"/vms/{VM}/estimate", {"to": target, **options})
+        before, writes = cpu_times(), case.workload != "idle"
+        with Probe(cluster.lab, case.memory_bytes, source, target, writes) as probe:
+            record = await migrate(
+                cluster, VM, target, within_s=self.timeout_s, verify=case.verify, **options
+            )
+            if writes:
+                await cluster.wait_online(VM, not_on=source)
+        done_s = await time_to_resume_s(cluster, record)
+        return Measurement(
+            total_s=done_s - probe.prepare_s,
+            blackout_s=record["blackout_s"] or 0.0,
+            cpu_s=probe.cpu_used_s(probe.began_s + done_s),
+            memory_bytes=case.memory_bytes,
+            prepare_s=probe.prepare_s,
+            clean_s=record["total_s"] - done_s,
+            gap_s=probe.gap_s,
+            stolen_share=cpu_times().stolen_since(before),
+            flush_s=measure_flush_s(cluster.lab.state_dir),
+            parts=record["blackout"],
+            over_bytes=dict(probe.over_bytes),
+            wire_bytes=record["wire_bytes"],
+            rounds=record["rounds"],
+            predicted=record["predicted"],
+            verified=record["verified"],
+            reason=record["reason"],
+        )
 
 
 async def time_to_resume_s(cluster: Cluster, record: dict[str, Any]) -> float:
@@ -302,25 +268,3 @@ async def time_to_resume_s(cluster: Cluster, record: dict[str, Any]) -> float:
             resume_s = record["blackout"].get("resume", 0.0)
             return float(event["at"] - record["asked_at"] + resume_s + pull_s)
     return float(record["total_s"])
-
-
-def _build_measurement(
-    record: dict[str, Any], probe: Probe, memory_bytes: int, done_s: float, flushed_s: float
-) -> Measurement:
-    return Measurement(
-        total_s=done_s - probe.prepare_s,
-        blackout_s=record["blackout_s"] or 0.0,
-        cpu_s=probe.cpu_used_s(probe.began_s + done_s),
-        wire_bytes=record["wire_bytes"],
-        memory_bytes=memory_bytes,
-        prepare_s=probe.prepare_s,
-        clean_s=record["total_s"] - done_s,
-        gap_s=probe.gap_s,
-        flush_s=flushed_s,
-        parts=record["blackout"],
-        rounds=record["rounds"],
-        predicted=record["predicted"],
-        over_bytes=dict(probe.over_bytes),
-        verified=record["verified"],
-        reason=record["reason"],
-    )

@@ -63,13 +63,6 @@ class Machine:
         return f"{self.began}: {self.text}; load average at start: {load}"
 
 
-def from_rich(table: rich.table.Table) -> Table:
-    """Convert a rich table to a report table."""
-    columns = [str(column.header) for column in table.columns]
-    rows = zip(*(map(str, column.cells) for column in table.columns), strict=True)
-    return Table(str(table.title or ""), columns, list(rows), str(table.caption or ""))
-
-
 def as_rich(table: Table) -> rich.table.Table:
     """Convert a report table to a rich table, listing missing results in the caption."""
     shown = rich.table.Table(title=table.title, caption_justify="left")

@@ -1,19 +1,19 @@
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from lab.bench.loads import LIGHT
 from lab.bench.migration import growth
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
-from lab.bench.migration.comparisons import Case, Comparison
+from lab.bench.migration.comparisons import GIB, LIGHT, comparison
+from lab.experiment.testbed import Case
 
-TINY = Comparison(
-    "tiny",
-    "two ways that there are and one that there is not",
-    (
-        Case("plain", LIGHT),
-        Case("2 streams", LIGHT, options={"streams": 2}),
-        Case("no such policy", LIGHT, "no-such-policy"),
+TINY = replace(
+    comparison("streams"),
+    cases=(
+        Case("plain", GIB, LIGHT),
+        Case("2 streams", GIB, LIGHT, options={"streams": 2}),
+        Case("no such policy", GIB, LIGHT, policy="no-such-policy"),
     ),
 )
 

@@ -44,7 +44,6 @@ async def test_a_guest_that_writes_survives_its_migration(
 
         move = await measure_migration(qemu, way, BUSY, content, tmp_path / "run")
 
-    assert move.reason == ""
     assert move.wire_bytes > memory_bytes * (0.3 if way.on_linux else 0.9)
     assert 0 < move.gap_s < 5
     assert move.total_s > 0

@@ -13,7 +13,6 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from statistics import median
 from typing import Any, Protocol
 
 from cli.errors import CliError
@@ -29,8 +28,10 @@ from lab.bench.cluster.failover_bounds import (
 from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
+from lab.experiment.stats import spread_text
 from lab.home import Home
 from lab.polling import until
+from lab.report.page import Table
 from lab.verify.recording.worker_probe import WorkerProbe, all_workers
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
@@ -331,10 +332,17 @@ def rows(found: Sequence[Failover]) -> Iterator[tuple[str, ...]]:
 
 def spread(figures: Sequence[float]) -> str:
     """Format the median and range, ignoring failed rounds."""
-    figures = [figure for figure in figures if not math.isnan(figure)]
-    if not figures:
-        return "-"
-    return f"{median(figures):.2f} ({min(figures):.2f} - {max(figures):.2f})"
+    return spread_text(figure for figure in figures if not math.isnan(figure))
+
+
+def as_table(found: Sequence[Failover]) -> Table:
+    timing = f"delay {TIMING.delay_s * 1000:g} ms, threshold {TIMING.threshold}"
+    headings = (
+        *("killed node", "VMs", "declared down", "view committed", "limit", "first VM running"),
+        *("all running", "limit", "result"),
+    )
+    caption = "median (min to max); limits are the bounds in docs/concepts/protocol.md"
+    return Table(f"Seconds after a node is killed: {timing}", headings, list(rows(found)), caption)
 
 
 def as_data(found: Sequence[Failover]) -> list[dict[str, Any]]:

@@ -9,7 +9,7 @@ import contextlib
 import itertools
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -21,6 +21,7 @@ from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.experiment.stats import percentile
 from lab.home import Home
+from lab.report.page import Table
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 
@@ -97,6 +98,17 @@ def full_load() -> Load:
     if large < 2 * GIB:
         raise LabError(f"heartbeats under load need {8 * GIB} bytes of free memory")
     return Load(60.0, (GIB, large))
+
+
+async def measure_with_control(
+    folder: Path, note: Callable[[str], None]
+) -> dict[str, HeartbeatStats]:
+    """Measure the real agents, and a control that sends pages on the event loop."""
+    load, found = full_load(), dict[str, HeartbeatStats]()
+    for name, agent in (("pages in threads", PRODUCT), ("pages on the loop", CONTROL)):
+        note(f"heartbeats, {name}")
+        found[name] = await measure_heartbeats(load, folder / str(len(found)), note, agent)
+    return found
 
 
 async def measure_heartbeats(
@@ -194,3 +206,12 @@ def read_gaps(logs: Path, from_s: float, to_s: float) -> list[float]:
     if not found:
         raise LabError("no heartbeat was logged")
     return found
+
+
+def as_table(title: str, found: Mapping[str, HeartbeatStats], caption: str = "") -> Table:
+    rows = []
+    for name, beats in found.items():
+        gaps = [f"{gap:.3f}" for gap in (beats.median_s, beats.long_s, beats.longest_s)]
+        rows.append((name, str(beats.migrations), *gaps, beats.problem or "not affected"))
+    headings = ("variant", "migrations", "median gap, s", "p99.9, s", "longest, s", "verdict")
+    return Table(title, headings, rows, caption)

@@ -6,26 +6,25 @@ figures that were taken within seconds of each other.
 """
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from statistics import median
 from typing import Any
-
-import rich.table
 
 from cli.errors import CliError
 from coordinator.history.io.pages import read_counter
 from coordinator.store.interface import ROWS_MAX, Put, Store, Txn
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from coordinator.store.rows import COUNTER, EVENTS, CounterRow, attempt_key, event_key
-from lab.cluster import Cluster, make_topology, running_cluster
+from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import restart_coordinator
-from lab.errors import LabError
-from lab.experiment.stats import Spread, format_number, ratios
+from lab.experiment import testbed
+from lab.experiment.stats import Note, Spread, format_number, ratios
 from lab.home import Home
 from lab.polling import until
 from lab.process.spawn import terminate
+from lab.report.page import Table
 from protocol.io.clock import boottime
 from protocol.names import AttemptId
 
@@ -36,8 +35,6 @@ STOP_TIMEOUT_S, START_TIMEOUT_S, SUMMARY_TIMEOUT_S = 10.0, 60.0, 180.0
 LOADED_POLL_S = 0.002
 SUMMARY_STORED = "summary-stored"
 """The event of the coordinator's log line that ends its first scan of the old records."""
-
-Note = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,12 +172,8 @@ async def restart(cluster: Cluster, old_records: int = 0) -> float:
 
 async def migrate(cluster: Cluster) -> dict[str, Any]:
     """Migrate the VM to the other node, and return the record."""
-    source = (await cluster.wait_online(VM))["node"]
-    target = next(node for node in NODES if node != source)
-    record = await cluster.wait_ended(await cluster.migrate(VM, target))
-    if record["outcome"] != "completed":
-        raise LabError(f"a migration ended as {record['outcome']}: {record['reason']}")
-    return record
+    await cluster.wait_online(VM)
+    return await testbed.migrate(cluster, VM, every_s=POLL_INTERVAL_S)
 
 
 async def _wait_for_summary(cluster: Cluster) -> None:
@@ -235,19 +228,14 @@ async def measure_history(folder: Path, note: Note, size: Size = FULL) -> Histor
     return result
 
 
-def as_table(result: HistoryResult) -> rich.table.Table:
-    few, many = result.few, result.many
-    table = rich.table.Table(
-        title=f"A store with {many.records:,} old migration records",
-        caption=f"First start, before the records are summarized: "
-        f"{format_number(many.first_start_s)} s; with {few.records:,} records, "
-        f"{format_number(few.first_start_s)} s.",
-    )
-    table.add_column("figure")
-    for heading in ("aged", "baseline", "its records", "ratio", "target"):
-        table.add_column(heading, justify="right")
+def as_table(result: HistoryResult) -> Table:
+    few, many, rows = result.few, result.many, []
     for one in result.comparisons:
-        verdict = f"{one.limit:g}: {'met' if one.holds else 'missed'}"
         cells = str(one.aged), str(one.baseline), f"{one.baseline_records:,}", str(one.ratio)
-        table.add_row(one.name, *cells, verdict)
-    return table
+        rows.append((one.name, *cells, f"{one.limit:g}: {'met' if one.holds else 'missed'}"))
+    caption = (
+        f"First start, before the records are summarized: {format_number(many.first_start_s)} s; "
+        f"with {few.records:,} records, {format_number(few.first_start_s)} s."
+    )
+    headings = ("figure", "aged", "baseline", "its records", "ratio", "target")
+    return Table(f"A store with {many.records:,} old migration records", headings, rows, caption)

@@ -3,12 +3,10 @@
 import asyncio
 import itertools
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
-
-import rich.table
 
 from lab.bench.cluster.scale import (
     NODE_REMOVED,
@@ -21,7 +19,7 @@ from lab.bench.cluster.scale import (
 )
 from lab.cluster import Cluster
 from lab.deploy.supervisor import kill_node
-from lab.experiment.stats import Spread, ratios
+from lab.experiment.stats import Note, Spread, ratios
 from lab.polling import until
 from lab.process.procfs import descendants
 from lab.verify.recording.worker_probe import cpu_s, pss_bytes
@@ -38,9 +36,6 @@ MIGRATING_GUEST = "uniform:rate=1MiB/s"
 MIGRATION_PAUSE_S = 0.5
 POLL_INTERVAL_S = 0.1
 TIMEOUT_S = 120.0
-LOG_PAGE = 1000
-
-Note = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,15 +142,6 @@ class Largest:
         ]
 
 
-def as_table(result: Largest) -> rich.table.Table:
-    table = rich.table.Table(title="The largest cluster", caption="median (min to max)")
-    table.add_column("what")
-    table.add_column("figure", justify="right")
-    for row in result.table_rows():
-        table.add_row(*row)
-    return table
-
-
 async def measure_largest(size: Size, folder: Path, note: Note) -> Largest:
     """Build the cluster and measure it. Each small cluster runs beside it for one round."""
     small = replace(size, real=SMALL_NODES, vms=size.vms // size.real * SMALL_NODES)
@@ -164,7 +150,7 @@ async def measure_largest(size: Size, folder: Path, note: Note) -> Largest:
         slices_s = await _time_creates(cluster, size, note)
         note(f"migrating for {size.seconds:g} s")
         soak = await _soak(cluster, size)
-        events = await _count_events(cluster)
+        events = Counter(event["id"] for event in await cluster.events())
         losses = max(events[QUORUM_LOST], await _term(cluster) - term)
         failovers, small_failovers = [], []
         for number in range(size.slices):
@@ -252,11 +238,3 @@ async def _fail_over(cluster: Cluster, wanted: int) -> Failover:
 
 async def _term(cluster: Cluster) -> int:
     return int((await cluster.api.get("/status"))["term"])
-
-
-async def _count_events(cluster: Cluster) -> Counter[int]:
-    counts, after = Counter[int](), 0
-    while page := await cluster.api.get("/log", after=after, limit=LOG_PAGE):
-        counts.update(event["id"] for event in page)
-        after = page[-1]["index"]
-    return counts

@@ -8,7 +8,6 @@ import contextlib
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 from cli.io.client import Client
@@ -17,6 +16,7 @@ from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.deploy.tokens import secret_path
+from lab.experiment.stats import spread_text
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants
@@ -136,7 +136,7 @@ async def large_cluster(
     record = await start_lab(chosen, home, ANY_PORT, Programs())
     try:
         control = {}
-        hosts = {address: NetworkName(name) for name, address in _coordinator(record).items()}
+        hosts = {at: NetworkName(name) for name, at in record.coordinators[0].addresses.items()}
         for endpoint in record.coordinators[0].control:
             host, _, port = endpoint.rpartition(":")
             control[hosts[host]] = (host, int(port))
@@ -150,10 +150,6 @@ async def large_cluster(
             yield Cluster(record, api)
     finally:
         await stop_lab(home.lab(chosen.name))
-
-
-def _coordinator(record: LabRecord) -> dict[str, str]:
-    return record.coordinators[0].addresses
 
 
 async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) -> None:
@@ -245,15 +241,10 @@ def table_rows(rest: IdleResult) -> list[tuple[str, str]]:
     return [
         ("nodes", f"{size.real} real, {size.synthetic} synthetic; networks: {size.networks}"),
         ("idle VMs Online", f"{rest.online} of {size.vms}"),
-        ("coordinator, % of a core", _percent(own)),
-        ("one agent, % of a core", _percent(agents)),
+        ("coordinator, % of a core", spread_text(own, 100)),
+        ("one agent, % of a core", spread_text(agents, 100)),
         ("all real agents, % of a core", f"{sum(agents) * 100:.0f}"),
         ("coordinator, MiB", f"{rest.coordinator_bytes / (1 << 20):.0f}"),
         ("nodes declared down", str(len(rest.downs))),
         ("verdict", rest.problem or "within limits"),
     ]
-
-
-def _percent(shares: Sequence[float]) -> str:
-    low, high = min(shares), max(shares)
-    return f"{median(shares) * 100:.1f} ({low * 100:.1f} - {high * 100:.1f})"

@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import rich.table
-
 from cli.errors import CliError
+from lab.bench.cluster import heartbeats
 from lab.bench.cluster.heartbeats import (
     DELAY_S,
     PRODUCT,
@@ -26,6 +25,7 @@ from lab.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
 from lab.home import Home
 from lab.net.netns.fabric import NetnsFabric
+from lab.report.page import Table
 from lab.topology.topology import Topology, find_topology
 from protocol.io.clock import boottime
 
@@ -109,15 +109,6 @@ async def _migrate_back_and_forth(cluster: Cluster, vm: str, pair: Sequence[str]
     return moved
 
 
-def as_table(shared: SharedLinkResult) -> rich.table.Table:
-    table = rich.table.Table(
-        title=f"Heartbeats during {MIGRATIONS} migrations on one 1 Gbit/s link",
-        caption=shared.verdict,
-    )
-    table.add_column("variant")
-    for heading in ("migrations", "median gap, s", "p99.9, s", "longest, s", "declared down"):
-        table.add_column(heading, justify="right")
-    for name, beats in shared.found.items():
-        gaps = [f"{gap:.3f}" for gap in (beats.median_s, beats.long_s, beats.longest_s)]
-        table.add_row(name, str(beats.migrations), *gaps, "; ".join(beats.downs) or "none")
-    return table
+def as_table(shared: SharedLinkResult) -> Table:
+    title = f"Heartbeats during {MIGRATIONS} migrations on one 1 Gbit/s link"
+    return heartbeats.as_table(title, shared.found, shared.verdict)

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-import rich.table
 import yaml
 
+from lab.report.page import Table
 from lab.topology.topology import Topology, parse_topology
 from lab.verify.whatif.cases import answer_cases, cases_of
 
@@ -67,12 +67,11 @@ def measure_whatif(note: Callable[[str], None]) -> dict[str, Any]:
     }
 
 
-def as_table(result: dict[str, Any]) -> rich.table.Table:
+def as_table(result: dict[str, Any]) -> Table:
     title = f"hvlab whatif on {NODES} nodes and {VMS} VMs under 2022"
-    table = rich.table.Table("cases", "longest down", "time", "CPU time", "goal", title=title)
-    table.add_row(
+    row = (
         ", ".join(f"{count} {verdict}" for verdict, count in result["verdicts"].items()),
         *(f"{result[key]:.0f} s" for key in ("longest_down_s", "seconds", "cpu_s")),
         f"{'held' if result['seconds'] < GOAL_S else 'missed'} (under {GOAL_S:g} s)",
     )
-    return table
+    return Table(title, ("cases", "longest down", "time", "CPU time", "goal"), [row])

@@ -8,24 +8,22 @@ import asyncio
 import contextlib
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from statistics import median
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from lab.bench.cluster import scale
 from lab.bench.console.browser import Tab, chromium, console_tab
-from lab.cluster import Cluster, make_topology, running_cluster
-from lab.errors import LabError
-from lab.experiment.stats import Spread, format_number
+from lab.cluster import Cluster, running_cluster
+from lab.experiment.stats import Note, Spread, format_number, interleaved
 from lab.experiment.testbed import (
     CREATE_TIMEOUT_S,
-    HEADROOM_BYTES,
-    MIGRATION_TIMEOUT_S,
     NODES,
-    POLL_INTERVAL_S,
     VM,
+    migrate,
+    two_nodes,
 )
 from lab.home import Home
 from lab.report.page import Table
@@ -34,7 +32,6 @@ from protocol.units import exact_size, plural
 if TYPE_CHECKING:
     from playwright.async_api import Browser
 
-ROUNDS_MAX = 5
 FIRST_VIEW_RATIO_MAX = 2.0
 CHANGE_MAX_S = 1.0
 MIGRATION_RATIO_BELOW = 1.1
@@ -42,9 +39,6 @@ WORKLOAD = "hotspot:rate=20MB/s"
 
 SMALL, LARGE, WATCHED, ALONE = "small", "large", "watched", "alone"
 FIRST_VM, FIRST_NODE = "vm0000", "node1"
-
-Note = Callable[[str], None]
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,10 +108,6 @@ def _ratio(samples: Samples, case: str, baseline: str) -> float:
     return median(samples[case]) / median(samples[baseline])
 
 
-def _alternating(number: int, cases: Sequence[T]) -> Sequence[T]:
-    return cases[::-1] if number % 2 else cases
-
-
 @contextlib.contextmanager
 def _timed(samples: list[float]) -> Iterator[None]:
     began_s = time.perf_counter()
@@ -151,11 +141,9 @@ async def _measure_views(
         _populated(plan.small, folder / SMALL, note) as small,
     ):
         cases = [(SMALL, small, plan.small.vms), (LARGE, large, plan.large.vms)]
-        for number in range(rounds):
-            note(f"console views, round {number + 1} of {rounds}")
-            for case, cluster, vms in _alternating(number, cases):
-                async with console_tab(browser, cluster.lab) as tab:
-                    await _visit(tab, cluster, vms, case, result)
+        for _, (case, cluster, vms) in interleaved(cases, rounds, note, "console views"):
+            async with console_tab(browser, cluster.lab) as tab:
+                await _visit(tab, cluster, vms, case, result)
 
 
 async def _visit(tab: Tab, cluster: Cluster, vms: int, case: str, result: ConsoleResult) -> None:
@@ -188,42 +176,30 @@ async def _visit(tab: Tab, cluster: Cluster, vms: int, case: str, result: Consol
 async def _measure_migrations(
     browser: "Browser", result: ConsoleResult, rounds: int, folder: Path, note: Note
 ) -> None:
-    memory = exact_size(result.memory_bytes + HEADROOM_BYTES)
-    topology = make_topology(len(NODES), memory=memory, delay="1s")
+    topology = two_nodes(result.memory_bytes)
     async with running_cluster(topology, Home(folder / "migration")) as cluster:
         size = str(result.memory_bytes)
         await cluster.create(VM, size, NODES[0], WORKLOAD, within_s=CREATE_TIMEOUT_S)
-        await _migrate(cluster)  # the first is slower, and belongs to neither case
-        for number in range(rounds):
-            note(f"migrations with and without a console, round {number + 1} of {rounds}")
-            for case in _alternating(number, (ALONE, WATCHED)):
-                if case == ALONE:
-                    await _migrate_several(cluster, None, result)
-                    continue
-                async with console_tab(browser, cluster.lab) as tab:
-                    await tab.open()
-                    await tab.wait_connected()
-                    await tab.select("Live Migrations")
-                    await tab.shows(".lv-answer")
-                    await _migrate_several(cluster, tab, result)
+        await migrate(cluster, VM)  # the first is slower, and belongs to neither case
+        for _, case in interleaved((ALONE, WATCHED), rounds, note, "watched migrations"):
+            if case == ALONE:
+                await _migrate_several(cluster, None, result)
+                continue
+            async with console_tab(browser, cluster.lab) as tab:
+                await tab.open()
+                await tab.wait_connected()
+                await tab.select("Live Migrations")
+                await tab.shows(".lv-answer")
+                await _migrate_several(cluster, tab, result)
 
 
 async def _migrate_several(cluster: Cluster, tab: Tab | None, result: ConsoleResult) -> None:
     for _ in range(result.plan.migrations):
         await asyncio.sleep(result.plan.settle_s)
-        record = await _migrate(cluster)
+        record = await migrate(cluster, VM)
         result.migration_s[ALONE if tab is None else WATCHED].append(record["total_s"])
         if tab is not None:  # proves that the page followed this migration
             await tab.shows(".lv-section", f"hvlab why {record['attempt']}")
-
-
-async def _migrate(cluster: Cluster) -> dict[str, Any]:
-    source = (await cluster.vm(VM))["node"]
-    attempt = await cluster.migrate(VM, next(node for node in NODES if node != source))
-    record = await cluster.wait_ended(attempt, MIGRATION_TIMEOUT_S, POLL_INTERVAL_S)
-    if record["outcome"] != "completed":
-        raise LabError(f"the migration ended as {record['outcome']}: {record['reason']}")
-    return record
 
 
 def as_table(result: ConsoleResult) -> Table:

@@ -2,29 +2,30 @@
 
 import contextlib
 import statistics
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import closing
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
+from cli.errors import CliError
 from lab.bench.iperf import iperf_bytes_per_s
-from lab.bench.migration.comparisons import Comparison
+from lab.bench.migration import comparisons
 from lab.bench.qemu.driver import measure_migration
 from lab.bench.qemu.guests import Qemu
-from lab.bench.qemu.qmp import QemuLoad, QemuResult
+from lab.bench.qemu.qmp import QemuConfig, QemuLoad
 from lab.errors import LabError
-from lab.experiment.stats import Spread, ratios
-from lab.experiment.testbed import Case, Measurement, MigrationLabManager, NotAvailable
-from lab.process.procfs import cpu_times
+from lab.experiment.design import Experiment
+from lab.experiment.stats import Note, Spread, interleaved, ratios
+from lab.experiment.testbed import Case, Measurement, Testbed
 from protocol.names import Fill
+from protocol.workload import parse_workload
 
 SEED = 7
 """Gives hvlab and QEMU the same memory content."""
-
-Note = Callable[[str], None]
 
 
 @dataclass(slots=True)
@@ -61,53 +62,27 @@ class CaseResult:
 class ComparisonResult:
     """The results of a comparison. `wire` is the iperf3 throughput in bytes per second."""
 
-    comparison: Comparison
+    comparison: Experiment
     memory_bytes: int
     found: list[CaseResult]
     wire: list[float] = field(default_factory=list)
     remarks: list[str] = field(default_factory=list)
 
 
-class QemuBaseline:
-    """The QEMU baseline, with the same memory content as hvlab's VM."""
-
-    def __init__(self, folder: Path, memory_bytes: int) -> None:
-        self._folder = folder
-        self.qemu = Qemu.locate(folder)
-        self._content = VmMemory.create("bench-content", memory_bytes)
-        for _ in fill_memory(self._content, Fill.RANDOM, SEED):
-            pass
-
-    def close(self) -> None:
-        self._content.close()
-
-    async def migrate(self, case: Case) -> Measurement:
-        assert case.qemu is not None
-        set_bytes = case.load.working_set_bytes(self._content.memory_bytes)
-        load = QemuLoad(case.load.rate_bytes_per_s, set_bytes)
-        folder = self._folder / "qemu"
-        try:
-            move = await measure_migration(self.qemu, case.qemu, load, self._content, folder)
-        except LabError as error:
-            raise NotAvailable(str(error)) from error
-        if not move.is_ok:
-            raise NotAvailable(f"QEMU's guest did not survive the migration: {move.reason}")
-        return to_measurement(move, self._content.memory_bytes)
-
-
-def to_measurement(move: QemuResult, memory_bytes: int) -> Measurement:
-    return Measurement(
-        total_s=move.total_s,
-        blackout_s=move.downtime_s,
-        cpu_s=move.cpu_s,
-        wire_bytes=move.wire_bytes,
-        memory_bytes=memory_bytes,
-        gap_s=move.gap_s,
+def qemu_config(case: Case) -> QemuConfig:
+    request = case.request
+    return QemuConfig(
+        case.name,
+        downtime_ms=round(request.downtime * 1e3) if request.downtime else 300,
+        streams=request.streams or 0,
+        compression=case.options.get("compress", "none"),
+        post_copy_after=1 if case.policy == "post-copy" else None,
+        on_linux=case.qemu == "linux",
     )
 
 
 async def run_comparison(
-    comparison: Comparison,
+    comparison: Experiment,
     asked_bytes: int,
     rounds: int,
     folder: Path,
@@ -115,64 +90,62 @@ async def run_comparison(
     *,
     wire: bool = True,
 ) -> ComparisonResult:
-    """Run the comparison, reversing the order in every other round to cancel order effects.
+    """Run the cases interleaved, on one VM while their guest is the same.
 
     With `wire`, each round also runs iperf3.
     """
-    memory_bytes = comparison.memory_bytes(asked_bytes)
-    rounds = min(rounds, comparison.rounds_max or rounds)
-    result = ComparisonResult(
-        comparison, memory_bytes, [CaseResult(case) for case in comparison.cases]
-    )
-    with contextlib.ExitStack() as open_:
-        baseline = None
-        if any(case.qemu for case in comparison.cases):
-            try:
-                baseline = open_.enter_context(closing(QemuBaseline(folder, memory_bytes)))
-                version = f"{baseline.qemu.name}, congestion control {baseline.qemu.congestion}"
-                result.remarks.append(f"{version}.")
-            except LabError as error:
-                result.remarks.append(str(error))
-        uses_image_cache = any(case.options.get("kept") for case in comparison.cases)
-        async with MigrationLabManager(memory_bytes, folder, kept=uses_image_cache) as labs:
-            for number in range(rounds):
-                if wire:
-                    _measure_iperf(result, note)
-                order = result.found if number % 2 == 0 else reversed(result.found)
-                for found in order:
-                    if not found.missing:
-                        note(
-                            f"{comparison.name}, round {number + 1} of {rounds}: {found.case.name}"
-                        )
-                        await _measure(found, labs, baseline, result)
+    size = comparisons.memory_bytes(comparison, asked_bytes)
+    rounds = min(rounds, comparisons.ROUNDS_MAX.get(comparison.name, rounds))
+    result = ComparisonResult(comparison, size, [CaseResult(case) for case in comparison.cases])
+    cases = [comparisons.resized(case, size) for case in comparison.cases]
+    topology = replace(comparison, cases=cases).topology_for(cases[0])
+    async with contextlib.AsyncExitStack() as stack:
+        testbed = await stack.enter_async_context(Testbed(topology, folder))
+        try:
+            if any(case.qemu for case in cases):
+                qemu = Qemu.locate(folder)
+                result.remarks.append(f"{qemu.name}, congestion control {qemu.congestion}.")
+                content = stack.enter_context(closing(VmMemory.create("bench-content", size)))
+                for _ in fill_memory(content, Fill.RANDOM, SEED):
+                    pass
+        except LabError as error:
+            result.remarks.append(str(error))
+            for found in result.found:
+                found.missing = str(error) if found.case.qemu else ""
+                found.failures += [str(error)] if found.case.qemu else []
+
+        async def measure(case: Case) -> Measurement:
+            if not case.qemu:
+                return await testbed.measure(case)
+            await testbed.clear()
+            guest = parse_workload(case.workload)
+            load = QemuLoad(guest.rate_bytes_per_s, guest.set_bytes)
+            return await measure_migration(qemu, qemu_config(case), load, content, folder / "qemu")
+
+        pairs = list(zip(cases, result.found, strict=True))
+        for step, (number, (case, found)) in enumerate(interleaved(pairs, rounds)):
+            if wire and step % len(cases) == 0:
+                _measure_iperf(result, note)
+            if not found.missing:
+                note(f"{comparison.name}, round {number + 1} of {rounds}: {case.name}")
+                await _add_run(found, partial(measure, case), result.remarks)
     return result
 
 
-async def _measure(
-    found: CaseResult,
-    labs: MigrationLabManager,
-    baseline: QemuBaseline | None,
-    result: ComparisonResult,
+async def _add_run(
+    found: CaseResult, measure: Callable[[], Awaitable[Measurement]], remarks: list[str]
 ) -> None:
     """Measure one run. If the case has succeeded before, record a failure and retry once."""
     for _ in range(2):
         try:
-            before = cpu_times()
-            if found.case.qemu is None:
-                run = await labs.migrate(found.case)
-            elif baseline is None:
-                raise NotAvailable(result.remarks[-1])
-            else:
-                await labs.clear()
-                run = await baseline.migrate(found.case)
-            found.runs.append(replace(run, stolen_share=cpu_times().stolen_since(before)))
+            found.runs.append(await measure())
             return
-        except NotAvailable as error:
+        except (LabError, CliError) as error:
             found.failures.append(str(error))
-            if not found.runs or found.missing:
+            if not found.runs:
                 found.missing = str(error)
                 return
-            result.remarks.append(f"{found.case.name} was retried: {error}")
+            remarks.append(f"{found.case.name} was retried: {error}")
     found.missing = "It failed twice in one round; see the remarks."
 
 
@@ -201,16 +174,11 @@ def _case_data(found: CaseResult, first: CaseResult) -> dict[str, Any]:
     relative = found.relative_to(first)
     return {
         "name": found.case.name,
-        "load": found.case.load.name,
-        "policy": found.case.policy if found.case.qemu is None else None,
-        "travel": dict(found.case.options),
+        "load": comparisons.load_name(found.case),
+        "policy": None if found.case.qemu else found.case.policy,
+        "travel": {} if found.case.qemu else dict(found.case.options),
         "missing": found.missing or None,
         "failures": found.failures,
         "total_to_first": None if relative is None else relative.as_data(),
-        "runs": [_run_data(run) for run in found.runs],
+        "runs": [{**asdict(run), "whole_s": run.whole_s} for run in found.runs],
     }
-
-
-def _run_data(run: Measurement) -> dict[str, Any]:
-    fields = {name: getattr(run, name) for name in Measurement.__dataclass_fields__}
-    return {**fields, "whole_s": run.whole_s}

@@ -15,9 +15,10 @@ from typing import Any
 
 import psutil
 
+from lab.bench.migration.comparisons import LINK_RATE
 from lab.errors import LabError
-from lab.experiment.stats import Spread, format_number, ratios
-from lab.experiment.testbed import NODES, Case, MigrationLab, MigrationLabManager
+from lab.experiment.stats import Spread, format_number, interleaved, ratios
+from lab.experiment.testbed import NODES, Case, Testbed, two_nodes
 from lab.home import LabRecord
 from lab.process.interrupts import shielding_children
 from lab.process.procfs import descendants
@@ -25,7 +26,6 @@ from lab.report import plots
 from lab.report.page import Section, Table
 
 MB = 1e6
-WIRE_BYTES_PER_S = 118e6
 VM_SHARE = 4
 """The requested memory is divided by this, except where memory is the varied factor."""
 
@@ -59,23 +59,19 @@ class Curves:
     def as_data(self) -> dict[str, Any]:
         return asdict(self)
 
-    def memory_bytes(self, factor: Factor, value: float) -> int:
-        """Return the VM size for a data point. CPU contention needs a long migration to show."""
+    def case(self, factor: Factor, value: float) -> Case:
+        """Return a data point's case. CPU contention needs a long migration to show."""
         match factor.name:
             case "rate":
-                return self.vm_bytes
+                return Case("", self.vm_bytes, options={"rate": f"{value:g}MB/s"})
             case "memory":
-                return round(value * MB)
-        return round(self.vm_bytes * max(MEMORY_SHARES))
+                return Case("", round(value * MB), options={"rate": LINK_RATE})
+        return Case("", round(self.vm_bytes * max(MEMORY_SHARES)))
 
     def expected_s(self, factor: Factor, value: float) -> float | None:
         """Return bytes divided by rate, or None where the link is not the bottleneck."""
-        match factor.name:
-            case "rate":
-                return self.vm_bytes / (value * MB)
-            case "memory":
-                return value * MB / WIRE_BYTES_PER_S
-        return None
+        case = self.case(factor, value)
+        return case.memory_bytes / case.rate_bytes_per_s if case.rate_bytes_per_s else None
 
 
 def factors(vm_bytes: int) -> tuple[Factor, ...]:
@@ -96,32 +92,16 @@ async def measure_curves(
         raise LabError("This benchmark needs two processors, one for each node.")
     vm_bytes = memory_bytes // VM_SHARE
     found = Curves(vm_bytes, factors(vm_bytes))
-    async with MigrationLabManager(int(vm_bytes * max(MEMORY_SHARES)), folder) as labs:
-        cluster = (await labs.testbed()).cluster
-        processor_of = dict(zip(NODES, processors, strict=True))
-        pin_nodes(cluster.lab, processor_of)
-        for number in range(rounds):
-            for factor in found.causes:
-                note(f"{factor.name}, round {number + 1} of {rounds}")
-                for value in factor.values if number % 2 == 0 else reversed(factor.values):
-                    testbed = MigrationLab(cluster, found.memory_bytes(factor, value))
-                    total_s = await _total_s(testbed, factor, value, processor_of)
-                    of_cause = found.totals_s.setdefault(factor.name, {})
-                    of_cause.setdefault(value, []).append(total_s)
+    points = [(factor, value) for factor in found.causes for value in factor.values]
+    async with Testbed(two_nodes(int(vm_bytes * max(MEMORY_SHARES))), folder) as testbed:
+        pin_nodes((await testbed.start()).lab, dict(zip(NODES, processors, strict=True)))
+        for _, (factor, value) in interleaved(points, rounds, note, "curves"):
+            programs = int(value) if factor.unit == "programs" else 0
+            with busy_loops(processors[factor.name == "busy target"], programs):
+                run = await testbed.measure(found.case(factor, value))
+            await testbed.clear()  # so that each migration starts on the first node
+            found.totals_s.setdefault(factor.name, {}).setdefault(value, []).append(run.total_s)
     return found
-
-
-async def _total_s(
-    testbed: MigrationLab, factor: Factor, value: float, processor_of: dict[str, int]
-) -> float:
-    """Return the total time of one migration from the first node to the second."""
-    rate = {"rate": f"{value:g}MB/s", "memory": f"{WIRE_BYTES_PER_S / MB:g}MB/s"}.get(factor.name)
-    case = Case(factor.name, options={"rate": rate} if rate else {})
-    busy = {"busy source": NODES[0], "busy target": NODES[1]}.get(factor.name)
-    with busy_loops(processor_of[busy], int(value)) if busy else contextlib.nullcontext():
-        total_s = (await testbed.migrate(case)).total_s
-    await testbed.clear()
-    return total_s
 
 
 def pin_nodes(lab: LabRecord, processor_of: dict[str, int]) -> None:

@@ -9,16 +9,14 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-import rich.table
-
-from lab.bench.loads import IDLE, LIGHT, RECORDS, ZIPF
-from lab.bench.migration.comparisons import LINK_RATE
+from lab.bench.migration.comparisons import LIGHT, LINK_RATE, fitted
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import Spread, format_number, ratios
-from lab.experiment.testbed import Load
+from lab.experiment.stats import Spread, format_number, interleaved, ratios
+from lab.experiment.testbed import migrate
 from lab.home import Home
 from lab.polling import until
+from lab.report.page import Table
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 
@@ -28,13 +26,13 @@ VM_SHARE = 8
 """The requested memory is divided by this, so the four VMs use half of it."""
 
 VM_BYTES_MIN = 16 << 20
-LOADS: tuple[tuple[str, Load, int], ...] = (
-    ("idle", IDLE, 0),
-    ("uniform", LIGHT, 20_000_000),
-    ("zipf", ZIPF, 30_000_000),
-    ("records", RECORDS, 10_000_000),
-)
-"""The name, workload and write rate of each VM."""
+LOADS = {
+    "idle": "idle",
+    "uniform": LIGHT,
+    "zipf": "zipf:rate=30MB/s,set=128MiB",
+    "records": "records:rate=10MB/s,set=32MiB",
+}
+"""Each VM's workload."""
 
 AT_ONCE = (1, 2)
 DRAIN_TIMEOUT_S, ESTIMATE_TIMEOUT_S = 120.0, 30.0
@@ -83,14 +81,12 @@ async def measure_drains(
     room = exact_size(result.vm_bytes * (len(LOADS) + 1))
     topology = make_topology(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
     async with running_cluster(topology, Home(folder / "home")) as cluster:
-        for name, load, rate in LOADS:
-            workload = Load(load.name, load.kind, rate, load.set_bytes).workload(result.vm_bytes)
+        for name, load in LOADS.items():
+            workload = fitted(load, result.vm_bytes)
             await cluster.create(name, str(result.vm_bytes), DRAINED, workload)
-        for number in range(rounds):
-            for at_once in AT_ONCE if number % 2 == 0 else reversed(AT_ONCE):
-                note(f"drain, round {number + 1} of {rounds}: {at_once} at once")
-                result.found[at_once].append(await _drain(cluster, at_once))
-                await _migrate_back(cluster)
+        for _, at_once in interleaved(AT_ONCE, rounds, note, "drain"):
+            result.found[at_once].append(await _drain(cluster, at_once))
+            await _migrate_back(cluster)
     return result
 
 
@@ -106,10 +102,10 @@ async def _drain(cluster: Cluster, at_once: int) -> DrainResult:
     await until("the drain did not finish", lambda: _is_empty(cluster), DRAIN_TIMEOUT_S)
     took_s = boottime() - began
     rows = [row for row in await cluster.api.get("/attempts") if row["attempt"] not in known]
-    done = sorted((row for row in rows if row["outcome"] == "completed"), key=_number)
+    done = sorted(row["attempt"] for row in rows if row["outcome"] == "completed")
     if len(done) < len(LOADS):
         raise LabError(f"only {len(done)} of {len(LOADS)} VMs were live-migrated")
-    records = [await cluster.wait_ended(row["attempt"]) for row in done]
+    records = [await cluster.wait_ended(attempt) for attempt in done]
     return DrainResult(
         at_once,
         {name: float(figure) for name, figure in predicted["total_s"].items()},
@@ -129,10 +125,6 @@ async def _estimate(cluster: Cluster) -> dict[str, Any]:
         raise LabError(f"no drain estimate arrived within {ESTIMATE_TIMEOUT_S:g} s") from None
 
 
-def _number(row: dict[str, Any]) -> int:
-    return int(row["attempt"])
-
-
 def _error(record: dict[str, Any]) -> float:
     predicted = float(record["predicted"]["total_s"])
     return abs(predicted - float(record["total_s"])) / predicted
@@ -149,36 +141,22 @@ async def _migrate_back(cluster: Cluster) -> None:
     await cluster.api.patch("/networks/migration", {"migration_rate": 0})
     await cluster.api.post(f"/nodes/{DRAINED}/resume", {})
     await cluster.wait_for_node(DRAINED, "Up")
-    for name, _, _ in LOADS:
-        record = await cluster.wait_ended(await cluster.migrate(name, DRAINED))
-        if record["outcome"] != "completed":
-            raise LabError(f"{name} did not migrate back: {record['reason']}")
+    for name in LOADS:
+        await migrate(cluster, name, DRAINED)
         await cluster.wait_online(name)
     await asyncio.sleep(1.0)
 
 
-def as_table(found: Drains) -> rich.table.Table:
-    size = exact_size(found.vm_bytes)
-    table = rich.table.Table(
-        title=f"Drain of {len(LOADS)} VMs of {size} at 1 Gbit/s",
-        caption="median (min to max); errors are relative to the predicted time",
+def as_table(found: Drains) -> Table:
+    title = f"Drain of {len(LOADS)} VMs of {exact_size(found.vm_bytes)} at 1 Gbit/s"
+    caption = "median (min to max); errors are relative to the predicted time"
+    headings = (
+        *("concurrent", "drains", "measured, s", "predicted, s", "error", "within bounds"),
+        *("in predicted order", "error per VM", "vs. first"),
     )
-    table.add_column("concurrent")
-    heads = (
-        "drains",
-        "measured, s",
-        "predicted, s",
-        "error",
-        "within bounds",
-        "in predicted order",
-    )
-    for heading in (*heads, "error per VM", "vs. first"):
-        table.add_column(heading, justify="right")
     first = [one.took_s for one in found.found[AT_ONCE[0]]]
-    for at_once, some in found.found.items():
-        if some:
-            table.add_row(str(at_once), *_cells(some, first))
-    return table
+    rows = [(str(at_once), *_cells(some, first)) for at_once, some in found.found.items() if some]
+    return Table(title, headings, rows, caption)
 
 
 def _cells(some: Sequence[DrainResult], first: Sequence[float]) -> list[str]:

@@ -11,21 +11,20 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import rich.table
-
-from lab.bench.loads import LIGHT
-from lab.cluster import ANY_PORT, make_topology, running_cluster
+from lab.bench.migration.comparisons import LIGHT, fitted
+from lab.cluster import ANY_PORT
 from lab.errors import LabError
 from lab.experiment.stats import Spread, format_number
-from lab.experiment.testbed import HEADROOM_BYTES, NODES, Case, Load, MigrationLab
-from lab.home import Home
+from lab.experiment.testbed import Case, Testbed, two_nodes
 from lab.net.fabric.layout import Fabric
 from lab.net.links.randomness import SEGMENT_BYTES
 from lab.net.netns.fabric import NetnsFabric
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
+from lab.report.page import Table
 from lab.topology.topology import Topology
 from protocol.names import PAGE_BYTES
 from protocol.units import exact_size
+from protocol.workload import parse_workload
 
 NETWORK = "migration"
 BYTES_PER_S = 125_000_000
@@ -37,14 +36,14 @@ ROUNDS_MAX = 5
 """Each migration takes ten seconds, and they vary little."""
 
 
-def theoretical_s(memory_bytes: int, load: Load) -> float:
+def theoretical_s(memory_bytes: int, workload: str) -> float:
     """Return the theoretical duration of all rounds, until less than a page is dirty."""
-    size, left = load.working_set_bytes(memory_bytes), float(memory_bytes)
-    total_s = 0.0
+    load = parse_workload(fitted(workload, memory_bytes))
+    size, left, total_s = load.set_bytes, float(memory_bytes), 0.0
     while left >= PAGE_BYTES:
         seconds = left / PAGE_BYTES_PER_S
         total_s += seconds
-        left = -size * math.expm1(-load.rate_bytes_per_s * seconds / size) if load.writes else 0.0
+        left = -size * math.expm1(-load.rate_bytes_per_s * seconds / size) if size else 0.0
     return total_s
 
 
@@ -73,16 +72,14 @@ async def measure_emulated(
 ) -> EmulatedResult:
     """Run the migrations on one fabric after another."""
     found = EmulatedResult(theoretical_s(memory_bytes, LIGHT))
+    case = Case("emulated", memory_bytes, fitted(LIGHT, memory_bytes))
     fabrics: tuple[Fabric, ...] = (ANY_PORT, NetnsFabric())
     for fabric in fabrics:
         try:
-            async with running_cluster(
-                topology(memory_bytes), Home(folder / fabric.name), None, fabric
-            ) as cluster:
-                testbed = MigrationLab(cluster, memory_bytes)
+            async with Testbed(topology(memory_bytes), folder / fabric.name, None, fabric) as lab:
                 for number in range(min(rounds, ROUNDS_MAX)):
                     note(f"{fabric.name}, migration {number + 1}")
-                    moved = await testbed.migrate(Case("emulated", LIGHT))
+                    moved = await lab.measure(case)
                     found.totals_s.setdefault(fabric.name, []).append(moved.total_s)
         except LabError as error:
             found.missing[fabric.name] = str(error)
@@ -90,21 +87,16 @@ async def measure_emulated(
 
 
 def topology(memory_bytes: int) -> Topology:
-    plain = make_topology(len(NODES), memory=exact_size(memory_bytes + HEADROOM_BYTES), delay="1s")
+    plain = two_nodes(memory_bytes)
     wire = plain.networks[NETWORK].model_copy(update={"rate": BYTES_PER_S})
     return plain.model_copy(update={"networks": {**plain.networks, NETWORK: wire}})
 
 
-def as_table(memory_bytes: int, found: EmulatedResult) -> rich.table.Table:
-    memory = exact_size(memory_bytes)
-    missing = [f"{fabric}: {reason}" for fabric, reason in found.missing.items()]
-    table = rich.table.Table(
-        title=f"{memory} over an emulated 1 Gbit/s link, {LIGHT.name}", caption="\n".join(missing)
-    )
-    table.add_column("fabric")
-    for heading in ("total, s", "expected, s", f"within {TOLERANCE * 100:.0f} %"):
-        table.add_column(heading, justify="right")
-    for fabric, totals_s in found.totals_s.items():
-        spread = str(Spread.of(totals_s))
-        table.add_row(fabric, spread, format_number(found.expected_s), found.verdict(fabric))
-    return table
+def as_table(memory_bytes: int, found: EmulatedResult) -> Table:
+    rows = [
+        (fabric, str(Spread.of(totals_s)), format_number(found.expected_s), found.verdict(fabric))
+        for fabric, totals_s in found.totals_s.items()
+    ]
+    title = f"{exact_size(memory_bytes)} over an emulated 1 Gbit/s link, {LIGHT}"
+    headings = ("fabric", "total, s", "expected, s", f"within {TOLERANCE * 100:.0f} %")
+    return Table(title, headings, [*rows, *found.missing.items()])

@@ -6,12 +6,12 @@ from pathlib import Path
 
 from agent.memory.io.guest_memory import available_bytes
 from lab.bench.cluster.ticking_agent import Ring
-from lab.bench.migration.comparison_runner import Note
-from lab.bench.migration.goals import BLACKOUT, MEMORY_OVERHEAD, Goal, GoalResult
+from lab.bench.migration.comparisons import LIGHT, resized
+from lab.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
 from lab.deploy.launch import Programs
 from lab.errors import LabError
-from lab.experiment.stats import Spread, percentile, ratios
-from lab.experiment.testbed import Case, Measurement, MigrationLabManager
+from lab.experiment.stats import Note, Spread, interleaved, percentile, ratios
+from lab.experiment.testbed import Case, Measurement, Testbed, two_nodes
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 
@@ -21,8 +21,8 @@ KEEP_FREE_BYTES = 2 << 30
 GOODPUT = Goal("goodput of a large VM beside a small one's", 0.85, at_least=True)
 LAG = Goal("event loop of both agents during migrations, p99 of a 2 ms ticker", 20.0, "ms")
 
-IDLE = Case("idle", verify="full")
-WRITING = replace(BLACKOUT.cases[0], verify="full")
+IDLE = Case("idle", 0, verify="full")
+WRITING = Case("writing", 0, LIGHT, policy="downtime", options={"downtime": "5ms"}, verify="full")
 
 
 @dataclass(slots=True)
@@ -59,28 +59,24 @@ async def measure_interleaved(
     """
     small, large = Series(small_bytes), Series(large_bytes(small_bytes, available_bytes()))
     async with (
-        _lab_manager(case, small, folder / "small") as one,
-        _lab_manager(case, large, folder / "large") as other,
+        _testbed(case, small, folder / "small") as one,
+        _testbed(case, large, folder / "large") as other,
     ):
-        order = [(small, one, folder / "small"), (large, other, folder / "large")]
-        for number in range(rounds):
-            for series, labs, directory in order:
-                note(f"{exact_size(series.memory_bytes)}, round {number + 1} of {rounds}")
-                await (await labs.testbed()).prepare(case.load)
-                began_s = boottime()
-                series.runs.append(await labs.migrate(case))
-                rings = [Ring(path) for path in directory.glob("ticks/*")]
-                series.late_s.append([ring.late_s(began_s, boottime()) for ring in rings])
-            order.reverse()
+        for number, (series, testbed) in interleaved([(small, one), (large, other)], rounds):
+            note(f"{exact_size(series.memory_bytes)}, round {number + 1} of {rounds}")
+            await testbed.prepare(sized := resized(case, series.memory_bytes))
+            began_s = boottime()
+            series.runs.append(await testbed.measure(sized))
+            rings = [Ring(path) for path in testbed.folder.glob("ticks/*")]
+            series.late_s.append([ring.late_s(began_s, boottime()) for ring in rings])
     return small, large
 
 
-def _lab_manager(case: Case, series: Series, folder: Path) -> MigrationLabManager:
-    if not case.load.writes:
-        return MigrationLabManager(series.memory_bytes, folder)
+def _testbed(case: Case, series: Series, folder: Path) -> Testbed:
     (folder / "ticks").mkdir(parents=True)
     agent = (sys.executable, "-m", "lab.bench.cluster.ticking_agent", str(folder / "ticks"))
-    return MigrationLabManager(series.memory_bytes, folder, Programs(agent=agent))
+    programs = None if case.workload == "idle" else Programs(agent=agent)
+    return Testbed(two_nodes(series.memory_bytes), folder, programs)
 
 
 def goodput_rows(small: Series, large: Series) -> list[GoalResult]:

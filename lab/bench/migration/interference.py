@@ -10,28 +10,27 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-import rich.table
-
-from lab.bench.loads import LIGHT
-from lab.bench.migration.comparisons import LINK_RATE
+from lab.bench.migration.comparisons import LIGHT, LINK_RATE, fitted
 from lab.bench.storage.guest_io import (
     ENTRY_BYTES,
     FAST,
+    NODES,
     TIMEOUT_S,
     create_guest,
     probe_guest,
     redirect,
+    topology,
     volume_owner,
 )
-from lab.cluster import Cluster, running_cluster
+from lab.cluster import POLL_INTERVAL_S, Cluster, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import Spread, ratios
+from lab.experiment.stats import ratios, spread_text
+from lab.experiment.testbed import migrate
 from lab.home import Home
-from lab.topology.topology import Topology, parse_topology
+from lab.report.page import Table
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 
-NODES = ("node1", "node2", "node3")
 MOVED = "moved"
 VM_SHARE = 4
 VM_BYTES_MIN = 16 << 20
@@ -66,32 +65,18 @@ class Interference:
         return asdict(self)
 
 
-def topology(vm_bytes: int) -> Topology:
-    nodes = ", ".join(f"{node}: {{memory: {exact_size(vm_bytes + (64 << 20))}}}" for node in NODES)
-    return parse_topology(
-        "name: bench-interference\n"
-        "timing: {delay: 1s, threshold: 5}\n"
-        "networks:\n"
-        "  management: {subnet: 10.0.1.0/24, gateway: true}\n"
-        "  csv: {subnet: 10.0.2.0/24, metric: 900}\n"
-        "  storage: {subnet: 10.0.8.0/24, role: None}\n"
-        f"nodes: {{{nodes}}}\n"
-        "coordinator: {networks: [management, csv]}\n"
-        "san: {luns: [{name: data1, size: 2GiB, use: volume}]}\n"
-    )
-
-
 async def measure_interference(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Interference:
     """In each round, measure the migrations alone, the disk alone, and both together."""
     result = Interference(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
-    async with running_cluster(topology(result.vm_bytes), Home(folder / "home")) as cluster:
+    wanted = topology(result.vm_bytes + (64 << 20))
+    async with running_cluster(wanted, Home(folder / "home")) as cluster:
         await cluster.api.put("/migration-networks", {"order": ["csv"], "exclude": []})
         owner = await volume_owner(cluster)
         writer = next(node for node in NODES if node != owner)
         source = next(node for node in NODES if node != writer)
-        workload = LIGHT.workload(result.vm_bytes)
+        workload = fitted(LIGHT, result.vm_bytes)
         await cluster.create(MOVED, str(result.vm_bytes), source, workload)
         await create_guest(cluster, FAST, writer)
         await redirect(cluster, on=True)
@@ -127,33 +112,27 @@ async def _migrate(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict
     """Migrate the VM between the two nodes that do not host the writing guest."""
     source = (await cluster.vm(MOVED))["node"]
     target = next(node for node in NODES if node not in (source, writer))
-    body = {"to": target, "rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {"to": target}
-    started = await cluster.api.post(f"/vms/{MOVED}/migrate", body)
-    record = await cluster.wait_ended(started["attempt"], TIMEOUT_S)
-    if record["outcome"] != "completed":
-        raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
+    limit: dict[str, Any] = {"rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {}
+    record = await migrate(cluster, MOVED, target, every_s=POLL_INTERVAL_S, **limit)
     if record["network"] != "csv":
         raise LabError(f"the migration used the network {record['network']} instead of csv")
     await cluster.wait_online(MOVED, not_on=source)
     return record
 
 
-def as_table(found: Interference) -> rich.table.Table:
-    size = exact_size(found.vm_bytes)
-    table = rich.table.Table(
-        title=f"Migration of a {size} VM over the network that carries redirected I/O",
-        caption=f"median (min to max); 1 Gbit/s is a migration rate limit of {LINK_RATE}",
-    )
-    table.add_column("rate limit")
-    for heading in ("what", "alone", "concurrent", "concurrent / alone"):
-        table.add_column(heading, justify="right")
+def as_table(found: Interference) -> Table:
+    rows = []
     for name, one in found.found.items():
-        rows = (
+        figures = (
             ("redirected writes, MB/s", one.disk_alone, one.disk_beside, 1e-6),
             ("migration total, s", one.total_alone_s, one.total_beside_s, 1.0),
             ("blackout, ms", one.blackout_alone_s, one.blackout_beside_s, 1e3),
         )
-        for label, alone, concurrent, factor in rows:
-            pair = [str(Spread.of(each).scaled(factor)) for each in (alone, concurrent)]
-            table.add_row(name, label, *pair, str(Spread.of(ratios(concurrent, alone))))
-    return table
+        for label, alone, concurrent, factor in figures:
+            pair = [spread_text(each, factor) for each in (alone, concurrent)]
+            rows.append((name, label, *pair, spread_text(ratios(concurrent, alone))))
+    size = exact_size(found.vm_bytes)
+    title = f"Migration of a {size} VM over the network that carries redirected I/O"
+    caption = f"median (min to max); 1 Gbit/s is a migration rate limit of {LINK_RATE}"
+    headings = ("rate limit", "what", "alone", "concurrent", "concurrent / alone")
+    return Table(title, headings, rows, caption)

@@ -8,17 +8,18 @@ again (`peek`).
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
-from lab.bench.migration.comparisons import MARKED_SET_BYTES, MARKINGS, MarkingCase
 from lab.bench.report import comparison_section
 from lab.experiment.stats import Spread, format_number
 from lab.experiment.testbed import Measurement
 from lab.report import plots
 from lab.report.page import Section, Table
 from protocol.names import PAGE_BYTES
+from protocol.workload import parse_workload
 
+MARKINGS = ("round", "sent", "peek")
 SETTLED_ROUNDS = 3
 """The number of final rounds to use, excluding the last, in which the guest is paused."""
 
@@ -70,18 +71,15 @@ def sent_share(marking: str, times_the_wire: float) -> float:
 
 def plateaus(result: ComparisonResult) -> list[Plateau]:
     """Return the plateau of each measured case."""
-    found = []
-    for one in result.found:
-        if isinstance(one.case, MarkingCase) and one.runs and not one.missing:
-            found.append(_plateau(one.case, one))
-    return found
+    return [_plateau(one) for one in result.found if one.runs and not one.missing]
 
 
-def _plateau(case: MarkingCase, found: CaseResult) -> Plateau:
-    of_set = PAGE_BYTES / MARKED_SET_BYTES
+def _plateau(found: CaseResult) -> Plateau:
+    case, guest = found.case, parse_workload(found.case.workload)
+    of_set, times = PAGE_BYTES / guest.set_bytes, guest.rate_bytes_per_s / case.rate_bytes_per_s
     dirty = [Spread.of(_column(run, "dirty_pages_at_end")).median * of_set for run in found.runs]
     sent = [Spread.of(_column(run, "pages")).median * of_set for run in found.runs]
-    return Plateau(case.marking, case.times_the_wire, Spread.of(dirty), Spread.of(sent))
+    return Plateau(case.options["marking"], round(times, 2), Spread.of(dirty), Spread.of(sent))
 
 
 def _column(run: Measurement, name: str) -> list[float]:
@@ -126,11 +124,5 @@ def report_section(result: ComparisonResult) -> Section:
     section, found = comparison_section(result), plateaus(result)
     if not found:
         return section
-    tables, pictures = [table(found), *section.tables], [(plot(found), ABOUT)]
-    return Section(
-        section.title,
-        section.about,
-        tables,
-        [*pictures, *section.pictures],
-        section.remarks,
-    )
+    pictures = [(plot(found), ABOUT), *section.pictures]
+    return replace(section, tables=[table(found), *section.tables], pictures=pictures)

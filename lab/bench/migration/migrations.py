@@ -5,22 +5,17 @@ populated during preparation (S3).
 """
 
 from collections.abc import Callable
-from contextlib import closing
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import all_pages
-from agent.vm.io.fill import fill_memory
-from lab.bench.migration.page_path import PAGE_PATH, measure, spread
-from lab.cluster import make_topology, running_cluster
-from lab.errors import LabError
-from lab.home import Home
-from protocol.names import PAGE_BYTES, Fill
-from protocol.units import exact_size
+from lab.bench.migration.page_path import PAGE_PATH, measure, memory_pair
+from lab.experiment.stats import Spread, spread_text
+from lab.experiment.testbed import VM, Case, Testbed, migrate, two_nodes
+from lab.report.page import Table
+from protocol.names import PAGE_BYTES
 
-NODES = ("node1", "node2")
 COPY_PARTS = ("pause", "last pages")
 """The blackout parts that are copying. The rest is verification, commit and resume."""
 
@@ -43,49 +38,40 @@ async def measure_migrations(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> list[MigrationSample]:
     """Migrate an idle VM back and forth `rounds` times, running the bare loop before each."""
-    size = exact_size(memory_bytes)
-    topology = make_topology(len(NODES), memory=exact_size(memory_bytes * 2), delay="1s")
-    samples = []
-    with (
-        closing(VmMemory.create("bench-source", memory_bytes)) as source,
-        closing(VmMemory.create("bench-target", memory_bytes)) as target,
-    ):
-        for _ in fill_memory(source, Fill.RANDOM, seed=1):
-            pass
-        target.populate()
-        async with running_cluster(topology, Home(folder / "home")) as cluster:
-            note(f"a VM of {size} on {NODES[0]}")
-            await cluster.create("bench", str(memory_bytes), NODES[0])
+    samples, case = [], Case("idle", memory_bytes)
+    with memory_pair(memory_bytes) as ends:
+        async with Testbed(two_nodes(memory_bytes), folder) as testbed:
+            cluster = await testbed.prepare(case)
             for number in range(rounds):
                 note(f"migration {number + 1} of {rounds}")
-                seconds, _ = measure(BARE, (source, target), all_pages(source.pages))
-                there = NODES[(number + 1) % len(NODES)]
-                record = await cluster.wait_ended(await cluster.migrate("bench", there))
-                samples.append(_sample(record, memory_bytes / seconds))
+                seconds, _ = measure(BARE, ends, all_pages(ends[0].pages))
+                samples.append(_sample(await migrate(cluster, VM), memory_bytes / seconds))
     return samples
 
 
 def _sample(record: dict[str, Any], bare_bytes_per_s: float) -> MigrationSample:
-    if record["outcome"] != "completed":
-        raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
-    first = record["rounds"][0]
+    first, parts = record["rounds"][0], record["blackout"]
     goodput = first["pages"] * PAGE_BYTES / first["seconds"]
-    blackout = record["blackout"]
-    return MigrationSample(
-        goodput / bare_bytes_per_s,
-        goodput,
-        bare_bytes_per_s,
-        sum(blackout.get(part, 0.0) for part in COPY_PARTS),
-        blackout,
-        record["total_s"],
-    )
+    copy_s = sum(parts.get(part, 0.0) for part in COPY_PARTS)
+    rates = goodput / bare_bytes_per_s, goodput, bare_bytes_per_s
+    return MigrationSample(*rates, copy_s, parts, record["total_s"])
 
 
 def as_data(samples: list[MigrationSample]) -> dict[str, Any]:
-    return {
-        "ratio": spread([sample.ratio for sample in samples]),
-        "goodput_bytes_per_s": spread([sample.goodput_bytes_per_s for sample in samples]),
-        "copy_s": spread([sample.copy_s for sample in samples]),
-        "total_s": spread([sample.total_s for sample in samples]),
-        "migrations": [asdict(sample) for sample in samples],
+    rows = [asdict(sample) for sample in samples]
+    keys = ("ratio", "goodput_bytes_per_s", "copy_s", "total_s")
+    spreads = {key: Spread.of(row[key] for row in rows).as_data() for key in keys}
+    return {**spreads, "migrations": rows}
+
+
+def as_table(title: str, found: list[MigrationSample]) -> Table:
+    figures = {
+        "round 0, GB/s": [move.goodput_bytes_per_s / 1e9 for move in found],
+        "bare loop, GB/s": [move.bare_bytes_per_s / 1e9 for move in found],
+        "ratio": [move.ratio for move in found],
+        "copy part of the blackout, ms": [move.copy_s * 1e3 for move in found],
+        "blackout, ms": [sum(move.blackout.values()) * 1e3 for move in found],
+        "whole migration, s": [move.total_s for move in found],
     }
+    rows = [(name, spread_text(values)) for name, values in figures.items()]
+    return Table(title, ("what", "figure"), rows, "median (min to max)")

@@ -11,28 +11,30 @@ import os
 import queue
 import resource
 import socket
-import statistics
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import numpy as np
-import rich.table
 
 from agent.memory.io.dirty_tracker import KernelTracker
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
 from agent.memory.page_runs import Runs, all_pages, batches, minus, runs_from_map, stripes
 from agent.migration.stream.batches import PAGES_MAX
+from agent.migration.stream.io.codecs import create_decoder
 from agent.migration.stream.io.connection import CONGESTION_CONTROL, VECTORS_MAX, Stream
 from agent.migration.stream.io.pages import build_iovecs, piece_checksums
 from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import STRIPE_PAGES, PageSender
 from agent.vm.io.fill import fill_memory
+from lab.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.process.interrupts import shielding_children
+from lab.report.page import Table
 from protocol.names import PAGE_BYTES, AttemptId, Fill
 
 CHUNK_BYTES = 1024 * 1024
@@ -110,22 +112,28 @@ def send_checked_pages(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemo
     )
 
 
-def receive_pages(socks: Socks, memory: VmMemory) -> None:
+@contextmanager
+def receiving(socks: Socks, memory: VmMemory) -> Iterator[Callable[[], None]]:
+    """Receive pages in threads. Yield a function that waits until a round has arrived."""
     arrivals: queue.Queue[object] = queue.Queue()
     written = np.zeros(memory.pages, dtype=np.bool_)
-    receivers = [
-        PageReceiver(
-            sock, memory, ATTEMPT, on_arrival=arrivals.put, written=written, stream_no=number
-        )
-        for number, sock in enumerate(socks, 1)
-    ]
-    for receiver in receivers:
-        receiver.start()
-    for _ in receivers:
-        arrival = arrivals.get(timeout=DEADLINE_S)
-        assert isinstance(arrival, RoundReceived), arrival
-    for receiver in receivers:
-        receiver.close()
+    start = partial(PageReceiver, on_arrival=arrivals.put, written=written)
+
+    def wait_for_round() -> None:
+        for _ in socks:
+            arrival = arrivals.get(timeout=DEADLINE_S)
+            assert isinstance(arrival, RoundReceived), arrival
+
+    with ExitStack() as stack:
+        for number, sock in enumerate(socks, 1):
+            receiver = start(sock, memory, ATTEMPT, stream_no=number, decoder=create_decoder())
+            stack.enter_context(closing(receiver)).start()
+        yield wait_for_round
+
+
+def receive_pages(socks: Socks, memory: VmMemory) -> None:
+    with receiving(socks, memory) as wait_for_round:
+        wait_for_round()
 
 
 def upper_bound_transfer(send: bool, scattered: bool) -> Callable[..., None]:
@@ -209,12 +217,12 @@ def measure(method: TransferMethod, ends: Ends, runs: Runs) -> tuple[float, floa
         target.populate()
         return socks, lambda: method.receive(socks, target)
 
-    with closing(server), _forked(receive) as receiving, _forked(send) as sending:
-        for end in (receiving, sending):
+    with closing(server), _forked(receive) as receiver, _forked(send) as sender:
+        for end in (receiver, sender):
             _receive(end)  # its memory is mapped and its sockets are connected
-        for end in (receiving, sending):
+        for end in (receiver, sender):
             end.send("go")
-        times: list[TransferTimes] = [_receive(end) for end in (sending, receiving)]
+        times: list[TransferTimes] = [_receive(end) for end in (sender, receiver)]
     sent, received = times
     return received.ended - sent.began, sent.cpu_s + received.cpu_s
 
@@ -292,68 +300,58 @@ def scattered_pages(pages: int) -> Runs:
     return runs_from_map(np.random.default_rng(1).random(pages) < SCATTERED_SHARE)
 
 
-def measure_page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
-    """Compare a full round and a round of scattered pages with the bare loop."""
-    results = [Result(method) for method in PAGE_PATH]
+@contextmanager
+def memory_pair(memory_bytes: int, fill: Fill = Fill.RANDOM) -> Iterator[Ends]:
+    """Yield a filled source and a populated target."""
     with (
         closing(VmMemory.create("bench-source", memory_bytes)) as source,
         closing(VmMemory.create("bench-target", memory_bytes)) as target,
     ):
-        note(f"filling {memory_bytes / GIB:g} GiB")
         source.populate()
         target.populate()
-        for _ in fill_memory(source, Fill.RANDOM, seed=1):
+        for _ in fill_memory(source, fill, seed=1):
             pass
-        some = scattered_pages(source.pages)
-        whole = all_pages(source.pages)
-        for round_no in range(rounds):
-            note(f"round {round_no + 1} of {rounds}")
-            # Reverse every other round to cancel order effects.
-            for result in results if round_no % 2 == 0 else reversed(results):
-                runs = some if result.method.scattered else whole
-                target.array.fill(WIPED)
-                seconds, cpu_s = measure(result.method, (source, target), runs)
-                verify((source, target), runs)
-                sent_bytes = runs.pages * PAGE_BYTES
-                result.bytes_per_s.append(sent_bytes / seconds)
-                result.cpu_s_per_gib.append(cpu_s * GIB / sent_bytes)
-            for result in results:
-                result.ratios.append(result.bytes_per_s[-1] / results[0].bytes_per_s[-1])
+        yield source, target
+
+
+def measure_verified(method: TransferMethod, ends: Ends) -> tuple[float, float]:
+    """Transfer to a wiped target and compare. Return bytes per second and CPU seconds per GiB."""
+    runs = (scattered_pages if method.scattered else all_pages)(ends[0].pages)
+    ends[1].array.fill(WIPED)
+    seconds, cpu_s = measure(method, ends, runs)
+    verify(ends, runs)
+    return runs.pages * PAGE_BYTES / seconds, cpu_s * GIB / (runs.pages * PAGE_BYTES)
+
+
+def measure_page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
+    """Compare a full round and a round of scattered pages with the bare loop."""
+    results = [Result(method) for method in PAGE_PATH]
+    with memory_pair(memory_bytes) as ends:
+        for _, result in interleaved(results, rounds, note, "page path"):
+            bytes_per_s, cpu_s_per_gib = measure_verified(result.method, ends)
+            result.bytes_per_s.append(bytes_per_s)
+            result.cpu_s_per_gib.append(cpu_s_per_gib)
+    for result in results:
+        result.ratios = ratios(result.bytes_per_s, results[0].bytes_per_s)
     return results
-
-
-def spread(figures: list[float]) -> dict[str, float]:
-    return {"median": statistics.median(figures), "min": min(figures), "max": max(figures)}
 
 
 def as_data(results: list[Result]) -> list[dict[str, object]]:
     return [
         {
             "name": result.method.name,
-            "goodput_bytes_per_s": spread(result.bytes_per_s),
-            "ratio": spread(result.ratios),
-            "cpu_s_per_gib": spread(result.cpu_s_per_gib),
+            "goodput_bytes_per_s": Spread.of(result.bytes_per_s).as_data(),
+            "ratio": Spread.of(result.ratios).as_data(),
+            "cpu_s_per_gib": Spread.of(result.cpu_s_per_gib).as_data(),
         }
         for result in results
     ]
 
 
-def as_table(title: str, results: list[Result]) -> rich.table.Table:
-    table = rich.table.Table(
-        title=title, caption="median (min - max); 10 %: scattered pages; memory compared each time"
-    )
-    table.add_column("method")
-    for heading in ("GB/s", "ratio", "CPU s/GiB"):
-        table.add_column(heading, justify="right")
-    for result in results:
-        columns = (
-            [rate / 1e9 for rate in result.bytes_per_s],
-            result.ratios,
-            result.cpu_s_per_gib,
-        )
-        table.add_row(result.method.name, *map(format_spread, columns))
-    return table
-
-
-def format_spread(figures: list[float]) -> str:
-    return f"{statistics.median(figures):.2f} ({min(figures):.2f} - {max(figures):.2f})"
+def as_table(title: str, results: list[Result]) -> Table:
+    rows = []
+    for one in results:
+        others = map(spread_text, (one.ratios, one.cpu_s_per_gib))
+        rows.append((one.method.name, spread_text(one.bytes_per_s, 1e-9), *others))
+    caption = "median (min to max); 10 %: scattered pages; memory compared each time"
+    return Table(title, ("method", "GB/s", "ratio", "CPU s/GiB"), rows, caption)

@@ -11,7 +11,8 @@ from cli.errors import CliError
 from lab.bench.iperf import iperf_bytes_per_s
 from lab.bench.migration import client_gaps, comparison_runner, growth, page_path, tracking
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
-from lab.bench.migration.goals import COMPARISONS, Goal, GoalResult
+from lab.bench.migration.comparisons import comparison
+from lab.bench.migration.goals import Goal, GoalResult
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.bench.report import comparison_section
 from lab.errors import LabError
@@ -62,16 +63,17 @@ def measure_goals(
 ) -> GoalReport:
     """Measure the goals in `only`, or all of them. Each gets a fresh lab if it needs one."""
     result = GoalReport()
-    comparisons = {comparison.name: comparison for comparison in COMPARISONS}
     for name in only or NAMES:
         began = boottime()
-        if name in comparisons:
-            work = run_comparison(comparisons[name], memory_bytes, rounds, folder / name, note)
+        if name in EVALUATORS:
+            work = run_comparison(
+                comparison(f"goals/{name}"), memory_bytes, rounds, folder / name, note
+            )
             found = uvloop.run(work)
             result.compared.append(found)
             rows = EVALUATORS[name](CaseIndex(found))
         else:
-            rows = STANDALONE[name](memory_bytes, rounds, folder, note)
+            rows = _standalone(name, memory_bytes, rounds, folder / name, note)
         result.rows += rows
         # Report at once, so that an interrupted run still shows its results.
         for row in rows:
@@ -83,14 +85,25 @@ def measure_goals(
 TRACKED = Goal("steps of an unpaced guest, tracked beside untracked", 0.9, at_least=True)
 
 
-def _or_missing(goal: Goal, measure: Callable[[], list[GoalResult]]) -> list[GoalResult]:
+def _standalone(
+    name: str, memory_bytes: int, rounds: int, folder: Path, note: Note
+) -> list[GoalResult]:
+    """Measure a goal that is not based on a comparison."""
+    if name == "page-path":
+        return path_rows(memory_bytes, rounds, note)
     try:
-        return measure()
+        if name == "tracking":
+            return [GoalResult(TRACKED, tracking.tracked_to_untracked(rounds, note))]
+        if name == "clients":
+            return uvloop.run(client_gaps.measure_client_gaps(rounds, folder, note))
+        case = growth.IDLE if name == "large" else growth.WRITING
+        found = uvloop.run(growth.measure_interleaved(case, memory_bytes, rounds, folder, note))
+        return (growth.goodput_rows if name == "large" else growth.lag_rows)(*found)
     except (LabError, CliError, OSError) as error:
-        return [GoalResult(goal, missing=str(error))]
+        return [GoalResult(goal, missing=str(error)) for goal in STANDALONE[name]]
 
 
-def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[GoalResult]:
+def path_rows(memory_bytes: int, rounds: int, note: Note) -> list[GoalResult]:
     """Compare page transfer with the bare loop, noting the iperf3 throughput."""
     results = {
         one.method.name: one for one in page_path.measure_page_path(memory_bytes, rounds, note)
@@ -102,47 +115,16 @@ def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list
     rows = []
     for name, limit in PATHS:
         goal = Goal(f"{name}, beside the bare loop", limit, at_least=True)
-        if name in results:
-            rate = Spread.of(results[name].bytes_per_s).scaled(1e-9)
-            rows.append(GoalResult(goal, results[name].ratios, beside=f"{rate} GB/s; {wire}"))
-        else:
-            rows.append(GoalResult(goal, missing="unknown transfer method"))
+        rate = Spread.of(results[name].bytes_per_s).scaled(1e-9)
+        rows.append(GoalResult(goal, results[name].ratios, beside=f"{rate} GB/s; {wire}"))
     return rows
 
 
-def _lag_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
-    moved = growth.measure_interleaved(
-        growth.WRITING, memory_bytes, rounds, folder / "writing", note
-    )
-    return _or_missing(growth.LAG, lambda: growth.lag_rows(*uvloop.run(moved)))
-
-
-def _large_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
-    moved = growth.measure_interleaved(growth.IDLE, memory_bytes, rounds, folder / "idle", note)
-    return _or_missing(growth.GOODPUT, lambda: growth.goodput_rows(*uvloop.run(moved)))
-
-
-def _tracked_rows(_memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[GoalResult]:
-    return _or_missing(
-        TRACKED, lambda: [GoalResult(TRACKED, tracking.tracked_to_untracked(rounds, note))]
-    )
-
-
-def _client_rows(_memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
-    try:
-        return uvloop.run(client_gaps.measure_client_gaps(rounds, folder / "clients", note))
-    except (LabError, OSError) as error:
-        return [GoalResult(goal, missing=str(error)) for goal in client_gaps.WAIT_GOALS.values()]
-
-
-STANDALONE: dict[str, Callable[[int, int, Path, Note], list[GoalResult]]] = {
-    "page-path": path_rows,
-    "event-loop": _lag_rows,
-    "large": _large_rows,
-    "tracking": _tracked_rows,
-    "clients": _client_rows,
+STANDALONE = {
+    "event-loop": [growth.LAG],
+    "large": [growth.GOODPUT],
+    "tracking": [TRACKED],
+    "clients": list(client_gaps.WAIT_GOALS.values()),
 }
-"""The goals that are not based on a comparison."""
-
-NAMES = ("page-path", *EVALUATORS, "event-loop", "large", "tracking", "clients")
+NAMES = ("page-path", *EVALUATORS, *STANDALONE)
 """The names that `--only` accepts, in the default order."""

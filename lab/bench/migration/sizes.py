@@ -10,11 +10,11 @@ from typing import TypeVar
 
 from hvlab._paths import ROOT
 from lab.bench import release
-from lab.bench.migration.comparison_runner import Note
 from lab.bench.migration.goals import Goal, GoalResult
 from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import Spread, ratios
+from lab.experiment.stats import Note, Spread, interleaved, ratios
+from lab.experiment.testbed import migrate
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants
@@ -23,7 +23,6 @@ from protocol.units import exact_size
 T = TypeVar("T")
 Figures = tuple[float, ...]
 
-ROUNDS_MAX = 5
 RELEASE = "c04dfc88"
 MIB, GIB = 1 << 20, 1 << 30
 NODES, VMS = 8, 200
@@ -91,20 +90,14 @@ async def _migrator(
     await cluster.api.post("/vms", {"name": vm, "node": "node1", "workload": workload, **settings})
     await cluster.wait_online(vm, 0, within_s=TIMEOUT_S)
 
-    async def migrate(to: str) -> Data:
-        record = await cluster.wait_ended(await cluster.migrate(vm, to), TIMEOUT_S, 0.1)
-        if record["outcome"] != "completed":
-            raise LabError(f"the migration of {vm} {record['outcome']}: {record['reason']}")
-        return record
-
     async def there_and_back() -> Figures:
         trips = 1 if used_bytes >= GIB else 3  # a short migration varies more
-        records = [await migrate(node) for node in ("node2", "node1") * trips]
+        records = [await migrate(cluster, vm, within_s=TIMEOUT_S) for _ in range(2 * trips)]
         keys = ("total_s", "blackout_s")
         return tuple(1e3 * statistics.median(record[key] for record in records) for key in keys)
 
-    for node in ("node2", "node1"):  # an agent's first migration is slower
-        await migrate(node)
+    for _ in range(2):  # an agent's first migration is slower
+        await migrate(cluster, vm, within_s=TIMEOUT_S)
     return there_and_back
 
 
@@ -169,12 +162,8 @@ async def _interleave(
     note: Note,
 ) -> tuple[list[T], list[T]]:
     found: tuple[list[T], list[T]] = [], []
-    order = [(ours, found[0]), (baseline, found[1])]
-    for number in range(rounds):
-        note(f"{name}, round {number + 1} of {rounds}")
-        for measure, results in order:
-            results.append(await measure())
-        order.reverse()
+    for _, side in interleaved((0, 1), rounds, note, name):
+        found[side].append(await (ours, baseline)[side]())
     return found
 
 

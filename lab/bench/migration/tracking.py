@@ -12,6 +12,7 @@ from agent.memory.io.dirty_tracker import KernelTracker
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.io.uffd_write_protect import track_writes
+from lab.experiment.stats import interleaved, ratios
 from lab.process.interrupts import shielding_children
 from protocol.names import PAGE_BYTES, Workload
 
@@ -25,13 +26,10 @@ End = multiprocessing.connection.Connection
 
 def tracked_to_untracked(rounds: int, note: Callable[[str], None]) -> list[float]:
     """Return, per round, the step rate with a dirty scan every 100 ms relative to that without."""
-    shares = []
-    for number in range(rounds):
-        note(f"tracking, round {number + 1} of {rounds}")
-        order = (False, True) if number % 2 == 0 else (True, False)
-        steps = {tracked: _steps(tracked) for tracked in order}
-        shares.append(steps[True] / steps[False])
-    return shares
+    steps: dict[bool, list[float]] = {False: [], True: []}
+    for _, tracked in interleaved(list(steps), rounds, note, "tracking"):
+        steps[tracked].append(_steps(tracked))
+    return ratios(steps[True], steps[False])
 
 
 def _steps(tracked: bool) -> float:

@@ -19,18 +19,11 @@ from typing import Any
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.mapping import HUGE_BYTES
 from lab.bench.qemu.guests import CONGESTION, Qemu
-from lab.bench.qemu.qmp import (
-    HeartbeatLog,
-    QemuConfig,
-    QemuLoad,
-    QemuResult,
-    argv,
-    check_guest,
-    gap_s,
-)
+from lab.bench.qemu.qmp import HeartbeatLog, QemuConfig, QemuLoad, argv, check_guest, gap_s
 from lab.errors import LabError
+from lab.experiment.testbed import Measurement, NotAvailable
 from lab.polling import Poll
-from lab.process.procfs import Process, stat
+from lab.process.procfs import Process, cpu_times, stat
 from lab.verify.recording.worker_probe import cpu_s
 from protocol.io.clock import boottime
 
@@ -57,8 +50,8 @@ class _Instance:
 
 async def measure_migration(
     qemu: Qemu, config: QemuConfig, load: QemuLoad, content: VmMemory, folder: Path
-) -> QemuResult:
-    """Boot a guest whose RAM holds `content`, migrate it and return the measurements."""
+) -> Measurement:
+    """Boot a guest whose RAM holds `content`, and migrate it. Raises LabError if it is lost."""
     ram = Path("/dev/shm") / f"hvlab-bench-{os.getpid()}-{folder.name}.ram"
     size = str(content.memory_bytes)
     options = (f"id=ram0,size={content.memory_bytes}", "prealloc=on")
@@ -77,21 +70,21 @@ async def measure_migration(
             prefix = ["nsenter", network, "--"] if qemu.own_network else []
             incoming = [*prefix, *args, "-incoming", "defer"]
             async with _running(incoming, _sockets(folder, "target")) as target:
-                return await _migrate(source, target, config, load)
+                return await _migrate(source, target, config, load, content.memory_bytes)
     finally:
         ram.unlink(missing_ok=True)
 
 
 async def _migrate(
-    source: _Instance, target: _Instance, config: QemuConfig, load: QemuLoad
-) -> QemuResult:
+    source: _Instance, target: _Instance, config: QemuConfig, load: QemuLoad, memory_bytes: int
+) -> Measurement:
     for end in (source, target):
         await end.monitor.execute("migrate-set-capabilities", {"capabilities": config.capabilities})
         await end.monitor.execute("migrate-set-parameters", config.parameters)
     await target.monitor.execute("migrate-incoming", {"uri": "tcp:127.0.0.1:0"})
     address = (await target.monitor.execute("query-migrate"))["socket-address"][0]
     cpu = [cpu_s(end.process) for end in (source, target)]
-    began = boottime()
+    began, before = boottime(), cpu_times()
     uri = f"tcp:{address['host']}:{address['port']}"
     await source.monitor.execute("migrate", {"uri": uri})
     info = await _wait_for_completion(source, config)
@@ -101,23 +94,23 @@ async def _migrate(
     if not failure:
         await _wait_for_heartbeats(target, load)
         failure = check_guest(source.heartbeats, target.heartbeats)
-    ram = info.get("ram", {})
-    return QemuResult(
+    if failure:
+        raise NotAvailable(f"QEMU's guest did not survive the migration: {failure}")
+    return Measurement(
         total_s=info.get("total-time", total_s * 1e3) / 1e3,
-        downtime_s=info.get("downtime", 0) / 1e3,
-        gap_s=gap_s(source.heartbeats, target.heartbeats)
-        if target.heartbeats.beats
-        else float("inf"),
+        blackout_s=info.get("downtime", 0) / 1e3,
+        gap_s=gap_s(source.heartbeats, target.heartbeats),
         cpu_s=sum(cpu_after) - sum(cpu),
-        wire_bytes=ram.get("transferred", 0),
-        passes=ram.get("dirty-sync-count", 0),
-        is_ok=not failure,
-        reason=failure,
+        wire_bytes=info.get("ram", {}).get("transferred", 0),
+        memory_bytes=memory_bytes,
+        stolen_share=cpu_times().stolen_since(before),
     )
 
 
 async def _wait_for_completion(source: _Instance, config: QemuConfig) -> dict[str, Any]:
     """Poll until the migration ends and return QEMU's status. Start post-copy when it is due."""
+    from qemu.qmp import ExecuteError
+
     switched = config.post_copy_after is None
     async for _ in Poll(MIGRATION_TIMEOUT_S, POLL_INTERVAL_S):
         info: dict[str, Any] = await source.monitor.execute("query-migrate")
@@ -130,7 +123,7 @@ async def _wait_for_completion(source: _Instance, config: QemuConfig) -> dict[st
         passes = info.get("ram", {}).get("dirty-sync-count", 0)
         if not switched and status == "active" and passes >= (config.post_copy_after or 0):
             # QEMU refuses during setup; the next iteration retries.
-            with contextlib.suppress(_execute_error()):
+            with contextlib.suppress(ExecuteError):
                 await source.monitor.execute("migrate-start-postcopy")
                 switched = True
     raise LabError(f"QEMU's migration did not finish within {MIGRATION_TIMEOUT_S:g} s")
@@ -238,9 +231,3 @@ async def _until(
         if condition():
             return
     raise LabError(f"{failure} within {within_s:g} s")
-
-
-def _execute_error() -> type[Exception]:
-    from qemu.qmp import ExecuteError
-
-    return ExecuteError

@@ -1,7 +1,7 @@
 """QEMU's command line and migration settings, and parsing of its output and guest heartbeats."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
 from protocol.names import PAGE_BYTES
@@ -52,11 +52,6 @@ class QemuConfig:
 
 PLAIN = QemuConfig("QEMU plain")
 MULTIFD = QemuConfig("QEMU multifd", streams=2)
-MULTIFD_ZSTD = QemuConfig("QEMU multifd, zstd", streams=2, compression="zstd")
-POST_COPY = QemuConfig("QEMU post-copy", post_copy_after=1)
-TIGHT = QemuConfig("QEMU plain, 5 ms", downtime_ms=5)
-TIGHT_LINUX = replace(TIGHT, name="QEMU plain, 5 ms, Linux", on_linux=True)
-POST_COPY_LINUX = replace(POST_COPY, name="QEMU post-copy, Linux", on_linux=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,24 +85,6 @@ class HeartbeatLog:
         self.beats += content
 
 
-@dataclass(frozen=True, slots=True)
-class QemuResult:
-    """The result of one QEMU migration.
-
-    `gap_s` runs from the last heartbeat on the source to the first on the target and includes about
-    `BEAT_S` of ordinary interval. `is_ok` means that the guest resumed with intact memory.
-    """
-
-    total_s: float
-    downtime_s: float
-    gap_s: float
-    cpu_s: float
-    wire_bytes: int
-    passes: int
-    is_ok: bool
-    reason: str = ""
-
-
 def argv(
     program: str, memory: Sequence[str], boot: Sequence[str], sockets: Mapping[str, str]
 ) -> list[str]:
@@ -123,6 +100,7 @@ def argv(
 
 
 def gap_s(source: HeartbeatLog, target: HeartbeatLog) -> float:
+    """Return the guest's pause, which includes about `BEAT_S` of ordinary interval."""
     return target.moments[0] - source.moments[-1]
 
 

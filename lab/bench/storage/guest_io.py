@@ -6,22 +6,21 @@ The counters are read from the guests' shared memory.
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from statistics import median
 from typing import Any
-
-import rich.table
 
 from cli.errors import CliError
 from lab.bench.cluster.failover_bounds import Case, Victim, view_bound_s
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
+from lab.experiment.stats import spread_text
 from lab.home import Home
 from lab.polling import until
+from lab.report.page import Table
 from lab.topology.topology import Topology, parse_topology
 from lab.verify.recording.worker_probe import WorkerProbe, workers
 from protocol.io.clock import boottime
@@ -79,8 +78,8 @@ def death_max_s() -> float:
     return view_bound_s(Case(QuorumMode.NODE_MAJORITY, len(NODES), Victim.ANY), TIMING) + 2.0
 
 
-def topology() -> Topology:
-    nodes = ", ".join(f"{node}: {{memory: 512MiB}}" for node in NODES)
+def topology(node_bytes: int = 512 << 20) -> Topology:
+    nodes = ", ".join(f"{node}: {{memory: {node_bytes}}}" for node in NODES)
     return parse_topology(
         "name: bench-storage\n"
         f"timing: {{delay: {TIMING.delay_s * 1000:.0f}ms, threshold: {TIMING.threshold}}}\n"
@@ -235,20 +234,13 @@ def probe_guest(cluster: Cluster, vm: str) -> Iterator[WorkerProbe]:
             one.close()
 
 
-def spread(figures: Sequence[float], unit: float = 1.0) -> str:
-    if not figures:
-        return "-"
-    scaled = [figure * unit for figure in figures]
-    return f"{median(scaled):.3f} ({min(scaled):.3f} - {max(scaled):.3f})"
-
-
-def as_table(found: GuestIoResult) -> rich.table.Table:
-    table = rich.table.Table(title="A guest on a shared volume", caption="median (min - max)")
-    for heading, side in (("what", "left"), ("figure", "right"), ("limit", "right")):
-        table.add_column(heading, justify=side)  # type: ignore[arg-type]
-    table.add_row("direct writes, MB/s", spread(found.direct, 1e-6), "")
-    table.add_row("redirected writes, MB/s", spread(found.redirected, 1e-6), "")
-    table.add_row("redirected / direct", spread(found.ratios), f">= {REDIRECTED_MIN}")
-    table.add_row("pause, owner moved, s", spread(found.moves), f"< {MOVE_MAX_S:g}")
-    table.add_row("pause, owner killed, s", spread(found.deaths), f"< {death_max_s():.1f}")
-    return table
+def as_table(found: GuestIoResult) -> Table:
+    rows = [
+        ("direct writes, MB/s", spread_text(found.direct, 1e-6), ""),
+        ("redirected writes, MB/s", spread_text(found.redirected, 1e-6), ""),
+        ("redirected / direct", spread_text(found.ratios), f">= {REDIRECTED_MIN}"),
+        ("pause, owner moved, ms", spread_text(found.moves, 1e3), f"< {MOVE_MAX_S * 1e3:g}"),
+        ("pause, owner killed, s", spread_text(found.deaths), f"< {death_max_s():.1f}"),
+    ]
+    caption = "median (min to max)"
+    return Table("A guest on a shared volume", ("what", "figure", "limit"), rows, caption)

@@ -1,8 +1,9 @@
 """Interleaved iSCSI benchmarks: two initiators on tgtd, and two targets with the same initiator."""
 
 import asyncio
-import contextlib
+import itertools
 import json
+import math
 import os
 import random
 import re
@@ -10,32 +11,86 @@ import shutil
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
-import rich.table
 import uvloop
 
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
+from agent.storage.vhd.io.chain import Chain
 from hvlab._paths import child_environment
 from lab.bench.labels import label
-from lab.bench.migration.page_path import format_spread
 from lab.bench.tgtd import TARGET, tgtd
+from lab.experiment.stats import Note, spread_text
 from lab.process.interrupts import shielding_children
+from lab.report.page import Table
 
 LUN_BYTES = 256 << 20
-SMALL_BYTES, LARGE_BYTES = 4096, 1 << 20
-SMALL_DEPTH, LARGE_DEPTH = 32, 4
+MIB = 1 << 20
 RUN_S = 2.0
-ROUNDS_MAX = 10
 GOAL_INITIATOR, GOAL_TARGET, GOAL_TARGET_SMALL = 0.3, 1.0, 0.3
 IQN = "iqn.2026-01.hvlab:bench"
+
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """Requests of one size at a queue depth: sequential from 1 MiB on, and otherwise random."""
+
+    request_bytes: int
+    depth: int
+    writes: bool = False
+    byte: bytes = b"\0"
+
+    @property
+    def is_random(self) -> bool:
+        return self.request_bytes < MIB
+
+    def offsets(self, disk_bytes: int) -> list[int]:
+        """Return each request of the disk once, in the order of this load."""
+        offsets = list(range(0, disk_bytes, self.request_bytes))
+        if self.is_random:
+            random.Random(1).shuffle(offsets)
+        return offsets
+
+
+READS, WRITES, SMALL_READS = Load(MIB, 4), Load(MIB, 4, writes=True), Load(4096, 32)
+NAMES = {
+    READS: "1 MiB sequential reads",
+    WRITES: "1 MiB sequential writes",
+    SMALL_READS: "4 KiB random reads",
+}
+
+
+async def throughput(
+    disk: Chain | IscsiLun,
+    load: Load,
+    offsets: Iterable[int],
+    run_s: float = math.inf,
+    *,
+    flush: bool = False,
+) -> float:
+    """Return bytes per second, for `run_s` or until the offsets end, and a final `flush`."""
+    unit = disk.block_bytes if isinstance(disk, IscsiLun) else 1
+    buffers = [memoryview(bytearray(load.byte * load.request_bytes)) for _ in range(load.depth)]
+    remaining, done, began = iter(offsets), 0, time.monotonic()
+
+    async def work(buffer: memoryview) -> None:
+        nonlocal done
+        while time.monotonic() < began + run_s and (offset := next(remaining, None)) is not None:
+            at = offset // unit
+            await (disk.write(at, [buffer]) if load.writes else disk.read_into(at, buffer))
+            done += len(buffer)
+
+    await asyncio.gather(*map(work, buffers))
+    if flush:
+        await disk.flush()
+    return done / (time.monotonic() - began)
 
 
 @dataclass(slots=True)
@@ -95,10 +150,11 @@ def run_san(folder: Path, lun_bytes: int = LUN_BYTES) -> Iterator[TargetAddress]
         process.wait()
 
 
-def libiscsi(address: TargetAddress, length: int, depth: int, scattered: bool) -> float:
+def libiscsi(address: TargetAddress, load: Load) -> float:
     """Return the read throughput of `iscsi-perf` in bytes per second."""
     url = f"iscsi://127.0.0.1:{address.port}/{TARGET}/{address.lun}"
-    argv = ["iscsi-perf", "-m", str(depth), "-b", str(length // 512), *["-r"] * scattered, url]
+    argv = ["iscsi-perf", "-m", str(load.depth), "-b", str(load.request_bytes // 512)]
+    argv += [*["-r"] * load.is_random, url]
     began = time.monotonic()
     process = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)
     try:
@@ -111,153 +167,89 @@ def libiscsi(address: TargetAddress, length: int, depth: int, scattered: bool) -
         raise RuntimeError(
             f"iscsi-perf reported no result after {time.monotonic() - began:.1f} s: {text[-200:]}"
         )
-    return float(found[-1]) * length
+    return float(found[-1]) * load.request_bytes
 
 
-def fio(path: Path, length: int, scattered: bool, writes: bool = False) -> float:
+def fio(path: Path, load: Load) -> float:
     """Return the throughput of one `fio` thread on the backing file, in bytes per second."""
-    mode = ("rand" if scattered else "") + ("write" if writes else "read")
-    argv = ["fio", "--name=file", f"--filename={path}", f"--rw={mode}", f"--bs={length}"]
-    argv += ["--ioengine=psync", "--time_based", f"--runtime={RUN_S:g}", "--output-format=json"]
+    direction = "write" if load.writes else "read"
+    argv = ["fio", "--name=file", f"--filename={path}", f"--bs={load.request_bytes}"]
+    argv += [f"--rw={'rand' * load.is_random}{direction}", "--ioengine=psync", "--time_based"]
+    argv += [f"--runtime={RUN_S:g}", "--output-format=json"]
     found = subprocess.run(argv, capture_output=True, text=True, check=True)
-    job = json.loads(found.stdout)["jobs"][0]
-    return float(job["write" if writes else "read"]["bw_bytes"])
+    return float(json.loads(found.stdout)["jobs"][0][direction]["bw_bytes"])
 
 
-Load = Callable[[IscsiLun, int], Coroutine[None, None, None]]
-
-
-async def _run_concurrently(load: Load, depth: int, lun: IscsiLun, length: int) -> float:
-    """Run `load` at queue depth `depth` for RUN_S and return bytes per second."""
-    done = 0
-    end = time.monotonic() + RUN_S
-
-    async def work(number: int) -> None:
-        nonlocal done
-        while time.monotonic() < end:
-            await load(lun, number)
-            done += length
-
-    began = time.monotonic()
-    await asyncio.gather(*(work(number) for number in range(depth)))
-    return done / (time.monotonic() - began)
-
-
-async def _measure(
-    address: TargetAddress, length: int, depth: int, scattered: bool, writes: bool
-) -> float:
-    portals = [Portal("127.0.0.1", address.port)]
-    luns = IscsiLuns(portals, Account(IQN, TARGET), Settings(unguarded=True))
-    await luns.start()
-    try:
-        (lun,) = luns.luns.values()
-        buffers = [memoryview(bytearray(length)) for _ in range(depth)]
-        count, blocks = LUN_BYTES // length, length // lun.block_bytes
-        chosen, index = random.Random(7), iter(range(1 << 40))
-
-        async def load(lun: IscsiLun, number: int) -> None:
-            at = (chosen.randrange(count) if scattered else next(index) % count) * blocks
-            if writes:
-                await lun.write(at, [buffers[number]])
-            else:
-                await lun.read_into(at, buffers[number])
-
-        return await _run_concurrently(load, depth, lun, length)
-    finally:
-        await luns.close()
-
-
-def hvlab_initiator(
-    address: TargetAddress, length: int, depth: int, scattered: bool, writes: bool = False
-) -> float:
+def hvlab_initiator(address: TargetAddress, load: Load) -> float:
     """Return the throughput of hvlab's initiator in bytes per second."""
-    return uvloop.run(_measure(address, length, depth, scattered, writes))
+
+    async def measure() -> float:
+        portals = [Portal("127.0.0.1", address.port)]
+        luns = IscsiLuns(portals, Account(IQN, TARGET), Settings(unguarded=True))
+        await luns.start()
+        try:
+            (lun,) = luns.luns.values()
+            return await throughput(lun, load, itertools.cycle(load.offsets(LUN_BYTES)), RUN_S)
+        finally:
+            await luns.close()
+
+    return uvloop.run(measure())
 
 
-def compare_initiators(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
+Side = Callable[[Load], float]
+
+
+def _compare(
+    pairs: Sequence[tuple[Load, str, float, Side, Side]], rounds: int, note: Note
+) -> list[PairedResult]:
+    """Measure each (load, name, goal, ours, theirs) once per round."""
+    results = [PairedResult(f"{NAMES[load]}, {name}", goal) for load, name, goal, *_ in pairs]
+    for index in range(rounds):
+        note(f"iSCSI, round {index + 1} of {rounds}")
+        for result, (load, _, _, ours, theirs) in zip(results, pairs, strict=True):
+            result.ours.append(ours(load))
+            result.theirs.append(theirs(load))
+    return results
+
+
+def compare_initiators(rounds: int, folder: Path, note: Note) -> list[PairedResult]:
     """Compare hvlab's initiator with libiscsi on one tgtd."""
-    small = PairedResult("4 KiB random reads, initiators on tgtd", GOAL_INITIATOR)
-    large = PairedResult("1 MiB sequential reads, initiators on tgtd", GOAL_INITIATOR)
-    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        with run_tgtd(Path(folder)) as address:
-            fill_disk(address)
-            for index in range(min(rounds, ROUNDS_MAX)):
-                note(f"initiators, round {index + 1}")
-                small.theirs.append(libiscsi(address, SMALL_BYTES, SMALL_DEPTH, True))
-                small.ours.append(hvlab_initiator(address, SMALL_BYTES, SMALL_DEPTH, True))
-                large.theirs.append(libiscsi(address, LARGE_BYTES, LARGE_DEPTH, False))
-                large.ours.append(hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False))
-    return [small, large]
+    with run_tgtd(folder) as address:
+        hvlab_initiator(address, WRITES)  # or the first round would read holes
+        sides = partial(hvlab_initiator, address), partial(libiscsi, address)
+        pair = ("initiators on tgtd", GOAL_INITIATOR, *sides)
+        return _compare([(SMALL_READS, *pair), (READS, *pair)], rounds, note)
 
 
-def fill_disk(address: TargetAddress) -> None:
-    """Write the whole disk so that the first round does not read holes."""
-    hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
+def compare_targets(rounds: int, folder: Path, note: Note) -> list[PairedResult]:
+    """Compare hvlab's target with tgtd, and with `fio` on its file, which is an upper bound."""
+    with run_san(folder) as san, run_tgtd(folder) as other:
+        ours, theirs = partial(hvlab_initiator, san), partial(hvlab_initiator, other)
+        ours(WRITES)  # or the first round would read holes
+        theirs(WRITES)
+        large = ("targets by our initiator", GOAL_TARGET, ours, theirs)
+        small = partial(libiscsi, san), partial(libiscsi, other)
+        pairs: list[tuple[Load, str, float, Side, Side]] = [(READS, *large), (WRITES, *large)]
+        pairs.append((SMALL_READS, "targets by libiscsi", GOAL_TARGET_SMALL, *small))
+        if shutil.which("fio") is None:
+            note("fio is not installed (Debian package fio): skipping the backing file baseline")
+        else:
+            on_file = partial(fio, next((folder / "san" / "luns").glob("*.img")))
+            name = "over iSCSI beside fio on the file"
+            pairs += [(load, name, 0.0, ours, on_file) for load in NAMES]
+        return _compare(pairs, rounds, note)
 
 
-def compare_targets(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
-    """Compare hvlab's target with tgtd: large transfers by hvlab's initiator, small reads by
-    libiscsi.
-    """
-    reads = PairedResult("1 MiB sequential reads, targets by our initiator", GOAL_TARGET)
-    writes = PairedResult("1 MiB sequential writes, targets by our initiator", GOAL_TARGET)
-    small = PairedResult("4 KiB random reads, targets by libiscsi", GOAL_TARGET_SMALL)
-    with contextlib.ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hvlab-bench-")))
-        addresses = (stack.enter_context(run_san(folder)), stack.enter_context(run_tgtd(folder)))
-        for address in addresses:
-            fill_disk(address)
-        for index in range(min(rounds, ROUNDS_MAX)):
-            note(f"targets, round {index + 1}")
-            for address, side in zip(addresses, ("ours", "theirs"), strict=True):
-                getattr(reads, side).append(
-                    hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False)
-                )
-                getattr(writes, side).append(
-                    hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
-                )
-                getattr(small, side).append(libiscsi(address, SMALL_BYTES, SMALL_DEPTH, True))
-    return [reads, writes, small]
-
-
-def compare_with_fio(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
-    """Compare iSCSI with `fio` on the same backing file. This is an upper bound, not a goal."""
-    if shutil.which("fio") is None:
-        note("fio is not installed (Debian package fio): skipping the backing file baseline")
-        return []
-    loads = {
-        "1 MiB sequential reads": (LARGE_BYTES, LARGE_DEPTH, False, False),
-        "1 MiB sequential writes": (LARGE_BYTES, LARGE_DEPTH, False, True),
-        "4 KiB random reads": (SMALL_BYTES, SMALL_DEPTH, True, False),
-    }
-    pairs = {
-        name: PairedResult(f"{name}, over iSCSI beside fio on the file", 0.0) for name in loads
-    }
-    with (
-        tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder,
-        run_san(Path(folder)) as address,
-    ):
-        fill_disk(address)
-        (file,) = (Path(folder) / "san" / "luns").glob("*.img")
-        for index in range(min(rounds, ROUNDS_MAX)):
-            note(f"backing file, round {index + 1}")
-            for name, (length, depth, scattered, writes) in loads.items():
-                pairs[name].ours.append(hvlab_initiator(address, length, depth, scattered, writes))
-                pairs[name].theirs.append(fio(file, length, scattered, writes))
-    return list(pairs.values())
-
-
-def as_table(title: str, pairs: list[PairedResult]) -> rich.table.Table:
-    table = rich.table.Table(title=title, caption="median (min - max)")
-    table.add_column("load")
-    for heading in ("measured, MB/s", "baseline, MB/s", "ratio", "goal"):
-        table.add_column(heading, justify="right")
-    for pair in pairs:
-        table.add_row(
+def as_table(title: str, pairs: list[PairedResult]) -> Table:
+    rows = [
+        (
             label(pair.name),
-            format_spread([rate / 1e6 for rate in pair.ours]),
-            format_spread([rate / 1e6 for rate in pair.theirs]),
-            format_spread(pair.ratios),
+            spread_text(pair.ours, 1e-6),
+            spread_text(pair.theirs, 1e-6),
+            spread_text(pair.ratios),
             f">= {pair.goal:g}" if pair.goal else "",
         )
-    return table
+        for pair in pairs
+    ]
+    headings = ("load", "measured, MB/s", "baseline, MB/s", "ratio", "goal")
+    return Table(title, headings, rows, "median (min to max)")

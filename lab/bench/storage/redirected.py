@@ -5,11 +5,10 @@ This process is the client.
 """
 
 import asyncio
+import itertools
 import json
 import subprocess
 import sys
-import tempfile
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
@@ -34,9 +33,10 @@ from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.vhd.io.chain import Chain
 from hvlab._paths import child_environment
 from lab.bench.storage import initiators
-from lab.bench.storage.initiators import PairedResult
+from lab.bench.storage.initiators import READS, RUN_S, WRITES, PairedResult, throughput
 from lab.bench.tgtd import TARGET
 from lab.deploy.tokens import ensure_cluster_secret
+from lab.experiment.stats import Note
 from lab.process.interrupts import shielding_children
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret
@@ -48,8 +48,6 @@ OWNER, CLIENT = Incarnation("owner-1"), Incarnation("client-1")
 VM, VHD = VmName("vm1"), "/vm1/disk.vhd"
 LUN_BYTES = 512 << 20
 VHD_BYTES = 256 << 20
-REQUEST_BYTES, DEPTH = 1 << 20, 4
-RUN_S = 2.0
 SETTLE_TIMEOUT_S = 10.0
 GOAL_REDIRECTED, GOAL_FIRST = 0.4, 0.5
 
@@ -144,40 +142,6 @@ async def _client(
         await use.stop()
 
 
-async def _measure_throughput(file: Chain, writes: bool) -> float:
-    """Return sequential throughput at queue depth DEPTH, in bytes per second."""
-    buffers = [memoryview(bytearray(REQUEST_BYTES)) for _ in range(DEPTH)]
-    done, index, count = 0, iter(range(1 << 40)), VHD_BYTES // REQUEST_BYTES
-    began = time.monotonic()
-
-    async def work(buffer: memoryview) -> None:
-        nonlocal done
-        while time.monotonic() < began + RUN_S:
-            offset = next(index) % count * REQUEST_BYTES
-            if writes:
-                await file.write(offset, [buffer])
-            else:
-                await file.read_into(offset, buffer)
-            done += REQUEST_BYTES
-
-    await asyncio.gather(*(work(buffer) for buffer in buffers))
-    return done / (time.monotonic() - began)
-
-
-async def _measure_fill(file: Chain) -> float:
-    """Write and flush the whole disk once, and return bytes per second."""
-    buffer, index = memoryview(bytes(REQUEST_BYTES)), iter(range(0, VHD_BYTES, REQUEST_BYTES))
-    began = time.monotonic()
-
-    async def work() -> None:
-        for offset in index:
-            await file.write(offset, [buffer])
-
-    await asyncio.gather(*(work() for _ in range(DEPTH)))
-    await file.flush()
-    return VHD_BYTES / (time.monotonic() - began)
-
-
 async def _rounds(rounds: int, note: Callable[[str], None], client: Client) -> list[PairedResult]:
     reads = PairedResult(
         "1 MiB sequential reads of a VHD, redirected beside direct", GOAL_REDIRECTED
@@ -186,28 +150,29 @@ async def _rounds(rounds: int, note: Callable[[str], None], client: Client) -> l
         "1 MiB sequential writes of a VHD, redirected beside direct", GOAL_REDIRECTED
     )
     first = PairedResult("first writes of a VHD beside later ones, direct", GOAL_FIRST)
+    offsets = WRITES.offsets(VHD_BYTES)
     for index in range(rounds):
         note(f"redirected, round {index + 1}")
         file = await client.open_new_disk()
-        first.ours.append(await _measure_fill(file))
-        first.theirs.append(await _measure_fill(file))
-        for pair, is_write in ((reads, False), (writes, True)):
+        first.ours.append(await throughput(file, WRITES, offsets, flush=True))
+        first.theirs.append(await throughput(file, WRITES, offsets, flush=True))
+        for pair, load in ((reads, READS), (writes, WRITES)):
             await client.set_mode(VolumeMode.DIRECT)
-            pair.theirs.append(await _measure_throughput(file, is_write))
+            pair.theirs.append(await throughput(file, load, itertools.cycle(offsets), RUN_S))
             await client.set_mode(VolumeMode.REDIRECTED)
-            pair.ours.append(await _measure_throughput(file, is_write))
+            pair.ours.append(await throughput(file, load, itertools.cycle(offsets), RUN_S))
         await client.set_mode(VolumeMode.DIRECT)
         await file.close()
     return [reads, writes, first]
 
 
-def compare_redirected(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
+def compare_redirected(rounds: int, folder: Path, note: Note) -> list[PairedResult]:
     """Compare redirected ("ours") with direct ("theirs") I/O, and first writes with overwrites."""
-    return run_on_volume(partial(_rounds, rounds, note), LUN_BYTES)
+    return run_on_volume(partial(_rounds, rounds, note), folder, LUN_BYTES)
 
 
 def run_on_volume(
-    measure: Callable[[Client], Awaitable[list[PairedResult]]], lun_bytes: int
+    measure: Callable[[Client], Awaitable[list[PairedResult]]], folder: Path, lun_bytes: int
 ) -> list[PairedResult]:
     """Start a SAN and a volume's owner, and run `measure` as a client in direct mode."""
 
@@ -215,25 +180,24 @@ def run_on_volume(
         async with _client(target_port, owner_port, disk, auth) as client:
             return await measure(client)
 
-    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        with initiators.run_san(Path(folder), lun_bytes) as place:
-            secret_file = ensure_cluster_secret(Path(folder))
-            auth = _authenticator(secret_file)
-            argv = [sys.executable, "-m", "lab.bench.storage.redirected"]
-            argv += [str(place.port), str(secret_file)]
-            with shielding_children():
-                owner = subprocess.Popen(
-                    argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
-                )
-            assert owner.stdin is not None
-            assert owner.stdout is not None
-            try:
-                reported = json.loads(owner.stdout.readline())
-                return uvloop.run(run(place.port, int(reported["port"]), DiskId(reported["disk"])))
-            finally:
-                owner.stdin.close()
-                owner.wait()
-                owner.stdout.close()
+    with initiators.run_san(folder, lun_bytes) as place:
+        secret_file = ensure_cluster_secret(folder)
+        auth = _authenticator(secret_file)
+        argv = [sys.executable, "-m", "lab.bench.storage.redirected"]
+        argv += [str(place.port), str(secret_file)]
+        with shielding_children():
+            owner = subprocess.Popen(
+                argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
+            )
+        assert owner.stdin is not None
+        assert owner.stdout is not None
+        try:
+            reported = json.loads(owner.stdout.readline())
+            return uvloop.run(run(place.port, int(reported["port"]), DiskId(reported["disk"])))
+        finally:
+            owner.stdin.close()
+            owner.wait()
+            owner.stdout.close()
 
 
 if __name__ == "__main__":

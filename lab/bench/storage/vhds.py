@@ -5,22 +5,21 @@ tenth of the disk was written. First writes to a new checkpoint are measured apa
 must be durable before its bitmap is updated.
 """
 
-import asyncio
 import itertools
+import math
 import random
-import time
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 
 from agent.storage.csv.io.volumes import Volumes
 from agent.storage.vhd.io.chain import Chain
-from lab.bench.storage.initiators import PairedResult
+from lab.bench.storage.initiators import MIB, Load, PairedResult, throughput
 from lab.bench.storage.redirected import EPOCH, VM, VOLUME, Client, run_on_volume
+from lab.experiment.stats import Note
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
 
-MIB = 1 << 20
 DISK_BYTES = 64 * MIB
 LUN_BYTES = 2 << 30
 CHECKPOINTS = 3
@@ -28,52 +27,26 @@ CHANGE_BYTES = 64 << 10
 RUN_S = 0.6
 GOAL_DYNAMIC, GOAL_CHECKPOINTS = 0.8, 0.5
 
-
-@dataclass(frozen=True, slots=True)
-class Load:
-    name: str
-    request_bytes: int
-    depth: int
-    writes: bool
-
-    def offsets(self) -> list[int]:
-        """Return each request of the disk once, in the order of this load."""
-        offsets = list(range(0, DISK_BYTES, self.request_bytes))
-        if self.request_bytes < MIB:
-            random.Random(1).shuffle(offsets)
-        return offsets
+FILL = Load(MIB, 4, True, b"x")
+LOADS = {
+    "sequential 1 MiB reads": Load(MIB, 4),
+    "sequential 1 MiB writes": FILL,
+    "random 4 KiB reads": Load(4096, 8),
+    "random 4 KiB writes": Load(4096, 8, True, b"x"),
+}
 
 
-FILL = Load("sequential 1 MiB writes", MIB, 4, True)
-LOADS = (
-    Load("sequential 1 MiB reads", MIB, 4, False),
-    FILL,
-    Load("random 4 KiB reads", 4096, 8, False),
-    Load("random 4 KiB writes", 4096, 8, True),
-)
-
-
-async def _measure(disk: Chain, load: Load, offsets: Iterable[int], run_s: float) -> float:
-    """Return bytes per second, for `run_s` or until the offsets end, including a final flush."""
+async def _measure(
+    disk: Chain, load: Load, offsets: Iterable[int], run_s: float = math.inf
+) -> float:
     await disk.flush()
-    remaining, done, began = iter(offsets), 0, time.monotonic()
-
-    async def work(buffer: memoryview) -> None:
-        nonlocal done
-        while time.monotonic() < began + run_s and (offset := next(remaining, None)) is not None:
-            await (disk.write(offset, [buffer]) if load.writes else disk.read_into(offset, buffer))
-            done += len(buffer)
-
-    buffers = (bytearray(b"x" * load.request_bytes) for _ in range(load.depth))
-    await asyncio.gather(*(work(memoryview(buffer)) for buffer in buffers))
-    await disk.flush()
-    return done / (time.monotonic() - began)
+    return await throughput(disk, load, offsets, run_s, flush=True)
 
 
 async def _new_disk(volumes: Volumes, name: str, kind: VhdKind) -> Chain:
     await volumes.make_vhd(VOLUME, name, DISK_BYTES, kind)
     disk = await volumes.open_vhd(VOLUME, name, VM, EPOCH)
-    await _measure(disk, FILL, FILL.offsets(), float("inf"))
+    await _measure(disk, FILL, FILL.offsets(DISK_BYTES))
     return disk
 
 
@@ -81,13 +54,13 @@ async def _checkpoint(disk: Chain, name: str) -> None:
     await disk.add_layer(VhdPath(VOLUME, name))
     places = range(0, DISK_BYTES, CHANGE_BYTES)
     offsets = random.Random(name).sample(places, len(places) // 10)
-    await _measure(disk, Load("", CHANGE_BYTES, 8, True), offsets, float("inf"))
+    await _measure(disk, Load(CHANGE_BYTES, 8, True, b"x"), offsets)
 
 
 async def _first_writes(volumes: Volumes, parent: VhdPath, load: Load) -> float:
     await volumes.make_vhd(VOLUME, "new.avhd", 0, VhdKind.DIFFERENCING, parent)
     async with await volumes.open_vhd(VOLUME, "new.avhd", VM, EPOCH) as disk:
-        rate = await _measure(disk, load, load.offsets(), RUN_S)
+        rate = await _measure(disk, load, load.offsets(DISK_BYTES), RUN_S)
     await volumes.entries(VOLUME, "/")  # the grant is returned in the background
     await volumes.remove_file(VOLUME, "new.avhd")
     return rate
@@ -104,12 +77,12 @@ async def _rounds(rounds: int, note: Callable[[str], None], client: Client) -> l
     # Writes get a top layer of their own, or the reads would soon find everything in it.
     await volumes.make_vhd(VOLUME, "written.avhd", 0, VhdKind.DIFFERENCING, below)
     written = await volumes.open_vhd(VOLUME, "written.avhd", VM, EPOCH)
-    await _measure(written, FILL, FILL.offsets(), float("inf"))
+    await _measure(written, FILL, FILL.offsets(DISK_BYTES))
     results: dict[str, PairedResult] = {}
     for index in range(rounds):
         note(f"virtual disks, round {index + 1}")
-        for load in LOADS:
-            offsets = itertools.cycle(load.offsets())
+        for load_name, load in LOADS.items():
+            offsets = itertools.cycle(load.offsets(DISK_BYTES))
             run = partial(_measure, load=load, offsets=offsets, run_s=RUN_S)
             layered = written if load.writes else chain
             disks = [dynamic, fixed, layered][:: -1 if index % 2 else 1]
@@ -120,7 +93,7 @@ async def _rounds(rounds: int, note: Callable[[str], None], client: Client) -> l
                 rate = await _first_writes(volumes, below, load)
                 ours.append(("three checkpoints, sectors not yet written", 0.0, rate))
             for case, goal, rate in ours:
-                name = f"{case}: {load.name}"
+                name = f"{case}: {load_name}"
                 pair = results.setdefault(name, PairedResult(name, goal))
                 pair.ours.append(rate)
                 pair.theirs.append(rates[fixed])
@@ -129,6 +102,6 @@ async def _rounds(rounds: int, note: Callable[[str], None], client: Client) -> l
     return sorted(results.values(), key=lambda pair: -pair.goal)
 
 
-def compare_vhds(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
+def compare_vhds(rounds: int, folder: Path, note: Note) -> list[PairedResult]:
     """Compare each kind of disk ("ours") with a fixed one ("theirs"), in interleaved rounds."""
-    return run_on_volume(partial(_rounds, rounds, note), LUN_BYTES)
+    return run_on_volume(partial(_rounds, rounds, note), folder, LUN_BYTES)

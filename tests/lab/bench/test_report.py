@@ -8,15 +8,15 @@ import pytest
 
 from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult, as_data
-from lab.bench.migration.comparisons import BY_NAME
-from lab.bench.migration.goals import FORECASTS
-from lab.bench.report import brief_table, comparison_section, comparison_table
+from lab.bench.migration.comparisons import comparison
+from lab.bench.report import comparison_section, comparison_table
 from lab.experiment.testbed import Measurement
 from lab.report.page import Machine, Section, Table, as_rich, render_page
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 pytestmark = pytest.mark.usefixtures("_fonts")
 
+FORECASTS = comparison("goals/forecast")
 MACHINE = Machine("2 processors", (0.1, 0.2, 0.3), "2026-01-01 00:00 UTC")
 
 
@@ -46,13 +46,13 @@ def a_run(total_s: float) -> Measurement:
 
 
 def compared() -> ComparisonResult:
-    first, second, third, *_ = BY_NAME["rounds"].cases
+    first, second, third, *_ = comparison("rounds").cases
     found = [
         CaseResult(first, [a_run(1.0), a_run(2.0), a_run(3.0)]),
         CaseResult(second, [a_run(2.0), a_run(2.0), a_run(2.0)]),
         CaseResult(third, missing="There is no migration policy <of> that name."),
     ]
-    return ComparisonResult(BY_NAME["rounds"], 1 << 28, found, [3e9], ["There is no QEMU here."])
+    return ComparisonResult(comparison("rounds"), 1 << 28, found, [3e9], ["There is no QEMU here."])
 
 
 def test_case_is_shown_relative_to_the_first_case_of_the_same_round() -> None:
@@ -67,7 +67,7 @@ def test_unavailable_case_shows_its_reason() -> None:
         "downtime 100 ms",
         "not available: There is no migration policy <of> that name.",
     ]
-    assert "no migration policy" in str(as_rich(brief_table(compared())).caption)
+    assert "no migration policy" in str(as_rich(comparison_table(compared(), brief=True)).caption)
 
 
 def test_data_has_every_run() -> None:
@@ -137,9 +137,9 @@ def test_markup_is_escaped_in_every_page_field():
 
 
 def test_markup_in_case_name_is_escaped_in_plots():
-    case = replace(BY_NAME["rounds"].cases[0], name=MARKUP)
+    case = replace(comparison("rounds").cases[0], name=MARKUP)
     section = comparison_section(
-        ComparisonResult(BY_NAME["rounds"], 1 << 28, [CaseResult(case, [a_run(1.0)])])
+        ComparisonResult(comparison("rounds"), 1 << 28, [CaseResult(case, [a_run(1.0)])])
     )
 
     parsed = ParsedHtml(render_page("t", MACHINE, "c", [section]))

@@ -21,4 +21,4 @@ def test_json_data_has_median_min_and_max() -> None:
         MigrationSample(ratio, 2e9, 1e9, 0.003, {"pause": 0.001}, 1.0) for ratio in (0.8, 1.2, 1.0)
     ]
 
-    assert as_data(moves)["ratio"] == {"median": 1.0, "min": 0.8, "max": 1.2}
+    assert as_data(moves)["ratio"] == {"median": 1.0, "min": 0.8, "max": 1.2, "count": 3}

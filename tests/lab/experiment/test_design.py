@@ -15,7 +15,7 @@ def test_factors_are_combined_and_fill_placeholders(tmp_path, encoding):
 
     found = load(tmp_path, text, encoding)
 
-    assert [trial.rate_bytes_per_s for trial in found.trials] == [1e6, 1e6, 2e6, 2e6]
+    assert [case.rate_bytes_per_s for case in found.cases] == [1e6, 1e6, 2e6, 2e6]
     assert found.baseline == "n=2, compress=off"
 
 

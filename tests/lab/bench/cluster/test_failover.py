@@ -86,7 +86,7 @@ def test_rounds_of_a_case_are_shown_as_median_and_range() -> None:
     table = list(rows([ONCE, replace(ONCE, held_s=1.2), replace(ONCE, held_s=1.1, vms=1)]))
 
     assert [row[1] for row in table] == ["1", "10"]
-    assert table[1][3] == "1.10 (1.00 - 1.20)"
+    assert table[1][3] == "1.10 (1.00 to 1.20)"
     assert as_data([ONCE])[0]["sum"] == bound_terms(MAJORITY, TIMING)
 
 

@@ -20,4 +20,4 @@ def test_large_history_is_compared_with_its_baselines_per_round():
 
     assert verdicts == [(1.3, False), (1.0, True), (1.0, True), (1.4, True)]
     assert json.loads(json.dumps(result.as_data()))["comparisons"][0]["holds"] is False
-    assert as_table(result).row_count == 4
+    assert len(as_table(result).rows) == 4

@@ -14,7 +14,7 @@ def test_idle_cluster_is_checked_for_cpu_use_and_false_node_removals() -> None:
     assert "quorum" in str(replace(REST, quorum_losses=1).problem)
     assert "999 of 1000" in str(replace(REST, online=999).problem)
     assert REST.as_data()["trouble"] is None
-    assert dict(table_rows(REST))["coordinator, % of a core"] == "15.0 (10.0 - 20.0)"
+    assert dict(table_rows(REST))["coordinator, % of a core"] == "15.0 (10.0 to 20.0)"
 
 
 def test_topology_contains_only_the_real_nodes() -> None:

@@ -2,31 +2,48 @@ import pytest
 import typer
 
 from lab.bench import Part
-from lab.bench.loads import LOADS, RECORDS, Load
-from lab.bench.migration.comparisons import BY_NAME, COMPARISONS, Comparison
-from lab.bench.migration.goals import COMPARISONS as OF_GOALS
+from lab.bench.migration.comparison_runner import qemu_config
+from lab.bench.migration.comparisons import (
+    NAMES,
+    TIMED_GOALS,
+    comparison,
+    load_name,
+    memory_bytes,
+    resized,
+)
 from lab.bench.runner import parse_goals, select_benchmarks
 from protocol.workload import parse_workload
 
 
-@pytest.mark.parametrize("comparison", [*COMPARISONS, *OF_GOALS], ids=lambda one: one.name)
-def test_case_names_are_unique_within_a_comparison(comparison: Comparison) -> None:
-    names = [case.name for case in comparison.cases]
+@pytest.mark.parametrize("name", [*NAMES, *(f"goals/{n}" for n in (*TIMED_GOALS, "verify"))])
+@pytest.mark.parametrize("size", [16 << 20, 1 << 30])
+def test_cases_have_unique_names_and_named_guests_that_fit_the_vm(name: str, size: int) -> None:
+    cases = comparison(name).cases
 
-    assert len(set(names)) == len(names)
+    assert len({case.name for case in cases}) == len(cases)
+    for case in cases:
+        workload = parse_workload(resized(case, size).workload)
+        assert workload.set_bytes <= size // 2
+        assert workload.rate_bytes_per_s == parse_workload(case.workload).rate_bytes_per_s
+        assert "=" not in load_name(case)
 
 
-@pytest.mark.parametrize("load", [*LOADS, RECORDS], ids=lambda one: one.name)
-@pytest.mark.parametrize("memory_bytes", [16 << 20, 1 << 30])
-def test_loads_parse_as_workloads_that_fit_the_vm(load: Load, memory_bytes: int) -> None:
-    workload = parse_workload(load.workload(memory_bytes))
+@pytest.mark.parametrize(("name", "mib"), [("streams", 512), ("rounds", 128), ("marking", 64)])
+def test_memory_option_scales_the_size_in_the_file(name: str, mib: int) -> None:
+    assert memory_bytes(comparison(name), 512 << 20) == mib << 20
 
-    assert workload.set_bytes <= memory_bytes // 2
-    assert workload.rate_bytes_per_s == load.rate_bytes_per_s
+
+def test_qemu_cases_take_their_configuration_from_the_settings() -> None:
+    *_, zstd, post_copy = map(qemu_config, comparison("qemu").cases)
+    linux = qemu_config(comparison("goals/blackout").cases[1])
+
+    assert (zstd.streams, zstd.compression, zstd.post_copy_after) == (2, "zstd", None)
+    assert (post_copy.post_copy_after, post_copy.downtime_ms, post_copy.on_linux) == (1, 300, False)
+    assert (linux.downtime_ms, linux.on_linux) == (5, True)
 
 
 def test_parts_and_comparisons_do_not_share_a_name() -> None:
-    assert not {part.value for part in Part} & BY_NAME.keys()
+    assert not {part.value for part in Part} & set(NAMES)
 
 
 def test_benchmark_selection_drops_duplicates_and_keeps_order() -> None:

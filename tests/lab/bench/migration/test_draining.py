@@ -5,8 +5,8 @@ import io
 import pytest
 from rich.console import Console
 
-from lab.bench.loads import Load
 from lab.bench.migration.draining import AT_ONCE, LOADS, DrainResult, Drains, as_table
+from lab.report.page import as_rich
 from protocol.workload import parse_workload
 
 TOLD = {"likely": 5.0, "least": 4.0, "most": 6.0, "limit": 50.0}
@@ -19,7 +19,7 @@ def a_drain(took_s: float, order: tuple[str, ...] = ORDER, at_once: int = 1) -> 
 
 def shown(found: Drains) -> str:
     out = io.StringIO()
-    Console(file=out, width=200).print(as_table(found))
+    Console(file=out, width=200).print(as_rich(as_table(found)))
     return out.getvalue()
 
 
@@ -42,6 +42,6 @@ def test_concurrent_drain_is_shown_relative_to_sequential_drain() -> None:
     assert list(Drains(1 << 27).found) == list(AT_ONCE)
 
 
-@pytest.mark.parametrize(("name", "load", "rate"), LOADS)
-def test_drain_vms_use_valid_workloads(name: str, load: Load, rate: int) -> None:
-    assert parse_workload(f"{load.kind}:rate={rate}B/s").name == name
+@pytest.mark.parametrize(("name", "load"), LOADS.items())
+def test_drain_vms_use_valid_workloads(name: str, load: str) -> None:
+    assert parse_workload(load).name == name

@@ -1,6 +1,5 @@
 import pytest
 
-from lab.bench.loads import IDLE, LIGHT, Load
 from lab.bench.migration.emulated import (
     BYTES_PER_S,
     PAGE_BYTES_PER_S,
@@ -14,13 +13,13 @@ MEMORY = 1 << 30
 
 
 def test_theoretical_time_of_idle_guest_is_memory_over_link_rate() -> None:
-    assert theoretical_s(MEMORY, IDLE) == pytest.approx(MEMORY / PAGE_BYTES_PER_S)
+    assert theoretical_s(MEMORY, "idle") == pytest.approx(MEMORY / PAGE_BYTES_PER_S)
 
 
 def test_theoretical_time_at_low_dirty_rate_is_a_geometric_series() -> None:
     """No page is dirtied twice in a round, so each round shrinks by the same factor."""
     share = 0.1
-    load = Load("calm", "uniform", round(share * PAGE_BYTES_PER_S), MEMORY << 10)
+    load = f"uniform:rate={round(share * PAGE_BYTES_PER_S)}B/s,set={MEMORY << 10}"
 
     total_s = theoretical_s(MEMORY << 11, load)
 
@@ -34,11 +33,10 @@ def test_verdict_compares_the_median_with_the_theoretical_time() -> None:
 
     assert found.verdict("loopback") == "held: +9.0 %"
     assert found.verdict("netns") == "missed: +12.0 %"
-    assert as_table(MEMORY, found).caption == "other: no rights"
+    assert as_table(MEMORY, found).rows[-1] == ("other", "no rights")
 
 
 def test_only_the_migration_network_is_rate_limited() -> None:
     rates = {name: network.rate for name, network in topology(MEMORY).networks.items()}
 
     assert rates == {"management": None, "migration": BYTES_PER_S, "csv": None}
-    assert LIGHT.working_set_bytes(MEMORY) == LIGHT.set_bytes

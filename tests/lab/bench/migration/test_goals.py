@@ -4,26 +4,16 @@ from pathlib import Path
 import pytest
 
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
-from lab.bench.migration.comparisons import Comparison
-from lab.bench.migration.goals import (
-    BLACKOUT,
-    COMPARISONS,
-    COMPRESSED_RANDOM,
-    COMPRESSED_TEXT,
-    DELTAS,
-    FASTEST,
-    FORECASTS,
-    TOTAL,
-    VERIFIED,
-    Goal,
-    GoalResult,
-)
+from lab.bench.migration.comparisons import TIMED_GOALS, comparison
+from lab.bench.migration.goals import Goal, GoalResult
 from lab.bench.migration.run_goals import HEADINGS, NAMES, STANDALONE
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
-from lab.bench.qemu.qmp import MULTIFD
+from lab.experiment.design import Experiment
 from lab.experiment.flush_latency import measure_flush_s
 from lab.experiment.testbed import Measurement
 
+COMPARISONS = [comparison(f"goals/{name}") for name in (*TIMED_GOALS, "verify")]
+TOTAL, BLACKOUT, _, _, COMPRESSED_TEXT, COMPRESSED_RANDOM, DELTAS, FORECASTS, VERIFIED = COMPARISONS
 RUN = Measurement(
     total_s=1.0,
     blackout_s=0.010,
@@ -49,7 +39,7 @@ RUN = Measurement(
 )
 
 
-def case_index(comparison: Comparison, **totals: float) -> CaseIndex:
+def case_index(comparison: Experiment, **totals: float) -> CaseIndex:
     found = [
         CaseResult(case, [replace(RUN, total_s=totals.get(case.name, 1.0))] * 2)
         for case in comparison.cases
@@ -92,15 +82,15 @@ def test_total_time_is_compared_with_the_faster_qemu_variant_per_round() -> None
     total = found["total time, 2 streams, zero pages, no checksums, beside QEMU's best pre-copy"]
     assert total.figures == [0.5, 0.5]
     assert "with checksums: 0.50 (0.50 to 0.50) x" in total.beside
-    assert f"{FASTEST}: 1.00 (1.00 to 1.00) s" in total.beside
+    assert "hvlab, 2 streams, no checksums: 1.00 (1.00 to 1.00) s" in total.beside
     assert found["memory of the source's agent over its VM's"].is_met
     assert not found["memory of the target's agent over its VM's"].is_met
 
 
 def test_missing_qemu_variant_is_reported_and_the_other_is_the_baseline() -> None:
     measured = case_index(TOTAL, **{"QEMU plain": 4.0})
-    measured.by_name[MULTIFD.name].runs.clear()
-    measured.by_name[MULTIFD.name].missing = "There is no multifd."
+    measured.by_name["QEMU multifd"].runs.clear()
+    measured.by_name["QEMU multifd"].missing = "There is no multifd."
 
     total, *_ = EVALUATORS[TOTAL.name](measured)
 
@@ -142,7 +132,10 @@ def test_goal_row_shows_the_sample_count() -> None:
 
 
 def test_every_goal_can_be_selected_by_name() -> None:
-    assert set(NAMES) == {comparison.name for comparison in COMPARISONS} | STANDALONE.keys()
+    assert set(NAMES) == {comparison.name for comparison in COMPARISONS} | {
+        "page-path",
+        *STANDALONE,
+    }
     assert EVALUATORS.keys() == {comparison.name for comparison in COMPARISONS}
 
 
@@ -194,7 +187,7 @@ def test_forecast_is_compared_with_total_time_including_prepare_and_cleanup() ->
 
 
 @pytest.mark.parametrize("comparison", COMPARISONS, ids=lambda one: one.name)
-def test_rows_of_unavailable_cases_give_the_reason(comparison: Comparison) -> None:
+def test_rows_of_unavailable_cases_give_the_reason(comparison: Experiment) -> None:
     found = [CaseResult(case, missing="There is no such thing here.") for case in comparison.cases]
 
     told = EVALUATORS[comparison.name](CaseIndex(ComparisonResult(comparison, 1 << 30, found)))

@@ -11,6 +11,7 @@ from lab.bench.migration.interference import (
     as_table,
     topology,
 )
+from lab.report.page import as_rich
 
 
 def test_each_figure_is_shown_relative_to_its_uncontended_baseline() -> None:
@@ -20,7 +21,7 @@ def test_each_figure_is_shown_relative_to_its_uncontended_baseline() -> None:
         one.total_alone_s, one.total_beside_s = [2.0, 2.0], [3.0, 3.0]
         one.blackout_alone_s, one.blackout_beside_s = [0.004, 0.004], [0.008, 0.008]
     out = io.StringIO()
-    Console(file=out, width=160).print(as_table(found))
+    Console(file=out, width=160).print(as_rich(as_table(found)))
 
     assert out.getvalue().count("50.0 (40.0 to 60.0)") == len(RATES)
     assert out.getvalue().count("0.62 (0.50 to 0.75)") == len(RATES)
@@ -38,7 +39,7 @@ def test_each_rate_limit_has_separate_sample_lists() -> None:
 
 
 def test_the_volume_and_the_migrations_have_a_network_in_common() -> None:
-    lab = topology(256 << 20)
+    lab = topology(320 << 20)
 
     assert list(lab.networks) == ["management", "csv", "storage"]
-    assert lab.nodes["node1"].memory > 256 << 20
+    assert lab.nodes["node1"].memory == 320 << 20

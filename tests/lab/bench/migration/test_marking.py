@@ -3,7 +3,7 @@ import re
 import pytest
 
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
-from lab.bench.migration.comparisons import MARKED_SET_BYTES, MARKING_COMPARISON, MarkingCase
+from lab.bench.migration.comparisons import comparison
 from lab.bench.migration.marking import (
     dirty_share,
     plateaus,
@@ -17,7 +17,8 @@ from protocol.names import PAGE_BYTES
 
 pytestmark = pytest.mark.usefixtures("_fonts")
 
-SET_PAGES = MARKED_SET_BYTES // PAGE_BYTES
+MARKING_COMPARISON = comparison("marking")
+SET_PAGES = (32 << 20) // PAGE_BYTES
 
 
 def a_run(share: float) -> Measurement:
@@ -39,10 +40,9 @@ def a_run(share: float) -> Measurement:
 def compared(off: float = 0.0) -> ComparisonResult:
     found = []
     for case in MARKING_COMPARISON.cases:
-        assert isinstance(case, MarkingCase)
-        share = dirty_share(case.marking, case.times_the_wire) + off
+        share = dirty_share(case.options["marking"], 60e6 / case.rate_bytes_per_s) + off
         found.append(CaseResult(case, [a_run(share), a_run(share), a_run(share)]))
-    return ComparisonResult(MARKING_COMPARISON, MARKING_COMPARISON.fixed_bytes, found)
+    return ComparisonResult(MARKING_COMPARISON, 64 << 20, found)
 
 
 @pytest.mark.parametrize(

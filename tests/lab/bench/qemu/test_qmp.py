@@ -1,12 +1,11 @@
 import pytest
 
+from lab.bench.migration.comparison_runner import qemu_config
+from lab.bench.migration.comparisons import comparison
 from lab.bench.qemu.qmp import (
     LOST,
     MULTIFD,
-    MULTIFD_ZSTD,
     PLAIN,
-    POST_COPY,
-    TIGHT,
     HeartbeatLog,
     QemuLoad,
     argv,
@@ -14,6 +13,9 @@ from lab.bench.qemu.qmp import (
     gap_s,
     read_version,
 )
+
+MULTIFD_ZSTD, POST_COPY = map(qemu_config, comparison("qemu").cases[-2:])
+TIGHT = qemu_config(comparison("goals/blackout").cases[2])
 
 
 def heartbeat_log(first: int, count: int, began: float = 0.0, bits: int = 0) -> HeartbeatLog:

@@ -5,7 +5,9 @@ import io
 import pytest
 from rich.console import Console
 
-from lab.bench.storage.guest_io import GuestIoResult, as_table, death_max_s, spread
+from lab.bench.storage.guest_io import GuestIoResult, as_table, death_max_s
+from lab.experiment.stats import spread_text
+from lab.report.page import as_rich
 
 FOUND = GuestIoResult([100e6, 80e6], [50e6, 60e6], [0.2, 0.3], [5.0])
 
@@ -23,10 +25,10 @@ def test_io_pause_bound_after_owner_death_covers_detection_and_lease_expiry() ->
 
 def test_table_shows_medians_ranges_and_limits() -> None:
     shown = io.StringIO()
-    Console(file=shown, width=120).print(as_table(FOUND))
+    Console(file=shown, width=120).print(as_rich(as_table(FOUND)))
 
-    assert "0.625 (0.500 - 0.750)" in shown.getvalue()
+    assert "0.62 (0.50 to 0.75)" in shown.getvalue()
     assert ">= 0.4" in shown.getvalue()
-    assert spread([]) == "-"
+    assert spread_text([]) == "-"
     with pytest.raises(ValueError, match="zip"):
         _ = GuestIoResult([1.0], [], [], []).ratios

@@ -5,6 +5,7 @@ import io
 import rich.console
 
 from lab.bench.storage.initiators import PairedResult, as_table
+from lab.report.page import as_rich
 
 
 def test_paired_result_is_the_median_of_per_round_ratios() -> None:
@@ -18,7 +19,7 @@ def test_the_table_names_load_ratio_and_goal() -> None:
     out = io.StringIO()
 
     table = as_table("Duels", [PairedResult("reads", 0.3, [1e6], [2e6])])
-    rich.console.Console(file=out, width=120).print(table)
+    rich.console.Console(file=out, width=120).print(as_rich(table))
 
     assert "reads" in out.getvalue()
     assert "0.50" in out.getvalue()

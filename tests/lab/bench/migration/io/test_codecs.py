@@ -17,4 +17,4 @@ def test_codec_benchmark_reports_every_codec_and_memory_kind() -> None:
     assert delta.shares[0] <= 0.15
     data = codecs.as_data(found)
     assert data["wire_bytes_per_s"] == 118_000_000
-    assert codecs.as_table("title", found).row_count == 9
+    assert len(codecs.as_table("title", found).rows) == 9
