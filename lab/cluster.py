@@ -1,23 +1,28 @@
 """Starts, drives and stops a cluster of real processes, for tests and benchmarks."""
 
 import contextlib
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Callable, Collection
 from dataclasses import dataclass
 from typing import Any
 
-from cli.errors import RequestRefused
+from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
+from agent.vm.qemu.io.probe import probe_linux
+from cli.errors import NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from lab.deploy.form_cluster import form, provision
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
+from lab.errors import LabError
 from lab.home import Home, LabRecord
 from lab.net.fabric.layout import Fabric, Ports
 from lab.net.fabric.loopback import Loopback
 from lab.polling import until
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, parse_topology
+from linux_image.io.cache import require_image
+from protocol.errors import ClusterError
 
 Data = dict[str, Any]
 
@@ -60,6 +65,16 @@ def make_topology(
         f"nodes: {{{names}}}\n"
         f"{more}"
     )
+
+
+def prepare_linux_guests(note: Callable[[str], None]) -> None:
+    """Check the machine and build the guest image if needed. Raises LabError or NoLinuxImage."""
+    if problem := probe_linux(MAP if probe_kernel() else KERNEL):
+        raise LabError(f"this machine cannot run Linux guests: {problem}")
+    try:
+        require_image(note=note)
+    except ClusterError as error:
+        raise NoLinuxImage(str(error)) from error
 
 
 @dataclass

@@ -30,11 +30,22 @@ acpid -l /dev/null
 
 if [ -e /dev/vda ]; then
     # Format only a disk that is blank where any file system or partition table would begin.
-    if cmp -s -n 1048576 /dev/vda /dev/zero; then
-        mkfs.ext4 -q -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 /dev/vda
+    # A mark in its first sector lets the next boot finish the job if this one is cut short.
+    # The mark has the magic number of a BSD disk label, for which mkfs spares that sector.
+    printf '%-64sWEV\202' 'hvlab: formatting' >/run/mark
+    truncate -s 4096 /run/mark
+    cmp -s -n 1048576 /dev/vda /dev/zero && dd if=/run/mark of=/dev/vda conv=fsync 2>/dev/null
+    if cmp -s -n 512 /dev/vda /run/mark; then
+        # mkfs writes the superblock last, behind the mark. With one there, the disk is complete.
+        cmp -s -n 4096 /dev/vda /run/mark &&
+            mkfs.ext4 -q -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 /dev/vda
+        dd if=/dev/zero of=/dev/vda count=1 conv=fsync 2>/dev/null
     fi
     mount -t ext4 -o noinit_itable /dev/vda /data 2>/dev/null ||
         echo "hvlab: /dev/vda is neither blank nor ext4, so it is not mounted on /data"
+fi
+if [ -n "$hvlab_ledger" ]; then # scenarios and chaos runs ask for disk writes to check
+    while echo $((line += 1)) >>/data/ledger && sync /data/ledger; do usleep 250000; done &
 fi
 
 # The address comes last, so whoever reaches the guest finds it ready. 18EB is Redis's port.

@@ -5,35 +5,20 @@ import contextlib
 import secrets
 import time
 from asyncio.subprocess import PIPE, STDOUT, Process
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from itertools import pairwise
 
-from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
-from agent.vm.qemu.io.probe import probe_linux
-from cli.errors import NoLinuxImage
 from lab.demo.checks import Check, evaluate
 from lab.demo.driver import Data, DemoDriver
 from lab.errors import LabError
 from lab.net.clients.ssh import wait_for_ssh
 from lab.polling import until
-from linux_image.io.cache import require_image
-from protocol.errors import ClusterError
 from protocol.units import format_ms
 
 VM, MEMORY = "web01", "256MiB"
 TIMEOUT_S = 300.0
 REQUEST_INTERVAL_S = 0.01
 STATE_COMMAND = "echo \"shell $$ remembers $word, up $(cut -d' ' -f1 /proc/uptime) s\""
-
-
-def prepare(note: Callable[[str], None]) -> None:
-    """Check the machine and build the guest image if needed. Raises LabError or NoLinuxImage."""
-    if problem := probe_linux(MAP if probe_kernel() else KERNEL):
-        raise LabError(f"this machine cannot run Linux guests: {problem}")
-    try:
-        require_image(note=note)
-    except ClusterError as error:
-        raise NoLinuxImage(str(error)) from error
 
 
 class LinuxDemo:

@@ -26,6 +26,7 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from cli.render.progress import current_step
+from lab.cluster import prepare_linux_guests
 from lab.console.launch import listen, start_console
 from lab.demo import checks
 from lab.demo import linux as linux_demo
@@ -277,7 +278,7 @@ def run_demo(*, keep: bool, console: bool, as_json: bool, linux: bool = False) -
     """Run the demo in a dedicated lab and return the exit code."""
     report = Report(rich.console.Console(), silent=as_json)
     if linux:
-        linux_demo.prepare(report.note)
+        prepare_linux_guests(report.note)
     topology = builtin("two-nodes" if linux else "demo").with_name(f"demo-{os.getpid()}")
     tour = run_on_lab(
         topology, Home.from_env(os.environ), report, keep=keep, console=console, linux=linux

@@ -1,5 +1,7 @@
 """Scenarios on real processes match the simulation; guests are sampled in shared memory."""
 
+import asyncio
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -7,6 +9,7 @@ import pytest
 from agent.guests import MAX_STEP_PAGES
 from lab.cluster import ANY_PORT
 from lab.home import Home
+from lab.net.clients.ssh import wait_for_ssh
 from lab.net.fabric.layout import Fabric
 from lab.net.netns.fabric import NetnsFabric
 from lab.verify.scenarios.execution import run_live, run_simulated
@@ -14,6 +17,7 @@ from lab.verify.scenarios.lab_state import LabState
 from lab.verify.scenarios.live.runner import AT_END, Checkpoint
 from tests.live.frozen import Frozen
 from tests.live.wires import needs_rights
+from tests.support.needs import needs_linux_guest
 
 SCENARIOS = Path(__file__).parent.parent / "scenarios"
 
@@ -89,8 +93,27 @@ async def test_guest_frozen_past_its_lease_finishes_at_most_one_batch(
         assert 0 <= guest.pages_changed <= MAX_STEP_PAGES + 1, "the batch, and its registers"
 
 
+@needs_linux_guest
+async def test_linux_guest_of_a_scenario_migrates_and_writes_its_ledger(tmp_path, failure_logs):
+    script, lines = tmp_path / "script", []
+    script.write_text(
+        "with nodes 2 guest linux volumes 1\n0 vm web01 on node1\n10 migrate web01 to node2\n"
+    )
+
+    async def read_ledger(cluster):
+        target = await wait_for_ssh(cluster.lab, cluster.api.url, "web01")
+        output = await asyncio.to_thread(subprocess.check_output, target.argv("cat /data/ledger"))
+        lines.extend(map(int, output.split()))
+
+    end = await play(script, ANY_PORT, tmp_path, failure_logs, {AT_END: read_ledger})
+
+    assert list(end.running_on["web01"]) == ["node2"]
+    assert lines
+    assert lines == list(range(1, len(lines) + 1))
+
+
 async def play(
-    name: str,
+    name: str | Path,
     fabric: Fabric,
     tmp_path: Path,
     logs: list[Path],

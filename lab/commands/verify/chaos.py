@@ -5,7 +5,7 @@ import os
 import secrets
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from lab.net.fabric.layout import Fabric
     from lab.verify.chaos.live_runs import LiveEnvironment
     from lab.verify.chaos.result import ChaosResult
+    from lab.verify.chaos.schedule import Schedule
 
 SEED_RANGE = 1_000_000
 """Without --seed, the seed is drawn from this range."""
@@ -48,6 +49,12 @@ def chaos(
         typer.Option(
             help="Where to run: simulated, loopback or netns. Default: simulated; with "
             "--storage, loopback."
+        ),
+    ] = None,
+    guest: Annotated[
+        Literal["synthetic", "linux"] | None,
+        typer.Option(
+            help="What the VMs run. linux needs --fabric loopback or netns. Default: synthetic."
         ),
     ] = None,
     storage: Annotated[
@@ -111,6 +118,7 @@ def chaos(
     if storage:
         unsupported = {
             "--minutes": minutes,
+            "--guest": guest,
             "--replay": replay,
             "--save": save,
             "--tries": tries,
@@ -137,6 +145,7 @@ def chaos(
     schedule = (
         None if replay is None else campaign.load_schedule(replay, is_live=backend is not None)
     )
+    is_linux = _prepare_guests(guest, schedule, backend, note)
     if seed is None and schedule is None:
         note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")
     with contextlib.ExitStack() as stack:
@@ -146,11 +155,10 @@ def chaos(
         if schedule is not None:
             runs = [campaign.replay_schedule(schedule, seed, environment)]
         elif environment is not None:
-            runs = run(
-                cancel_on_signals(
-                    campaign.run_live_campaign(seed or 0, minutes, environment, at_once or 1)
-                )
+            live = campaign.run_live_campaign(
+                seed or 0, minutes, environment, at_once or 1, is_linux=is_linux
             )
+            runs = run(cancel_on_signals(live))
         else:
             runs = run_simulated(seed or 0, minutes, at_once, as_json)
         data = summarize(runs)
@@ -162,6 +170,31 @@ def chaos(
         typer.echo("\n".join(format_summary(data)))
     if (code := EXIT_CODES[worst_verdict(chaos_run.verdict for chaos_run in runs)]) != EXIT_OK:
         raise typer.Exit(code)
+
+
+def _prepare_guests(
+    guest: str | None,
+    schedule: "Schedule | None",
+    backend: "Fabric | None",
+    note: Callable[[str], None],
+) -> bool:
+    """Return whether the VMs run Linux, after checking that they can."""
+    from lab.cluster import prepare_linux_guests
+    from lab.verify.scenarios.simulated.runner import STAND_INS
+
+    if guest is not None and schedule is not None:
+        raise UsageError(
+            f"--guest cannot be combined with --replay: write 'with guest {guest}' in the scenario"
+        )
+    if guest == "linux" and backend is None:
+        raise UsageError("the simulation cannot run Linux guests: add --fabric loopback or netns")
+    if not (guest == "linux" or (schedule and schedule.script().creates_linux_vms)):
+        return False
+    if backend is None:
+        note(STAND_INS)
+        return False
+    prepare_linux_guests(note)
+    return True
 
 
 def run_storage(
@@ -236,6 +269,7 @@ def add_to(app: typer.Typer) -> None:
         epilog=examples(
             "hvlab chaos --minutes 1000",
             "hvlab chaos --minutes 5 --fabric loopback --seed 7",
+            "hvlab chaos --minutes 5 --fabric loopback --guest linux",
             "hvlab chaos --storage --rounds 20",
             "hvlab chaos --replay chaos-loopback-7.script --fabric loopback",
             "hvlab play chaos-simulated-7.script",

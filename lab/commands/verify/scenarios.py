@@ -112,6 +112,7 @@ def run_scripts(
 
     All are validated before the first one runs.
     """
+    from lab.cluster import prepare_linux_guests
     from lab.deploy.reaper import reaping
     from lab.net.fabric.layout import COMPOSE
     from lab.verify.scenarios import execution as playing  # deferred: slow to import
@@ -127,6 +128,8 @@ def run_scripts(
         simulations = list(simulations)
         for simulation in simulations:
             playing.require_live_support(simulation, backend)
+        if any(simulation.script.creates_linux_vms for simulation in simulations):
+            prepare_linux_guests(note)
     with contextlib.ExitStack() as process:
         if fabric == COMPOSE:
             from lab.containers.engine import ready_engine

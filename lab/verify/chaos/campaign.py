@@ -47,7 +47,7 @@ def run_simulated_campaign(
 
 
 async def run_live_campaign(
-    seed: int, minutes: float, env: LiveEnvironment, at_once: int = 1
+    seed: int, minutes: float, env: LiveEnvironment, at_once: int = 1, *, is_linux: bool = False
 ) -> list[ChaosResult]:
     """Run chaos on up to `at_once` live labs concurrently, for `minutes` in total.
 
@@ -61,7 +61,9 @@ async def run_live_campaign(
                 duration_s = min(remaining_s, live_runs.RUN_DURATION_S)
                 number = next(seeds)
                 note = env.note if at_once == 1 else partial(_note_with_seed, env.note, number)
-                result = _run_live_seed(number, duration_s, replace(env, note=note))
+                head = live_runs.initial_schedule(number, is_linux=is_linux)
+                source = live_runs.generator_for(head, number, duration_s)
+                result = live_runs.run_live_chaos(number, head, source, replace(env, note=note))
                 pending.add(asyncio.create_task(result))
                 remaining_s -= duration_s
             finished, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
@@ -80,13 +82,6 @@ async def run_live_campaign(
 def _note_with_seed(note: Progress, seed: int, text: str) -> None:
     """Report progress, prefixed with the seed of the run."""
     note(f"seed {seed} {text}")
-
-
-async def _run_live_seed(seed: int, duration_s: float, env: LiveEnvironment) -> ChaosResult:
-    head = live_runs.initial_schedule(seed)
-    return await live_runs.run_live_chaos(
-        seed, head, live_runs.generator_for(head, seed, duration_s), env
-    )
 
 
 def replay_schedule(
@@ -179,8 +174,9 @@ def _reproduce_in_simulation(result: ChaosResult) -> ChaosResult | None:
 def save_schedule(folder: Path, result: ChaosResult, schedule: Schedule) -> Path:
     """Write the schedule to a new script for `hvlab play`. Existing files are never overwritten."""
     description, *head = schedule.head
+    guest = " --guest linux" if schedule.script().creates_linux_vms else ""
     found = (
-        f"# Found by hvlab chaos --seed {result.seed} --fabric {result.fabric}: "
+        f"# Found by hvlab chaos --seed {result.seed} --fabric {result.fabric}{guest}: "
         f"{failure_summary(result)}"
     )
     text = Schedule((description, found, *head), schedule.lines).text()

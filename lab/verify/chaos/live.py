@@ -19,7 +19,8 @@ from lab.verify.checker.online import SingleCopyMonitor
 from lab.verify.checker.record import Line
 from lab.verify.scenarios.history import ExecutedCommand
 from lab.verify.scenarios.live.faults import LiveFaults
-from lab.verify.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST
+from lab.verify.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST, guest_for
+from lab.verify.scenarios.live.observe import LabObserver
 from lab.verify.scenarios.live.operations import send_request
 from lab.verify.scenarios.requests import RequestContext, build_request
 from lab.verify.scenarios.script import Script
@@ -98,6 +99,8 @@ class LiveChaos:
         self._snapshot = ClusterSnapshot()
         self._requests: set[asyncio.Task[None]] = set()
         guest = LEDGER_GUEST if script.volumes else LIGHT_GUEST
+        if script.creates_linux_vms:
+            guest = guest_for(script)
         defaults = (guest, lambda _mode: None, self._newest_attempt, SLOW_MIGRATION)
         self._request_context = RequestContext(*defaults, script.volumes, DISK_BYTES)
 
@@ -118,6 +121,11 @@ class LiveChaos:
                 task.cancel()
             await asyncio.gather(*self._requests, return_exceptions=True)
         await self._wait_until_healthy()
+        if self._request_context.spec.guest is not None:
+            try:
+                await LabObserver(self.cluster).wait_for_boots()
+            except LabError as exc:
+                raise InvariantViolated(f"{UNHEALTHY} after all faults had healed: {exc}") from exc
 
     async def _run_due_commands(self) -> None:
         source, is_due = self.source, self.now_s >= self.source.next_s
@@ -135,6 +143,7 @@ class LiveChaos:
         async for _ in Poll(RECOVERY_TIMEOUT_S, POLL_INTERVAL_S):
             problems = await health_problems(self.cluster)
             if not problems:
+                self._healthy_at_s = self._healthy_at_s or self.now_s
                 return
             self.checker.check()
         after = f"{UNHEALTHY} {RECOVERY_TIMEOUT_S:.0f} s after all faults had healed"

@@ -31,7 +31,10 @@ RUN_DURATION_S = 300.0
 """The maximum duration of one run."""
 
 STEPS = ("S5", "S6")
-"""The migration steps that last long enough to be observed: the pre-copy rounds."""
+"""The migration steps that last long enough to be observed: the pre-copy rounds.
+
+For a Linux guest only the first does.
+"""
 
 CONFIGURATIONS = (
     *[(3, QuorumMode.NODE_MAJORITY, 0)] * 3,
@@ -47,10 +50,10 @@ ATTEMPTS_MAX = 1000
 Progress = Callable[[str], None]
 
 
-def initial_schedule(seed: int) -> Schedule:
+def initial_schedule(seed: int, *, is_linux: bool = False) -> Schedule:
     """Return an empty schedule with the lab configuration of this seed."""
     nodes, mode, volumes = Random(f"{seed}/made of").choice(CONFIGURATIONS)
-    return new_schedule(nodes, mode, volumes, "grace 10")
+    return new_schedule(nodes, mode, volumes, "grace 10 guest linux" if is_linux else "grace 10")
 
 
 def clock_rates(seed: int, nodes: Iterable[str]) -> dict[str, float]:
@@ -62,7 +65,8 @@ def clock_rates(seed: int, nodes: Iterable[str]) -> dict[str, float]:
 def generator_for(schedule: Schedule, seed: int, duration_s: float) -> ChaosGenerator:
     script = schedule.script()
     mode, lease_s = script.settings["mode"], DELAY_S * THRESHOLD
-    common = (script.nodes, mode, lease_s, duration_s, STEPS)
+    steps = STEPS[:1] if script.creates_linux_vms else STEPS
+    common = (script.nodes, mode, lease_s, duration_s, steps)
     return ChaosGenerator(seed, ChaosConfig(*common, is_live=True, volumes=script.volumes))
 
 

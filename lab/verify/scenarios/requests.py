@@ -121,6 +121,8 @@ def _create_call(request: r.CreateVm) -> HttpCall:
         "seed": spec.seed,
         **request.settings.changed(),
     }
+    if spec.guest is not None:
+        body |= {"guest": "linux", "append": spec.guest.append}
     if spec.switch:
         body["switch"] = spec.switch
     if spec.disks:

@@ -23,6 +23,7 @@ STEPS = {step.value: step for step in Step}
 SETTING_KEYS = (
     "nodes",
     "volumes",
+    "guest",
     "mode",
     "coordinator-host",
     "grace",
@@ -110,6 +111,18 @@ class Script:
         """The topology's VMs, and those that the script creates."""
         created = (line.text.split()[1] for line in self.lines if line.text.startswith("vm "))
         return (*(self.topology.vms if self.topology else ()), *created)
+
+    @property
+    def creates_linux_vms(self) -> bool:
+        """Whether its `vm` commands create Linux VMs on a live lab."""
+        return self.settings.get("guest") == "linux"
+
+    @property
+    def linux_vms(self) -> tuple[str, ...]:
+        """The VMs that have a Linux guest on a live lab."""
+        if self.topology is not None:
+            return tuple(name for name, vm in self.topology.vms.items() if vm.guest == "linux")
+        return self.vms if self.creates_linux_vms else ()
 
     @property
     def ends_settled(self) -> bool:

@@ -35,6 +35,7 @@ COORDINATOR = "coordinator"
 MODES = tuple(mode.value for mode in QuorumMode)
 PERSONALITIES = tuple(one.value for one in Personality)
 SPEEDS = ("1", "2", "3", "4", "5")
+GUESTS = ("synthetic", "linux")
 NOISE = ("off", "on")
 ENDS = ("healthy", "settled")
 BESIDE_TOPOLOGY = ("topology", "until", "speed", "events", "seed", "noise", "coordinator-host")
@@ -122,7 +123,7 @@ def _check_settings(script: Script) -> Iterator[tuple[str, str]]:
         yield "volumes", f"invalid number of volumes {volumes!r}: expected 0 to {VOLUMES_MAX}"
         return
     choices = {"mode": MODES, "personality": PERSONALITIES, "noise": NOISE, "until": ENDS}
-    choices |= {"events": NOISE, "speed": SPEEDS}
+    choices |= {"events": NOISE, "speed": SPEEDS, "guest": GUESTS}
     if "speed" in settings and script.topology is None:
         yield (
             "speed",

@@ -3,6 +3,7 @@ scripts that cannot run on one.
 """
 
 import math
+from dataclasses import replace
 from typing import Any
 
 from lab.cluster import make_topology
@@ -15,7 +16,7 @@ from lab.verify.scenarios.live.speed import faster_topology
 from lab.verify.scenarios.script import Line, Script, ScriptError
 from lab.verify.scenarios.triggers import Trigger
 from protocol.migration_options import Marking
-from protocol.names import Fill, QuorumMode, Step, VmSpec
+from protocol.names import Fill, LinuxGuest, QuorumMode, Step, VmSpec
 from protocol.workload import parse_workload
 
 DELAY_S = 0.2
@@ -52,6 +53,13 @@ LEDGER_GUEST = VmSpec(16 * MIB, parse_workload("ledger:rate=40KiB/s,entry=4096")
 DISK_BYTES = 64 * MIB
 """At the ledger's ten entries per second, this is room for about 27 minutes."""
 
+LINUX_GUEST = VmSpec(128 * MIB, parse_workload("idle"), Fill.ZERO, 7, guest=LinuxGuest())
+LINUX_LEDGER_GUEST = replace(LINUX_GUEST, guest=LinuxGuest(append="hvlab_ledger=1"))
+"""Appends lines to a file on its disk, and syncs each."""
+
+LINUX_STEPS = frozenset({Step.CONNECT, Step.FIRST_ROUND})
+"""The built-in Linux writes too little to make any later step last."""
+
 SWITCH = "external"
 SERVICE_GUEST = VmSpec(16 * MIB, parse_workload("service"), Fill.RANDOM, 7, switch=SWITCH)
 """Answers clients and writes little, so its migration is short."""
@@ -80,10 +88,21 @@ def check_live_support(script: Script) -> ScriptError | None:
             return ScriptError(script.setting_lines[key], f"{key}: {message}")
     if script.topology is not None and script.needs_clients:
         return ScriptError(script.setting_lines["topology"], "client-gap needs the script's VMs")
+    if script.creates_linux_vms and script.needs_clients:
+        return ScriptError(script.setting_lines["guest"], "client-gap needs synthetic guests")
     for line in script.lines:
+        if script.creates_linux_vms and not _suits_linux(line):
+            reason = "only S4 and S5 of a Linux guest's migration last long enough to trigger on"
+            return ScriptError(line.number, reason)
         if reason := _check_line(line, script):
             return ScriptError(line.number, reason)
     return None
+
+
+def _suits_linux(line: Line) -> bool:
+    if isinstance(line.when, Trigger):
+        return line.when.steps <= LINUX_STEPS and not line.when.watches_rounds
+    return not isinstance(line.when, Step) or line.when in LINUX_STEPS
 
 
 def _check_line(line: Line, script: Script) -> str:
@@ -116,6 +135,8 @@ def check_container_support(script: Script) -> ScriptError | None:
     """Return the first thing in the script that other live labs support but containers do not, or
     None.
     """
+    if script.creates_linux_vms:
+        return ScriptError(script.setting_lines["guest"], "its guests must be synthetic")
     isolated = set[str]()
     for line in script.lines:
         match line.command:
@@ -198,6 +219,8 @@ def witness_kind(script: Script) -> str:
 
 def guest_for(script: Script) -> VmSpec:
     """Return the spec for all VMs of the script."""
+    if script.creates_linux_vms:
+        return LINUX_LEDGER_GUEST if script.volumes else LINUX_GUEST
     if script.needs_clients:
         return SERVICE_GUEST
     if script.volumes:

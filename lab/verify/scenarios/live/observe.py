@@ -4,22 +4,29 @@ Guests are found among the host's processes and read from their shared memory, w
 agent.
 """
 
+import os
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from agent.vm.io.control_block import WorkerState
+from agent.vm.qemu.integration import LINE_BYTES_MAX, IntegrationMonitor
 from cli.errors import NoApi
 from cli.io.client import Client
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.net.clients.ssh import BOOT_TIMEOUT_S
+from lab.polling import Poll
 from lab.process.procfs import is_frozen, stat
 from lab.verify.recording import worker_probe
 from lab.verify.scenarios.conditions import Observation
 from lab.verify.scenarios.history import ExecutedCommand, History, Span, build_history
 from lab.verify.scenarios.lab_state import LabState, StoredState, group_by_vm
 from protocol.io.clock import boottime
+from protocol.messages.power import GuestHeartbeat
+
+BOOT_POLL_INTERVAL_S = 0.1
 
 
 class LabObserver:
@@ -55,6 +62,19 @@ class LabObserver:
             for copies in found.values():
                 for one in copies:
                     one.close()
+
+    async def wait_for_boots(self) -> None:
+        """Wait until each running guest, a built-in Linux, has booted. Raises LabError."""
+        async for _ in Poll(BOOT_TIMEOUT_S, BOOT_POLL_INTERVAL_S):
+            self.sample_guests()
+            booting = []
+            for vm, copies in worker_probe.all_workers(self.cluster.lab).items():
+                for one in copies:
+                    with one:
+                        booting += [vm] if is_executing(one) and not _has_booted(one) else []
+            if not booting:
+                return
+        raise LabError(f"{', '.join(booting)} did not boot within {BOOT_TIMEOUT_S:.0f} s")
 
     def _update_spans(self, one: worker_probe.WorkerProbe) -> None:
         """Update a worker's spans from the start, stop and heartbeat times in its control block."""
@@ -135,6 +155,19 @@ def is_executing(one: worker_probe.WorkerProbe) -> bool:
     now = stat(one.process.pid)
     is_stopped = now is None or now.state in "Tt" or is_frozen(one.process.pid)
     return one.runs and not is_stopped
+
+
+def _has_booted(one: worker_probe.WorkerProbe) -> bool:
+    """Return whether a Linux guest has written a heartbeat to its memory."""
+
+    def read_line(fd: int) -> bytes:
+        try:
+            return os.pread(fd, LINE_BYTES_MAX, 0)
+        finally:
+            os.close(fd)
+
+    line = worker_probe.open_shared(one.process, "vm-", read_line, os.O_RDONLY) or b""
+    return IntegrationMonitor().sample(line, 0.0, 0.0, 0.0).heartbeat is GuestHeartbeat.OK
 
 
 def check_single_copy(vm: str, copies: Sequence[worker_probe.WorkerProbe]) -> None:

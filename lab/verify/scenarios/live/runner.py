@@ -157,6 +157,8 @@ class LiveScenarioRunner:
                 rows, holder = await self.observer.fetch_stored_state()
                 now = replace(now, stored=rows, witness_holder=holder)
                 if now.mask_placement(any_node_vms).matches(masked):
+                    if self.script.creates_linux_vms:
+                        await self.observer.wait_for_boots()
                     return now
         raise LabError(
             f"the lab did not reach the simulated state before {before!r} within "

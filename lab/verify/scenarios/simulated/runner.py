@@ -41,6 +41,7 @@ from lab.verify.simulation.storage.volume_files import FILE_BLOCKS
 from lab.verify.simulation.storage.volume_operators import make_volumes, volume_problems
 from lab.verify.simulation.store import RequestNoise
 from lab.verify.simulation.topology.cluster import TopologyCluster
+from lab.verify.simulation.topology.model import name_list
 from lab.verify.simulation.witness import witness_path
 from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing, VmName, Witness
 
@@ -49,6 +50,8 @@ HEALTHY = "the cluster is healthy"
 
 SETTLED = "the cluster has settled"
 """The same for a script with `until settled`."""
+
+STAND_INS = "the simulation runs synthetic guests in place of Linux"
 
 SETTLE_TIMEOUT_S = 60.0
 """The time that the cluster has to become healthy after the last line."""
@@ -129,6 +132,8 @@ class SimScenarioRunner:
             make_volumes(cluster)
         self._began_s = cluster.world.now
         self._recorder.begin()
+        if linux_vms := self.script.linux_vms:
+            self._log(f"{STAND_INS}: {name_list(linux_vms)}")
         cluster.checker.on_log = self._log
         cluster.on_step.append(self._on_step)
         if self.script.settings.get("events") == "on":

@@ -54,6 +54,8 @@ MIGRATION = "0 vm a on node1\n5 migrate a to node2\n"
         *("5 blind node1", "with home node1", f"{MIGRATION}S12 kill node1"),
         *("S6 kill node2", "when attempt 1 at S9: kill node2"),
         f"{MIGRATION}S6 kill node2\nexpect client-gap < 1s",
+        f"with guest linux\n{MIGRATION}S6 kill node2",
+        f"with guest linux\n{MIGRATION}expect client-gap < 1s",
     ],
 )
 def test_simulation_only_script_is_rejected_with_the_reason(words: str) -> None:
