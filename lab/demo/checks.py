@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+from lab.net.clients.clients import LoadResult
 from protocol.names import PAGE_BYTES
 from protocol.units import format_ms, format_rate, plural
 
@@ -54,6 +55,22 @@ def check_created(vm: Row, later: Row) -> Check:
             (later["steps"] > vm["steps"], f"the guest of {vm['name']} is making no progress"),
         ],
         f"{vm['name']} is Online on {vm['node']}, and its guest is running",
+    )
+
+
+def check_served(record: Row, load: LoadResult) -> Check:
+    """Check that a migration completed, and that its VM's clients got every reply."""
+    return evaluate(
+        [
+            (
+                record["outcome"] == "completed",
+                f"the migration {record['outcome']}: {record['reason']}",
+            ),
+            (not load.errors, f"clients had errors: {'; '.join(sorted(set(load.errors)))}"),
+            (load.answers > 0, "the clients got no reply"),
+        ],
+        f"no connection dropped; {load.answers:,} correct replies, and the longest wait for one "
+        f"was {format_ms(load.gap_s(1.0))}",
     )
 
 

@@ -1,8 +1,11 @@
 """Drives and observes the demo's lab through its API."""
 
 import asyncio
+import contextlib
+import math
+import threading
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -14,7 +17,11 @@ from lab.demo.report import Report
 from lab.deploy.form_cluster import node_state
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.net.clients.access import find_access
+from lab.net.clients.clients import LoadResult, close, open_tcp_clients, run_load
+from lab.net.clients.dialects import LINES
 from lab.polling import until
+from protocol.vm_switch import client_port
 
 Data = dict[str, Any]
 PollCallback = Callable[[Sequence[Data]], Awaitable[None]]
@@ -47,9 +54,12 @@ class DemoDriver:
         return next(row for row in rows if row["name"] == name)
 
     async def create(
-        self, name: str, memory: str, node: str, workload: str, fill: str = "random"
+        self, name: str, memory: str, node: str, workload: str, fill: str = "random", **more: str
     ) -> Data:
-        """Create a VM and wait until it is Online and its guest has made progress."""
+        """Create a VM and wait until it is Online and its guest has made progress.
+
+        A `service` guest makes none without clients.
+        """
         self.report.note(f"{name}: {memory} on {node}, fill {fill}, workload {workload}")
         body = {
             "name": name,
@@ -59,8 +69,25 @@ class DemoDriver:
             "fill": fill,
             "start": True,
         }
-        await self.api.post("/vms", body)
-        return await self.wait_running(name)
+        await self.api.post("/vms", body | more)
+        return await self.wait_running(name, -1 if workload == "service" else 0)
+
+    @contextlib.asynccontextmanager
+    async def clients(self, vm: str, count: int) -> AsyncIterator[asyncio.Task[LoadResult]]:
+        """Run TCP clients of `vm` during the block. The task has their result afterwards."""
+        access = await find_access(self.lab, self.lab.api, vm)
+        port, stop = client_port(LINES.port), threading.Event()
+        try:
+            clients = await asyncio.to_thread(open_tcp_clients, access.address, count, port)
+        except OSError as error:
+            raise LabError(f"cannot connect to {vm} at {access.address}: {error}") from error
+        load = asyncio.create_task(asyncio.to_thread(run_load, clients, math.inf, stop))
+        try:
+            yield load
+        finally:
+            stop.set()
+            await load
+            close(clients)
 
     async def wait_running(self, name: str, steps: int = 0, *, not_on: str = "") -> Data:
         """Wait until the VM is Online on a node other than `not_on` and has done more than `steps`

@@ -2,6 +2,7 @@
 
 ```text
             node1    node2    node3    node4
+clients                        www01 <---- www01
 create      sql01
 migrate       ------> sql01
 two at once sql01 <----        app01 ----> app01   web01 on node4 is refused
@@ -50,6 +51,8 @@ MID_COPY_S = 0.05
 """This long after copying is first observed, the first pages are certainly in flight."""
 
 SETTLE_S = 1.0
+CLIENTS = 20
+SWITCH = "external"
 
 Tour = TypeVar("Tour")
 Step = Callable[["Demo"], Awaitable[tuple[Check, Data]]]
@@ -61,6 +64,20 @@ class Demo:
     def __init__(self, driver: DemoDriver, topology: Topology, results: list[Result]) -> None:
         self.driver, self.topology, self.results = driver, topology, results
         self.refusal: tuple[Check, Data] | None = None
+
+    async def migrate_under_clients(self) -> tuple[Check, Data]:
+        driver = self.driver
+        await driver.create("www01", "512MiB", "node4", "service", switch=SWITCH)
+        async with driver.clients("www01", CLIENTS) as load:
+            await driver.wait_running("www01")
+            driver.report.note(f"{CLIENTS} clients send requests over TCP and check every reply")
+            (record,) = await driver.follow(await driver.migrate("www01", "node3"))
+            arrived = await driver.vm("www01")
+            await driver.wait_running("www01", arrived["steps"])
+        driver.report.record(record)
+        result = load.result()
+        facts = {"record": record, "client_gap_s": result.gap_s(1.0)}
+        return checks.check_served(record, result), facts
 
     async def create(self) -> tuple[Check, Data]:
         driver = self.driver
@@ -158,8 +175,13 @@ class Demo:
 
 
 STEPS: tuple[tuple[str, str, Step], ...] = (
+    ("clients", "Live-migrate a server while clients use it", Demo.migrate_under_clients),
     ("create", "Create a VM with real data and a guest that writes to memory", Demo.create),
-    ("migrate", "Live-migrate it from node1 to node2", Demo.migrate),
+    (
+        "migrate",
+        "Live-migrate it, and compare its memory on both nodes while it is paused",
+        Demo.migrate,
+    ),
     (
         "two-at-once",
         "Run two migrations at once, on separate pairs of nodes",
@@ -274,12 +296,20 @@ async def shut_down(lab: LabRecord, report: Report, results: list[Result], numbe
     report.verdict(result)
 
 
+def with_switch(topology: Topology) -> Topology:
+    """Return a copy whose nodes have the virtual switch that a VM with clients needs."""
+    update = {"switches": (SWITCH,)}
+    nodes = {name: node.model_copy(update=update) for name, node in topology.nodes.items()}
+    return topology.model_copy(update={"nodes": nodes})
+
+
 def run_demo(*, keep: bool, console: bool, as_json: bool, linux: bool = False) -> int:
     """Run the demo in a dedicated lab and return the exit code."""
     report = Report(rich.console.Console(), silent=as_json)
     if linux:
         prepare_linux_guests(report.note)
-    topology = builtin("two-nodes" if linux else "demo").with_name(f"demo-{os.getpid()}")
+    topology = builtin("two-nodes") if linux else with_switch(builtin("demo"))
+    topology = topology.with_name(f"demo-{os.getpid()}")
     tour = run_on_lab(
         topology, Home.from_env(os.environ), report, keep=keep, console=console, linux=linux
     )

@@ -12,6 +12,7 @@ from lab.demo import checks
 from lab.demo.checks import Check, Sample
 from lab.demo.report import Report, Result, exit_code, to_json
 from lab.demo.steps import STEPS
+from lab.net.clients.clients import LoadResult
 
 Row = dict[str, Any]
 
@@ -65,6 +66,22 @@ def test_created_check_requires_an_online_vm_that_makes_progress() -> None:
     assert checks.check_created(vm(1), vm(2)).ok
     assert checks.check_created(vm(2), vm(2)).ok is False
     assert checks.check_created(vm(1, state="OnlinePending"), vm(2)).ok is False
+
+
+@pytest.mark.parametrize(
+    ("changed", "load", "ok", "fragment"),
+    [
+        ({}, LoadResult(900, (0.004, 0.012)), True, "12.0 ms"),
+        ({"outcome": "failed", "reason": "no route"}, LoadResult(9, (0.1,)), False, "no route"),
+        ({}, LoadResult(9, (0.1,), ("connection lost",)), False, "connection lost"),
+        ({}, LoadResult(0, (0.0,)), False, "no reply"),
+    ],
+)
+def test_client_check_reports_the_longest_wait_or_the_failure(changed, load, ok, fragment):
+    check = checks.check_served(record(**changed), load)
+
+    assert check.ok is ok
+    assert fragment in check.message
 
 
 def test_migration_check_passes_for_a_correct_migration() -> None:
