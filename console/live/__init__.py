@@ -1,6 +1,7 @@
-"""The views that Failover Cluster Manager lacks: the live picture, migrations and faults.
+"""The views that Failover Cluster Manager lacks: the live picture, migrations, clients and faults.
 
-Start with extension.py, which registers them. picture.py, timeline.py, attempt.py, rates.py and
-memory_map.py turn API data into markup, and the *_view.py modules put that on a page. faults.py is
-the interface to whatever injects faults; the lab implements it.
+Start with extension.py, which registers them. picture.py, timeline.py, attempt.py, rates.py,
+memory_map.py and client_strip.py turn data into markup, and the *_view.py modules put that on a
+page. faults.py and clients.py have the interfaces to whatever injects faults and runs a VM's
+client; the lab implements them.
 """

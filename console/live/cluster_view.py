@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from nicegui import ui
 from nicegui.events import GenericEventArguments
 
-from console.live import picture, timeline
+from console.live import client_view, picture, timeline
+from console.live.clients import Clients
 from console.live.fault_controls import observed_in
 from console.live.fault_tracker import FaultTracker
 from console.live.faults import ActiveFault, Target, TargetKind
@@ -28,13 +29,14 @@ TICK_S = 1.0
 class ClusterView:
     needs: Sequence[str] = NEEDS
 
-    def __init__(self, page: "Page", tracker: FaultTracker | None) -> None:
-        self._page, self._tracker = page, tracker
+    def __init__(self, page: "Page", tracker: FaultTracker | None, clients: Clients | None) -> None:
+        self._page, self._tracker, self._clients = page, tracker, clients
         self._span_s = DEFAULT_SPAN_S
         hint = "Right-click a node, a network, a connection or a disk path to inject a fault."
         heading("Live View", hint if tracker else "The cluster as it is now.")
         with ui.element().classes("hv-sections"):
             self._picture = Figure(page)
+            self._client_strips = Figure(page)
             faults_card, _ = card("Active faults")
             with faults_card:
                 self._faults = Figure(page).on("press", self._heal)
@@ -51,6 +53,7 @@ class ClusterView:
         if tracker is not None:
             tracker.observed = observed_in(state)
             self._faults.show((_fault_list(tracker, self._page.read_only), self._limits()))
+        self._draw_clients()
         self._draw_timeline()
         if not all(path in state.details for path in NEEDS):
             self._picture.show(note(state.stale or "Loading..."))
@@ -64,6 +67,13 @@ class ClusterView:
             is_stale=bool(state.stale),
         )
         self._picture.show(picture.render(scene))
+
+    def _draw_clients(self) -> None:
+        state, clients = self._page.state, self._clients
+        running = clients.of(state).values() if clients else ()
+        self.needs = (*NEEDS, *(client.attempts_path for client in running))
+        self._client_strips.visible = bool(running)
+        self._client_strips.show(client_view.summary(clients, state) if clients else None)
 
     def _limits(self) -> Content:
         """Say why this lab has no network faults, if so."""

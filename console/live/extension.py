@@ -1,8 +1,10 @@
-"""Registers the live views, and the faults if there is a backend for them."""
+"""Registers the live views, and the faults and clients if there are backends for them."""
 
 from pathlib import Path
 
 from console.frame.registry import Registry
+from console.live import client_view
+from console.live.clients import Clients, RunClient
 from console.live.cluster_view import ClusterView
 from console.live.fault_controls import LIVE_VIEW, FaultControls
 from console.live.fault_tracker import FaultTracker
@@ -16,12 +18,18 @@ from console.model.targets import SERVICES, Target
 RECENT_MAX = 10
 
 
-def install(registry: Registry, faults: FaultBackend | None = None) -> None:
+def install(
+    registry: Registry, faults: FaultBackend | None = None, run_client: RunClient | None = None
+) -> None:
     tracker = None if faults is None else FaultTracker(faults)
+    clients = None if run_client is None else Clients(run_client)
     recordings = Recordings()
     registry.add_css(Path(__file__).with_name("live.css"))
     registry.add_view(
-        LIVE_VIEW.kind, lambda page, _: ClusterView(page, tracker), "Live View", "monitor_heart"
+        LIVE_VIEW.kind,
+        lambda page, _: ClusterView(page, tracker, clients),
+        "Live View",
+        "monitor_heart",
     )
     registry.add_view(
         "migrations", lambda page, _: MigrationsView(page, recordings), "Live Migrations", "moving"
@@ -32,6 +40,8 @@ def install(registry: Registry, faults: FaultBackend | None = None) -> None:
     registry.add_menu("vm", _latest_migration)
     if tracker is not None:
         FaultControls(tracker).install(registry)
+    if clients is not None:
+        client_view.install(registry, clients)
 
 
 def _recent_migrations(state: ClusterState, _: Target) -> list[Entry]:

@@ -34,6 +34,7 @@ EVENTS = Target("events")
 FOLDERS = {
     "vm": SERVICES,
     "terminal": SERVICES,
+    "client": SERVICES,
     "node": NODES,
     "volume": VOLUMES,
     "disk": STORAGE,

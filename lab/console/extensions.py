@@ -1,4 +1,4 @@
-"""The parts that are added to the console: the live views, faults and VM terminals."""
+"""The parts that are added to the console: the live views, faults, VM clients and terminals."""
 
 import os
 from functools import partial
@@ -10,6 +10,7 @@ from console.live.extension import install
 from console.live.faults import FaultBackend
 from lab.console.docker_faults import DockerFaults
 from lab.console.lab_faults import LabFaults
+from lab.console.vm_client import run_client
 from lab.home import LabRecord
 from lab.net.clients.serial_console import SerialConsole
 
@@ -23,7 +24,8 @@ def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
         backend = DockerFaults(compose_project(os.environ) or DEFAULT_PROJECT)
     elif faults == "lab" and record is not None:
         backend = LabFaults(record)
-    found: list[Extension] = [partial(install, faults=backend)]
+    client = None if record is None else partial(run_client, record)
+    found: list[Extension] = [partial(install, faults=backend, run_client=client)]
     if record is not None:
         found.append(partial(terminal.install, open_line=partial(SerialConsole, record.state_dir)))
     return found

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from playwright.sync_api import expect
 
 from tests.console.driver import Console, ConsoleLab
-from tests.console.live_steps import post, right_click
+from tests.console.live_steps import interrupt_in_three_ways, post, right_click
 
 SCROLL_TO_TOP = "heading => heading.closest('section').scrollIntoView()"
 
@@ -52,3 +52,15 @@ def faults(ui: Console, shoot: Callable[[str], None]) -> None:
     shoot("time line")
     ui.action("Heal All")
     expect(ui.centre.get_by_role("button", name="Node node3: Up")).to_be_visible()
+
+
+def client(ui: Console, shoot: Callable[[str], None]) -> None:
+    ui.select("Services and applications", "web02")
+    ui.action("Watch as a client")
+    expect(ui.centre.last).to_contain_text("A reply every")
+    shoot("client started")
+    interrupt_in_three_ways(ui, "node3", "node4")
+    shoot("client")
+    ui.select("Live View")
+    shoot("live view client")
+    ui.action("Heal All")

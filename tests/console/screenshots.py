@@ -1,6 +1,6 @@
 """Take screenshots of the console.
 
-python -m tests.console.screenshots FOLDER    every view, light and dark, 1280 and 1920 pixels wide
+python -m tests.console.screenshots FOLDER    every view, light and dark, 1366 and 1920 pixels wide
 python -m tests.console.screenshots --readme  docs/images/console.png
 """
 
@@ -38,7 +38,7 @@ san:
 vms:
   sql01: {memory: 128MiB, node: node1, workload: "hotspot:rate=1MB/s,set=16MiB"}
   web01: {memory: 32MiB, node: node1}
-  web02: {memory: 32MiB, node: node2}
+  web02: {memory: 32MiB, node: node2, workload: service, switch: external}
   files01: {memory: 64MiB, node: node3}
   dc01: {memory: 32MiB, node: node4}
 """
@@ -148,7 +148,7 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> No
     def shoot(name: str) -> None:
         stem = re.sub(r"\W+", "-", name.lower())
         wait_until_drawn(ui)
-        for width, height in ((1920, 1080), (1280, 800)):
+        for width, height in ((1920, 1080), (1366, 768)):
             ui.page.set_viewport_size({"width": width, "height": height})
             for theme in ("dark", "light"):
                 ui.page.emulate_media(color_scheme=theme)
@@ -169,6 +169,8 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> No
     if only in (None, "live"):
         live_screenshots.watched_migration(ui, lab, shoot)
         live_screenshots.faults(ui, shoot)
+    if only in (None, "client"):
+        live_screenshots.client(ui, shoot)
 
 
 def take_readme_image(ui: Console, lab: ConsoleLab) -> None:
@@ -185,7 +187,9 @@ def main() -> None:
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument("folder", nargs="?", type=Path, help="folder for all views")
     where.add_argument("--readme", action="store_true", help="make the README's image")
-    parser.add_argument("--only", choices=("views", "dialogs", "live"), help="take only this part")
+    parser.add_argument(
+        "--only", choices=("views", "dialogs", "live", "client"), help="take only this part"
+    )
     args = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as home,

@@ -2,5 +2,6 @@
 migration.
 
 Start at `clients.py`, which has the TCP client and the request loop. `datagrams.py` is the UDP
-client, `dialects.py` the request formats, and `access.py` finds the route to a VM.
+client, `dialects.py` the request formats, and `access.py` finds the route to a VM. `probe.py` is
+the client whose replies the console draws.
 """

@@ -98,6 +98,14 @@ class Client:
             self.error = "the guest closed the connection"
             return False
         self.received += data
+        if not self.check_reply():
+            return False
+        self.gap_s, self.received = max(self.gap_s, now - self.sent_at), b""
+        self.answers += 1
+        return True
+
+    def check_reply(self) -> bool:
+        """Return whether `received` is the whole reply. Sets `error` if it is a wrong one."""
         try:
             reported = self.dialect.parse_reply(self.received)
         except ValueError:
@@ -106,10 +114,7 @@ class Client:
             return False
         if reported != self.expected:
             self.error = f"received {self.received[-80:]!r}, expected {self.expected}"
-            return False
-        self.gap_s, self.received = max(self.gap_s, now - self.sent_at), b""
-        self.answers += 1
-        return True
+        return reported == self.expected
 
     def on_timeout(self, now: float) -> None:
         self.gap_s = max(self.gap_s, now - self.sent_at)

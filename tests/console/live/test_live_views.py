@@ -1,4 +1,4 @@
-"""The live views in a browser, on one lab: the picture, a watched migration and faults."""
+"""The live views in a browser, on one lab: the picture, a watched migration, faults, a client."""
 
 import re
 
@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.console.driver import open_console, running_lab
-from tests.console.live_steps import in_picture, post, right_click
+from tests.console.live_steps import in_picture, interrupt_in_three_ways, post, right_click
 
 TOPOLOGY = """\
 name: watched
@@ -15,9 +15,10 @@ networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
   migration: {subnet: 10.0.2.0/24}
 nodes:
-  node1: {memory: 256MiB}
-  node2: {memory: 256MiB}
+  node1: {memory: 256MiB, switches: [external]}
+  node2: {memory: 256MiB, switches: [external]}
 quorum: {witness: {share: quorum1}}
+san: {networks: [management], luns: [{name: data1, size: 512MiB, use: volume}]}
 vms:
   sql01: {memory: 128MiB, node: node1, workload: "uniform:rate=1MB/s,set=2MiB"}
 """
@@ -122,3 +123,31 @@ def test_guest_that_loses_its_memory_is_named_in_a_notice(ui, lab):
     lab.data("group", "fail", "sql01")
 
     expect(ui.page.locator(".hv-toast.bad")).to_contain_text("The memory of sql01 was lost")
+
+
+def test_client_keeps_its_connection_in_migrations_and_loses_it_in_a_failover(ui, browser, lab):
+    post(
+        lab, "/vms", name="web", memory="16MiB", node="node2", workload="service", switch="external"
+    )
+    ui.select("Services and applications")
+    expect(ui.row("web")).to_contain_text("Online")
+    ui.menu(ui.row("sql01"), "Watch as a client")
+    expect(ui.dialog).to_contain_text("serves clients")
+    ui.finish("Close")
+    ui.menu(ui.row("web"), "Watch as a client")
+    expect(ui.centre.last).to_contain_text(re.compile(r"A reply every \d+ ms"))
+
+    live, quick, failover = interrupt_in_three_ways(ui, "node1", "node2")
+
+    expect(live).to_contain_text(
+        re.compile("s gapConnection heldMemory keptnode2 → node1, blackout")
+    )
+    expect(quick).to_contain_text("s gapConnection heldMemory keptnode1 → node2")
+    expect(failover).to_contain_text(" s gapConnection lostMemory lostnode2 → node1")
+    expect(ui.centre.last).to_contain_text("1 connection lost")
+    with open_console(browser, lab.read_only_url) as viewer:
+        viewer.select("Live View")
+        viewer.centre.get_by_role("button", name="Client of web").click()
+        expect(viewer.actions.get_by_role("button", name="Stop the client")).to_be_disabled()
+        ui.action("Stop the client")
+        expect(viewer.centre.last).to_contain_text("No client is running")

@@ -1,0 +1,125 @@
+"""Matches what a VM's client measured with the migrations and failures that caused it."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from console.live.markup import Data
+
+LIVE, QUICK, FAILOVER = "Live migration", "Quick migration", "Failover"
+OTHER = "Other interruption"
+NOTICEABLE_S = 0.5
+"""A wait without a known cause is listed from this length."""
+
+FAILED, ONLINE, GOING_OFFLINE, MOVING = 1069, 1201, 1203, 1641
+SAVED, NOT_SAVED, RESTORED = 9034, 9035, 9036
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """The client's work since the previous sample. `at` is a Unix time."""
+
+    at: float
+    replies: int
+    wait_s: float
+    """The longest wait for a reply, counted from its request. It may not have ended yet."""
+
+    error: str = ""
+    """Why the connection was lost, if it was."""
+
+
+@dataclass(frozen=True, slots=True)
+class Interruption:
+    """Something that happened to the VM, and its effect. `ended_at` is None while it lasts."""
+
+    kind: str
+    at: float
+    ended_at: float | None = None
+    source: str = ""
+    target: str = ""
+    is_memory_lost: bool = False
+    attempt: Data | None = None
+    gap_s: float = 0.0
+    error: str = ""
+
+
+def interruptions(
+    samples: Sequence[Sample], events: Iterable[Data], attempts: Iterable[Data]
+) -> list[Interruption]:
+    """Return the interruptions, oldest first. `events` and `attempts` are those of the VM."""
+    found, explained = [], set[int]()
+    for cause in (*_live_migrations(attempts), *_stops(events)):
+        if samples and cause.at >= samples[0].at:
+            span = _span(samples, cause.at, cause.ended_at)
+            found.append(_measured(cause, samples, span))
+            explained.update(span)
+    for index, sample in enumerate(samples):
+        if (sample.error or sample.wait_s >= NOTICEABLE_S) and index not in explained:
+            span = _span(samples, sample.at, samples[max(index - 1, 0)].at)
+            explained.update(span)
+            other = Interruption(OTHER, sample.at - sample.wait_s, sample.at)
+            if other.at >= samples[0].at:  # otherwise the client was waiting for its first reply
+                found.append(_measured(other, samples, span))
+    return sorted(found, key=lambda one: one.at)
+
+
+def _live_migrations(attempts: Iterable[Data]) -> Iterator[Interruption]:
+    for one in attempts:
+        if one["target"] and one["outcome"] != "refused" and one["state"] != "Queued":
+            kind = LIVE if one["outcome"] in (None, "completed") else f"{LIVE}, {one['outcome']}"
+            times, is_lost = (one["asked_at"], one["ended_at"]), bool(one.get("memory_lost"))
+            yield Interruption(kind, *times, one["source"], one["target"], is_lost, one)
+
+
+def _stops(events: Iterable[Data]) -> Iterator[Interruption]:
+    """Yield each period from a move, stop or failure until the VM was online again."""
+    stop, ids = None, set[int]()
+    for event in events:
+        is_cause = event["id"] in (FAILED, GOING_OFFLINE, MOVING, SAVED)
+        if stop is None and is_cause and event.get("attempt") is None:
+            stop, ids = Interruption("", event["at"], source=event["node"] or ""), set()
+        if stop is not None:
+            ids.add(event["id"])
+            if event["id"] == ONLINE:
+                stop = replace(stop, ended_at=event["at"], target=event["node"])
+                yield replace(stop, kind=_kind(stop, ids), is_memory_lost=RESTORED not in ids)
+                stop = None
+            elif event["id"] == NOT_SAVED and not event.get("memory"):  # the VM keeps running
+                yield replace(stop, kind="Failed save", ended_at=event["at"])
+                stop = None
+    if stop is not None:
+        yield replace(stop, kind=_kind(stop, ids))
+
+
+def _kind(stop: Interruption, ids: set[int]) -> str:
+    if FAILED in ids:
+        return "Restart after a failure" if stop.source == stop.target else FAILOVER
+    if MOVING in ids:
+        return QUICK if SAVED in ids else "Move"
+    return "Saved" if SAVED in ids else "Stopped"
+
+
+def _span(samples: Sequence[Sample], start: float, end: float | None) -> range:
+    """Return the indexes from the last reply before `start` to the first one after `end`.
+
+    The range goes beyond the samples if that reply has not come yet.
+    """
+    first = min(bisect_left(samples, start, key=lambda one: one.at), len(samples) - 1)
+    while first > 0 and not (samples[first].replies and samples[first].wait_s < NOTICEABLE_S):
+        first -= 1
+    last = len(samples) if end is None else bisect_left(samples, end, key=lambda one: one.at) + 1
+    while last < len(samples) and not samples[last].replies:
+        last += 1
+    return range(first, last + 1)
+
+
+def _measured(cause: Interruption, samples: Sequence[Sample], span: range) -> Interruption:
+    during = samples[span.start : span.stop]
+    longest = max(during, key=lambda one: one.wait_s)
+    return replace(
+        cause,
+        ended_at=cause.ended_at if span.stop <= len(samples) else None,
+        at=min(cause.at, longest.at - longest.wait_s),  # a failure is logged once it is detected
+        gap_s=longest.wait_s,
+        error=next((one.error for one in during if one.error), ""),
+    )

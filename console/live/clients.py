@@ -1,0 +1,89 @@
+"""The clients that the console runs against VMs. All pages share them."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncGenerator, Callable
+from urllib.parse import urlencode
+
+from cli.errors import CliError
+from console.live.client_gaps import Interruption, Sample, interruptions
+from console.model.state import ClusterState
+
+RunClient = Callable[[str, str, str], AsyncGenerator[Sample, None]]
+"""Takes the API's URL, a cluster and a VM, and yields samples until closed. Raises CliError."""
+
+CLIENTS_MAX = 4
+SAMPLES_MAX = 18_000
+"""Half an hour."""
+
+
+class VmClient:
+    """One running client, and what it has measured."""
+
+    def __init__(self, vm: str, source: AsyncGenerator[Sample, None]) -> None:
+        self.vm = vm
+        self.samples: list[Sample] = []
+        self.problem = ""
+        """Why it has ended; empty while it runs."""
+
+        self.attempts_path = f"/attempts?{urlencode({'vm': vm})}"
+        self.task = asyncio.create_task(self._collect(source))
+
+    async def _collect(self, source: AsyncGenerator[Sample, None]) -> None:
+        try:
+            async with contextlib.aclosing(source):
+                async for sample in source:
+                    self.samples.append(sample)
+                    del self.samples[:-SAMPLES_MAX]
+        except CliError as error:
+            self.problem = str(error)
+
+    def interruptions(self, state: ClusterState) -> list[Interruption]:
+        """The state's details should have `attempts_path`, as the stream skips short migrations."""
+        attempts = {one["attempt"]: one for one in state.attempts.values() if one["vm"] == self.vm}
+        for one in state.details.get(self.attempts_path, ()):
+            if one["ended_at"] is not None or one["attempt"] not in attempts:
+                attempts[one["attempt"]] = one
+        events = (one for one in state.events if one["vm"] == self.vm)
+        return interruptions(self.samples, events, attempts.values())
+
+
+class Clients:
+    """A client runs until it is stopped, its VM is deleted, or the last page is closed."""
+
+    def __init__(self, run: RunClient) -> None:
+        self._run = run
+        self._running: dict[tuple[str, str], VmClient] = {}
+        self._pages = 0
+
+    def of(self, state: ClusterState) -> dict[str, VmClient]:
+        """Return the clients of this cluster, by VM."""
+        return {vm: one for (cluster, vm), one in self._running.items() if cluster == state.cluster}
+
+    def start(self, url: str, state: ClusterState, vm: str) -> None:
+        """Start a client, unless the VM has one. Raises CliError."""
+        if (known := self.of(state).get(vm)) and not known.problem:
+            return
+        self.stop(state, vm)
+        if len(self._running) >= CLIENTS_MAX:
+            names = ", ".join(name for _, name in self._running)
+            raise CliError(f"At most {CLIENTS_MAX} clients can run: stop that of one of {names}.")
+        self._running[state.cluster, vm] = VmClient(vm, self._run(url, state.cluster, vm))
+
+    def stop(self, state: ClusterState, vm: str) -> None:
+        if client := self._running.pop((state.cluster, vm), None):
+            client.task.cancel()
+
+    def stop_orphans(self, state: ClusterState) -> None:
+        """Stop the clients of deleted VMs, whose addresses may be given to others."""
+        for vm in self.of(state):
+            if not state.stale and state.vm(vm) is None:
+                self.stop(state, vm)
+
+    def on_page_opened(self) -> None:
+        self._pages += 1
+
+    def on_page_closed(self) -> None:
+        self._pages -= 1
+        while self._running and not self._pages:
+            self._running.popitem()[1].task.cancel()

@@ -1,0 +1,43 @@
+"""The console's client of a VM: a process of `lab.net.clients.probe` on the clients' network."""
+
+import asyncio
+import contextlib
+import json
+import sys
+from collections.abc import AsyncGenerator
+
+from agent.network.tcp_state import ECHO_PORT, REDIS_PORT
+from cli.errors import CliError
+from console.live.client_gaps import Sample
+from hvlab._paths import child_environment
+from lab.errors import LabError
+from lab.home import LabRecord
+from lab.net.clients.access import find_access
+from protocol.vm_switch import client_port
+
+
+async def run_client(
+    record: LabRecord, url: str, cluster: str, vm: str
+) -> AsyncGenerator[Sample, None]:
+    """Yield the client's samples until closed. Raises CliError."""
+    try:
+        access = await find_access(record, url, vm, cluster)
+        port = REDIS_PORT if access.is_linux else ECHO_PORT
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-m", "lab.net.clients.probe", access.address),
+            *(str(client_port(port) if access.is_proxied else port), access.host),
+            stdin=asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            env=child_environment(),
+        )
+    except (LabError, OSError) as error:
+        raise CliError(f"the client could not start: {error}") from error
+    assert process.stdout is not None
+    try:
+        async for line in process.stdout:
+            yield Sample(**json.loads(line))
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+    raise CliError("the client's process has exited: see the console's log, and start it again")
