@@ -5,6 +5,7 @@ pages in use, and a scan that reads both. Holes are never read.
 """
 
 import concurrent.futures
+import contextlib
 import os
 import queue
 
@@ -51,6 +52,11 @@ class CompareTracker:
             self.copy.populate(runs=self.in_use())
         except NoMemory as error:
             raise NoMemory(f"Dirty tracking needs a copy of the memory in use. {error}") from None
+
+    def try_to_allocate(self) -> None:
+        """Allocate ahead of time. A later `allocate` reports any failure."""
+        with contextlib.suppress(NoMemory, OSError):
+            self.allocate()
 
     def update(self, runs: Runs) -> None:
         """Bring these pages of the copy up to date. A page that is being written may be torn."""

@@ -259,6 +259,9 @@ class Source:
         if streams.takes_used_pages:
             job = outgoing.thread.run(vm.memory.in_use)
             vm.use(job)
+            outgoing.pages_to_read(vm.worker, vm.memory)
+            if isinstance(outgoing.tracker, CompareTracker):  # while the target allocates too
+                vm.use(outgoing.thread.run(outgoing.tracker.try_to_allocate))
             listed = outgoing.announced = await asyncio.shield(job)
             await used_pages.announce(streams.socks[1], listed)
         if not streams.has_cached_pages:
