@@ -16,7 +16,13 @@ from agent.witness.db_copy_record import DatabaseCopy
 from agent.witness.record import WitnessRecord
 from protocol import messages
 from protocol.installation import Installation
-from protocol.messages import FromAgent, HeartbeatMessage, MigrationMessage, ProbeIsos
+from protocol.messages import (
+    FromAgent,
+    HeartbeatMessage,
+    MigrationMessage,
+    ProbeIsos,
+    RecordingOrder,
+)
 from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
@@ -453,6 +459,7 @@ Action = (
     | MapMemory
     | RunMeasurement
     | ProbeIsos
+    | RecordingOrder
     | Connect
     | Reconnect
     | AwaitSource

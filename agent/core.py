@@ -72,8 +72,10 @@ from protocol.messages import (
     Pong,
     ProbeIsos,
     ProposeView,
+    ReadRecording,
     ReadWitnessCopy,
     ReconfigureVm,
+    RecordWrites,
     Reserve,
     RunCheckpointJob,
     RunDiskJob,
@@ -661,7 +663,9 @@ class AgentCore:
             case SampleWrites():
                 is_migrating = self.attempts.is_migrating(query.vm)
                 return sampling.on_order(query, self.vms, self.config, is_migrating)
-            case ProbeIsos():
+            case RecordWrites():
+                return sampling.on_record(query, self.vms, self.attempts.is_migrating(query.vm))
+            case ProbeIsos() | ReadRecording():
                 return [query]
             case ChangeInstallation():
                 return self._change_installation(query)

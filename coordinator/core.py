@@ -47,6 +47,7 @@ from coordinator.migration.evacuation.protected_networks import ProtectedNetwork
 from coordinator.migration.failback import Failback
 from coordinator.migration.memory_maps import MemoryMaps
 from coordinator.migration.orchestrator import Orchestrator
+from coordinator.migration.recordings import RecordingRequest
 from coordinator.migration.returning import ResumeFailback
 from coordinator.networks.network_monitor import NetworkMonitor
 from coordinator.on_commit import CommitHooks, NodeReply
@@ -380,6 +381,8 @@ class CoordinatorCore:
             self._memory_maps.on_request(request, body.attempt)
         elif isinstance(body, RefreshIsos) and self._leadership.leads:
             self._hooks.isos.on_request(request, body)
+        elif isinstance(body, RecordingRequest) and self._leadership.leads:
+            self._hooks.recordings.on_request(request, body)
         elif (full := self._space.refusal) is not None:
             self._context.answer(request, full)
         elif isinstance(body, ForceQuorum) and self._force_must_wait(body):

@@ -20,6 +20,7 @@ from coordinator.migration.draining import DrainController
 from coordinator.migration.estimates import EstimatePlan
 from coordinator.migration.evacuation.move_types import MoveOffline
 from coordinator.migration.orchestrator import Orchestrator
+from coordinator.migration.recordings import Recordings
 from coordinator.migration.scheduler import QueueScheduler, StartQueued
 from coordinator.properties import SetPropertiesPlan
 from coordinator.quorum.force import ForceQuorumPlan
@@ -41,6 +42,7 @@ from protocol.messages import (
     Measured,
     ProposeView,
     Welcome,
+    WritesRecorded,
 )
 from protocol.names import AttemptId, Decision, NodeName, ViewNumber, VmName
 
@@ -52,7 +54,7 @@ NodePlan = (
     | runner.CancelValidationPlan
     | runner.SaveResults
 )
-NodeReply = IsosProbed | Measured | InstallationChanged
+NodeReply = IsosProbed | Measured | InstallationChanged | WritesRecorded
 """Replies that any connected node may send, whether or not it is a member."""
 
 
@@ -76,6 +78,7 @@ class CommitHooks:
         self.validations = runner.ValidationRunner(context)
         self.installations = Installations(context)
         self.isos = IsoProbes(context)
+        self.recordings = Recordings(context)
         self.clearer = NodeClearer(context)
         self.reservations = ReservationClearer(context)
         self.plan_errors = PlanErrors(context)
@@ -178,6 +181,8 @@ class CommitHooks:
     def on_node_reply(self, agent: Agent, message: NodeReply) -> None:
         if isinstance(message, IsosProbed):
             self.isos.on_probed(agent, message)
+        elif isinstance(message, WritesRecorded):
+            self.recordings.on_recorded(agent, message)
         elif isinstance(message, Measured):
             self.validations.on_measured(agent, message)
             self.reservations.on_measured(agent, message)
@@ -189,6 +194,7 @@ class CommitHooks:
         self.validations.tick()
         self.installations.tick()
         self.isos.tick()
+        self.recordings.tick()
         self.clearer.tick()
         self._reconciler.changes.tick()
         self.reservations.tick()
@@ -211,6 +217,7 @@ class CommitHooks:
         self.validations.on_leadership_lost()
         self.installations.abandon_requests()
         self.isos.abandon_requests()
+        self.recordings.abandon_requests()
         self.clearer.abandon_requests()
         self._reconciler.changes.abandon_requests()
         self.reservations.abandon_requests()

@@ -1,4 +1,4 @@
-"""Handles `SampleWrites`: checks that the guest can be sampled, and builds the forecast.
+"""Handles `SampleWrites` and `RecordWrites`: checks the guest, and builds the forecast.
 
 The agent computes the forecast because it has the policy objects that drive real migrations.
 """
@@ -13,7 +13,8 @@ from agent.policies import PolicyRegistry, Seen
 from agent.vm.registry import Outcome, Phase, VmRegistry
 from protocol import messages
 from protocol.errors import Refused
-from protocol.messages import Forecast, WritesForecast
+from protocol.messages import Forecast, RecordingOrder, RecordWrites, WritesForecast, WritesRecorded
+from protocol.messages.forecasts import RECORDING_INTERVAL_S_MIN, RECORDING_S_MAX
 from protocol.names import Hold
 
 WINDOW_S_MAX = 30.0
@@ -28,8 +29,21 @@ def on_order(
     return [SampleWrites(order, config.limits, config.policies)]
 
 
-def _refusal_reason(
-    order: messages.SampleWrites, vms: VmRegistry, config: AgentConfig, is_migrating: bool
+def on_record(order: RecordWrites, vms: VmRegistry, is_migrating: bool) -> Outcome:
+    """Start recording the guest, or reply with the reason why that is not possible."""
+    reason = _unavailable_reason(order, vms, is_migrating)
+    if order.interval_s < RECORDING_INTERVAL_S_MIN or not 0 < order.duration_s <= RECORDING_S_MAX:
+        reason = "Invalid interval or duration of a recording."
+    return [SendToCoordinator(recording_reply(order, reason)) if reason else order]
+
+
+def recording_reply(order: RecordingOrder, reason: str = "") -> WritesRecorded:
+    header = order.cluster, order.term, order.incarnation, order.request
+    return WritesRecorded(*header, reason=reason)
+
+
+def _unavailable_reason(
+    order: messages.SampleWrites | RecordWrites, vms: VmRegistry, is_migrating: bool
 ) -> str:
     record = vms.vms.get(order.vm)
     if record is None or record.phase is not Phase.HERE or record.epoch != order.epoch:
@@ -39,6 +53,14 @@ def _refusal_reason(
     if record.holds is not Hold.NONE:
         reasons = ", ".join(str(hold.name).lower() for hold in record.holds)
         return f"The guest of {order.vm} is paused ({reasons}): try again when it is running."
+    return ""
+
+
+def _refusal_reason(
+    order: messages.SampleWrites, vms: VmRegistry, config: AgentConfig, is_migrating: bool
+) -> str:
+    if unavailable := _unavailable_reason(order, vms, is_migrating):
+        return unavailable
     if not 0 < order.longest_s <= WINDOW_S_MAX:
         return (
             f"Invalid sampling window of {order.longest_s:g} s: it must be above 0 and at most "

@@ -17,6 +17,7 @@ from agent.actions import Action
 from agent.config import AgentConfig
 from agent.core import AgentCore
 from agent.events import Event, HeartbeatReceived, Tick
+from agent.forecast.io.recorder import Recorder
 from agent.forecast.io.sampler import Sampler
 from agent.io import malloc
 from agent.io.clock import boottime
@@ -55,7 +56,7 @@ from agent.witness.io.locator import WitnessLocator
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
-from protocol.messages import ProbeIsos
+from protocol.messages import ProbeIsos, ReadRecording, RecordWrites
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
@@ -123,6 +124,7 @@ class Driver:
         self._transfers = TransferRunner(self._storage, self._feed, self._spawn)
         self._checkpoints = CheckpointRunner(self._vms, self._storage, self._feed, self._spawn)
         self._sampler = Sampler(self._vms, self._feed, self._spawn)
+        self._recorder = Recorder(self._vms, self._feed, self._spawn, self._in_blackout)
         self._heartbeats = HeartbeatSockets(self._on_heartbeats, beat_log, auth)
         self._link = ControlLink(coordinators, self._feed, auth)
         loop = asyncio.get_running_loop()
@@ -336,6 +338,8 @@ class Driver:
                 self._feed_batch(list(self._vms.observe(skip_unchanged=True)))
             case actions.SampleWrites():
                 self._sampler.sample(action)
+            case RecordWrites() | ReadRecording():
+                self._recorder.execute(action)
             case ProbeIsos():
                 self._spawn(self._isos.probe(action, self._feed))
             case RunMeasurement():
@@ -403,6 +407,9 @@ class Driver:
                 self._execute_postcopy_action(action)
             case _:
                 raise AssertionError(f"no handler for {type(action).__name__}")
+
+    def _in_blackout(self) -> bool:
+        return self._core is not None and self._core.attempts.in_blackout
 
     def _may_map(self, attempt: AttemptId) -> bool:
         return self._core is not None and memory_map.may_map(self._core.attempts, attempt)

@@ -6,16 +6,23 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+from rich.text import Text
 
-from cli.errors import CliError, UsageError
-from cli.session import Json, examples
+from cli.command import api_command
+from cli.errors import EXIT_FAILED, EXIT_OK, CliError, RequestRefused, UsageError
+from cli.paths import path
+from cli.session import Command, Json, Session, examples
 from lab.commands.labs import print_json
 from protocol.errors import Refused
 from protocol.traces.csv_import import InUse, import_csv
 from protocol.traces.io.files import load_trace, read_text, save_trace
+from protocol.traces.recording import read_recording
 from protocol.traces.trace import MICROSECONDS, Trace, parse_memory, summarize
 from protocol.units import format_duration, format_rate, format_size, parse_seconds, plural
 from protocol.workload import BUILTIN_TRACES
+
+RETRY_S = 15.0
+"""How long a recording waits for a coordinator or a node that does not answer."""
 
 group = typer.Typer(
     no_args_is_help=True,
@@ -34,6 +41,75 @@ Interval = Annotated[
 
 class BadTrace(CliError):
     """A trace or CSV file cannot be read or written."""
+
+
+@group.command(
+    epilog=examples(
+        "hvlab trace record web01",
+        "hvlab trace record web01 web.json.xz --duration 1min --interval 20ms",
+    )
+)
+@api_command
+def record(
+    vm: Annotated[str, typer.Argument(metavar="VM", help="Name of a running VM.")],
+    file: Annotated[
+        Path | None,
+        typer.Argument(
+            metavar="[FILE]",
+            help="Trace file to write. .gz or .xz compresses it. Default: VM.trace.json.",
+        ),
+    ] = None,
+    duration: Annotated[
+        str, typer.Option(metavar="TIME", help="How long to record. Ctrl-C ends it earlier.")
+    ] = "10s",
+    interval: Interval = "50ms",
+    about: Annotated[str, typer.Option(metavar="TEXT", help="A description to store.")] = "",
+    force: Force = False,
+) -> Command:
+    """Record which pages a running VM writes over time, without their contents.
+
+    A migration of the VM ends the recording. What it has by then is saved, and the exit code is 1.
+    """
+    url, output = path("vms", vm, "recordings"), file or Path(f"{vm}.trace.json")
+    _check_output(output, force)
+
+    async def run(session: Session) -> int:
+        started = await session.api.post(url, {"duration": duration, "interval": interval})
+        if not session.options.as_json:
+            session.stderr.print(Text(f"Recording {vm} for {duration}. Ctrl-C ends it earlier."))
+        text, reason = await _fetch(session, started["node"], started["recording"])
+        if (trace := read_recording(text)) is None:
+            raise BadTrace(f"Nothing was recorded. {reason or 'No interval had ended yet.'}")
+        row = _save(replace(trace, about=about), output) | {"reason": reason}
+        session.show(row, lambda: [Text(f"{_describe(row)}\n{reason}".strip())])
+        return EXIT_FAILED if reason else EXIT_OK
+
+    return run
+
+
+async def _fetch(session: Session, node: str, recording: str) -> tuple[str, str]:
+    """Read a recording as it grows. Return its text, and why it ended early if it did."""
+    url, offset = path("nodes", node, "recordings", "read"), 0
+    parts: list[str] = []
+    answered_at = session.now()
+    with session.interrupts() as presses:
+        while presses.count < 2:
+            body = {"recording": recording, "offset": offset, "stop": presses.count > 0}
+            try:
+                part = await session.api.post(url, body)
+            except CliError as error:
+                is_lost = isinstance(error, RequestRefused) and error.code == "not-recorded"
+                if is_lost or session.now() > answered_at + RETRY_S:
+                    return "".join(parts), f"The rest of the recording is lost: {error}"
+                await session.sleep()
+                continue
+            if part["complete"]:
+                return "".join(parts), part["reason"]
+            parts.append(part["text"])
+            offset, answered_at = offset + len(part["text"]), session.now()
+            if not part["text"]:
+                await session.sleep()
+    return "".join(parts), "The rest of the recording was not read."
 
 
 @group.command(

@@ -17,11 +17,14 @@ from protocol.messages.forecasts import (
     Figure,
     Forecast,
     PathEstimate,
+    ReadRecording,
+    RecordWrites,
     SampleWrites,
     Savings,
     Spread,
     Window,
     WritesForecast,
+    WritesRecorded,
 )
 from protocol.messages.heartbeats import Heartbeat, HeartbeatAnswer
 from protocol.messages.installations import ChangeInstallation, InstallationChanged
@@ -170,8 +173,11 @@ from protocol.messages.volumes import (
 )
 
 HeartbeatMessage = Heartbeat | HeartbeatAnswer
-AgentQuery = ProbeIsos | SampleWrites | Measure | ChangeInstallation
-AgentReply = IsosProbed | WritesForecast | MemoryMap | Measured | InstallationChanged
+RecordingOrder = RecordWrites | ReadRecording
+AgentQuery = RecordingOrder | ProbeIsos | SampleWrites | Measure | ChangeInstallation
+AgentReply = (
+    WritesRecorded | IsosProbed | WritesForecast | MemoryMap | Measured | InstallationChanged
+)
 StorageOrder = (
     UseDisks
     | GrantDisk
@@ -388,8 +394,11 @@ __all__ = [
     "Progress",
     "ProposeView",
     "ReadFile",
+    "ReadRecording",
     "ReadWitnessCopy",
     "ReconfigureVm",
+    "RecordWrites",
+    "RecordingOrder",
     "Redirect",
     "ReleaseDisk",
     "RemoveFiles",
@@ -458,4 +467,5 @@ __all__ = [
     "WriteFile",
     "WriteWitnessCopy",
     "WritesForecast",
+    "WritesRecorded",
 ]

@@ -130,3 +130,53 @@ class WritesForecast:
     forecasts: tuple[Forecast, ...] = ()
     cost_s: float = 0.0
     reason: str = ""
+
+
+RECORDING_INTERVAL_S_MIN, RECORDING_S_MAX = 0.005, 3600.0
+
+
+@dataclass(frozen=True, slots=True)
+class RecordWrites:
+    """Start to record which pages the guest writes. The reply is `WritesRecorded`."""
+
+    cluster: ClusterId
+    term: Term
+    incarnation: Incarnation
+    request: int
+    vm: VmName
+    epoch: Epoch
+    interval_s: float
+    duration_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class ReadRecording:
+    """Return a recording's text from `offset` on, and forget what precedes it.
+
+    `stop` ends the recording early. The reply is `WritesRecorded`.
+    """
+
+    cluster: ClusterId
+    term: Term
+    incarnation: Incarnation
+    request: int
+    recording: str
+    offset: int
+    stop: bool
+
+
+@dataclass(frozen=True, slots=True)
+class WritesRecorded:
+    """A part of the text of protocol/traces/recording.py, or without `recording` a refusal.
+
+    `is_complete` says that all text has been read. `reason` then says why it ended early, if so.
+    """
+
+    cluster: ClusterId
+    term: Term
+    incarnation: Incarnation
+    request: int
+    recording: str = ""
+    text: bytes = b""
+    is_complete: bool = False
+    reason: str = ""

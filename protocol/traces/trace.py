@@ -94,15 +94,15 @@ def trace_data(trace: Trace) -> dict[str, Any]:
         "about": trace.about,
         "memory_bytes": trace.memory_bytes,
         **{key: round(getattr(trace, key), 4) for key in _SHARES},
-        "in_use": _format_pages(trace.in_use),
+        "in_use": format_pages(trace.in_use),
         "intervals": [
-            [end_us / MICROSECONDS, _format_pages(ranges)]
+            [end_us / MICROSECONDS, format_pages(ranges)]
             for end_us, ranges in zip(trace.ends_us, trace.writes, strict=True)
         ],
     }
 
 
-def _format_pages(ranges: Ranges) -> str:
+def format_pages(ranges: Ranges) -> str:
     return " ".join(f"{a}-{end - 1}" if end > a + 1 else str(a) for a, end in ranges.tolist())
 
 

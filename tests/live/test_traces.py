@@ -8,6 +8,7 @@ import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_USAGE
 from lab.polling import until
+from protocol.traces.io.files import load_trace
 from tests.live.cli import Cli
 from tests.protocol.traces.test_files import FIXTURE
 
@@ -43,6 +44,10 @@ def wait_for_steps(cli, steps, not_on=""):
     return asyncio.run(until("the replay did not advance", probe, 60))
 
 
+def pages_written(file):
+    return {page for first, end in load_trace(str(file)).written for page in range(first, end)}
+
+
 @pytest.mark.parametrize("policy", ["2008r2", "post-copy"])
 def test_replay_migrates_with_only_its_pages_and_continues(cli, policy):
     before = wait_for_steps(cli, 1000)
@@ -53,6 +58,23 @@ def test_replay_migrates_with_only_its_pages_and_continues(cli, policy):
     assert record["wire_bytes"] < 12 << 20
     after = wait_for_steps(cli, before["steps"], before["node"])
     assert after["workload"] == f"trace:{cli.topology.parent}/a, b.json,speed=10"
+
+
+def test_recording_of_a_replay_writes_only_the_pages_of_its_trace(cli, tmp_path):
+    wait_for_steps(cli, 0)
+    file = tmp_path / "again.json.gz"
+
+    row = cli.data("trace", "record", "app", str(file), "--duration", "1s", "--interval", "20ms")
+
+    assert (row["reason"], row["duration_s"] >= 1) == ("", True)
+    assert pages_written(FIXTURE) | {0} >= pages_written(file) > {0}
+
+
+@pytest.mark.parametrize("option", [("--interval", "1ms"), ("--duration", "soon")])
+def test_recording_with_an_invalid_time_is_refused(cli, tmp_path, option):
+    code, _, err = cli.call("trace", "record", "app", str(tmp_path / "a.json"), *option)
+
+    assert (code, option[0][2:] in err, list(tmp_path.iterdir())) == (EXIT_USAGE, True, [])
 
 
 def test_migration_is_aborted_if_the_target_cannot_read_the_trace(cli):

@@ -66,6 +66,7 @@ class Sampler:
         order = action.order
         try:
             try:
+                await vm.stop_samplers(only_recordings=True)
                 scans = await sample_writes(vm, order.longest_s, handle.stop)
             finally:
                 handle.finished.set()

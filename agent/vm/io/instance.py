@@ -20,6 +20,7 @@ class SamplerHandle:
 
     stop: asyncio.Event = field(default_factory=asyncio.Event)
     finished: asyncio.Event = field(default_factory=asyncio.Event)
+    is_recording: bool = False
 
 
 @dataclass(slots=True)
@@ -63,9 +64,9 @@ class VmInstance:
         self.uses.add(job)
         job.add_done_callback(self.uses.discard)
 
-    async def stop_samplers(self) -> None:
+    async def stop_samplers(self, *, only_recordings: bool = False) -> None:
         """Stop all samplers. A dirty scan consumes dirty bits, so only one user may run scans."""
-        samplers = list(self.samplers)
+        samplers = [one for one in self.samplers if one.is_recording or not only_recordings]
         for sampler in samplers:
             sampler.stop.set()
         for sampler in samplers:

@@ -12,7 +12,14 @@ from agent.forecast.prediction import Sample
 from agent.validation import answers
 from agent.validation.actions import RunMeasurement
 from lab.verify.simulation.guest import SimWorker
-from protocol.messages import Spread, Window, WritesForecast
+from protocol.messages import (
+    ReadRecording,
+    RecordingOrder,
+    RecordWrites,
+    Spread,
+    Window,
+    WritesForecast,
+)
 from protocol.messages.isos import IsosProbed, ProbeIsos
 from protocol.messages.validations import HostInventory
 
@@ -49,4 +56,14 @@ def query_handlers(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
         head = order.cluster, order.term, order.incarnation, order.request
         agent.feed(QueryAnswered(IsosProbed(*head, reports)))
 
-    return {SampleWrites: sample, RunMeasurement: measure, ProbeIsos: probe}
+    def record(order: RecordingOrder) -> None:
+        reason = "A simulated guest cannot be recorded: use a lab."
+        agent.feed(QueryAnswered(sampling.recording_reply(order, reason)))
+
+    return {
+        SampleWrites: sample,
+        RunMeasurement: measure,
+        ProbeIsos: probe,
+        RecordWrites: record,
+        ReadRecording: record,
+    }

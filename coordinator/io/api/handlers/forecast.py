@@ -1,10 +1,11 @@
-"""Routes and handlers that predict migrations and drains."""
+"""Routes and handlers that predict migrations and drains, and record a guest's writes."""
 
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.handlers.migration_options import option_overrides
 from coordinator.io.api.route import OK, Call, Reply, route
 from coordinator.io.api.schemas import forecast
 from coordinator.io.api.schemas.forecast import EstimateBody
+from coordinator.migration.recordings import FetchRecording, StartRecording
 from coordinator.requests import EstimateDrain, EstimateVm
 from protocol.names import NodeName, VmName
 
@@ -28,3 +29,21 @@ class ForecastHandlers:
     async def estimate_drain(self, call: Call) -> Reply:
         """Predict the drain of a node."""
         return await self._core.ask(EstimateDrain(NodeName(call.path_params["node"])), OK)
+
+    @route("POST", "/vms/{vm}/recordings", forecast.RecordingPart, body=forecast.RecordBody)
+    async def start_recording(self, call: Call) -> Reply:
+        """Start to record which pages a running VM writes."""
+        vm, body = VmName(call.path_params["vm"]), call.body
+        return await self._core.ask(StartRecording(vm, body.interval, body.duration), OK)
+
+    @route(
+        "POST",
+        "/nodes/{node}/recordings/read",
+        forecast.RecordingPart,
+        body=forecast.ReadRecordBody,
+    )
+    async def read_recording(self, call: Call) -> Reply:
+        """Read the next part of a recording."""
+        node, body = NodeName(call.path_params["node"]), call.body
+        request = FetchRecording(node, body.recording, body.offset, body.stop)
+        return await self._core.ask(request, OK)

@@ -7,6 +7,7 @@ from pydantic import Field
 from coordinator.io.api.schemas.base import Answered
 from coordinator.io.api.schemas.requests import Body, Bytes, Count, Name, PolicyName, Rate, Seconds
 from coordinator.requests import WINDOW_S_MAX
+from protocol.messages.forecasts import RECORDING_INTERVAL_S_MIN, RECORDING_S_MAX
 from protocol.migration_options import Compress, Marking
 
 Window = Annotated[Seconds, Field(gt=0, le=WINDOW_S_MAX)]
@@ -42,6 +43,21 @@ class EstimateBody(Body):
     )
     rate: Rate | None = Field(None, description="a rate limit such as 118MB/s, or 0 for none")
     downtime: Seconds | None = Field(None, description="a downtime target such as 20ms")
+
+
+class RecordBody(Body):
+    duration: Annotated[Seconds, Field(gt=0, le=RECORDING_S_MAX)] = Field(
+        10.0, description="a time such as 10s, at most 1 hour"
+    )
+    interval: Annotated[Seconds, Field(ge=RECORDING_INTERVAL_S_MIN, le=RECORDING_S_MAX)] = Field(
+        0.05, description="a time between scans such as 50ms, at least 5ms"
+    )
+
+
+class ReadRecordBody(Body):
+    recording: str = Field(pattern="^[0-9a-f]{16}$", description="the id that the start returned")
+    offset: int = Field(0, ge=0, lt=2**31, description="the number of characters read so far")
+    stop: bool = Field(False, description="true or false; true ends the recording now")
 
 
 # ---- Responses
@@ -160,3 +176,11 @@ class Explained(Answered):
     travelled_ratio: float = Field(description="for the bytes sent in the first round")
     cpu_share: float
     sentence: str
+
+
+class RecordingPart(Answered):
+    node: str = Field(description="the node that has the recording")
+    recording: str
+    text: str = Field(description="the next part of the recording's lines")
+    complete: bool = Field(description="the recording has ended, and all its text has been read")
+    reason: str = Field(description="why a complete recording ended early; otherwise empty")

@@ -1,0 +1,157 @@
+"""Recording a real guest's writes with the dirty tracker that migrations use."""
+
+import asyncio
+
+import pytest
+
+from agent.actions import SendRound
+from agent.events import Connected, QueryAnswered, ReserveDone, RoundSent
+from agent.forecast.io.recorder import RECORDINGS_MAX, Recorder
+from lab.polling import until
+from protocol.messages import ReadRecording, RecordWrites
+from protocol.names import ClusterId, Epoch, Fill, Incarnation, Term, Workload
+from protocol.traces.recording import read_recording
+from tests.agent.forecast.io.test_sampler import WRITER, order, sampled
+from tests.agent.io.machine import (
+    VM,
+    A,
+    E,
+    connect_order,
+    machines,
+    reserve_order,
+    spec_of,
+    with_guest,
+)
+
+HEAD = ClusterId("c"), Term(1), Incarnation("a"), 7
+
+
+class Client:
+    def __init__(self, machine, in_blackout=lambda: False, **options):
+        self.replies, self.text, self.name = asyncio.Queue[QueryAnswered](), b"", ""
+        self.recorder = Recorder(
+            machine.vms, self.replies.put_nowait, machine.spawn, in_blackout, **options
+        )
+
+    async def ask(self, message):
+        self.recorder.execute(message)
+        return (await self.replies.get()).answer
+
+    async def start(self, duration_s=600.0):
+        reply = await self.ask(RecordWrites(*HEAD, VM, Epoch(E), 0.01, duration_s))
+        self.name = reply.recording or self.name
+        return reply
+
+    async def read_until(self, is_enough, stop=False):
+        async def probe():
+            reply = await self.ask(ReadRecording(*HEAD, self.name, len(self.text), stop))
+            self.text += reply.text
+            return reply if is_enough(reply) else None
+
+        return await until("the recording did not get there", probe, 30, every_s=0.01)
+
+    async def some_intervals(self):
+        await self.read_until(lambda _: self.text.count(b"\n") > 3)
+
+    async def finish(self, stop=False):
+        reply = await self.read_until(lambda reply: reply.is_complete, stop)
+        return read_recording(self.text.decode()), reply.reason
+
+
+async def test_trace_has_the_working_set_and_the_pages_in_use(tmp_path):
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, WRITER)
+        client = Client(one)
+        await client.start(0.3)
+
+        trace, reason = await client.finish()
+
+        assert (reason, trace.memory_bytes) == ("", 64 << 20)
+        assert trace.ends_us[-1] >= 300_000
+        assert trace.in_use.tolist() == [[0, 16384]]
+        assert 1 < trace.written.max() <= 4097
+        assert trace.compressed_share > 0.95
+        assert not one.vms[VM].samplers
+
+
+async def test_idle_guest_has_empty_intervals_until_it_is_stopped_on_request(tmp_path):
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, spec_of(4 << 20, Workload("idle"), Fill.FILES))
+        client = Client(one)
+        await client.start()
+        await client.some_intervals()
+
+        trace, reason = await client.finish(stop=True)
+
+        assert (reason, len(trace.written)) == ("", 0)
+        assert trace.compressed_share < 0.7
+
+
+async def test_migration_has_the_tracker_to_itself_from_its_first_round(tmp_path):
+    async with machines(tmp_path) as (one, other):
+        await with_guest(one, WRITER)
+        other.target.reserve(reserve_order(WRITER))
+        await other.wait_for(ReserveDone)
+        one.source.connect(connect_order(other))
+        await one.wait_for(Connected)
+        client = Client(one)
+        await client.start()
+        await client.some_intervals()
+
+        one.source.send_round(SendRound(A, 0))
+        await one.wait_for(RoundSent)
+
+        assert not one.vms[VM].samplers
+        trace, reason = await client.finish()
+        assert ("migration" in reason, len(trace.writes) > 2) == (True, True)
+
+
+@pytest.mark.parametrize("cause", ["estimate", "stopped"])
+async def test_estimate_or_stop_ends_the_recording(tmp_path, cause):
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, WRITER)
+        client = Client(one)
+        await client.start()
+        await client.some_intervals()
+        assert "already" in (await client.start()).reason
+
+        if cause == "estimate":
+            assert (await sampled(one, order(0.05))).windows
+        else:
+            await one.vms.destroy(VM)
+
+        trace, reason = await client.finish()
+        assert (cause in reason, len(trace.writes) > 2) == (True, True)
+
+
+async def test_no_scan_starts_during_a_blackout(tmp_path):
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, WRITER)
+        checks = []
+        client = Client(one, lambda: checks.append(1) or True)
+        await client.start()
+        await client.read_until(lambda _: len(checks) > 3)
+
+        assert await client.finish(stop=True) == (None, "")
+
+
+async def test_unread_recording_is_dropped_and_releases_the_tracker(tmp_path):
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, WRITER)
+        client = Client(one, unread_s_max=0.05)
+        await client.start()
+
+        await asyncio.wait_for(next(iter(one.vms[VM].samplers)).finished.wait(), 30)
+
+        assert not (await client.ask(ReadRecording(*HEAD, client.name, 0, False))).recording
+
+
+async def test_node_limits_its_unread_recordings(tmp_path):
+    async with machines(tmp_path) as (one, _):
+        await with_guest(one, WRITER)
+        client = Client(one)
+        for _ in range(RECORDINGS_MAX):
+            assert (await client.start()).recording
+            await one.vms[VM].stop_samplers()
+
+        assert str(RECORDINGS_MAX) in (await client.start()).reason
