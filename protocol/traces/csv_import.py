@@ -42,6 +42,9 @@ _COLUMNS = {name: (role, "") for role, names in _NAMES.items() for name in names
 _TIME = re.compile(r"\+?((?:[0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:e[-+]?[0-9]{1,2})?)\s*(\w*)")
 _INTEGER = re.compile(r"\+?([0-9]{1,20})(?:[.,]0{1,2})?|(0x[0-9a-f]{1,16})")
 _GROUPED = re.compile(r"[1-9][0-9]{0,2}(?:[,.'’\s][0-9]{3})+")
+_GROUPED_TIME = re.compile(r"([1-9][0-9]{0,2}([,.'’\s])[0-9]{3}(?:\2[0-9]{3})*)(?!\2)([.,][0-9].*)")
+_COMMENT = re.compile(r"\s*(?:```|#(?![^\sa-z]+[!?]|N/?[AVD]\b|#+[,;\t|]))")
+"""It is not a spreadsheet's error value, such as #DIV/0!, #N/A or ####."""
 
 
 class InUse(enum.Enum):
@@ -118,7 +121,7 @@ def _read_rows(text: str, memory_bytes: int) -> Iterator[tuple[int, int, int]]:
     """Yield the time in ns, the first page and the end page of each write."""
     header = _find_header(text)
     lines = itertools.islice(io.StringIO(text), header.line, None)
-    lines_read = ("" if line.lstrip().startswith("#") else line for line in lines)
+    lines_read = ("" if _COMMENT.match(line) else line for line in lines)
     rows = csv.reader(lines_read, delimiter=header.separator, skipinitialspace=True, strict=True)
     try:
         for row in rows:
@@ -138,6 +141,8 @@ def _read_rows(text: str, memory_bytes: int) -> Iterator[tuple[int, int, int]]:
 def _parse_time_ns(text: str, header: _Header) -> int:
     if header.separator != ";" and re.fullmatch(r"[1-9][0-9]{0,2},[0-9]{3}\s*[^\W\d]*", text):
         raise ValueError(f"the comma in the time {text!r} is ambiguous: use a point, or remove it")
+    if grouped := _GROUPED_TIME.fullmatch(text):
+        text = grouped[1].replace(grouped[2], "") + grouped[3]
     match = _TIME.fullmatch(text.lower().replace(",", "."))
     if match is None or match[2] not in _UNITS_NS:
         raise ValueError(f"invalid time {text[:40]!r}: expected a value such as 1.5 or 20ms")

@@ -45,7 +45,9 @@ def load_trace(name: str) -> Trace:
             raise ValueError(f"expected a file, or one of {', '.join(BUILTIN_TRACES)}")
         text = read_text(path)
         if not text.lstrip().startswith("{"):
-            raise ValueError("it is not a JSON object; hvlab trace import converts a CSV file")
+            raise ValueError(
+                "it is not a JSON object in braces; hvlab trace import converts a CSV file"
+            )
         return read_trace(parse_json(text))
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error

@@ -14,6 +14,7 @@ from protocol.traces.trace import trace_data
         "1700000000020000000\t0x20fff\t2\n",
         "time   gpa    bytes\n 1s  0x1f000  4KiB\n1.02  0x20000  8KiB\n",
         '"time","page"\n"0","31.0"\n"2e-2","32"\n"20 ms","33"\n',
+        "```csv\nt_ms;page\n1,250.5;31\n1.271,5;32\n1\xa0275,5;33\n```\n",
     ],
 )
 def test_usual_spellings_give_the_same_trace(text):
@@ -39,6 +40,9 @@ def test_pages_in_use_follow_the_option(in_use, pages):
         ("time;page\n0;1.234\n", "line 2.*'1.234'"),
         ("time,page\n0\n", "line 2.*page"),
         ("time,page\nnan,1\n", "line 2.*'nan'"),
+        ("time,page\n0,1\n#DIV/0!,2\n", "line 3.*#DIV/0!"),
+        ("time,page\n0,1\n#N/A,2\n", "line 3.*#N/A"),
+        ("time;page\n0;1\n####;2\n", "line 3.*####"),
         ("time,page\n0,-1\n", "line 2.*'-1'"),
         ("time,address\n0,0x7fff00000000\n", "line 2.*physical"),
         ("time,page\n0,1\n5000,1\n", "100,000 intervals"),
