@@ -9,7 +9,12 @@ from dataclasses import dataclass
 
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.memory.io.mapping import probe_huge_pages
-from agent.vm.qemu.io.probe import probe_linux
+from agent.vm.qemu.io.probe import (
+    KERNEL_TRACKING_REMEDY,
+    TRACKER_VARIABLE,
+    LinuxSupport,
+    probe_support,
+)
 from agent.vm.qemu.io.trial import try_qemu
 from cli.errors import CliError
 from cli.pwsh.io.install import REMEDY, find_pwsh
@@ -45,12 +50,16 @@ PROGRAMS = (
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One feature. `problem` is None if it is available; `cost` is what is lost without it."""
+    """One feature. `problem` is None if it is available; `cost` is what is lost without it.
+
+    `detail` says how an available feature works on this machine.
+    """
 
     name: str
     problem: str | None
     cost: str
     remedy: str
+    detail: str = ""
 
 
 def is_installed(program: str) -> bool:
@@ -73,14 +82,44 @@ def powershell_problem() -> str | None:
         return str(error)
 
 
-def check_linux_guests(has_tracking: bool) -> Check:
-    problem, _, remedy = (probe_linux(KERNEL if has_tracking else MAP) or "").partition(": ")
+def check_linux_guests(has_tracking: bool) -> list[Check]:
+    """Check QEMU and, if Linux guests can run, how their dirty pages are found."""
+    support = probe_support(KERNEL if has_tracking else MAP)
+    problem, _, remedy = (support.problem or "").partition(": ")
     cost = "vm create --guest linux is refused, and Linux VMs cannot move to this machine"
-    if not problem and (failure := try_qemu()):
+    if not problem and (failure := try_qemu(support.tracker)):
         problem = f"a trial start and save failed: {failure}"
         cost = "Linux VMs may not start, or cannot be migrated or saved"
         remedy = "install another release of QEMU, or set HVLAB_QEMU to one"
-    return Check("Linux guests", problem or None, cost, remedy or "run hvlab on an x86-64 machine")
+    if problem:
+        return [Check("Linux guests", problem, cost, remedy or "reinstall QEMU")]
+    detail = (
+        "dirty tracking by the kernel, at a page fault for each page written in a round"
+        if support.tracker == KERNEL
+        else "dirty tracking by comparison"
+    )
+    guests = Check("Linux guests", None, cost, "install QEMU 7.2 or later", detail)
+    return [guests, check_linux_tracking(support)]
+
+
+def check_linux_tracking(support: LinuxSupport) -> Check:
+    """Report what comparison costs, or else whether post-copy works with the kernel's tracking."""
+    if support.tracker == KERNEL:
+        return Check(
+            "post-copy for Linux guests",
+            None if support.has_postcopy else "userfaultfd is limited to faults in user mode",
+            "post-copy of a Linux VM to this machine falls back to pre-copy",
+            "run as root, or set the sysctl vm.unprivileged_userfaultfd=1",
+        )
+    is_forced = support.reason.startswith(TRACKER_VARIABLE)
+    return Check(
+        "kernel dirty page tracking for Linux guests",
+        f"comparison is used, because {support.reason}",
+        "a migration keeps a copy of the guest's memory in use, and scans it after each round and "
+        "in the blackout, which grows with that memory; post-copy is unavailable, and falls back "
+        "to pre-copy",
+        f"unset {TRACKER_VARIABLE}" if is_forced else KERNEL_TRACKING_REMEDY,
+    )
 
 
 def check_linux_image() -> Check:
@@ -111,7 +150,7 @@ def check_machine() -> list[Check]:
         Check(
             "kernel dirty page tracking",
             tracking_problem,
-            "guests mark their own dirty pages, and post-copy falls back to pre-copy",
+            "synthetic guests mark their own dirty pages, and post-copy falls back to pre-copy",
             "use Linux 6.7 or newer with 4 KiB pages, and allow userfaultfd",
         ),
         Check(
@@ -150,7 +189,7 @@ def check_machine() -> list[Check]:
             "hvlab shell and WinRM download PowerShell on first use, which needs a network",
             f"run hvlab shell once, or {REMEDY}",
         ),
-        check_linux_guests(tracking_problem is None),
+        *check_linux_guests(tracking_problem is None),
         check_linux_image(),
         *(
             Check(

@@ -51,7 +51,7 @@ def doctor(as_json: Json = False) -> None:
     )
     for check in checks:
         if check.problem is None:
-            typer.echo(f"ok       {check.name}")
+            typer.echo(f"ok       {check.name}" + (f": {check.detail}" if check.detail else ""))
         else:
             typer.echo(f"missing  {check.name}: {check.problem}")
             typer.echo(f"         Effect: {check.cost}.\n         Remedy: {check.remedy}.")

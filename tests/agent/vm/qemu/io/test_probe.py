@@ -12,7 +12,7 @@ from tests.support import refusing_qemu, without_tracing
 from tests.support.needs import needs_kernel_tracking, needs_linux_guest
 
 PROBE = "from agent.vm.qemu.io.probe import probe_support; print(probe_support('kernel'))"
-DOCTOR = "from lab.doctor import check_linux_guests; print(check_linux_guests(True).problem)"
+DOCTOR = "from lab.doctor import check_linux_guests; print(check_linux_guests(True)[0].problem)"
 
 
 def doctor_problem():
@@ -92,6 +92,32 @@ def test_nothing_is_missing():
     support = probe_support(KERNEL)
 
     assert (support.problem, support.tracker) == (None, KERNEL)
+
+
+@needs_linux_guest
+@pytest.mark.parametrize(
+    ("prefix", "wanted", "remedy"),
+    [(without_tracing.PREFIX, "auto", "permit ptrace"), ((), COMPARE, f"unset {TRACKER_VARIABLE}")],
+)
+def test_doctor_names_comparison_and_its_cost(monkeypatch, prefix, wanted, remedy):
+    monkeypatch.setenv(TRACKER_VARIABLE, wanted)
+
+    report = subprocess.check_output([*prefix, sys.executable, "-m", "lab", "doctor"], text=True)
+
+    assert "ok       Linux guests: dirty tracking by comparison" in report
+    lack = report.partition("for Linux guests: comparison is used")[2].splitlines()
+    assert all(words in lack[1] for words in ("copy of", "blackout", "post-copy is unavailable"))
+    assert remedy in lack[2]
+
+
+@needs_linux_guest
+@needs_kernel_tracking
+def test_doctor_names_kernel_tracking_and_checks_postcopy():
+    report = subprocess.check_output([sys.executable, "-m", "lab", "doctor"], text=True)
+
+    assert "ok       Linux guests: dirty tracking by the kernel" in report
+    assert "post-copy for Linux guests" in report
+    assert "comparison" not in report
 
 
 @needs_linux_guest
