@@ -90,7 +90,7 @@ def find_mirrors(environ: Mapping[str, str]) -> list[str]:
             return [folder.absolute().as_uri()]
         raise BuildError(
             f"{VARIABLE} is neither a URL nor a folder",
-            "expected a value such as http://HOST/debian",
+            "set it to a value such as http://HOST/debian",
         )
     if found := [*_mirrors_of_apt(), *_mirrors_of_debootstrap()]:
         return list(dict.fromkeys(url.rstrip("/") for url in found))

@@ -33,7 +33,12 @@ class Cli:
         self.topology = folder / "lab.yaml"
         self.topology.write_text(topology)
         kept = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
-        passed_on = ("HVLAB_PWSH", "HVLAB_LINUX_TRACKER")
+        passed_on = (
+            "HVLAB_PWSH",
+            "HVLAB_LINUX_TRACKER",
+            "HVLAB_DEBIAN_MIRROR",
+            "HVLAB_DEBIAN_KEYRING",
+        )
         kept |= {key: value for key, value in os.environ.items() if key in passed_on}
         self.env = {**kept, "HVLAB_HOME": str(self.home.root)}
 
