@@ -94,6 +94,9 @@ def test_chaos_storage_module_runs_storage_rounds_with_seed_1(tmp_path):
         ("--storage --minutes 1", "--minutes"),
         ("--storage --tries 0", "--tries"),
         ("--storage --fabric simulated", "hvlab sim --storage"),
+        ("--storage --guest linux", "--guest"),
+        ("--guest linux", "--fabric loopback"),
+        ("--guest linux --fabric compose", "--fabric loopback"),
     ],
 )
 def test_flags_that_do_not_fit_together_are_a_usage_error(tmp_path, flags, named):

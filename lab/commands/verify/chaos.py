@@ -180,6 +180,7 @@ def _prepare_guests(
 ) -> bool:
     """Return whether the VMs run Linux, after checking that they can."""
     from lab.cluster import prepare_linux_guests
+    from lab.net.fabric.layout import COMPOSE
     from lab.verify.scenarios.simulated.runner import STAND_INS
 
     if guest is not None and schedule is not None:
@@ -193,6 +194,10 @@ def _prepare_guests(
     if backend is None:
         note(STAND_INS)
         return False
+    if backend.name == COMPOSE:
+        raise UsageError(
+            "chaos in containers needs synthetic guests: use --fabric loopback or netns"
+        )
     prepare_linux_guests(note)
     return True
 
