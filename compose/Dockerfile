@@ -4,9 +4,12 @@
 #
 #   docker build --tag hvlab --file compose/Dockerfile .
 #
-# BASE needs bash, and Python 3.11 or newer with venv. POWERSHELL=no leaves PowerShell out. To build
-# without a network, pass PIP_NO_INDEX=1, and fill a folder `packages` beside
-# requirements-runtime.lock with its wheels and with a folder `powershell`.
+# BASE needs bash, and Python 3.11 or newer with venv. POWERSHELL=no leaves PowerShell out, and
+# LINUX=no QEMU, ssh and the guest's image. So does a failed download, with a warning.
+#
+# To build without a network, pass PIP_NO_INDEX=1, and fill a folder `packages` beside
+# requirements-runtime.lock with its wheels and with folders `powershell` and `linux-image`. For
+# Linux guests, BASE then needs QEMU and ssh.
 ARG BASE=python:3.13-slim
 
 FROM ${BASE} AS dependencies
@@ -29,8 +32,23 @@ COPY protocol/io/user_cache.py protocol/io/
 COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
 RUN if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \
-    else /opt/hvlab/bin/python -m cli.pwsh.io.install /opt/powershell; fi \
+    elif ! /opt/hvlab/bin/python -m cli.pwsh.io.install /opt/powershell; then \
+        echo "warning: building without PowerShell" >&2; \
+        rm -rf /opt/powershell; mkdir /opt/powershell; fi \
     && chmod -R a+rX /opt/powershell
+
+FROM dependencies AS linux
+ARG LINUX=yes
+ARG HVLAB_DEBIAN_MIRROR
+WORKDIR /source
+COPY protocol/errors.py protocol/
+COPY protocol/io/user_cache.py protocol/io/
+COPY linux_image linux_image
+RUN if [ "$LINUX" = no ]; then mkdir /opt/linux-image; \
+    elif [ -d /packages/linux-image ]; then mv /packages/linux-image /opt/linux-image; \
+    elif ! /opt/hvlab/bin/python -m linux_image.io.cache /opt/linux-image; then \
+        echo "warning: building without Linux guests" >&2; mkdir -p /opt/linux-image; fi \
+    && chmod -R a+rX /opt/linux-image
 
 FROM dependencies AS build
 WORKDIR /source
@@ -42,10 +60,21 @@ FROM ${BASE}
 # New volumes inherit the owner and mode of these folders.
 RUN useradd --uid 10001 --no-create-home --home-dir /var/lib/hvlab --shell /usr/sbin/nologin hvlab \
     && install --directory --owner hvlab --group hvlab --mode 0700 \
-        /var/lib/hvlab /var/lib/hvlab/secret /var/lib/hvlab/witness
+        /var/lib/hvlab /var/lib/hvlab/secret /var/lib/hvlab/vm-switch /var/lib/hvlab/witness
+COPY --from=linux /opt/linux-image /opt/linux-image
+# Only a failed download is tolerated: a failed installation would leave broken packages.
+RUN if [ -f /opt/linux-image/image.json ] && ! command -v qemu-system-x86_64; then \
+        install="apt-get -qq install --no-install-recommends qemu-system-x86 openssh-client"; \
+        if apt-get -qq update && $install --download-only; then \
+            DEBIAN_FRONTEND=noninteractive $install >/dev/null || exit; \
+        else echo "warning: building without Linux guests" >&2; fi; \
+        rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb; \
+    fi
 COPY --from=powershell /opt/powershell /opt/powershell
 COPY --from=build /opt/hvlab /opt/hvlab
 USER hvlab
-ENV PYTHONUNBUFFERED=1 PATH=/opt/hvlab/bin:$PATH:/opt/powershell/bin
+ENV PYTHONUNBUFFERED=1 PATH=/opt/hvlab/bin:$PATH:/opt/powershell/bin \
+    HVLAB_LINUX_IMAGE=/opt/linux-image \
+    HVLAB_QEMU_REMEDY="a download failed or HVLAB_LINUX was no; on the host, run docker compose build --no-cache, then docker compose up"
 ENTRYPOINT ["/opt/hvlab/bin/python", "-m"]
 CMD ["agent", "--help"]

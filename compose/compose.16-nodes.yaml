@@ -49,6 +49,8 @@ services:
       args:
         BASE: ${HVLAB_BASE:-python:3.13-slim}
         POWERSHELL: ${HVLAB_POWERSHELL:-yes}
+        LINUX: ${HVLAB_LINUX:-yes}
+        HVLAB_DEBIAN_MIRROR: null
         PIP_INDEX_URL: null
         PIP_NO_INDEX: null
   coordinator:
@@ -69,7 +71,7 @@ services:
     - --listen
     - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --network
-    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true, "linux_vms": "127.1.101.0/24"}'
     - --network
     - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --network
@@ -200,6 +202,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node1", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -222,6 +226,7 @@ services:
     volumes:
     - node1:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -280,6 +285,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node2", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -302,6 +309,7 @@ services:
     volumes:
     - node2:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -360,6 +368,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node3", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -382,6 +392,7 @@ services:
     volumes:
     - node3:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -440,6 +451,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node4", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -462,6 +475,7 @@ services:
     volumes:
     - node4:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -520,6 +534,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node5", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -542,6 +558,7 @@ services:
     volumes:
     - node5:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -600,6 +617,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node6", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -622,6 +641,7 @@ services:
     volumes:
     - node6:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -680,6 +700,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node7", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -702,6 +724,7 @@ services:
     volumes:
     - node7:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -760,6 +783,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node8", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.8", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -782,6 +807,7 @@ services:
     volumes:
     - node8:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -840,6 +866,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node9", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.9", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -862,6 +890,7 @@ services:
     volumes:
     - node9:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -920,6 +949,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node10", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.10", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -942,6 +973,7 @@ services:
     volumes:
     - node10:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1000,6 +1032,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node11", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.11", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -1022,6 +1056,7 @@ services:
     volumes:
     - node11:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1080,6 +1115,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node12", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.12", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -1102,6 +1139,7 @@ services:
     volumes:
     - node12:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1160,6 +1198,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node13", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.13", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -1182,6 +1222,7 @@ services:
     volumes:
     - node13:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1240,6 +1281,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node14", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.14", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -1262,6 +1305,7 @@ services:
     volumes:
     - node14:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1320,6 +1364,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node15", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.15", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -1342,6 +1388,7 @@ services:
     volumes:
     - node15:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1400,6 +1447,8 @@ services:
     - '3344'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node16", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.16", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -1422,6 +1471,7 @@ services:
     volumes:
     - node16:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -1468,8 +1518,11 @@ services:
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+      management:
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18
     volumes:
     - console:/var/lib/hvlab
+    - vm_switch:/var/lib/hvlab/vm-switch
     healthcheck:
       test:
       - CMD
@@ -1557,6 +1610,8 @@ services:
             memory: 256MiB
             node: node2
             workload: hotspot:rate=8MB/s,set=32MiB
+      HVLAB_VM_SWITCH: /var/lib/hvlab/vm-switch
+      HVLAB_GUEST_NETWORKS: '[{"name": "management", "subnet": "127.1.101.0/24", "address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "behind": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.18", "port": 3346, "namespace": "", "bridge_namespace": "", "workers": ["${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.8", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.9", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.10", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.11", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.12", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.13", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.14", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.15", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.16"]}]'
     ports:
     - 127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490
     depends_on:
@@ -1647,3 +1702,4 @@ volumes:
   node16: {}
   cluster_secret: {}
   console: {}
+  vm_switch: {}

@@ -186,7 +186,7 @@ services:
     - --listen
     - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4:3343
     - --network
-    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true, "linux_vms": "127.1.101.0/24"}'
     - --network
     - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --delay-s
@@ -261,6 +261,8 @@ services:
       args:
         BASE: ${HVLAB_BASE:-python:3.13-slim}
         POWERSHELL: ${HVLAB_POWERSHELL:-yes}
+        LINUX: ${HVLAB_LINUX:-yes}
+        HVLAB_DEBIAN_MIRROR: null
         PIP_INDEX_URL: null
         PIP_NO_INDEX: null
   c2:
@@ -284,7 +286,7 @@ services:
     - --listen
     - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --network
-    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true, "linux_vms": "127.1.101.0/24"}'
     - --network
     - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --delay-s
@@ -375,7 +377,7 @@ services:
     - --listen
     - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6:3343
     - --network
-    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true, "linux_vms": "127.1.101.0/24"}'
     - --network
     - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --delay-s
@@ -480,6 +482,8 @@ services:
     - '0'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node1", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -498,6 +502,7 @@ services:
     volumes:
     - node1:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -552,6 +557,8 @@ services:
     - '0'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node2", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -570,6 +577,7 @@ services:
     volumes:
     - node2:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -624,6 +632,8 @@ services:
     - '0'
     - --secret-file
     - /var/lib/hvlab/secret/cluster-secret
+    - --vm-switch
+    - '{"node": "node3", "socket": "/var/lib/hvlab/vm-switch/vm-switch.sock", "command": [], "tunnels": [{"subnet": "127.1.101.0/24", "local_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3", "relay_address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "port": 3346}]}'
     init: true
     cap_drop:
     - ALL
@@ -642,6 +652,7 @@ services:
     volumes:
     - node3:/var/lib/hvlab
     - cluster_secret:/var/lib/hvlab/secret:ro
+    - vm_switch:/var/lib/hvlab/vm-switch:ro
     healthcheck:
       test:
       - CMD
@@ -690,8 +701,11 @@ services:
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+      management:
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7
     volumes:
     - console:/var/lib/hvlab
+    - vm_switch:/var/lib/hvlab/vm-switch
     healthcheck:
       test:
       - CMD
@@ -737,6 +751,8 @@ services:
             memory: 256MiB
             node: node2
             workload: hotspot:rate=8MB/s,set=32MiB
+      HVLAB_VM_SWITCH: /var/lib/hvlab/vm-switch
+      HVLAB_GUEST_NETWORKS: '[{"name": "management", "subnet": "127.1.101.0/24", "address": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "behind": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7", "port": 3346, "namespace": "", "bridge_namespace": "", "workers": ["${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2", "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3"]}]'
     ports:
     - 127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490
     depends_on:
@@ -789,3 +805,4 @@ volumes:
   node3: {}
   cluster_secret: {}
   console: {}
+  vm_switch: {}

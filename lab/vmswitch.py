@@ -19,8 +19,14 @@ def main() -> int:
         description="Connect the network adapters and consoles of a lab's Linux guests.",
     )
     parser.add_argument("folder", type=Path, help="the lab's folder")
-    folder: Path = parser.parse_args().folder
+    parser.add_argument(
+        "--foreground", action="store_true", help="run until SIGTERM, and log to standard error"
+    )
+    args = parser.parse_args()
+    folder: Path = args.folder
     os.umask(0o077)
+    if args.foreground:
+        return _run(folder, ends_with_lab=False)
     try:
         lock = os.open(folder / f"{NAME}.lock", os.O_WRONLY | os.O_CREAT)
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -36,10 +42,13 @@ def main() -> int:
     os.setsid()
     for output in (sys.stdout, sys.stderr):
         os.dup2(log, output.fileno())
+    return _run(folder, ends_with_lab=True)
 
+
+def _run(folder: Path, *, ends_with_lab: bool) -> int:
     from lab.net.vmswitch.io.program import run
 
-    return run(folder)
+    return run(folder, ends_with_lab=ends_with_lab)
 
 
 if __name__ == "__main__":

@@ -5,20 +5,30 @@ import os
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
 from cli.commands.vm import Name
 from cli.commands.vm import vm as vm_group
+from cli.docker_commands import NeedsEngine, compose_command
 from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.io.client import Client as Api
 from cli.io.runner import run
 from cli.session import Json, Lab, examples
-from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
+from lab.commands.labs import (
+    LabName,
+    enclosing_compose_project,
+    enter_lab,
+    find_api,
+    print_json,
+    progress_printer,
+)
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.net.clients.access import VmAccess, find_access
+from lab.net.vmswitch.config import container_folder
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -190,6 +200,18 @@ def _cluster(ctx: typer.Context) -> str:
     return str(ctx.find_root().params.get("cluster") or "")
 
 
+def _find_switch(lab: str | None) -> tuple[LabRecord | Path, str]:
+    """Return the lab, or the VM switch's folder in a container, and the API's URL."""
+    if project := enclosing_compose_project():
+        if folder := container_folder(os.environ):
+            return folder, os.environ["HVLAB_API"]
+        raise NeedsEngine(
+            "only the console's container reaches Linux guests, in a lab with a client network: "
+            f"use {compose_command(project, 'exec', 'console', 'hvlab')}"
+        )
+    return enter_lab(lab), find_api(lab)
+
+
 def ssh(
     ctx: typer.Context,
     name: Name,
@@ -218,7 +240,7 @@ def ssh(
     from lab.net.clients.ssh import wait_for_ssh
 
     note = partial(typer.echo, err=True)
-    target = run(wait_for_ssh(enter_lab(lab), find_api(lab), name, timeout, note, _cluster(ctx)))
+    target = run(wait_for_ssh(*_find_switch(lab), name, timeout, note, _cluster(ctx)))
     exec_in_namespace(target.namespace, target.argv(*command or (), user=user, tty=tty))
 
 
@@ -230,7 +252,7 @@ def console(ctx: typer.Context, name: Name, lab: Lab = None) -> None:
     """
     from lab.net.clients.terminal import attach_terminal
 
-    run(attach_terminal(enter_lab(lab), find_api(lab), name, _cluster(ctx)))
+    run(attach_terminal(*_find_switch(lab), name, _cluster(ctx)))
 
 
 def add_to(app: typer.Typer) -> None:

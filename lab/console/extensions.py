@@ -13,6 +13,7 @@ from lab.console.lab_faults import LabFaults
 from lab.console.vm_client import run_client
 from lab.home import LabRecord
 from lab.net.clients.serial_console import SerialConsole
+from lab.net.vmswitch.config import container_folder
 
 DEFAULT_PROJECT = "hvlab"
 
@@ -26,6 +27,6 @@ def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
         backend = LabFaults(record)
     client = None if record is None else partial(run_client, record)
     found: list[Extension] = [partial(install, faults=backend, run_client=client)]
-    if record is not None:
-        found.append(partial(terminal.install, open_line=partial(SerialConsole, record.state_dir)))
+    if folder := container_folder(os.environ) if record is None else record.state_dir:
+        found.append(partial(terminal.install, open_line=partial(SerialConsole, folder)))
     return found

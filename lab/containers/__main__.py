@@ -78,11 +78,15 @@ def up(profiles: Profiles = None) -> None:
 
 @app.command(hidden=True)
 def walk(
-    folder: Path, profiles: Profiles = None, build: bool = False, powershell: bool = False
+    folder: Path,
+    profiles: Profiles = None,
+    build: bool = False,
+    powershell: bool = False,
+    linux: bool = False,
 ) -> None:
     """The part of `test` that must run where the engine publishes its ports."""
     steps = Walkthrough(folder, profiles or [], note)
-    runner.run(steps.run(build=build, powershell=powershell))
+    runner.run(steps.run(build=build, powershell=powershell, linux=linux))
 
 
 @app.command()
@@ -103,6 +107,9 @@ def run_test(
     profiles: Profiles = None,
     as_shipped: AsShipped = False,
     powershell: Annotated[bool, typer.Option(help="Include PowerShell and run it.")] = True,
+    linux: Annotated[
+        bool, typer.Option(help="Migrate a Linux guest, if the Dockerfile is used.")
+    ] = True,
     scenarios: Annotated[bool, typer.Option(help="Run the two scenarios.")] = True,
 ) -> None:
     """Start, use and restart the lab as a user does, and run two scenarios.
@@ -112,15 +119,19 @@ def run_test(
     with contextlib.ExitStack() as stack:
         found = stack.enter_context(_find_or_start_engine())
         os.environ.update(found.env, HVLAB_POWERSHELL="yes" if powershell else "no")
+        os.environ["HVLAB_LINUX"] = "yes" if linux else "no"
         folder, builds = FOLDER, image.has_base_image()
         # Add-on services may need programs that only the image built from this machine contains.
         if not builds and as_shipped and not profiles and debian.can_bootstrap():
             note("no registry is reachable: preparing a debootstrap base and the downloads")
-            folder, builds = stack.enter_context(debian.offline_checkout()) / FOLDER.name, True
+            checkout = stack.enter_context(debian.offline_checkout(linux=linux))
+            folder, builds = checkout / FOLDER.name, True
             os.environ.update(debian.ENVIRONMENT)
         elif not builds:
             powershell = image.build_from_machine(note, powershell=powershell)
-        flags = ["--build"] * builds + ["--powershell"] * powershell
+        flags = (
+            ["--build"] * builds + ["--powershell"] * powershell + ["--linux"] * (builds and linux)
+        )
         try:
             _run_module(found, CONTAINERS, "walk", str(folder), *(profiles or []), *flags)
         finally:

@@ -6,6 +6,7 @@ Each program gets the same arguments as in a lab of processes.
 import re
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
 from types import MappingProxyType
@@ -14,7 +15,7 @@ from typing import Any
 import yaml
 
 from cli.docker_commands import PROJECT_VARIABLE
-from lab.containers import stores, wires
+from lab.containers import guests, stores, wires
 from lab.containers.addressing import (
     STATE,
     auxiliary_subnets,
@@ -23,6 +24,7 @@ from lab.containers.addressing import (
     unsupported_reason,
 )
 from lab.deploy import san as san_launching
+from lab.deploy import vm_switch
 from lab.deploy.clock_control import clock_path
 from lab.deploy.launch import Programs
 from lab.deploy.tokens import secret_path
@@ -69,7 +71,9 @@ TOPOLOGY_VARIABLE = "HVLAB_TOPOLOGY"
 BUILD_ARGUMENTS = {
     "BASE": "${HVLAB_BASE:-python:3.13-slim}",
     "POWERSHELL": "${HVLAB_POWERSHELL:-yes}",
-    "PIP_INDEX_URL": None,  # from the environment, if set
+    "LINUX": "${HVLAB_LINUX:-yes}",
+    "HVLAB_DEBIAN_MIRROR": None,  # from the environment, if set
+    "PIP_INDEX_URL": None,
     "PIP_NO_INDEX": None,
 }
 
@@ -77,7 +81,10 @@ Document = dict[str, Any]
 
 
 def document(
-    topology: Topology, state: Path = STATE, secret_folder: Path = SECRET_FOLDER
+    topology: Topology,
+    state: Path = STATE,
+    secret_folder: Path = SECRET_FOLDER,
+    layout: Layout | None = None,
 ) -> Document:
     """Return the compose document. Raises LabError if the topology cannot run in containers.
 
@@ -90,7 +97,7 @@ def document(
             f"{topology.name} cannot run in containers, where nodes have no WinRM endpoints: "
             "remove winrm from the topology, or start it with hvlab up"
         )
-    layout = build_layout(topology)
+    layout = layout or build_layout(topology)
     san = {SAN: _san(topology, layout, state)} if topology.san is not None else {}
     etcd = stores.services(topology)
     coordinators = {
@@ -121,11 +128,12 @@ def document(
 def complete_document(topology: Topology, build_context: str | None = None) -> Document:
     """Return a compose document for which `docker compose up` is the whole set-up.
 
-    It adds a service that forms the cluster and serves the console, and variables for the subnets.
-    With `build_context`, the path of a checkout, Compose also builds the image.
+    It adds a service that forms the cluster and runs the console and the VM switch, and variables
+    for the subnets. With `build_context`, the path of a checkout, Compose also builds the image.
     """
-    spec = document(topology)
-    services, layout = spec["services"], build_layout(topology)
+    layout = replace(build_layout(topology), guests=guests.guest_networks(topology))
+    spec = document(topology, layout=layout)
+    services = spec["services"]
     if CONSOLE in services:
         raise LabError(f"{topology.name} has a host named {CONSOLE}, like the console: rename it")
     urls = {one: f"http://{at}:{layout.ports.api}" for one, at in layout.api_addresses.items()}
@@ -138,6 +146,8 @@ def complete_document(topology: Topology, build_context: str | None = None) -> D
         services[name]["environment"] |= environment
     services[CONSOLE] = _console(topology, environment, [*urls, *layout.nodes])
     spec["volumes"][CONSOLE] = {}
+    if layout.guests:
+        _add_vm_switch(spec, layout)
     if build_context is not None:
         # One service builds: several would race for the tag. docker-compose 1.29 goes through them
         # in order, so it must be the first.
@@ -148,6 +158,19 @@ def complete_document(topology: Topology, build_context: str | None = None) -> D
             service["pull_policy"] = "never"
     settable: Document = _with_variables(spec, _prefix_variables(spec["networks"]))
     return settable
+
+
+def _add_vm_switch(spec: Document, layout: Layout) -> None:
+    """Put the console's container on the client networks, and tell the nodes."""
+    console, volume = spec["services"][CONSOLE], f"{guests.VOLUME}:{guests.FOLDER}"
+    spec["volumes"][guests.VOLUME] = {}
+    console["volumes"].append(volume)
+    console["environment"] |= guests.switch_environment(layout.guests.values())
+    console["networks"] |= {net: {"ipv4_address": at.address} for net, at in layout.guests.items()}
+    for name in layout.nodes:
+        node = spec["services"][name]
+        node["volumes"].append(f"{volume}:ro")
+        node["command"] += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
 
 
 def _console(
@@ -190,11 +213,11 @@ def _prefix_variables(networks: Document) -> dict[str, str]:
 def _with_variables(value: Any, variables: Mapping[str, str]) -> Any:
     """Replace the prefix of every address in `value` by its variable."""
 
-    def replace(found: re.Match[str]) -> str:
+    def variable(found: re.Match[str]) -> str:
         return f"${{{variables[found[0]]}:-{found[0]}}}" if found[0] in variables else found[0]
 
     if isinstance(value, str):
-        return re.sub(r"(?<![\d.])\d+\.\d+\.\d+(?=\.\d)", replace, value)
+        return re.sub(r"(?<![\d.])\d+\.\d+\.\d+(?=\.\d)", variable, value)
     if isinstance(value, list):
         return [_with_variables(item, variables) for item in value]
     if isinstance(value, dict):
@@ -272,7 +295,7 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
     listen = tuple(f"{address}:{layout.ports.control}" for address in addresses.values())
     etcd = tuple(member.url for member in stores.members(topology))
     args = PROGRAMS.coordinator_argv(
-        topology, name, state / name, listen, api, etcd, token_files=False
+        topology, name, state / name, listen, api, etcd, token_files=False, guests=layout.guests
     )
     number = list(layout.coordinators).index(name)
     spec = _service(

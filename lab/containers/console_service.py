@@ -14,6 +14,7 @@ from cli.io.runner import run
 from lab.containers.addressing import STATE
 from lab.containers.bootstrap import form_once
 from lab.containers.compose_file import CONSOLE, TOPOLOGY_VARIABLE
+from lab.containers.guests import start_switch
 from lab.errors import LabError
 from lab.topology.topology import parse_topology
 
@@ -22,6 +23,7 @@ PROGRESS = STATE / "formed"
 
 def main(options: Sequence[str]) -> NoReturn:
     PROGRESS.mkdir(exist_ok=True)
+    start_switch(os.environ)
     try:
         topology = parse_topology(os.environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
         run(form_once(os.environ["HVLAB_API"], topology, print, PROGRESS))

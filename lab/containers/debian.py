@@ -10,9 +10,11 @@ from pathlib import Path
 
 from lab.containers.docker import FOLDER, ROOT, run_command
 from lab.containers.machine_image import powershell_prefix
+from linux_image.io.cache import require_image
 
 BASE = "hvlab-base"
 SUITE = "bookworm"
+LINUX_PACKAGES = ("qemu-system-x86", "openssh-client")
 PACKAGES = "packages"
 """The folder in which the Dockerfile looks for pre-downloaded packages."""
 
@@ -27,17 +29,22 @@ def can_bootstrap() -> bool:
 
 
 @contextlib.contextmanager
-def offline_checkout() -> Iterator[Path]:
+def offline_checkout(*, linux: bool = True) -> Iterator[Path]:
     """Import BASE into the engine, and yield a copy of the checkout with all downloads in it."""
     with tempfile.TemporaryDirectory(prefix="hvlab-debian-") as name:
         root, tarball, checkout = (Path(name, part) for part in ("root", "root.tar", "checkout"))
         wanted = ["--variant=minbase", "--include=python3-venv"]
         run_command(["debootstrap", *wanted, SUITE, str(root)])
+        if linux:
+            apt = ["chroot", str(root), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"]
+            run_command([*apt, "install", "--no-install-recommends", *LINUX_PACKAGES])
         version = (root / "usr/bin/python3").readlink().name.removeprefix("python")
         run_command(["tar", "--directory", str(root), "--create", "--file", str(tarball), "."])
         run_command(["docker", "import", str(tarball), BASE])
         _copy_checkout(checkout)
         _download(version, checkout / PACKAGES)
+        if linux:
+            shutil.copytree(require_image().folder, checkout / PACKAGES / "linux-image")
         yield checkout
 
 

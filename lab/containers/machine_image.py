@@ -49,6 +49,7 @@ FOLDERS = {
     "prometheus": (0o700, USER_ID),
     "var/lib/hvlab": (0o700, USER_ID),
     "var/lib/hvlab/secret": (0o700, USER_ID),
+    "var/lib/hvlab/vm-switch": (0o700, USER_ID),
     "var/lib/hvlab/witness": (0o700, USER_ID),
 }
 """Mode and owner of each mount point; new volumes inherit them."""

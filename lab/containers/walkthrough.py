@@ -77,7 +77,7 @@ class Walkthrough:
         topology = load_topology(topology_path(*profiles))
         self._samples, self._nodes = list(topology.vms), list(topology.nodes)
 
-    async def run(self, *, build: bool, powershell: bool) -> None:
+    async def run(self, *, build: bool, powershell: bool, linux: bool = False) -> None:
         """Start the lab, use it, and restart it. Raises LabError at the first wrong result."""
         url = await self._up(*(["--build"] if build else []))
         await self._expect_vms(self._samples)
@@ -85,6 +85,8 @@ class Walkthrough:
         self._check_access(url)
         if powershell:
             self._check_powershell()
+        if linux:
+            self._check_linux_guest()
         await run_demo(api_urls(), self._note)
 
         api = Client(api_urls(), timeout_s=TIMEOUT_S)
@@ -136,6 +138,32 @@ class Walkthrough:
         answer = self._hvlab("shell", "-Command", "(Get-ClusterNode | Sort-Object Name).Name")
         _expect("the nodes in PowerShell", answer["output"], sorted(self._nodes))
         self._note("hvlab shell runs PowerShell")
+
+    def _check_linux_guest(self) -> None:
+        vm, hvlab = "linux01", [*compose_argv(), "exec", "-T", CONSOLE, "hvlab"]
+        self._hvlab("vm", "create", vm, "--guest", "linux", "--memory", "256MiB")
+
+        def open_session(command: str) -> "subprocess.Popen[str]":
+            argv, pipe = [*hvlab, "vm", command, vm], subprocess.PIPE
+            return subprocess.Popen(
+                argv, stdin=pipe, stdout=pipe, text=True, env=self._env, cwd=self._folder
+            )
+
+        with open_session("ssh") as ssh:
+            assert ssh.stdin is not None
+            assert ssh.stdout is not None
+            print("kept=21; echo ready", file=ssh.stdin, flush=True)
+            _expect("the answer by ssh", "ready\n" in ssh.stdout, True)
+            moved = self._hvlab("migrate", vm, "--verify", "full")
+            _expect("the migration", (moved["outcome"], moved["verified"]), ("completed", True))
+            answer, _ = ssh.communicate("echo $((kept * 2))\n", TIMEOUT_S)
+            _expect("the same shell's answer", answer, "42\n")
+        with open_session("console") as serial:
+            answer, _ = serial.communicate("echo on-$(hostname)\n", TIMEOUT_S)
+            _expect("an answer on the serial console", f"on-{vm}" in answer, True)
+        self._hvlab("vm", "stop", vm)
+        self._hvlab("vm", "delete", vm)
+        self._note(f"a Linux guest migrated to {moved['target']} under an open ssh session")
 
 
 def _http_status(url: str) -> int:

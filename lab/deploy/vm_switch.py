@@ -8,7 +8,9 @@ from lab.net.fabric.layout import Layout
 from lab.net.vmswitch.config import socket_path
 
 
-def agent_options(layout: Layout, node: str, folder: Path) -> tuple[str, ...]:
+def agent_options(
+    layout: Layout, node: str, folder: Path, *, starts_switch: bool = True
+) -> tuple[str, ...]:
     """Return the options of a node's agent. `folder` is the lab's."""
     if not layout.guests:
         return ()
@@ -26,7 +28,7 @@ def agent_options(layout: Layout, node: str, folder: Path) -> tuple[str, ...]:
     config = {
         "node": node,
         "socket": str(socket_path(folder)),
-        "command": [sys.executable, "-m", "lab.vmswitch", str(folder)],
+        "command": [sys.executable, "-m", "lab.vmswitch", str(folder)] if starts_switch else [],
         "tunnels": tunnels,
     }
     return ("--vm-switch", json.dumps(config))

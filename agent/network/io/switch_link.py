@@ -48,7 +48,7 @@ _STALL_TIMEOUT_MS = 4000
 
 @dataclass(frozen=True, slots=True)
 class VmSwitchConfig:
-    """How `node` reaches the VM switch. `command` starts the switch, unless it is running."""
+    """How `node` reaches the VM switch. `command`, if any, starts it unless it is running."""
 
     node: str
     socket: str
@@ -116,7 +116,7 @@ class SwitchStarter:
         try:
             return connect_console(Path(self._config.socket))
         except (FileNotFoundError, ConnectionRefusedError):
-            if not is_launching and time.monotonic() >= self._next_start_s:
+            if self._config.command and not is_launching and time.monotonic() >= self._next_start_s:
                 self._next_start_s = time.monotonic() + self.START_INTERVAL_S
                 self._launcher = subprocess.Popen(self._config.command, stdin=subprocess.DEVNULL)
             raise

@@ -70,8 +70,8 @@ def check_reachable(row: Data) -> None:
         )
     if not row["address"]:
         raise LabError(
-            f"VM {name!r} has no address: Linux guests are reachable only in labs on the loopback "
-            "and netns fabrics that have a client network"
+            f"VM {name!r} has no address: Linux guests are reachable only in labs of hvlab up or "
+            "docker compose up that have a client network"
         )
     if is_off(row):
         reason = f" ({row['reason']})" if row.get("reason") else ""
@@ -86,21 +86,28 @@ def is_off(row: Data) -> bool:
 
 
 async def wait_for_ssh(
-    record: LabRecord,
+    record: LabRecord | Path,
     url: str,
     vm: str,
     timeout_s: float = BOOT_TIMEOUT_S,
     note: Callable[[str], None] = lambda line: None,
     cluster: str = "",
 ) -> SshTarget:
-    """Wait until the guest's ssh server answers. Raises LabError, or CliError from the API."""
+    """Wait until the guest's ssh server answers. Raises LabError, or CliError from the API.
+
+    In a container, `record` is the VM switch's folder.
+    """
     api = Api(url, timeout_s=10.0).for_cluster(cluster)
     check_reachable(row := await api.get(path("vms", vm)))
     if shutil.which("ssh") is None:
         raise LabError(f"ssh is not installed: {INSTALL_SSH}")
     address, _, port = service_endpoints(row["address"])["ssh"].rpartition(":")
-    namespace = (await find_access(record, url, vm, cluster)).host
-    target = SshTarget(address, int(port), ensure_key(record.state_dir), namespace)
+    if isinstance(record, Path):
+        folder, namespace, log = record, "", "docker compose logs console"
+    else:
+        folder, namespace = record.state_dir, (await find_access(record, url, vm, cluster)).host
+        log = f"hvlab logs {VM_SWITCH}"
+    target = SshTarget(address, int(port), ensure_key(folder), namespace)
     loop = asyncio.get_running_loop()
     began = healthy_at = loop.time()
     has_noted = False
@@ -129,7 +136,7 @@ async def wait_for_ssh(
     reason = f": {row['reason']}" if row.get("reason") else ""
     raise LabError(
         f"VM {vm!r} ({row['state']}{reason}) did not answer ssh at {address}:{port} within "
-        f"{timeout_s:g} s: see hvlab vm console {vm} and hvlab logs {VM_SWITCH}, or raise --timeout"
+        f"{timeout_s:g} s: see hvlab vm console {vm} and {log}, or raise --timeout"
     )
 
 

@@ -10,6 +10,7 @@ import termios
 import threading
 import tty
 from collections.abc import Iterator
+from pathlib import Path
 
 from cli.errors import CliError, RequestRefused
 from cli.io.client import Client as Api
@@ -32,9 +33,10 @@ STDIN = 0
 class TerminalSession:
     """One run of `hvlab vm console`. Only the guest's output goes to standard output."""
 
-    def __init__(self, record: LabRecord, api: Api, row: Data) -> None:
+    def __init__(self, record: LabRecord | Path, api: Api, row: Data) -> None:
         self._record, self._api, self._name = record, api, str(row["name"])
-        self._console = SerialConsole(record.state_dir, row["address"])
+        folder = record if isinstance(record, Path) else record.state_dir
+        self._console = SerialConsole(folder, row["address"])
         self._is_interactive = os.isatty(STDIN)
         self._loop = asyncio.get_running_loop()
         self._done = asyncio.Event()
@@ -64,10 +66,11 @@ class TerminalSession:
         is_quiet = self._has_input_ended and self._loop.time() > self._active_at + QUIET_S
         if self._node:
             return is_quiet
-        lab = find_record(self._record.state_dir)
-        if lab is None or not lab.is_running():
-            self._note(f"Lab {self._record.name} has stopped.")
-            return True
+        if isinstance(self._record, LabRecord):
+            lab = find_record(self._record.state_dir)
+            if lab is None or not lab.is_running():
+                self._note(f"Lab {self._record.name} has stopped.")
+                return True
         try:
             row = await self._api.get(path("vms", self._name))
         except RequestRefused as error:
@@ -130,8 +133,11 @@ def _raw_terminal() -> Iterator[None]:
             termios.tcsetattr(STDIN, termios.TCSADRAIN, before)
 
 
-async def attach_terminal(record: LabRecord, url: str, vm: str, cluster: str = "") -> None:
-    """Run a console session until the user leaves or the VM is turned off. Raises LabError."""
+async def attach_terminal(record: LabRecord | Path, url: str, vm: str, cluster: str = "") -> None:
+    """Run a console session until the user leaves or the VM is turned off. Raises LabError.
+
+    In a container, `record` is the VM switch's folder.
+    """
     api = Api(url, timeout_s=5.0).for_cluster(cluster)
     row = await api.get(path("vms", vm))
     check_reachable(row)

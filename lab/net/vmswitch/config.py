@@ -1,17 +1,18 @@
 """The VM switch's files in the lab's folder, and the networks that it serves.
 
 The switch is not in lab.json. The first worker of a Linux guest starts it, and it ends with the
-lab.
+lab. In containers, it runs beside the console and has a folder of its own.
 """
 
 import json
-from collections.abc import Iterable
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from lab.process.procfs import Process, boot_id, is_running, stat
 
 NAME = "vm-switch"
+FOLDER_VARIABLE = "HVLAB_VM_SWITCH"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,6 +21,7 @@ class GuestNetwork:
 
     Workers connect to `address`, which is that of a coordinator's host, and the switch listens on
     `behind` in `namespace`. On netns, `bridge_namespace` has the bridge that is called `name`.
+    In containers, `workers` has the addresses from which they connect.
     """
 
     name: str
@@ -29,6 +31,12 @@ class GuestNetwork:
     port: int
     namespace: str = ""
     bridge_namespace: str = ""
+    workers: Sequence[str] = field(default=(), compare=False)
+
+
+def container_folder(environ: Mapping[str, str]) -> Path | None:
+    """Return the switch's folder, if this process runs in the switch's container."""
+    return Path(folder) if (folder := environ.get(FOLDER_VARIABLE)) else None
 
 
 def socket_path(folder: Path) -> Path:

@@ -48,3 +48,16 @@ def test_error_has_the_docker_command(args, expected, tmp_path, monkeypatch):
     error = json.loads(out.getvalue())["error"]
     assert (code, error["code"]) == (1, "needs-engine")
     assert expected in error["message"]
+
+
+@pytest.mark.parametrize("command", ["ssh", "console"])
+def test_guest_access_from_another_container_names_the_console(
+    command, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+    monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "lab")
+
+    code = invoke(program, ["vm", command, "web01"], LiveRunner(), (CliError, LabError))
+
+    assert code == 1
+    assert "docker compose -p lab exec console hvlab" in " ".join(capsys.readouterr().err.split())

@@ -1,5 +1,6 @@
 """The compose files for which `docker compose up` is the whole set-up."""
 
+import json
 import re
 
 import pytest
@@ -74,6 +75,22 @@ def test_prefix_override_handles_similar_subnets_large_subnets_and_capitals():
     assert addresses == {"Live-Net": "10.7.7.1", "other": "10.0.20.1", "large": "10.9.0.1"}
     for part in ("services", "networks", "volumes"):  # the pattern of the Compose specification
         assert all(re.fullmatch(r"[a-zA-Z0-9._-]+", name) for name in spec[part])
+
+
+def test_nodes_tunnel_to_the_switch_in_the_console_container():
+    services = interpolated(SHIPPED, HVLAB_MANAGEMENT_PREFIX="10.7.7")["services"]
+    console, command = services["console"], services["node2"]["command"]
+
+    (network,) = json.loads(console["environment"]["HVLAB_GUEST_NETWORKS"])
+    config = json.loads(command[command.index("--vm-switch") + 1])
+    (tunnel,) = config["tunnels"]
+    at = [one["networks"].get("management", {}).get("ipv4_address") for one in services.values()]
+    assert tunnel["relay_address"] == console["networks"]["management"]["ipv4_address"]
+    assert (network["address"], at.count(network["address"])) == (tunnel["relay_address"], 1)
+    assert network["workers"] == [f"10.7.7.{number}" for number in (1, 2, 3, 4)]
+    assert f'"linux_vms": "{tunnel["subnet"]}"' in " ".join(services["coordinator"]["command"])
+    assert config["socket"].startswith(console["environment"]["HVLAB_VM_SWITCH"])
+    assert config["command"] == []
 
 
 def test_node_named_console_is_refused_only_with_the_console():

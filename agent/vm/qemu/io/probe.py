@@ -60,9 +60,10 @@ def probe_support(tracker: str, architecture: str = platform.machine()) -> Linux
             return LinuxSupport(
                 f"HVLAB_QEMU is {chosen!r}, which is not a program: correct or unset it"
             )
-        return LinuxSupport(
-            f"{PROGRAM} is not installed: install QEMU 7.2 or later (Debian: qemu-system-x86)"
+        remedy = os.environ.get(  # the container image has another
+            "HVLAB_QEMU_REMEDY", "install QEMU 7.2 or later (Debian: qemu-system-x86)"
         )
+        return LinuxSupport(f"{PROGRAM} is not installed: {remedy}")
     wanted = os.environ.get(TRACKER_VARIABLE, "").strip().lower() or "auto"
     if wanted not in ("auto", KERNEL, COMPARE):
         return LinuxSupport(

@@ -49,7 +49,8 @@ class VmSwitch:
             ports.append(sock.getsockname()[1])
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # links inherit it
             # On netns, workers connect from the nodes' namespaces.
-            gate = OwnerGate([IPv4Network(network.subnet)] if network.namespace else [])
+            trusted = [network.subnet] if network.namespace else network.workers
+            gate = OwnerGate([IPv4Network(one) for one in trusted])
             serve = partial(self._serve_frames, gate, segment)
             self._servers.append(await asyncio.start_server(serve, sock=sock))
         sock = _bind_unix(consoles)
@@ -117,31 +118,35 @@ def _bind_unix(path: Path) -> socket.socket:
     return sock
 
 
-def run(folder: Path) -> int:
+def run(folder: Path, *, ends_with_lab: bool = True) -> int:
     """Serve the lab in `folder` until it stops or SIGTERM arrives. Return the exit status."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     try:
-        uvloop.run(_serve_lab(folder))
+        uvloop.run(_serve_lab(folder, ends_with_lab))
     except (LabError, OSError, ValueError) as error:
         log.error("cannot run: %s", error)
         return 1
     return 0
 
 
-async def _serve_lab(folder: Path) -> None:
+async def _serve_lab(folder: Path, ends_with_lab: bool) -> None:
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     switch = VmSwitch(read_networks(folder), partial(_authorized_key, folder))
     try:
         await switch.open(socket_path(folder))
-        while not stop.is_set() and (lab := find_record(folder)) and lab.is_running():
+        while not stop.is_set() and (not ends_with_lab or _is_running(folder)):
             switch.maintain()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(MAINTENANCE_INTERVAL_S):
                     await stop.wait()
     finally:
         await switch.close()
+
+
+def _is_running(folder: Path) -> bool:
+    return (lab := find_record(folder)) is not None and lab.is_running()
 
 
 def _authorized_key(folder: Path) -> str:
