@@ -11,9 +11,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import Field, ValidationError
+from pydantic import BeforeValidator, Field, ValidationError
 
+from agent.memory.io.guest_memory import check_memory_size
 from agent.policies.io.loader import load_policies
+from coordinator.io.api.handlers.migration_options import OPTION_FIELDS
 from coordinator.io.api.schemas.requests import CreateBody, MigrateBody
 from lab.errors import TopologyError
 from lab.experiment.testbed import VM, Case, two_nodes
@@ -23,10 +25,11 @@ from lab.topology.topology import Topology, find_topology
 from lab.topology.values import parse_link_rate
 from protocol.errors import Refused
 from protocol.io.text_file import read_text_file
-from protocol.names import VmSpec
+from protocol.migration_options import MigrationOptions
+from protocol.names import Fill, VmSpec
 from protocol.traces.io.files import load_trace_for
-from protocol.units import parse_rate, parse_seconds, parse_size
-from protocol.workload import parse_workload, resolve_trace
+from protocol.units import exact_size, parse_rate, parse_seconds, parse_size
+from protocol.workload import DISK_WORKLOADS, parse_workload, resolve_trace
 
 BUILTIN = Path(__file__).with_name("builtin")
 CASES_MAX, REPEATS_MAX = 1000, 1000
@@ -35,6 +38,10 @@ OPTIONS = [key for key in MigrateBody.model_fields if key not in ("to", "priorit
 SETTINGS = ("name", "memory", "workload", "fill", "link", "qemu", *OPTIONS)
 RESULTS = ("total_s", "prepare_s", "blackout_s", "gap_s", "rounds", "pages", "wire_bytes", "cpu_s")
 COLUMNS = ("case", "repeat", "outcome", "reason", *RESULTS, "verified", "stolen_share")
+_CHOICES = ("fill", "compress", "marking", "verify", "qemu")
+_COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")
+_TEXT_KEYS = ("name", "about", "topology", "timeout", "baseline", "policies")
+_OR_ONE = BeforeValidator(lambda value: value if isinstance(value, list) else [value])
 _PLACEHOLDER = re.compile(r"\{(\w+)\}")
 
 
@@ -47,14 +54,14 @@ class _File(Part):
     name: str = ""
     about: str = ""
     topology: str = ""
-    policies: list[str] = Field([])
+    policies: Annotated[list[str], _OR_ONE] = Field([])
     repeats: int = Field(3, ge=1, le=REPEATS_MAX)
     timeout: str = "600s"
     fixed: dict[str, Any] = Field({})
-    factors: dict[str, Annotated[list[Any], Field(min_length=1)]] = Field({})
+    factors: dict[str, Annotated[list[Any], Field(min_length=1), _OR_ONE]] = Field({})
     cases: list[dict[str, Any]] = Field([])
     baseline: str | dict[str, Any] = Field({})
-    plots: list[Plot] = Field([], max_length=20)
+    plots: Annotated[list[Plot], Field(max_length=20), _OR_ONE] = Field([])
 
 
 @dataclass(frozen=True)
@@ -102,7 +109,7 @@ def load_experiment(path: Path) -> Experiment:
             raise TopologyError(f"{path} is not a file or a built-in experiment: choose {known}")
         path = BUILTIN / path.with_suffix(".yaml")
     try:
-        document = read_yaml(read_text_file(path, FILE_BYTES_MAX), str(path))
+        document = read_yaml(read_text_file(path, FILE_BYTES_MAX), str(path), _is_text)
     except OSError as error:
         raise TopologyError(f"cannot read the experiment {path}: {error.strerror}") from error
     try:
@@ -110,6 +117,11 @@ def load_experiment(path: Path) -> Experiment:
     except _Invalid as invalid:
         place, message = invalid.args
         raise document.error(place, f"{dotted(place) or 'the file'}: {message}") from None
+
+
+def _is_text(place: KeyPath) -> bool:
+    keys = [key for key in place if isinstance(key, str)]
+    return bool(keys) and keys[-1] in (*_TEXT_KEYS, *_CHOICES, "delta", "link")
 
 
 class _Invalid(Exception):
@@ -130,7 +142,9 @@ def _require(word: str, known: Sequence[str], what: str, place: KeyPath) -> None
 
 
 def _message(error: Any) -> str:
-    return str(error["msg"]).removeprefix("Value error, ")
+    if error["type"] in ("dict_type", "model_type"):
+        return "expected a mapping of keys to values: see docs/reference/experiments.md"
+    return str(error["msg"]).removeprefix("Value error, ").replace("Input should", "it must")
 
 
 def _parse(data: Any) -> _File:
@@ -160,7 +174,8 @@ def _expand(file: _File, path: Path) -> Experiment:
     cases: dict[str, Case] = {}
     check_trace = functools.lru_cache(maxsize=16)(load_trace_for)
     for given in _combinations(file):
-        case = _case(given, file, path.parent, check_trace)
+        case = _case(given, file, path.parent)
+        _check_guest(case, given, topology, check_trace)
         with _at(given["policy"][1]):
             registry.find(case.policy)
         if cases.setdefault(case.name, case) is not case:
@@ -193,8 +208,10 @@ def _has(case: Case, wanted: Mapping[str, Any]) -> bool:
 def _scalar(key: str, value: Any, place: KeyPath) -> Any:
     if not isinstance(value, str | int | float):
         raise _Invalid(place, "expected one value; quote text that contains a comma or a {factor}")
-    is_off = value is False and key in ("name", "compress", "verify")  # YAML reads off as false
-    return "off" if is_off else value
+    text = str(value).lower()
+    if key in _COUNTS_AND_FLAGS and re.fullmatch("[1-9][0-9]?|true|false", text):
+        return json.loads(text)
+    return text if key in _CHOICES and "{" not in text else value
 
 
 def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
@@ -213,18 +230,14 @@ def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
                 _require(key, SETTINGS, "setting", (*place, key))
                 if place and key in file.factors:
                     raise _Invalid((*place, key), "it is also a factor: remove one of the two")
-                given[key] = value, (*place, key)
+                if value is not None:
+                    given[key] = value, (*place, key)
         for key, (index, value) in zip(file.factors, levels, strict=True):
             given[key] = value, ("factors", key, index)
         yield {key: (_scalar(key, *pair), pair[1]) for key, pair in given.items()}
 
 
-def _case(
-    given: Mapping[str, tuple[Any, KeyPath]],
-    file: _File,
-    folder: Path,
-    check: Callable[[VmSpec], object],
-) -> Case:
+def _case(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) -> Case:
     levels = {key: given[key][0] for key in file.factors}
     values = {key: value for key, (value, _) in given.items() if key in SETTINGS}
     for key, value in values.items():
@@ -235,25 +248,50 @@ def _case(
             values[key] = levels[word] if is_whole else text
     with _at(given["workload"][1]):
         workload = resolve_trace(str(values["workload"]), folder)
+    values |= {key: 0 for key in ("delta", "link") if values.get(key) in ("off", "0", False)}
     options = {key: value for key, value in values.items() if key in OPTIONS}
     try:
-        MigrateBody.model_validate_json(json.dumps(options))
+        request = MigrateBody.model_validate_json(json.dumps(options))
         body = {"memory": values["memory"], "workload": workload, "fill": values["fill"]}
         vm = CreateBody.model_validate_json(json.dumps({"name": VM, **body}))
     except ValidationError as error:
         first = error.errors()[0]
         key = str(first["loc"][0]) if first["loc"] else "workload"
-        raise _Invalid(given[key][1], f"invalid {key} {values[key]!r}: {_message(first)}") from None
+        prefix = f"invalid {key} {values[key]!r}: "
+        raise _Invalid(given[key][1], prefix + _message(first).removeprefix(prefix)) from None
+    for key in (key for key in options if key in OPTION_FIELDS):
+        with _at(given[key][1]):
+            MigrationOptions(**{OPTION_FIELDS[key]: getattr(request, key)}).validate()
     with _at(given["link"][1] if "link" in given else ()):
         link = parse_link_rate(values["link"]) if values.get("link") else 0
-    if (parsed := parse_workload(workload)).trace:
-        with _at(given["workload"][1]):
-            check(VmSpec(vm.memory, parsed, vm.fill, 0))
     named = _PLACEHOLDER.findall(str(given.get("name", "")))
     words = [f"{key}={value}" for key, value in levels.items() if key not in (*named, "name")]
     name = ", ".join(filter(None, (str(values.get("name", "")), *words))) or "default"
     policy, verify = options.pop("policy"), options.pop("verify", "off")
     entry = "" if named or "name" in levels else str(values.get("name", ""))
     guest = vm.memory, workload, values["fill"]
-    qemu = values.get("qemu", "")
+    if qemu := values.get("qemu", ""):
+        _require(qemu, ("minimal", "linux"), "QEMU guest", given["qemu"][1])
     return Case(name, *guest, policy, options, verify, link, qemu=qemu, levels=levels, entry=entry)
+
+
+def _check_guest(
+    case: Case,
+    given: Mapping[str, tuple[Any, KeyPath]],
+    topology: Topology | None,
+    check_trace: Callable[[VmSpec], object],
+) -> None:
+    """Refuse a VM that the cluster would not create or that could not move."""
+    size, workload = case.memory_bytes, parse_workload(case.workload)
+    with _at(given["memory"][1]):
+        check_memory_size(size)
+        for node in topology.members[:2] if topology else ():
+            if topology and size > (most := topology.nodes[node].memory):
+                raise ValueError(f"{node} has only {exact_size(most)}: use a smaller VM")
+    with _at(given["workload"][1]):
+        if workload.set_bytes > size:
+            raise ValueError(f"the set exceeds the VM's {exact_size(size)}: use a smaller set")
+        if workload.name in (*DISK_WORKLOADS, "service"):
+            raise ValueError("an experiment's VM has no disk or network: use a memory workload")
+        if workload.trace:
+            check_trace(VmSpec(size, workload, Fill(case.fill), 0))

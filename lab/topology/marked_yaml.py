@@ -1,6 +1,6 @@
 """Loads YAML and records the line number of each key and list item, for error messages."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -50,8 +50,13 @@ class _Loader(yaml.SafeLoader):
         super().fetch_flow_collection_start(token_class)
 
 
-def read_yaml(text: str, source: str) -> MarkedYaml:
-    """Parse one document of plain data. Raises TopologyError for bad syntax or a duplicate key."""
+def read_yaml(
+    text: str, source: str, is_text: Callable[[KeyPath], bool] = lambda _: False
+) -> MarkedYaml:
+    """Parse one document of plain data. Raises TopologyError for bad syntax or a duplicate key.
+
+    Where `is_text` holds, a value such as `1.10` or `no` stays as typed.
+    """
     if len(text) > FILE_CHARS_MAX:
         raise TopologyError(
             f"{source}, line 1: the file is too large: the limit is {FILE_CHARS_MAX} characters"
@@ -61,7 +66,7 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
         root = loader.get_single_node()
         lines: dict[KeyPath, int] = {}
         if root is not None:
-            _record_lines(root, (), source, lines, frozenset())
+            _record_lines(root, (), source, lines, frozenset(), is_text)
         data = None if root is None else loader.construct_document(root)
     except yaml.MarkedYAMLError as exc:
         mark = exc.problem_mark or exc.context_mark
@@ -91,6 +96,7 @@ def _record_lines(
     source: str,
     lines: dict[KeyPath, int],
     ancestors: frozenset[int],
+    is_text: Callable[[KeyPath], bool],
 ) -> None:
     """Record the line of everything in `node`. `ancestors` holds the IDs of the enclosing nodes."""
     line = node.start_mark.line + 1
@@ -119,11 +125,13 @@ def _record_lines(
                 )
             first_lines[name] = key_line
             lines[(*place, name)] = key_line
-            _record_lines(value, (*place, name), source, lines, ancestors)
+            _record_lines(value, (*place, name), source, lines, ancestors, is_text)
     elif isinstance(node, yaml.SequenceNode):
         for index, item in enumerate(node.value):
             lines[(*place, index)] = item.start_mark.line + 1
-            _record_lines(item, (*place, index), source, lines, ancestors)
+            _record_lines(item, (*place, index), source, lines, ancestors, is_text)
+    elif node.tag != "tag:yaml.org,2002:null" and is_text(place):
+        node.tag = "tag:yaml.org,2002:str"
 
 
 def _container_name(place: KeyPath) -> str:
