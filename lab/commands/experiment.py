@@ -1,6 +1,8 @@
 """`hvlab experiment`: run the migrations that an experiment file describes."""
 
+import io
 import json
+import sys
 from pathlib import Path
 from typing import Annotated
 
@@ -43,6 +45,8 @@ def experiment(
     if as_json:
         print(json.dumps(data, indent=2))
     else:
+        if isinstance(sys.stdout, io.TextIOWrapper):
+            sys.stdout.reconfigure(errors="backslashreplace")  # names may not suit the locale
         width = None if rich.get_console().is_terminal else 150
         out = rich.console.Console(markup=False, emoji=False, highlight=False, width=width)
         out.print(as_rich(results.summary(wanted, data["migrations"])))

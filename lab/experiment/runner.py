@@ -1,11 +1,12 @@
 """Run an experiment. Each finished run is appended to a journal, from which it can continue."""
 
+import contextlib
 import fcntl
 import hashlib
 import json
 import os
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from importlib.metadata import version
 from pathlib import Path
@@ -14,16 +15,20 @@ from typing import IO, Any
 import uvloop
 
 import hvlab
+from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError
 from coordinator.io.api.schemas.forecast import EstimateBody
+from lab.deploy.reaper import reaping
 from lab.errors import LabError, TopologyError
 from lab.experiment.design import Experiment
 from lab.experiment.results import Run, write_results
 from lab.experiment.stats import interleaved
 from lab.experiment.testbed import VM, Case, Testbed
+from lab.home import Home
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.report.page import Machine
-from protocol.units import plural
+from lab.verify.chaos.guard import guarded
+from protocol.units import exact_size, plural
 
 JOURNAL = "runs.jsonl"
 LIBRARIES = ("numpy", "uvloop", "zstandard")
@@ -36,6 +41,12 @@ def run_experiment(
     """Do the runs that `folder` lacks, write the results, and return them as `--json` does."""
     if any(case.qemu for case in experiment.cases):
         raise TopologyError(f"{experiment.name} has cases for QEMU, which only hvlab bench runs")
+    filled = max((case.memory_bytes for case in experiment.cases if case.fill != "zero"), default=0)
+    if not predict and 2 * filled > (free := available_bytes()):
+        raise TopologyError(
+            f"a VM of {exact_size(filled)} needs twice that while it migrates, and this machine "
+            f"has {free >> 20} MiB free: use less memory, or fill: zero"
+        )
     experiment = replace(experiment, repeats=1) if predict else experiment
     if not (folder / JOURNAL).exists() and folder.is_dir() and any(folder.iterdir()):
         raise TopologyError(f"{folder} holds other files: choose an empty folder with --output")
@@ -64,7 +75,8 @@ def run_experiment(
             versions = {"hvlab": hvlab.__version__, **{name: version(name) for name in LIBRARIES}}
             record({"design": design, "machine": str(Machine.current()), "versions": versions})
         try:
-            uvloop.run(_run_all(experiment, todo, predict, record, note))
+            with _scratch_folder(experiment.topology_for(experiment.cases[0]).name) as scratch:
+                uvloop.run(_run_all(experiment, scratch, todo, predict, record, note))
         except KeyboardInterrupt:
             note(f"Interrupted. Results so far are in {folder}; repeat the command to continue.")
             raise
@@ -72,6 +84,16 @@ def run_experiment(
             with uninterrupted():
                 data = write_results(experiment, entries, folder, predict)
     return data
+
+
+@contextlib.contextmanager
+def _scratch_folder(lab: str) -> Iterator[Path]:
+    """Yield a testbed's folder. Its lab is stopped even if this process is killed."""
+    with tempfile.TemporaryDirectory(prefix="hvlab-experiment-") as folder:
+        home = Home(Path(folder) / "home")
+        with guarded(home), reaping(home) as reaper:
+            reaper.register(lab)
+            yield Path(folder)
 
 
 def _fingerprint(experiment: Experiment, predict: bool) -> str:
@@ -104,27 +126,27 @@ def _read(journal: IO[bytes], design: str) -> list[Run]:
 
 async def _run_all(
     experiment: Experiment,
+    scratch: Path,
     todo: list[tuple[int, Case]],
     predict: bool,
     record: Callable[[Run], None],
     note: Callable[[str], None],
 ) -> None:
-    with tempfile.TemporaryDirectory(prefix="hvlab-experiment-") as home:
-        async with Testbed(experiment.topology_for(experiment.cases[0]), Path(home)) as testbed:
-            for number, (repeat, case) in enumerate(todo, 1):
-                if (topology := experiment.topology_for(case)) != testbed.topology:
-                    await testbed.stop()
-                testbed.topology, testbed.timeout_s = topology, experiment.timeout_s
-                await testbed.start()  # if this fails, the experiment ends and can be continued
-                try:
-                    await testbed.clear()
-                    run = await (_predict if predict else _measure)(testbed, case)
-                except (LabError, CliError) as error:
-                    run = {"outcome": "failed", "reason": str(error)}
-                    await testbed.stop()
-                record({"case": case.name, "repeat": repeat, **run})
-                result = f"{run['total_s']:.2f} s" if "total_s" in run else run["reason"]
-                note(f"[{number}/{len(todo)}] {case.name}: {run['outcome']}, {result}")
+    async with Testbed(experiment.topology_for(experiment.cases[0]), scratch) as testbed:
+        for number, (repeat, case) in enumerate(todo, 1):
+            if (topology := experiment.topology_for(case)) != testbed.topology:
+                await testbed.stop()
+            testbed.topology, testbed.timeout_s = topology, experiment.timeout_s
+            await testbed.start()  # if this fails, the experiment ends and can be continued
+            try:
+                await testbed.clear()
+                run = await (_predict if predict else _measure)(testbed, case)
+            except (LabError, CliError) as error:
+                run = {"outcome": "failed", "reason": str(error)}
+                await testbed.stop()
+            record({"case": case.name, "repeat": repeat, **run})
+            result = f"{run['total_s']:.2f} s" if "total_s" in run else run["reason"]
+            note(f"[{number}/{len(todo)}] {case.name}: {run['outcome']}, {result}")
 
 
 async def _measure(testbed: Testbed, case: Case) -> Run:
@@ -135,7 +157,7 @@ async def _measure(testbed: Testbed, case: Case) -> Run:
         **{name: getattr(run, name) for name in same},
         "total_s": run.whole_s,
         "rounds": len(run.rounds),
-        "pages": sum(row["pages"] for row in run.rounds),
+        "pages": sum(row["pages"] - row["kept_pages"] for row in run.rounds),
         "stolen_share": run.stolen_share,
         "each_round": run.rounds,
     }

@@ -2,6 +2,7 @@
 
 import io
 import itertools
+import warnings
 from collections.abc import Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -145,8 +146,8 @@ def curves(lines: Sequence[Curve], x_label: str, y_label: str, ticks: Sequence[s
 
 
 def _literal(text: str) -> str:
-    """Keep matplotlib from reading text between dollar signs as a formula."""
-    return text.replace("$", r"\$")
+    """Keep matplotlib from reading `$x$` as a formula, and from omitting the label `_x`."""
+    return (" " if text.startswith("_") else "") + text.replace("$", r"\$")
 
 
 def _segments(run: Mapping[str, Any]) -> list[tuple[float, str]]:
@@ -189,6 +190,8 @@ def _drawing(height_in: float) -> "Iterator[tuple[Axes, list[str]]]":
         axes.spines[["top", "right"]].set_visible(False)
         yield axes, done
         text = io.StringIO()
-        figure.savefig(text, format="svg", metadata={"Date": None})
+        with warnings.catch_warnings():  # the browser draws the text, with its own fonts
+            warnings.filterwarnings("ignore", "Glyph .* missing from")
+            figure.savefig(text, format="svg", metadata={"Date": None})
     drawn = text.getvalue()
     done.append(drawn[drawn.index("<svg") :])
