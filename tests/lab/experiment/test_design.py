@@ -1,3 +1,5 @@
+from pathlib import Path
+
 import pytest
 
 from lab.errors import TopologyError
@@ -26,6 +28,14 @@ def test_factors_are_combined_and_fill_placeholders(tmp_path, encoding):
         ("factors: {policy: [lab.none]}", "lab.none"),
         ("factors: {rate: [fast]}", "fast"),
         ("factors: {streams: [1, 1]}", "two cases"),
+        ("factors: {streams: [1, 99]}", "1 to 16"),
+        ("factors: {rate: [1,5MB/s]}", "at least 1000000"),
+        ("factors: {memory: [16]}", "4096"),
+        ("factors: {workload: ['uniform:set=1GiB']}", "256MiB"),
+        ("factors: {workload: [ledger]}", "disk"),
+        ("factors: {workload: [service]}", "network"),
+        ("fixed: {qemu: bsd}", "minimal"),
+        ("fixed: {memory: 1TiB}\ntopology: two-nodes", "has only"),
         ("baseline: other", "other"),
         ("repeats: 1001", "1000"),
     ],
@@ -39,3 +49,27 @@ def test_empty_key_has_its_default_and_a_number_may_be_quoted(tmp_path):
     found = load(tmp_path, 'about:\nrepeats: "2"\n')
 
     assert (found.about, found.repeats) == ("", 2)
+
+
+def test_names_stay_as_typed(tmp_path):
+    names = ["010", "1.10", "no", "on", "1:30", "2024-01-01"]
+    cases = "".join(f"- name: {name}\n" for name in names)
+
+    found = load(tmp_path, f"name: 2.50\nbaseline: 1.10\ncases:\n{cases}")
+
+    assert (found.name, found.baseline) == ("2.50", "1.10")
+    assert [case.name for case in found.cases] == names
+
+
+def test_values_are_read_as_people_type_them(tmp_path):
+    text = 'fixed: {compress: ZSTD, delta: off, link: off, streams: "2", rate: }\n'
+
+    (case,) = load(tmp_path, text + "factors: {policy: clark}").cases
+
+    assert case.options == {"compress": "zstd", "delta": 0, "streams": 2}
+    assert (case.policy, case.link_bytes_per_s) == ("clark", 0)
+
+
+@pytest.mark.parametrize(("name", "count"), [("clark-2005", 12), ("hines-2009", 24)])
+def test_published_experiments_load_by_name(name, count):
+    assert len(load_experiment(Path(name)).cases) == count
