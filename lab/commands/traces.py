@@ -188,11 +188,11 @@ def _describe(row: dict[str, Any]) -> str:
     about = "".join(char if char.isprintable() else " " for char in row["about"][:200])
     return (
         f"{row['trace']}: {format_duration(row['duration_s'])} in "
-        f"{plural(row['intervals'], 'interval')}. {about}\n"
+        f"{plural(row['intervals'], 'interval')}.\n"
         f"{format_size(row['in_use_bytes'])} of {format_size(row['memory_bytes'])} are in use at "
-        f"the start. It writes {format_size(row['written_bytes'])} of distinct pages, at "
-        f"{format_rate(row['write_bytes_per_s'])}."
-    )
+        f"the start.\nIt writes {format_size(row['written_bytes'])} of distinct pages, at "
+        f"{format_rate(row['write_bytes_per_s'])}.\n{about}"
+    ).strip()
 
 
 def _print(row: dict[str, Any], as_json: bool) -> None:

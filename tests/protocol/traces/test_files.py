@@ -9,9 +9,18 @@ import pytest
 from protocol.errors import Refused
 from protocol.traces.io.files import FILE_BYTES_MAX, load_trace, save_trace
 from protocol.traces.trace import read_trace, summarize, trace_data
+from protocol.workload import BUILTIN_TRACES
 
 FIXTURE = Path(__file__).parent / "version1.json"
 DATA = json.loads(FIXTURE.read_text())
+
+
+@pytest.mark.parametrize("name", BUILTIN_TRACES)
+def test_builtin_trace_has_ten_seconds_of_a_256_mib_guest(name):
+    row = summarize(load_trace(name))
+
+    assert (round(row["duration_s"]), row["memory_bytes"]) == (10, 256 << 20)
+    assert 0 < row["written_bytes"] < row["in_use_bytes"]
 
 
 def test_version_1_opens_with_every_value():

@@ -47,7 +47,7 @@ class EstimateBody(Body):
 
 class RecordBody(Body):
     duration: Annotated[Seconds, Field(gt=0, le=RECORDING_S_MAX)] = Field(
-        10.0, description="a time such as 10s, at most 1 hour"
+        10.0, description="a time such as 10s, at most 60min"
     )
     interval: Annotated[Seconds, Field(ge=RECORDING_INTERVAL_S_MIN, le=RECORDING_S_MAX)] = Field(
         0.05, description="a time between scans such as 50ms, at least 5ms"
