@@ -18,23 +18,37 @@ from protocol.traces.trace import Trace, read_trace, trace_data
 from protocol.units import MIB, exact_size
 from protocol.workload import BUILTIN_TRACES
 
-FILE_BYTES_MAX = 64 * MIB
+FILE_BYTES_MAX, QUICK_BYTES_MAX = 64 * MIB, 2 * MIB
 BUILTIN_FOLDER = Path(__file__).parent.parent / "builtin"
 _DECOMPRESSORS: dict[bytes, Callable[..., Any]] = {b"\x1f\x8b": gzip.open, b"\xfd7": lzma.open}
 
 
-def read_text(path: Path) -> str:
+class TooLarge(ValueError):
+    """A file has more text than its reader takes."""
+
+
+def read_text(path: Path, bytes_max: int = FILE_BYTES_MAX) -> str:
     """Return the text of a trace or CSV file, decompressed. Raises OSError or ValueError."""
     with path.open("rb") as file:
         decompress = _DECOMPRESSORS.get(file.peek(2)[:2], contextlib.nullcontext)
         try:
             with decompress(file) as plain:
-                content = plain.read(FILE_BYTES_MAX + 1)
+                content = plain.read(bytes_max + 1)
         except (EOFError, zlib.error, lzma.LZMAError, gzip.BadGzipFile) as error:
             raise ValueError(f"it is damaged or incomplete ({error})") from None
-    if len(content) > FILE_BYTES_MAX:
-        raise ValueError(f"it is too large: the limit is {exact_size(FILE_BYTES_MAX)} of text")
+    if len(content) > bytes_max:
+        raise TooLarge(f"it is too large: the limit is {exact_size(bytes_max)} of text")
     return decode_text(content)
+
+
+def is_quick_to_load(name: str) -> bool:
+    """Return False for a trace whose parsing could keep other threads waiting for long."""
+    try:
+        if Path(name).is_file():
+            read_text(Path(name), QUICK_BYTES_MAX)
+    except (OSError, ValueError) as error:
+        return not isinstance(error, TooLarge)
+    return True
 
 
 def load_trace(name: str) -> Trace:

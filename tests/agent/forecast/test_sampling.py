@@ -99,3 +99,14 @@ def test_sampling_with_unknown_policy_is_refused() -> None:
     assert "no migration policy 'wish'" in refusal(
         running(member_agent()), order(policies=("wish",))
     )
+
+
+def test_recording_is_refused_once_a_migration_has_begun() -> None:
+    core = running(member_agent())
+    asked = messages.RecordWrites(CLUSTER, TERM, incarnation_of("a"), 7, VM, Epoch(1), 0.05, 1.0)
+    assert list(deliver(core, asked)) == [asked]
+    deliver(core, migrate(core))
+
+    (answer,) = deliver(core, asked)
+
+    assert answer.message.reason.startswith("sql01 is being migrated")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from protocol.errors import Refused
-from protocol.traces.io.files import FILE_BYTES_MAX, load_trace, save_trace
+from protocol.traces.io.files import FILE_BYTES_MAX, is_quick_to_load, load_trace, save_trace
 from protocol.traces.trace import read_trace, summarize, trace_data
 from protocol.workload import BUILTIN_TRACES
 
@@ -21,6 +21,17 @@ def test_builtin_trace_has_ten_seconds_of_a_256_mib_guest(name):
 
     assert (round(row["duration_s"]), row["memory_bytes"]) == (10, 256 << 20)
     assert 0 < row["written_bytes"] < row["in_use_bytes"]
+
+
+def test_only_a_file_with_much_text_is_slow_to_load(tmp_path):
+    large = tmp_path / "large.json.gz"
+    large.write_bytes(gzip.compress(b" " * (3 << 20)))
+
+    assert [is_quick_to_load(str(file)) for file in (FIXTURE, "missing", large)] == [
+        True,
+        True,
+        False,
+    ]
 
 
 def test_version_1_opens_with_every_value():

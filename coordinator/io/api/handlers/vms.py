@@ -314,12 +314,17 @@ def check_guest(body: CreateBody) -> Reply | None:
 
 
 def _check_trace(spec: VmSpec, node_folders: tuple[str, ...]) -> Reply | None:
-    """Refuse a trace that no node could replay, if the nodes read the same file as this process."""
-    from protocol.traces.io.files import load_trace_for  # deferred: it imports numpy
+    """Refuse a trace that no node could replay, if the nodes read the same file as this process.
+
+    A large one is left to the node's worker, because parsing it here would delay the leases.
+    """
+    from protocol.traces.io.files import is_quick_to_load, load_trace_for  # deferred: numpy
 
     name, is_shared = spec.workload.trace, node_folders and all(map(os.path.isdir, node_folders))
     try:
-        if name in BUILTIN_TRACES or (is_shared and name.startswith("/")):
+        if name in BUILTIN_TRACES or (
+            is_shared and name.startswith("/") and is_quick_to_load(name)
+        ):
             load_trace_for(spec)
     except Refused as refused:
         return error(INVALID, "bad-workload", refused.message)
