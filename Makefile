@@ -13,7 +13,7 @@ COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 PYTEST := PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder
 
 .PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	bench-setup linux-faults linux-migrations model soak clean compose-up compose-demo compose-test compose-down
+	bench-setup linux-faults linux-migrations console-commands model soak clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
@@ -84,6 +84,9 @@ chaos: $(INSTALLED) ## inject random faults: 30 minutes on real processes, 100,0
 
 chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check disks against guest writes
 	@.venv/bin/python -m lab.chaos_storage
+
+console-commands: $(INSTALLED) bytecode ## run the PowerShell and hvlab commands that the console shows for each action
+	@HVLAB_ALL_SHOWN_COMMANDS=1 .venv/bin/python -m pytest -v tests/console/live/test_shown_commands.py
 
 model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life of VMs and disks, in two labs at a time
 	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) .venv/bin/python -m pytest -v -n 2 \

@@ -1,6 +1,7 @@
 """Creating, choosing, extending, configuring and destroying a cluster."""
 
 import asyncio
+from functools import partial
 
 from nicegui import ui
 
@@ -18,7 +19,9 @@ from console.frame.widgets import Notice
 from console.model import disks, targets, validations
 from console.model.cells import GOOD, WARN, sentence, words
 from console.model.panes import Note
+from console.model.scripts.lines import SHELLS, Line, ps, sh_remark
 from console.model.state import CLUSTER, PROPERTIES, Data
+from console.server import preview
 from protocol.naming import same_name
 from protocol.units import plural
 
@@ -28,6 +31,10 @@ TAKE_WITNESS = "Use the smallest blank disk as the witness, if the cluster needs
 ADD_WITNESS = (
     "A witness lets the cluster survive one more failure: set one under More Actions, Configure "
     "Cluster Quorum Settings."
+)
+NO_WITNESS = (
+    "This sets no witness, unlike the wizard. For that, see the commands of Configure Cluster "
+    "Quorum Settings once the cluster exists."
 )
 DISK_MODE = "NodeAndDiskMajority"
 DISK_POLLS, POLL_INTERVAL_S = 30, 0.1
@@ -48,7 +55,13 @@ async def manage(page: Page) -> None:
         row["name"]: f"{row['name']} ({plural(len(row['nodes']), 'node')})" for row in clusters
     }
     current = page.state.cluster if page.state.cluster in options else clusters[0]["name"]
-    with Dialog(page, "Select a Cluster to Manage", lambda: _show_cluster(page, choice.value)):
+
+    async def submit() -> None:
+        how = "It changes nothing. hvlab --cluster NAME selects the cluster of one command."
+        preview.intercept(ps("Get-Cluster", Name=choice.value), sh_remark(how))
+        await _show_cluster(page, choice.value)
+
+    with Dialog(page, "Select a Cluster to Manage", submit):
         choice = radio_field("Cluster name", options, current)
 
 
@@ -91,6 +104,8 @@ async def create(page: Page) -> None:
 
     async def form() -> None:
         body = {"name": text_of(name), "nodes": picker.require(), "force": force.value}
+        if takes_witness.value:
+            preview.remark(*(Line(shell, NO_WITNESS, is_remark=True) for shell in SHELLS))
         try:
             status = await page.lab_api.post("/clusters", body)
         except RequestRefused as exc:
@@ -169,11 +184,13 @@ def _show_created(page: Page, status: Data, witness: str, problem: Note | None) 
 async def add_node(page: Page) -> None:
     servers = await _free_servers(page)
 
+    async def add(name: str) -> None:
+        if name not in page.state.nodes:  # an earlier try may have added it
+            await page.api.post("/nodes", {"node": name, "force": force.value})
+
     async def submit() -> None:
         try:
-            for name in picker.require():
-                if name not in page.state.nodes:  # an earlier try may have added it
-                    await page.api.post("/nodes", {"node": name, "force": force.value})
+            await preview.in_turn(partial(add, name) for name in picker.require())
         except RequestRefused as exc:
             force.visible |= exc.code == VALIDATION_FAILED
             raise

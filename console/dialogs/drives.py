@@ -18,7 +18,7 @@ class DvdList:
         self._api, self._is_editable = dialog.page.api, not dialog.page.read_only
         self._list = ui.element().classes("hv-list")
         self._iso = text_field("Image file", "", r"Such as C:\ClusterStorage\Volume1\setup.iso")
-        add = button("Add DVD drive", lambda: dialog.attempt(self._add))
+        add = button("Add DVD drive", lambda: dialog.act("Add DVD drive", self._add))
         self._iso.enabled, add.enabled = self._is_editable, is_off
         hint("Changes take effect at once. A VM runs only on nodes that can open its image files.")
         self._show(row)
@@ -37,7 +37,7 @@ class DvdList:
                         (label, change, self._is_editable),
                         ("Remove", partial(self._remove, where), self._is_off),
                     ):
-                        attempt = partial(self._dialog.attempt, action)
+                        attempt = partial(self._dialog.act, text, action)
                         button(text, attempt, "hv-small").enabled = is_enabled
             if not drives:
                 ui.label("It has no DVD drive.").classes("hv-list-row hv-muted")

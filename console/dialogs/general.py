@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from nicegui import ui
 
-from console.frame.dialog import Dialog, confirm
+from console.frame.dialog import Dialog, act, confirm
 from console.frame.fields import hint, text_field, text_of
 from console.frame.page import Page
 from console.frame.registry import Command
@@ -29,7 +29,7 @@ async def request(
     if question:
         confirm(page, label, question, "Move" if label[0].isdigit() else label, send)
     else:
-        await send()
+        await act(page, label.split(" - ", 1)[-1] if label[0].isdigit() else label, send)
 
 
 def rename(

@@ -1,5 +1,7 @@
 """The High Availability wizard, behind Configure a Service or Application."""
 
+from functools import partial
+
 from nicegui import ui
 
 from cli.paths import path
@@ -12,6 +14,7 @@ from console.frame.widgets import Grid, Notice
 from console.model.cells import GOOD, WARN, state_cell, words
 from console.model.panes import Note, Row, Table
 from console.model.state import Data
+from console.server.preview import in_turn
 
 LISTED_MAX = 200
 
@@ -43,13 +46,14 @@ async def configure(page: Page, vm: str = "") -> None:
         facts = (("Virtual Machines", ", ".join(picker.ticked)),)
         show_facts(page, confirmation, "You are ready to configure high availability", facts)
 
+    async def make_available(name: str) -> None:
+        report = await page.api.post(path("vms", name, "make-ha"))
+        done.add(name)
+        with summary:
+            show_report(page, report)
+
     async def apply() -> None:
-        for name in picker.ticked:
-            if name not in done:
-                report = await page.api.post(path("vms", name, "make-ha"))
-                done.add(name)
-                with summary:
-                    show_report(page, report)
+        await in_turn(partial(make_available, name) for name in picker.ticked if name not in done)
 
     with wizard.step("Before You Begin"):
         ui.label(

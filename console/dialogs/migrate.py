@@ -1,7 +1,7 @@
 """Starting a live migration. The strip below the centre pane then shows its progress."""
 
 from cli.paths import path
-from console.frame.dialog import Dialog
+from console.frame.dialog import Dialog, act
 from console.frame.fields import choice_field, hint, radio_field, text_field, text_of
 from console.frame.page import Page
 from console.frame.registry import Command
@@ -18,7 +18,7 @@ async def start(page: Page, vm: str, body: Data) -> None:
 
 
 async def migrate(page: Page, vm: str, node: str) -> None:
-    await start(page, vm, {"to": node})
+    await act(page, f"Live migrate {vm} to {node}", lambda: start(page, vm, {"to": node}))
 
 
 async def migrate_dialog(page: Page, vm: str) -> None:

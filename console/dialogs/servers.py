@@ -1,6 +1,7 @@
 """The list from which the wizards select servers."""
 
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from nicegui import ui
 
@@ -8,6 +9,7 @@ from cli.paths import path
 from console.frame.dialog import Dialog, button
 from console.frame.fields import CheckList
 from console.model.state import Data
+from console.server.preview import in_turn
 
 
 def _remark(server: Data) -> str:
@@ -28,7 +30,7 @@ class ServerList:
         self._list = CheckList("Servers", remarks, ticked, empty)
         with ui.element().classes("hv-row") as self._offer:
             label = "Install Failover Clustering on the selected servers"
-            button(label, lambda: dialog.attempt(self._install))
+            button(label, lambda: dialog.act(label, self._install))
         self._offer.visible = bool(self._lacking(self._servers))
 
     def require(self) -> list[str]:
@@ -38,8 +40,10 @@ class ServerList:
         return [name for name in names if not self._servers[name]["failover_clustering"]]
 
     async def _install(self) -> None:
-        for name in self._lacking(self.require()):
+        async def install(name: str) -> None:
             where, body = path("nodes", name, "installation"), {"failover_clustering": True}
             self._servers[name] = await self._dialog.page.api.patch(where, body)
             self._list.remarks[name].text = _remark(self._servers[name])
+
+        await in_turn(partial(install, name) for name in self._lacking(self.require()))
         self._offer.visible = bool(self._lacking(self._servers))

@@ -1,6 +1,7 @@
 """Enabling Cluster Shared Volumes, adding disks and volumes, and renaming."""
 
 import asyncio
+from functools import partial
 
 from nicegui import ui
 
@@ -14,6 +15,7 @@ from console.frame.registry import Command
 from console.model import disks, targets
 from console.model.state import PROPERTIES, Data
 from console.model.targets import Target
+from console.server.preview import in_turn
 
 TERMS = (
     "Shared volumes are only for the files of this cluster's virtual machines.",
@@ -56,13 +58,16 @@ async def _current(page: Page, name_or_id: str) -> Data:
     return row
 
 
+async def _add(page: Page, disk: str) -> None:
+    if not (await _current(page, disk))["clustered"]:  # an earlier try may have added it
+        await page.api.post("/disks", {"disk": disk})
+
+
 async def add_disk(page: Page) -> None:
     rows = [row for row in await page.api.get("/disks") if not row["clustered"]]
 
     async def submit() -> None:
-        for disk in picker.require("disk"):
-            if not (await _current(page, disk))["clustered"]:  # an earlier try may have added it
-                await page.api.post("/disks", {"disk": disk})
+        await in_turn(partial(_add, page, disk) for disk in picker.require("disk"))
 
     with Dialog(page, "Add Disks to a Cluster", submit, style="hv-wide"):
         ui.label("Select the disks to add to Available Storage.")
@@ -70,12 +75,9 @@ async def add_disk(page: Page) -> None:
 
 
 async def _share(page: Page, disk: str, force: bool) -> None:
-    """Make a disk a shared volume, first adding it to the cluster if necessary."""
-    row = await _current(page, disk)
-    if row["volume"]:  # by an earlier try
+    """Make a disk of the cluster a shared volume, once it is online."""
+    if (await _current(page, disk))["volume"]:  # by an earlier try
         return
-    if not row["clustered"]:
-        await page.api.post("/disks", {"disk": disk})
     loop = asyncio.get_running_loop()
     deadline = loop.time() + ONLINE_TIMEOUT_S
     while True:
@@ -92,9 +94,11 @@ async def add_storage(page: Page) -> None:
     rows = [row for row in await page.api.get("/disks") if row["role"] in ("", "Available Storage")]
 
     async def submit() -> None:
+        steps = (_add, partial(_share, force=bool(force.value)))
         try:
-            for disk in picker.require("disk"):
-                await _share(page, disk, bool(force.value))
+            await in_turn(
+                partial(one, page, disk) for disk in picker.require("disk") for one in steps
+            )
         except RequestRefused as exc:
             force.visible |= exc.code == "disk-not-blank"
             raise

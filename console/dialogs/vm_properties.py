@@ -18,6 +18,7 @@ from console.frame.fields import (
 from console.frame.page import Page
 from console.frame.registry import Command
 from console.model.ordering import Ordering
+from console.server.preview import in_turn
 
 NOT_SET = 0xFFFFFFFF
 TABS = ("General", "Failover", "Network for live migration")
@@ -30,7 +31,7 @@ async def properties(page: Page, vm: str) -> None:
     )
     before = group["settings"] | {"PreferredOwners": group["preferred_owners"]}
 
-    async def submit() -> None:
+    async def save() -> None:
         wanted = {
             "PreferredOwners": owners.ordering.chosen,
             "Description": text_of(description),
@@ -40,7 +41,9 @@ async def properties(page: Page, vm: str) -> None:
         }
         if changes := {name: value for name, value in wanted.items() if value != before[name]}:
             await page.api.patch(where, {"settings": changes})
-        await migration.save()
+
+    async def submit() -> None:
+        await in_turn((save, migration.save))
 
     title = f"Virtual Machine {vm} Properties"
     with Dialog(page, title, None if page.read_only else submit, style="hv-wide"):

@@ -151,7 +151,7 @@ class _DiskList:
         with ui.element().classes("hv-columns"):
             self._size = text_field("Size of a new disk", "64MiB")
             self._kind = choice_field("Type", DISK_KINDS, "dynamic")
-            add = button("Add disk", lambda: dialog.attempt(self._add))
+            add = button("Add disk", lambda: dialog.act("Add disk", self._add))
         self._size.enabled = self._kind.enabled = add.enabled = is_editable
         hint("Disks are added and removed at once. A removed disk's file stays on the volume.")
         self._show(row)
@@ -294,7 +294,8 @@ async def host_settings(page: Page, node: str) -> None:
 
     async def submit() -> None:
         changes = {key: value for one in fields for key, value in one.change().items()}
-        await page.api.patch(path("nodes", node, "settings"), changes)
+        if changes:
+            await page.api.patch(path("nodes", node, "settings"), changes)
 
     with Dialog(page, f"Hyper-V Settings for {node}", None if page.read_only else submit):
         hint("The migration settings have an effect, except for authentication.")

@@ -1,20 +1,20 @@
 """Modal dialogs and wizards. A refusal appears inside the dialog, which keeps what was typed."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Self
 
 from nicegui import ui
 
 from cli.errors import CliError, Inconclusive
+from console.frame.commands import CommandPane
 from console.frame.widgets import Notice
 from console.model.cells import BAD, WARN, sentence
 from console.model.panes import Note
+from console.server.preview import Work, in_turn
 
 if TYPE_CHECKING:
     from console.frame.page import Page
-
-Submit = Callable[[], Awaitable[object]]
 
 SUBMIT_ON_ENTER = """(event) => {
     if (event.target.matches("input:not([role=combobox])") && !event.isComposing) emit();
@@ -36,14 +36,15 @@ def error_note(error: CliError) -> Note:
 class Dialog:
     """A dialog that opens at once. Use it as a context manager to add its fields.
 
-    `on_ok` may raise CliError. Without `on_ok`, there is only a Close button.
+    `on_ok` may raise CliError. Without `on_ok`, there is only a Close button. To show its
+    commands, the dialog runs `on_ok` as a preview: see `console.server.preview`.
     """
 
     def __init__(
         self,
         page: "Page",
         title: str,
-        on_ok: Submit | None = None,
+        on_ok: Work | None = None,
         ok: str = "OK",
         *,
         style: str = "",
@@ -61,12 +62,15 @@ class Dialog:
             ui.label(title).classes("hv-dialog-title").props("role=heading aria-level=2")
             with ui.element().classes("hv-dialog-main") as self._main:
                 self.body = ui.element().classes("hv-dialog-body")
+                self.commands = CommandPane(page, self._preview)
             self.body.on("keydown.enter", self.submit, js_handler=SUBMIT_ON_ENTER)
             self._error = ui.element()
             with ui.element().classes("hv-dialog-buttons") as self._buttons:
+                toggle = button("Commands", self._toggle_commands, "hv-aside")
                 self.ok = button(ok, self.submit, "hv-danger" if danger else "hv-primary")
                 self.cancel = button("Cancel" if on_ok else "Close", self.close)
-        self.ok.visible = on_ok is not None
+        self.ok.visible = toggle.visible = on_ok is not None
+        self.commands.visible &= on_ok is not None
         if danger or on_ok is None:
             self.cancel.props("data-autofocus")
 
@@ -85,15 +89,29 @@ class Dialog:
         if self.is_open:
             self._dialog.close()
 
+    def _toggle_commands(self) -> None:
+        self.commands.visible = not self.commands.visible
+
+    async def _preview(self) -> None:
+        if self._on_ok is not None:
+            await self._on_ok()
+
+    async def act(self, title: str, work: Work) -> None:
+        """Make a change that takes effect at once. While commands are shown, show its own first."""
+        if self.commands.visible:
+            _ask_with_commands(self.page, title, work)
+        else:
+            await self.attempt(work)
+
     async def submit(self) -> None:
         if self._on_ok is not None and self.ok.enabled and await self.attempt(self._on_ok):
             self.close()
 
-    async def attempt(self, work: Submit) -> bool:
+    async def attempt(self, work: Work) -> bool:
         """Run `work` unless other work is running, and return whether it succeeded."""
         if self._busy or not self.is_open:
             return False
-        self._busy = True
+        self._busy = self.commands.is_frozen = True
         self._error.clear()
         self.ok.props("loading")
         try:
@@ -106,7 +124,7 @@ class Dialog:
                 show_error(self.page, self._dialog.props["aria-label"], exc)
             return False
         finally:
-            self._busy = False
+            self._busy = self.commands.is_frozen = False
             if self.is_open:
                 self.ok.props(remove="loading")
         return True
@@ -117,7 +135,20 @@ def show_error(page: "Page", title: str, error: CliError) -> None:
         Notice(page).show(error_note(error))
 
 
-def confirm(page: "Page", title: str, text: str, ok: str, on_ok: Submit) -> None:
+def _ask_with_commands(page: "Page", title: str, work: Work) -> None:
+    with Dialog(page, title, work, "Run", style="hv-commands-only") as dialog:
+        dialog.commands.visible = True
+
+
+async def act(page: "Page", title: str, work: Work) -> None:
+    """Run an action that has no dialog. If the page shows commands, show them and ask first."""
+    if page.shows_commands:
+        _ask_with_commands(page, title, work)
+    else:
+        await work()
+
+
+def confirm(page: "Page", title: str, text: str, ok: str, on_ok: Work) -> None:
     """Ask before a destructive action. The focus starts on Cancel."""
     with Dialog(page, title, on_ok, ok, danger=True):
         ui.label(text)
@@ -128,7 +159,7 @@ class Step:
     title: str
     panel: ui.element
     on_enter: Callable[[], object] | None
-    on_next: Submit | None
+    on_next: Work | None
     applies: Callable[[], bool]
     is_final: bool
 
@@ -145,7 +176,7 @@ class Wizard(Dialog):
         self._list.move(target_index=0)
         with self._buttons:
             self._previous = button("Previous", self._go_back)
-        self._previous.move(target_index=0)
+        self._previous.move(target_index=1)
         self.ok.props("data-autofocus")
 
     def step(
@@ -153,7 +184,7 @@ class Wizard(Dialog):
         title: str,
         *,
         on_enter: Callable[[], object] | None = None,
-        on_next: Submit | None = None,
+        on_next: Work | None = None,
         applies: Callable[[], bool] = lambda: True,
         is_final: bool = False,
     ) -> ui.element:
@@ -172,6 +203,12 @@ class Wizard(Dialog):
     async def submit(self) -> None:
         if self.ok.enabled:
             await self.attempt(self._advance)
+
+    async def _preview(self) -> None:
+        """Preview the remaining pages. After the last change, the commands stay as they are."""
+        steps = self._steps[self._at :]
+        self.commands.is_frozen = not any(step.on_next for step in steps)
+        await in_turn(step.on_next for step in steps if step.on_next and step.applies())
 
     async def _advance(self) -> None:
         step = self._steps[self._at]

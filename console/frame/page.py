@@ -48,6 +48,7 @@ class Page:
         self.picked: Target | None = None
         """The selected row of the centre pane."""
 
+        self.shows_commands = False
         self.dark: bool | None = None
         self.migrations = migrations.Strip()
         self._feeds, self._lab = feeds, lab
@@ -116,6 +117,9 @@ class Page:
                 ui.label("Read-only").classes("hv-chip")
             if self._lab:
                 ui.label(f"Lab {self._lab}").classes("hv-chip")
+            switch = ui.switch("Show commands").props("dense")
+            switch.on_value_change(lambda event: setattr(self, "shows_commands", event.value))
+            switch.props["title"] = "Show the PowerShell and hvlab commands of each action first"
             self._contact = ui.label().classes("hv-chip hv-contact").props("role=status")
             button = ui.button(icon="contrast", color=None).props("flat round dense")
             button.props["aria-label"] = button.props["title"] = "Switch between light and dark"

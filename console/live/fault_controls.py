@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from nicegui import ui
 
-from console.frame.dialog import Dialog
+from console.frame.dialog import Dialog, act
 from console.frame.registry import Registry
 from console.live.fault_tracker import FaultTracker
 from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
@@ -13,7 +13,9 @@ from console.model import targets
 from console.model.cells import WARN
 from console.model.entries import Entry, goto
 from console.model.panes import Note
+from console.model.scripts.lines import HVLAB, Line, ps_remark, sh_remark
 from console.model.state import ClusterState
+from console.server import preview
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -113,13 +115,18 @@ class FaultControls:
         if not self._tracker.backend.can_inject:
             await self._show_commands(page, title, fault)
             return
-        with Dialog(page, title, lambda: self._tracker.inject(fault), "Inject", danger=True):
+
+        async def inject() -> None:
+            _intercept([fault.commands])
+            await self._tracker.inject(fault)
+
+        with Dialog(page, title, inject, "Inject", danger=True) as dialog:
+            dialog.commands.visible = True
             ui.label(fault.effect)
             ui.label(
                 "VMs may pause, or restart on another node and lose their memory. The fault lasts "
                 "until you heal it."
             ).classes("hv-muted")
-            _commands("The same from a terminal:", fault.commands)
 
     async def _show_commands(self, page: "Page", title: str, fault: Fault) -> None:
         """Show what to type. It can depend on addresses, which the open view may not have."""
@@ -142,6 +149,10 @@ class FaultControls:
                 for fault in faults:
                     _commands(f"{fault.description}:", fault.undo)
             return
+        await act(page, "Heal", lambda: self._heal_now(faults))
+
+    async def _heal_now(self, faults: Sequence[ActiveFault]) -> None:
+        _intercept([fault.undo for fault in reversed(faults)])
         problems = []
         for fault in reversed(faults):  # links and storage before the programs that need them
             try:
@@ -150,6 +161,14 @@ class FaultControls:
                 problems.append(f"{fault.description}, and healing failed: {error}")
         if problems:
             raise FaultError("; ".join(problems))
+
+
+def _intercept(commands: Sequence[Sequence[str]]) -> None:
+    """End a preview here with each fault's commands, because faults bypass the API."""
+    lines = [Line(HVLAB, text) for of_fault in commands for text in of_fault]
+    if not all(commands):
+        lines.append(sh_remark("There is no command for the fault of the witness."))
+    preview.intercept(*lines, ps_remark("There are no cmdlets for faults."))
 
 
 def _commands(introduction: str, lines: Sequence[str]) -> None:

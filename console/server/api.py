@@ -4,6 +4,8 @@ from http import HTTPStatus
 from typing import Any
 
 from cli.errors import RequestRefused
+from console.model.scripts.lines import Request
+from console.server import preview
 from console.server.feed import Feed
 
 
@@ -30,6 +32,7 @@ class Api:
 
     async def send(self, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
         """Send a request that changes something. Raises CliError."""
+        preview.intercept(Request(method, path, body or {}))
         if self._read_only:
             message = "You logged in with the read-only token: use the full token to make changes."
             raise RequestRefused(HTTPStatus.FORBIDDEN, "read-only-token", message, {})

@@ -54,11 +54,17 @@ class ConsoleLab(Cli):
 
 
 @contextlib.contextmanager
-def running_lab(folder: Path, topology: str, *options: str) -> Iterator[ConsoleLab]:
+def running_lab(
+    folder: Path, topology: str, *options: str, has_console: bool = True
+) -> Iterator[ConsoleLab]:
     """Run `hvlab up --console`. Afterwards, check that the console logged no exception."""
     lab = ConsoleLab(folder, topology)
     try:
-        started = lab.data("up", str(lab.topology), "--console", *options, apart=True)
+        options += ("--console",) * has_console
+        lab.started = started = lab.data("up", str(lab.topology), *options, apart=True)
+        if not has_console:
+            yield lab
+            return
         lab.url = started["console"]
         try:
             yield lab

@@ -1,0 +1,48 @@
+"""Previews an action: runs its own code up to its first change, which is recorded and not sent."""
+
+import contextlib
+from collections.abc import Awaitable, Callable, Iterable
+from contextvars import ContextVar
+
+from console.model.scripts.lines import Line, Request
+
+Work = Callable[[], Awaitable[object]]
+
+_recorded: ContextVar[list[Request | Line] | None] = ContextVar("recorded", default=None)
+
+
+class _Stopped(Exception):
+    """The previewed action has reached a change."""
+
+
+async def record(work: Work) -> list[Request | Line]:
+    """Return what `work` would do. It must make its changes only through `Api`. Raises CliError."""
+    found: list[Request | Line] = []
+    token = _recorded.set(found)
+    try:
+        with contextlib.suppress(_Stopped):
+            await work()
+    finally:
+        _recorded.reset(token)
+    return found
+
+
+def intercept(*changes: Request | Line) -> None:
+    """In a preview, record these and end the action. Otherwise do nothing."""
+    if (found := _recorded.get()) is not None:
+        found += changes
+        raise _Stopped
+
+
+def remark(*lines: Line) -> None:
+    """In a preview, add these lines."""
+    if (found := _recorded.get()) is not None:
+        found += lines
+
+
+async def in_turn(steps: Iterable[Work]) -> None:
+    """Run each step. A preview records the first change of each, and ends after the last."""
+    for step in steps:
+        with contextlib.suppress(_Stopped):
+            await step()
+    intercept()
