@@ -48,14 +48,17 @@ class CommandPane(ui.element):
                 lines += translate(one, self._page.state, row)
         return lines
 
+    def _follows(self) -> bool:
+        return self.visible and not self.is_frozen and not self.is_deleted
+
     async def _refresh(self) -> None:
-        if self.is_frozen or not self.visible:
+        if not self._follows():
             return
         try:
             shown = await self._lines() or NO_CHANGE
         except (CliError, ValueError) as exc:
             shown = sentence(str(exc))
-        if shown != self._shown and not self.is_frozen and not self.is_deleted:
+        if shown != self._shown and self._follows():
             self._shown = shown
             with self.clear():
                 if isinstance(shown, str):

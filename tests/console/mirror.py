@@ -3,6 +3,7 @@
 import contextlib
 import json
 import re
+import shlex
 import subprocess
 import sys
 import urllib.error
@@ -136,7 +137,9 @@ class Mirror:
     def run(self, scripts, shell):
         if HVLAB in scripts and (shell == HVLAB or POWERSHELL not in scripts):
             return self.sh(scripts[HVLAB], shell)
-        return self._pwsh(shell)(f"Set-Location {literal(self.folder)}\n{scripts[POWERSHELL]}")
+        if shell == HVLAB:
+            return self.sh(shlex.join(["hvlab", "shell", "-Command", scripts[POWERSHELL]]))
+        return self._pwsh(f"Set-Location {literal(self.folder)}\n{scripts[POWERSHELL]}")
 
     def settle(self, before=None, differs=()):
         """Wait until the labs are equal twice in a row, and return the state."""
@@ -162,25 +165,18 @@ class Mirror:
 def mirrored(browser, folders, topology, *options):
     """Start the three labs, and a console that shows commands. `folders` is `tmp_path_factory`."""
     with contextlib.ExitStack() as stack:
-        labs, sessions = {}, {}
+        labs = {}
 
         def start(shell):
             folder = folders.mktemp(shell)
             lab = running_lab(folder, topology, *options, has_console=shell == "console")
             labs[shell] = stack.enter_context(lab)
 
-        def pwsh(shell):
-            if shell not in sessions:
-                lab = labs[shell]
-                drives = Path(lab.started["state_dir"], "drives")
-                session = PowerShell(
-                    lab.started["api"], environ=lab.env, default_node="node1", drives=drives
-                )
-                sessions[shell] = stack.enter_context(session)
-            return sessions[shell]
-
         with ThreadPoolExecutor() as pool:
             list(pool.map(start, ("console", POWERSHELL, HVLAB)))
+        lab = labs[POWERSHELL]
+        options = {"default_node": "node1", "drives": Path(lab.started["state_dir"], "drives")}
+        pwsh = stack.enter_context(PowerShell(lab.started["api"], environ=lab.env, **options))
         ui = stack.enter_context(open_console(browser, labs["console"].url))
         ui.page.get_by_role("switch", name="Show commands").click()
         yield Mirror(ui, labs, pwsh, folders.mktemp("files"))

@@ -137,8 +137,8 @@ def _nodes(request: Request) -> Iterator[Line]:
             if request["remote_management"]:
                 yield ps_remark(ONLY_SCONFIG)
             else:
-                verb = "Install" if request["failover_clustering"] else "Uninstall"
-                yield ps(f"{verb}-WindowsFeature Failover-Clustering", ComputerName=node)
+                change = "Install" if request["failover_clustering"] else "Uninstall"
+                yield ps(f"{change}-WindowsFeature Failover-Clustering", ComputerName=node)
             yield sh_remark(ONLY_SCONFIG.replace("sconfig", "hvlab sconfig"))
         case "PATCH", node, "settings":
             yield from _host_settings(node, request.all())

@@ -89,7 +89,11 @@ def lines(request: Request, state: ClusterState, row: Data) -> Iterator[Line]:
                 yield ps_remark("Remove-VM keeps the virtual disks, which the console deletes.")
             yield sh("vm delete", name)
         case "PATCH", "vms", _:
-            yield from _settings(request.all(), "", vm, of_vm)
+            values = request.all()
+            if "memory" in values and values.get("dynamic_memory", row["dynamic_memory"]):
+                # Set-VM would fix an automatic minimum at the old memory size.
+                values.setdefault("memory_minimum", row["memory_minimum"])
+            yield from _settings(values, "", vm, of_vm)
             yield sh("vm set", name, **_options(request.all()))
         case "POST", "vms", _, "rename":
             yield ps("Rename-VM", **vm, NewName=request["name"])
@@ -217,8 +221,8 @@ def _drives(request: Request, state: ClusterState, row: Data, of_vm: Data) -> It
             yield ps("Add-VMDvdDrive", **of_vm, Path=iso or None)
             yield sh("vm add-dvd", name, iso or None)
         case method, "drives", slot:
-            bus, number, location = slot.split(":")
-            at = {"ControllerNumber": int(number), "ControllerLocation": int(location)}
+            bus, controller, location = slot.split(":")
+            at = {"ControllerNumber": int(controller), "ControllerLocation": int(location)}
             if method == "PATCH":
                 yield ps("Set-VMDvdDrive", **of_vm, **at, Path=iso or Code("$null"))
                 yield sh("vm insert" if iso else "vm eject", name, iso or None, slot=slot)

@@ -131,13 +131,15 @@ def test_checkpoints(mirror, ui):
 
 @covers("rename-vm", "make-ha", "migrate-dialog", "vm-properties")
 def test_power_moves_and_role(mirror, ui):
-    new_vm(mirror, "power", "--no-ha")
-    ui.action("Make highly available")
+    mirror.everywhere("hvlab vm create power --memory 4MiB --node node1 --no-ha")
+    ui.select(ROLES)
+    ui.menu(ui.row("power"), "Make highly available")
     mirror.shown("make-ha")
     ui.next("Select Role", "Select Virtual Machine", "Confirmation")
     mirror.check("make-ha", "Next")
     expect(mirror.pane).to_contain_text("make-ha")
     ui.finish("Finish")
+    ui.select(ROLES, "power")
     ui.action("Live Migration", "Choose node and rate limit")
     ui.dialog.get_by_role("radio", name="Another limit").click()
     mirror.check("--rate", "Migrate", powershell=["no rate limit"])
