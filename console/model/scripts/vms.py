@@ -45,6 +45,7 @@ VLAN_PARAMETERS = {
     "Community": {"PrimaryVlanId": "vlan_id", "SecondaryVlanId": "secondary_vlan_id"},
     "Promiscuous": {"PrimaryVlanId": "vlan_id", "SecondaryVlanIdList": "vlan_list"},
 }
+IN_PARENT = ps_remark("It also turns on the VM's setting Configuration in the parent folder.")
 LINUX_PARAMETERS = {"kernel": "KernelPath", "initrd": "InitrdPath", "disk_image": "DiskImagePath"}
 
 
@@ -111,11 +112,13 @@ def lines(request: Request, state: ClusterState, row: Data) -> Iterator[Line]:
             else:
                 where = _place(state, storage)
                 yield ps("Move-VM", **vm, DestinationHost=to, DestinationStoragePath=where)
+                yield from [] if storage in state.volumes else [IN_PARENT]
             if rate:
                 yield ps_remark(f"It has no rate limit, so it is not slowed to {rate}.")
             yield sh("migrate", name, to=to, rate=rate, storage=storage)
         case "POST", "vms", _, "move-storage":
             yield ps("Move-VMStorage", **vm, DestinationStoragePath=_place(state, request["to"]))
+            yield from [] if request["to"] in state.volumes else [IN_PARENT]
             yield sh("vm move-storage", name, to=request["to"])
         case _, "vms", _, "disks" | "drives" | "dvd-drives", *_:
             yield from _drives(request, state, row, of_vm)

@@ -248,7 +248,7 @@ def test_local_vm_of_generation_2_and_its_storage(mirror, ui):
     ui.action("More Actions", "Move with storage to another node")
     ui.dialog.get_by_role("combobox", name="Destination", exact=True).click()
     ui.page.get_by_role("option", name="local disk").click()
-    mirror.check(r"C:\VMs", "Move")
+    mirror.check(r"C:\VMs", "Move", powershell=["parent folder"], differs=["in_parent"])
     ui.action("More Actions", "Move virtual machine storage")
     assert mirror.check("Move-VMStorage", "Move")[".local.home"] == "Volume1"
 
@@ -305,8 +305,9 @@ def test_disks_volumes_and_quorum(mirror, ui):
     ui.dialog.get_by_role("checkbox").first.click()
     mirror.check("Add-ClusterDisk", "OK")
     disk = ui.row("Cluster Disk 2")
+    disk.click(position={"x": 2, "y": 2})
     for turn in ("on", "off"):
-        ui.menu(disk, f"Turn {turn} maintenance")
+        ui.action(f"Turn {turn} maintenance")
         mirror.check("-ClusterResource", hvlab=["no command"])
     other = "node2" if "node1" in disk.inner_text() else "node1"
     ui.menu(disk, "Move this disk to another node", f"Move to node {other}")
@@ -321,6 +322,7 @@ def test_disks_volumes_and_quorum(mirror, ui):
         ui.next(*pages, "Confirmation")
         mirror.check(shown, "Next")
         ui.finish("Finish")
+    expect(disk).to_contain_text("Available Storage")
     ui.menu(disk, "Remove from the cluster")
     mirror.check("Remove-ClusterResource", "Remove from the cluster")
 
@@ -329,6 +331,7 @@ def test_disks_volumes_and_quorum(mirror, ui):
     ui.dialog.get_by_role("checkbox").last.click()
     mirror.check("csv add", "OK")
     volume = ui.row("Volume2")
+    volume.click(position={"x": 2, "y": 2})
     other = "node2" if "node1" in volume.inner_text() else "node1"
     for *labels, ok in (
         ("Move this shared volume to another node", f"Move to node {other}", "Run"),
@@ -337,7 +340,7 @@ def test_disks_volumes_and_quorum(mirror, ui):
         ("Turn on maintenance", "Turn on maintenance"),
         ("Turn off maintenance", "Run"),
     ):
-        ui.menu(volume, *labels)
+        ui.action(*labels)
         mirror.check("Volume2", ok)
     ui.menu(volume, "Rename")
     fill(ui, "New name", "Data")
