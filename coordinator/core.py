@@ -70,6 +70,7 @@ from protocol.messages import (
     Hello,
     MemoryMap,
     Pong,
+    RoutesReported,
     WitnessChanged,
     WitnessCopyPart,
     WitnessCopyWritten,
@@ -487,6 +488,9 @@ class CoordinatorCore:
             return
         if isinstance(message, PeersRejected):
             agent.rejected = message.peers
+            return
+        if isinstance(message, RoutesReported):
+            agent.early_routes, agent.early_routes_at = message.routes, self._context.state.now
             return
         if isinstance(message, WitnessChanged):
             return self._on_witness_changed(agent, message.witness)

@@ -56,7 +56,7 @@ from agent.witness.io.locator import WitnessLocator
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
-from protocol.messages import ProbeIsos, ReadRecording, RecordWrites
+from protocol.messages import ProbeIsos, ReadRecording, RecordWrites, RouteReport
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
@@ -126,7 +126,7 @@ class Driver:
         self._sampler = Sampler(self._vms, self._feed, self._spawn)
         self._recorder = Recorder(self._vms, self._feed, self._spawn, self._in_blackout)
         self._heartbeats = HeartbeatSockets(self._on_heartbeats, beat_log, auth)
-        self._link = ControlLink(coordinators, self._feed, auth)
+        self._link = ControlLink(coordinators, self._feed, auth, self._routes)
         loop = asyncio.get_running_loop()
         locator = WitnessLocator(None if disks is None else disks.witnesses)
         self._witness = WitnessRunner(
@@ -205,6 +205,9 @@ class Driver:
             self._disks.begin(incarnation, self._feed)
         self._image_cache.report()
         self._arm_timer()
+
+    def _routes(self) -> tuple[RouteReport, ...]:
+        return () if self._core is None else self._core.heartbeats.routes(boottime())
 
     def _feed(self, event: Event) -> None:
         """Pass an event to the core.

@@ -47,7 +47,7 @@ class LeaderDiscovery:
         self._welcome_timeout_s = WELCOME_TIMEOUT_S
         self._idle_timeout_s = NEVER
         self._last_received_at = 0.0
-        self._was_welcomed = False
+        self.was_welcomed = False
 
     @property
     def connect_timeout_s(self) -> float:
@@ -70,7 +70,7 @@ class LeaderDiscovery:
 
     def on_connected(self, now: float) -> None:
         """Record a new connection. No timeout applies yet, as an unclustered node gets no reply."""
-        self._was_welcomed = False
+        self.was_welcomed = False
         self._idle_timeout_s = NEVER
         self._last_received_at = now
 
@@ -82,7 +82,7 @@ class LeaderDiscovery:
     def on_received(self, message: Message, now: float) -> None:
         self._last_received_at = now
         if isinstance(message, Welcome):
-            self._was_welcomed = True
+            self.was_welcomed = True
             self._welcome_timeout_s = WELCOME_TIMEOUT_S
             self._idle_timeout_s = max(
                 IDLE_TIMEOUT_MIN_S, IDLE_TIMEOUT_BEATS * message.timing.delay_s
@@ -93,12 +93,12 @@ class LeaderDiscovery:
 
         A silent leader may be reached again, so shorten the next wait for it.
         """
-        if self._was_welcomed:
+        if self.was_welcomed:
             self._welcome_timeout_s = WELCOME_TIMEOUT_SHORT_S
 
     def on_disconnected(self) -> float:
         """Record a closed link, and return the delay before the next address is tried."""
-        if self._was_welcomed or not self._several:
+        if self.was_welcomed or not self._several:
             self._backoff_s, self._failures = BACKOFF_INITIAL_S, -1
         return self.on_attempt_failed()
 

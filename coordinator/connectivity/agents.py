@@ -59,6 +59,10 @@ class Agent:
     no_lease_since: float | None = None
     rejected: tuple[RejectedPeer, ...] = ()
     routes: tuple[RouteReport, ...] = ()
+    early_routes: tuple[RouteReport, ...] = ()
+    """The routes that it reported while it waited for a Welcome. They are only displayed."""
+
+    early_routes_at: float = float("-inf")
     peer_networks: dict[NodeName, set[NetworkName]] = field(default_factory=dict)
     """For each peer, the networks on which the agent reports a working two-way route."""
 

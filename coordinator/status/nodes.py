@@ -21,6 +21,9 @@ from protocol.windows.personalities import Personality
 
 Data = dict[str, Any]
 
+EARLY_ROUTES_S = 3.0
+"""A waiting node repeats its routes every second. Older ones are those of a frozen node."""
+
 
 def node_states(state: CoreState) -> list[Data]:
     """Return each node's line in the cluster status, without its VMs."""
@@ -66,6 +69,8 @@ def with_lists(state: CoreState, facts: Data) -> Data:
     """Add a node's VMs and routes to the result of `node_facts`."""
     agent = state.agents.by_node(facts["name"])
     routes = () if agent is None else agent.routes
+    if agent and not agent.has_reported and state.now - agent.early_routes_at < EARLY_ROUTES_S:
+        routes = agent.early_routes
     vms = sorted(state.cache.ownership.owned_by(facts["name"]).groups)
     return {
         **facts,

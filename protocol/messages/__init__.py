@@ -87,6 +87,7 @@ from protocol.messages.reports import (
     Reserved,
     RoundRecord,
     RouteReport,
+    RoutesReported,
     ViewAcked,
     VmNotSaved,
     VmReport,
@@ -223,6 +224,7 @@ FromAgent = (
     | AttemptAbandoned
     | Ended
     | PeersRejected
+    | RoutesReported
     | WitnessChanged
     | WitnessCopyWritten
     | WitnessCopyPart
@@ -410,6 +412,7 @@ __all__ = [
     "RoundReceived",
     "RoundRecord",
     "RouteReport",
+    "RoutesReported",
     "RunCheckpointJob",
     "RunDiskJob",
     "SampleWrites",

@@ -180,6 +180,14 @@ class ViewAcked:
 
 
 @dataclass(frozen=True, slots=True)
+class RoutesReported:
+    """The routes of a member that waits for a `Welcome`, and so sends no `Pong`. Only displayed."""
+
+    incarnation: Incarnation
+    routes: tuple[RouteReport, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class WitnessChanged:
     """The witness state has changed since the last report. Also sent before a `Welcome`."""
 

@@ -16,13 +16,14 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenti
 from protocol.errors import PeerUnreachable, ProtocolError
 from protocol.io.link import Link, open_link
 from protocol.io.outbox import Outbox
-from protocol.messages import FromAgent, Hello, ToAgent
+from protocol.messages import FromAgent, Hello, RouteReport, RoutesReported, ToAgent
 from protocol.messages.rejections import REJECTED_PEERS_MAX, PeersRejected, RejectedPeer
 from protocol.names import Incarnation
 
 SEND_QUEUE_MAX = 1000
 DEADLINE_CHECK_INTERVAL_S = 2.5
 REJECTIONS_INTERVAL_S = 2.0
+ROUTES_INTERVAL_S = 1.0
 COORDINATOR = "coordinator"
 
 
@@ -34,11 +35,13 @@ class ControlLink:
         addresses: Sequence[tuple[str, str, int]],
         feed: Callable[[Event], None],
         auth: Authenticator = NO_SECRET,
+        routes: Callable[[], tuple[RouteReport, ...]] = tuple,
     ) -> None:
         """Each of `addresses` is (local address, coordinator address, coordinator port)."""
         self._addresses = addresses
         self._feed = feed
         self._auth = auth
+        self._routes = routes
         self._is_refused = False
         """The last coordinator wanted a secret. That is logged with a rate limit, unlike links."""
 
@@ -110,7 +113,8 @@ class ControlLink:
             closer = asyncio.create_task(self._wait_for_disconnect())
             watchdog = asyncio.create_task(self._wait_for_timeout())
             reporter = asyncio.create_task(self._report_rejections())
-            tasks = (receiver, sender, closer, watchdog, reporter)
+            routes = asyncio.create_task(self._report_routes())
+            tasks = (receiver, sender, closer, watchdog, reporter, routes)
             try:
                 done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
                 return next(task for task in tasks if task in done).result()
@@ -164,6 +168,15 @@ class ControlLink:
             if peers != reported:
                 self.send(PeersRejected(self._incarnation, peers))
                 reported = peers
+
+    async def _report_routes(self) -> str:
+        """Let a coordinator without quorum show which nodes hear each other."""
+        while True:
+            await asyncio.sleep(ROUTES_INTERVAL_S)
+            if self._discovery.was_welcomed:  # from now on, each Pong has them
+                return await self._wait_for_disconnect()
+            if routes := self._routes():
+                self.send(RoutesReported(self._incarnation, routes))
 
     async def _wait_for_disconnect(self) -> str:
         await self._disconnect_requested.wait()
