@@ -34,11 +34,11 @@ class ClusterView:
         self._span_s = DEFAULT_SPAN_S
         hint = "Right-click a node, a network, a connection or a disk path to inject a fault."
         heading("Live View", hint if tracker else "The cluster as it is now.")
-        with ui.element().classes("hv-sections"):
+        with ui.element().classes("hv-sections lv-live"):
             self._picture = Figure(page)
             self._client_strips = Figure(page)
             faults_card, _ = card("Active faults")
-            with faults_card:
+            with faults_card.classes("lv-active"):
                 self._faults = Figure(page).on("press", self._heal)
             faults_card.visible = tracker is not None
             timeline_card, head = card("Time line")
@@ -65,6 +65,7 @@ class ClusterView:
             attempts=[attempt for attempt in running if attempt and attempt["live"]],
             faults=tracker.active if tracker else (),
             is_stale=bool(state.stale),
+            is_answering=not state.problem,
         )
         self._picture.show(picture.render(scene))
 

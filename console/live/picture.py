@@ -67,6 +67,12 @@ class PictureData:
     attempts: Sequence[Data] = ()
     faults: Sequence[ActiveFault] = ()
     is_stale: bool = False
+    is_answering: bool = True
+    """Whether a coordinator answers. If so, the heartbeats are current even without quorum."""
+
+    @property
+    def lacks_quorum(self) -> bool:
+        return not self.quorum["has_quorum"]
 
 
 def natural_order(name: str) -> list[str]:
@@ -79,8 +85,9 @@ def render(scene: PictureData) -> Markup:
         return note("There is no cluster yet. Its nodes appear here once it has been created.")
     scene = replace(scene, nodes=sorted(scene.nodes, key=lambda node: natural_order(node["name"])))
     density = ".compact" if len(scene.nodes) > COMPACT_NODES else ""
+    age = ".no-quorum" if scene.lacks_quorum and scene.is_answering else ".stale" * scene.is_stale
     return tag(
-        f"div.picture{density}{'.stale' if scene.is_stale else ''}",
+        f"div.picture{density}{age}",
         tag("div.cards", _quorum(scene), _witness(scene), _coordinators(scene)),
         tag("div.scroll", _diagram(scene), _legend(scene)),
     )
@@ -130,10 +137,36 @@ def _quorum(scene: PictureData) -> Markup:
             badge(GOOD, state) if quorum["has_quorum"] else badge(BAD, "No quorum"),
             tag("b", f"{quorum['present']} of {plural(quorum['votes'], 'vote')}"),
             f"{quorum['needed']} needed",
+            tag("span.votes", votes),
         ),
-        tag("div.votes", votes),
         tag("div.muted", f"{mode}. {quorum['outlook']}"),
+        tag("div", _who_hears_whom(scene.nodes)) if scene.lacks_quorum else None,
     )
+
+
+def _who_hears_whom(nodes: Sequence[Data]) -> str:
+    """Name the sets of nodes that exchange heartbeats, and the running nodes that are in none."""
+    names = [node["name"] for node in nodes]
+    heard = {
+        node["name"]: {node["name"], *(one["node"] for one in node["routes"] if one["up"])}
+        for node in nodes
+        if node["routes"] and node["state"] != "Down"
+    }
+    sides = dict.fromkeys(tuple(one for one in names if one in side) for side in heard.values())
+    whole = [side for side in sides if all(set(side) <= heard.get(one, set(side)) for one in side)]
+    parts = [
+        f"{', '.join(side)} hear each other." if side[1:] else f"{side[0]} hears no other node."
+        for side in whole
+    ]
+    parts += [
+        f"{name} hears {', '.join(one for one in names if one in side and one != name)}."
+        for name, side in heard.items()
+        if side not in map(set, whole)
+    ]
+    waiting = [one["name"] for one in nodes if one["state"] == "Joining" and not one["routes"]]
+    if waiting:
+        parts.append(f"No heartbeats reported by {', '.join(waiting)}.")
+    return " ".join(parts)
 
 
 def _witness(scene: PictureData) -> Markup | None:
@@ -183,13 +216,14 @@ def _diagram(scene: PictureData) -> Markup:
     paused = set(scene.status.get("paused_critical", ()))
     for vm in (*scene.status["groups"], *scene.status.get("unclustered", ())):
         state = "Paused-Critical" if vm["name"] in paused else shown_state(vm)
+        state = "Unknown" if scene.lacks_quorum and state == "Online" else state
         vms[vm["owner"]].append({**vm, "state": state})
     head = tag(
         "tr",
         tag("th.corner", "Nodes and their virtual machines", scope="col"),
         (_network_head(scene, network) for network in scene.networks),
         _san_head(scene) if scene.disks else None,
-        (_volume_head(volume) for volume in scene.volumes),
+        (_volume_head(scene, volume) for volume in scene.volumes),
     )
     rows = (
         tag(
@@ -197,7 +231,7 @@ def _diagram(scene: PictureData) -> Markup:
             tag("th", _node(scene, node, vms[node["name"]]), scope="row"),
             (_interface(scene, node, network) for network in scene.networks),
             _disk_paths(scene, node) if scene.disks else None,
-            (_access(node, volume) for volume in scene.volumes),
+            (_access(scene, node, volume) for volume in scene.volumes),
         )
         for node in scene.nodes
     )
@@ -223,24 +257,36 @@ def _network_head(scene: PictureData, network: Data) -> Markup:
 def _san_head(scene: PictureData) -> Markup:
     clustered = [disk for disk in scene.disks if disk["clustered"]]
     online = sum(disk["state"] == "Online" for disk in clustered)
-    state = f"{online}/{len(clustered)} online"
+    tone, state = GOOD if online == len(clustered) else WARNING, f"{online}/{len(clustered)} online"
+    detail = f"{online} of {plural(len(clustered), 'clustered disk')} online"
+    if scene.lacks_quorum:
+        tone, state, detail = WARNING, "Unknown", "the disks' states are unknown without quorum"
     button = _button(
         scene,
         "bus-head.storage",
         Target(TargetKind.SAN),
-        f"SAN: {online} of {plural(len(clustered), 'clustered disk')} online",
+        f"SAN: {detail}",
         tag("b", "SAN"),
         tag("span.muted", plural(len(scene.disks), "disk")),
-        badge(GOOD if online == len(clustered) else WARNING, state) if clustered else None,
+        badge(tone, state) if clustered else None,
     )
     return tag("th", button, scope="col")
 
 
-def _volume_head(volume: Data) -> Markup:
+def _is_owner_lost(scene: PictureData, volume: Data) -> bool:
+    """Return whether the volume's recorded state is out of date, as its owner cannot serve it."""
+    owner = next((node for node in scene.nodes if node["name"] == volume["owner"]), None)
+    return owner is not None and (scene.lacks_quorum or owner["state"] == "Down")
+
+
+def _volume_head(scene: PictureData, volume: Data) -> Markup:
+    tone, state = ACCESS_TONES.get(volume["state"], WARNING), volume["state"].capitalize()
+    if _is_owner_lost(scene, volume):
+        tone, state = BAD, "No quorum" if scene.lacks_quorum else "Not served"
     content = (
         tag("b", volume["name"]),
         tag("span.muted", f"owner {volume['owner']}" if volume["owner"] else "no owner"),
-        badge(ACCESS_TONES.get(volume["state"], WARNING), volume["state"].capitalize()),
+        badge(tone, state),
     )
     return tag("th", tag("div.bus-head.storage", content, title=volume["path"]), scope="col")
 
@@ -251,7 +297,8 @@ def _node(scene: PictureData, node: Data, vms: Sequence[Data]) -> Markup:
     if node["stopped"]:
         facts.append("service stopped")
     elif not node["connected"]:
-        facts.append("not connected")
+        is_waiting = scene.lacks_quorum and state == "Joining"
+        facts.append("waits for quorum" if is_waiting else "not connected")
     elif node["silent_s"] >= SILENT_S:
         facts.append(f"silent for {node['silent_s']:.0f} s")
     elif not node["lease_s"]:
@@ -318,12 +365,13 @@ def _interface(scene: PictureData, node: Data, network: Data) -> Markup:
     else:
         lost = [route["node"] for route in routes if not route["up"]]
         heard = len(routes) - len(lost)
-        tone = INTERFACE_TONES.get(found["state"], IDLE)
+        tone = GOOD if scene.lacks_quorum else INTERFACE_TONES.get(found["state"], IDLE)
         tone = (WARNING if heard else BAD) if lost and tone == GOOD else tone
         text = f"{heard}/{len(routes)}"
-        detail = f"{found['state']}, heartbeats with {heard} of {plural(len(routes), 'node')}"
+        detail = "" if scene.lacks_quorum else f"{found['state']}, "
+        detail += f"heartbeats with {heard} of {plural(len(routes), 'node')}"
         detail += f", none with {', '.join(lost)}" if lost else ""
-    is_beating = tone == GOOD and (node["silent_s"] or 0) < SILENT_S
+    is_beating = tone == GOOD and (not node["connected"] or node["silent_s"] < SILENT_S)
     sign = icon("favorite") if is_beating else symbol(tone)
     address = f" ({found['address']})" if found else ""
     label = f"{name} on {on}{address}: {detail}"
@@ -356,16 +404,16 @@ def _disk_paths(scene: PictureData, node: Data) -> Markup:
     return tag("td.bus.storage", _button(scene, f"tap.{tone}", target, label, symbol(tone), text))
 
 
-def _access(node: Data, volume: Data) -> Markup:
+def _access(scene: PictureData, node: Data, volume: Data) -> Markup:
     name = node["name"]
     found: Mapping[str, str] = next((one for one in volume["nodes"] if one["node"] == name), {})
-    access = found.get("access", "")
+    access = "" if scene.lacks_quorum else found.get("access", "")
     tone, remark = ACCESS_TONES.get(access, IDLE), ""
-    detail = f"{name} on {volume['name']}: {f'{access} I/O' if access else 'no access'}"
+    detail = f"{name} on {volume['name']}: {f'{access} I/O' if access else 'no access reported'}"
     if access == "redirected" and volume["owner"] not in (None, name):
         detail += f" through {volume['owner']}"
         remark = f"via {volume['owner']}"
-    elif volume["owner"] == name:
+    elif access and volume["owner"] == name:
         remark = "owner"
     detail += f". {found['reason']}" if found.get("reason") else ""
     text = tag("span", access, tag("small", remark) if remark else None) if access else None

@@ -21,9 +21,10 @@ if TYPE_CHECKING:
 
 KIND = "terminal"
 FLUSH_INTERVAL_S = 0.02
-OPTIONS = {"cols": 80, "rows": 24, "fontSize": 14, "scrollback": 5000, "screenReaderMode": True}
-"""A serial line does not tell the guest a size, and Linux assumes this one."""
+OPTIONS = {"fontSize": 14, "lineHeight": 1.2, "scrollback": 5000, "screenReaderMode": True}
+"""With lower lines, some fonts' underscores are cut off."""
 
+SEND_SIZE = "Linux assumes 80 by 24 on a serial line. This types an stty command at the prompt."
 SYNTHETIC = "Only a Linux guest has a console."
 
 
@@ -51,12 +52,19 @@ class Terminal(ui.xterm):
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")
         self._pending = ""
         self.on_data(lambda event: line.send(str(event.data).encode(errors="replace")))
+        self._line = line
         self._task = background_tasks.create(self._run(line, on_node), name="terminal")
 
     async def _run(self, line: SerialLine, on_node: Callable[[str], None]) -> None:
         await self._wait_until_mounted()
+        self.run_method("fit")
         self.run_terminal_method("focus")
         await line.follow(self._on_output, on_node)
+
+    async def send_size(self) -> None:
+        rows, columns = int(await self.get_rows()), int(await self.get_columns())
+        self._line.send(b"stty rows %d cols %d\r" % (rows, columns))
+        self.run_terminal_method("focus")
 
     async def _wait_until_mounted(self) -> None:
         """Wait for the browser's terminal. Output that is sent earlier would be discarded."""
@@ -88,13 +96,18 @@ class TerminalView:
         self._page, self._name, self._open_line = page, target.name, open_line
         self.needs: Sequence[str] = (path("vms", target.name),)
         self._address = self._node = ""
+        self._terminal: Terminal | None = None
         heading(target.name, "Serial console. It follows the VM from node to node.")
-        with ui.element().classes("hv-sections"):
+        with ui.element().classes("hv-sections lv-terminal"):
             box, head = card("Terminal")
             with head:
                 self._status = ui.label().classes("hv-muted").props("role=status")
+                self._send_size = ui.button("Send size to the guest", color=None)
+                self._send_size.props("flat no-caps").classes("hv-button hv-small")
+                self._send_size.props["title"] = SEND_SIZE
+                self._send_size.on_click(lambda: self._terminal and self._terminal.send_size())
             with box:
-                self._screen = ui.element().style("overflow-x: auto; padding: 0 14px 14px")
+                self._screen = ui.element().classes("lv-screen")
 
     def update(self) -> None:
         state = self._page.state
@@ -109,11 +122,14 @@ class TerminalView:
             problem = "" if self._address else "Loading..."
         address = "" if problem else details["address"] if details else self._address
         if address != self._address:
-            self._address, self._node = address, ""
+            self._address, self._node, self._terminal = address, "", None
             self._screen.clear()
             if address:
                 with self._screen:
-                    Terminal(self._open_line(address), self._on_node).style("width: max-content")
+                    self._terminal = terminal = Terminal(self._open_line(address), self._on_node)
+                    observer = ui.element("q-resize-observer")
+                    observer.on("resize", lambda: terminal.run_method("fit"), [])
+        self._send_size.visible = bool(address and self._node)
         running = f"Running on {self._node}" if self._node else "Not running"
         self._status.text = problem or running
 

@@ -28,7 +28,7 @@ def watched_migration(ui: Console, lab: ConsoleLab, shoot: Callable[[str], None]
     expect(ui.centre.last).to_contain_text(re.compile(r"Round 0, after 1\d"))
     shoot("live migration running")
     expect(ui.centre.last).to_contain_text("hvlab why", timeout=120_000)
-    ui.migrations.get_by_role("button", name="Dismiss").click()
+    expect(ui.migrations).to_be_empty()
     shoot("live migration ended")
     ui.centre.get_by_role("heading", name="Parts of the blackout").evaluate(SCROLL_TO_TOP)
     shoot("live migration explained")
@@ -52,6 +52,17 @@ def faults(ui: Console, shoot: Callable[[str], None]) -> None:
     shoot("time line")
     ui.action("Heal All")
     expect(ui.centre.get_by_role("button", name="Node node3: Up")).to_be_visible()
+
+
+def no_quorum(ui: Console, lab: ConsoleLab, shoot: Callable[[str], None]) -> None:
+    ui.select("Live View")
+    shoot("live view")
+    for program in ("node3", "node4", "san"):
+        lab.data("fault", "kill", program, apart=True)
+    expect(ui.centre.last).to_contain_text(re.compile("node1, node2 hear each other.*waits for"))
+    shoot("live view no quorum")
+    expect(ui.centre.last).to_contain_text("No heartbeats reported", timeout=90_000)
+    shoot("live view no quorum later")
 
 
 def client(ui: Console, shoot: Callable[[str], None]) -> None:

@@ -171,6 +171,8 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> No
         live_screenshots.faults(ui, shoot)
     if only in (None, "client"):
         live_screenshots.client(ui, shoot)
+    if only in (None, "quorum"):
+        live_screenshots.no_quorum(ui, lab, shoot)
 
 
 def take_readme_image(ui: Console, lab: ConsoleLab) -> None:
@@ -187,9 +189,8 @@ def main() -> None:
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument("folder", nargs="?", type=Path, help="folder for all views")
     where.add_argument("--readme", action="store_true", help="make the README's image")
-    parser.add_argument(
-        "--only", choices=("views", "dialogs", "live", "client"), help="take only this part"
-    )
+    parts = ("views", "dialogs", "live", "client", "quorum")
+    parser.add_argument("--only", choices=parts, help="take only this part")
     args = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as home,

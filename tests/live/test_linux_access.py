@@ -258,6 +258,14 @@ def test_web_terminal_follows_the_vm(loopback):
         ui.page.keyboard.type("echo '<b>'$((web*3))\n")
         expect(terminal).to_contain_text("<b>63")
 
+        ui.page.set_viewport_size({"width": 1700, "height": 1000})
+        rows = terminal.locator(".xterm-rows > div")
+        expect(rows.nth(36)).to_be_attached()
+        terminal.get_by_role("button", name="Send size to the guest").click()
+        expect(terminal).to_contain_text("stty rows")
+        terminal.get_by_role("textbox").press_sequentially("stty size | tr ' ' x\n")
+        expect(terminal).to_contain_text(f"{rows.count()}x1")
+
 
 @pytest.mark.extended
 def test_demo_steps_pass(loopback):

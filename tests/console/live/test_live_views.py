@@ -151,3 +151,21 @@ def test_client_keeps_its_connection_in_migrations_and_loses_it_in_a_failover(ui
         expect(viewer.actions.get_by_role("button", name="Stop the client")).to_be_disabled()
         ui.action("Stop the client")
         expect(viewer.centre.last).to_contain_text("No client is running")
+    ui.select("Live View")
+    ui.action("Heal All")
+    expect(in_picture(ui, "Node node2: Up")).to_be_visible()
+
+
+def test_without_quorum_heartbeats_and_time_line_are_shown_in_a_laptop_window(ui, lab):
+    ui.page.set_viewport_size({"width": 1366, "height": 768})
+    ui.select("Live View")
+    expect(in_picture(ui, "node1 on management.* with 1 of 1 node$")).to_be_visible()
+    expect(ui.centre.get_by_role("region", name="Time line")).to_be_in_viewport(ratio=1)
+    right_click(ui, "File share witness", "Take offline")
+    ui.finish("Inject")
+
+    lab.data("fault", "kill", "node2")
+
+    expect(ui.centre.last).to_contain_text(re.compile("node1 hears no other node.*waits for"))
+    expect(ui.centre.get_by_role("columnheader", name="Volume1")).not_to_contain_text("Direct")
+    expect(ui.centre.locator(".lv-lanes")).to_be_in_viewport(ratio=1)

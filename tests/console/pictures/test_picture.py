@@ -3,6 +3,7 @@
 from console.live.faults import ActiveFault, Target, TargetKind
 from console.live.picture import render
 from coordinator.requests import MigrateVm
+from protocol.messages import RouteReport, RoutesReported
 from protocol.names import Verify
 from tests.console.pictures.api_data import (
     picture_data,
@@ -51,6 +52,53 @@ def test_a_lost_node_shows_with_its_vote_and_its_fault():
 
     assert "c: vote missing" in shown
     assert "Node c: Down, 1 vote, not connected, 0 VMs, has an injected fault" in shown
+
+
+def without_quorum(**heard):
+    """Of seven nodes, those in `heard` wait for quorum and report routes to these others."""
+    world = with_vm(formed("abcdefg"))
+    world.die(*(node for node in "abcdefg" if node not in heard))
+    world.after(10)
+    world.connect(*heard)
+    network = picture_fields(world)["networks"][0]["name"]
+    for node, peers in heard.items():
+        routes = (RouteReport(one, network, one in peers) for one in "abcdefg" if one != node)
+        world[node].send(RoutesReported(world[node].incarnation, tuple(routes)))
+    world.drain()
+    return world
+
+
+def shown_with_storage(world):
+    return text_of(render(picture_data(with_storage(picture_fields(world)))))
+
+
+def test_without_quorum_nodes_that_hear_each_other_are_named():
+    shown = shown_with_storage(without_quorum(a="b", b="a", c=""))
+
+    assert "a, b hear each other. c hears no other node." in shown
+    assert "heartbeats with 1 of 6 nodes, none with c, d" in shown
+    assert "Node a: Joining, 1 vote, waits for quorum" in shown
+
+
+def test_nodes_that_hear_only_a_common_peer_are_not_said_to_hear_each_other():
+    shown = shown_with_storage(without_quorum(a="b", b="ac", c="b"))
+
+    assert "a, b hear each other. b, c hear each other. b hears a, c." in shown
+
+
+def test_routes_that_a_waiting_node_does_not_repeat_are_not_shown():
+    world = without_quorum(a="b", b="a")
+
+    world.after(4)
+
+    assert "No heartbeats reported by a, b." in shown_with_storage(world)
+
+
+def test_without_quorum_no_volume_disk_or_vm_is_shown_as_working():
+    shown = shown_with_storage(without_quorum(a="b", b="a"))
+
+    assert "sql01: Unknown" in shown
+    assert [word for word in ("direct", "online") if word in shown.lower()] == []
 
 
 def test_picture_size_does_not_grow_with_the_vm_count():
