@@ -1,6 +1,10 @@
 """Registers the live views, and the faults and clients if there are backends for them."""
 
+import time
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+from nicegui import ui
 
 from console.frame.registry import Registry
 from console.live import client_view
@@ -14,6 +18,9 @@ from console.live.migration_view import MigrationsView, MigrationView, known_att
 from console.model.entries import Entry, goto
 from console.model.state import ClusterState
 from console.model.targets import SERVICES, Target
+
+if TYPE_CHECKING:
+    from console.frame.page import Page
 
 RECENT_MAX = 10
 
@@ -38,10 +45,19 @@ def install(
     registry.add_menu("migration", lambda _, target: [goto("Watch", target, "visibility")])
     registry.add_menu("migrations", _recent_migrations)
     registry.add_menu("vm", _latest_migration)
+    registry.add_page_hook(_expire_results)
     if tracker is not None:
         FaultControls(tracker).install(registry)
     if clients is not None:
         client_view.install(registry, clients)
+
+
+def _expire_results(page: "Page") -> None:
+    def check() -> None:
+        if page.migrations.expire(page.state, time.monotonic()):
+            page.refresh()
+
+    ui.timer(1.0, check)
 
 
 def _recent_migrations(state: ClusterState, _: Target) -> list[Entry]:

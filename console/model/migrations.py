@@ -14,6 +14,7 @@ from protocol.units import MB, format_duration, format_ms, plural
 
 RUNNING_MAX = 4
 WATCHABLE_S = 30
+RESULT_S = 10.0
 DISMISS = Entry("Dismiss", "dismiss-migration", changes=False)
 
 Menu = Callable[[ClusterState, Target], Sequence[Entry]]
@@ -54,6 +55,7 @@ class Strip:
     def __init__(self) -> None:
         self._seen: set[int] = set()
         self._last_streamed: int | None = None
+        self._expires_at: dict[int, float] = {}
 
     def follow(self, attempt: int) -> None:
         """Show this migration's result, even if it ends before the next redraw."""
@@ -61,6 +63,18 @@ class Strip:
 
     def dismiss(self, state: ClusterState) -> None:
         self._seen = {number for number in self._seen if not _outcome(state, number)}
+
+    def expire(self, state: ClusterState, now: float) -> bool:
+        """Drop a result after RESULT_S, and return whether one was. A failure stays."""
+        self._expires_at = {
+            number: self._expires_at.get(number, now + RESULT_S)
+            for number in self._seen
+            if _outcome(state, number) in ("completed", "cancelled")
+            and not state.attempts[number].get("memory_lost")
+        }
+        expired = {number for number, at in self._expires_at.items() if at <= now}
+        self._seen -= expired
+        return bool(expired)
 
     def notes(self, state: ClusterState, menu: Menu) -> Iterator[tuple[object, Note, float | None]]:
         """Yield a key, a note and the progress of each line."""

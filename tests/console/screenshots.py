@@ -159,7 +159,7 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> No
     folder.mkdir(parents=True, exist_ok=True)
     lab.data("validate", "--include", "Network", apart=True)
     lab.data("migrate", "web01", "--to", "node3", apart=True)
-    ui.migrations.get_by_role("button", name="Dismiss").click()
+    expect(ui.migrations).to_be_empty()
     if only in (None, "views"):
         views(ui, shoot)
     if only in (None, "dialogs"):

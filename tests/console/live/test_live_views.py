@@ -145,6 +145,7 @@ def test_client_keeps_its_connection_in_migrations_and_loses_it_in_a_failover(ui
     expect(quick).to_contain_text("s gapConnection heldMemory keptnode1 → node2")
     expect(failover).to_contain_text(" s gapConnection lostMemory lostnode2 → node1")
     expect(ui.centre.last).to_contain_text("1 connection lost")
+    expect(ui.migrations).to_be_empty()  # the live migration's result has expired
     with open_console(browser, lab.read_only_url) as viewer:
         viewer.select("Live View")
         viewer.centre.get_by_role("button", name="Client of web").click()

@@ -4,7 +4,7 @@ import pytest
 
 from console.model.banners import banners
 from console.model.cells import STATE_TONES, state_cell, vm_status
-from console.model.migrations import RUNNING_MAX, WATCHABLE_S, Strip, watchable_rate
+from console.model.migrations import RESULT_S, RUNNING_MAX, WATCHABLE_S, Strip, watchable_rate
 from console.model.state import ATTEMPTS_MAX, ClusterState
 from protocol.units import parse_rate
 from tests.console.states import QUORUM, attempt, cluster_state, migration, status
@@ -114,6 +114,19 @@ def test_strip_shows_progress_then_the_result_until_it_is_dismissed() -> None:
 
     strip.dismiss(state)
     assert titles(strip, state) == []
+
+
+@pytest.mark.parametrize(("outcome", "left"), [("completed", 0), ("cancelled", 0), ("failed", 1)])
+def test_result_leaves_the_strip_by_itself_unless_it_is_a_failure(outcome, left) -> None:
+    strip, state = Strip(), cluster_state(migrations=[migration()])
+    titles(strip, state)
+    strip.expire(state, 0.0)
+    state.set_attempt(attempt(1, outcome))
+
+    strip.expire(state, 100.0)
+    assert len(titles(strip, state)) == 1
+    strip.expire(state, 100.0 + RESULT_S)
+    assert len(titles(strip, state)) == left
 
 
 def test_strip_shows_a_migration_that_began_and_ended_between_two_redraws() -> None:
