@@ -7,6 +7,7 @@ import pytest
 from agent.actions import SendRound
 from agent.events import Connected, QueryAnswered, ReserveDone, RoundSent
 from agent.forecast.io.recorder import RECORDINGS_MAX, Recorder
+from agent.vm.io.instance import VmInstance
 from lab.polling import until
 from protocol.messages import ReadRecording, RecordWrites
 from protocol.names import ClusterId, Epoch, Fill, Incarnation, Term, Workload
@@ -22,6 +23,7 @@ from tests.agent.io.machine import (
     spec_of,
     with_guest,
 )
+from tests.mutants import instead
 
 HEAD = ClusterId("c"), Term(1), Incarnation("a"), 7
 
@@ -87,21 +89,37 @@ async def test_idle_guest_has_empty_intervals_until_it_is_stopped_on_request(tmp
         assert trace.compressed_share < 0.7
 
 
+async def send_first_round_while_recording(one, other, spec=WRITER):
+    await with_guest(one, spec)
+    other.target.reserve(reserve_order(spec))
+    await other.wait_for(ReserveDone)
+    one.source.connect(connect_order(other))
+    await one.wait_for(Connected)
+    client = Client(one)
+    await client.start()
+    await client.some_intervals()
+
+    one.source.send_round(SendRound(A, 0))
+    await one.wait_for(RoundSent)
+
+    assert not one.vms[VM].samplers, "the tracker is shared"
+    return client
+
+
+async def test_mutant_that_lets_a_recording_continue_is_caught(tmp_path):
+    """The guest is idle, because with writes the round may also fail a checksum."""
+    async with machines(tmp_path) as (one, other):
+        with (
+            instead(VmInstance, "stop_samplers", lambda _: lambda vm: asyncio.sleep(0)),
+            pytest.raises(AssertionError, match="the tracker is shared"),
+        ):
+            await send_first_round_while_recording(one, other, spec_of(1 << 20, Workload("idle")))
+
+
 async def test_migration_has_the_tracker_to_itself_from_its_first_round(tmp_path):
     async with machines(tmp_path) as (one, other):
-        await with_guest(one, WRITER)
-        other.target.reserve(reserve_order(WRITER))
-        await other.wait_for(ReserveDone)
-        one.source.connect(connect_order(other))
-        await one.wait_for(Connected)
-        client = Client(one)
-        await client.start()
-        await client.some_intervals()
+        client = await send_first_round_while_recording(one, other)
 
-        one.source.send_round(SendRound(A, 0))
-        await one.wait_for(RoundSent)
-
-        assert not one.vms[VM].samplers
         trace, reason = await client.finish()
         assert ("migration" in reason, len(trace.writes) > 2) == (True, True)
 
