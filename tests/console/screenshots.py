@@ -1,7 +1,7 @@
 """Take screenshots of the console.
 
 python -m tests.console.screenshots FOLDER    every view, light and dark, 1366 and 1920 pixels wide
-python -m tests.console.screenshots --readme  docs/images/console.png
+python -m tests.console.screenshots --readme  the pictures in docs/images/
 """
 
 import argparse
@@ -15,8 +15,9 @@ from playwright.sync_api import expect
 from console.model.menus import LIVE_MIGRATE
 from tests.console import live_screenshots
 from tests.console.driver import Console, ConsoleLab, chromium, open_console, running_lab
+from tests.console.live_steps import post
 
-README_IMAGE = Path(__file__).parents[2] / "docs/images/console.png"
+IMAGES = Path(__file__).parents[2] / "docs/images"
 TOPOLOGY = """\
 name: demo
 networks:
@@ -175,20 +176,29 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> No
         live_screenshots.no_quorum(ui, lab, shoot)
 
 
-def take_readme_image(ui: Console, lab: ConsoleLab) -> None:
+def take_doc_images(ui: Console, lab: ConsoleLab) -> None:
     def shoot(name: str) -> None:
         wait_until_drawn(ui)
-        ui.page.screenshot(path=README_IMAGE, animations="disabled")
+        ui.page.screenshot(path=IMAGES / f"{name}.png", animations="disabled")
 
     ui.page.set_viewport_size({"width": 1280, "height": 720})
-    migration(ui, lab, shoot)
+    migration(ui, lab, lambda _: shoot("console"))
+    ui.migrations.get_by_role("button", name="Dismiss").click()
+    ui.page.set_viewport_size({"width": 1366, "height": 888})
+    workload = "uniform:rate=6MB/s,set=96MiB"
+    post(lab, "/vms", name="erp01", memory="128MiB", node="node2", workload=workload)
+    expect(ui.row("erp01")).to_contain_text("Online")
+    ui.select("Live Migrations")
+    post(lab, "/vms/erp01/migrate", to="node4", rate="10MB/s")
+    expect(ui.centre.last).to_contain_text("Round 1, after", timeout=60_000)
+    shoot("migration")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Take screenshots of the console.")
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument("folder", nargs="?", type=Path, help="folder for all views")
-    where.add_argument("--readme", action="store_true", help="make the README's image")
+    where.add_argument("--readme", action="store_true", help="make the pictures of the docs")
     parts = ("views", "dialogs", "live", "client", "quorum")
     parser.add_argument("--only", choices=parts, help="take only this part")
     args = parser.parse_args()
@@ -199,7 +209,7 @@ def main() -> None:
         open_console(browser, lab.url) as ui,
     ):
         if args.readme:
-            take_readme_image(ui, lab)
+            take_doc_images(ui, lab)
         else:
             lab.data("vm", "create", "test01", "--memory", "32MiB", "--no-ha", "--off")
             take_all(ui, lab, args.folder, args.only)
