@@ -123,6 +123,9 @@ def test_guest_that_loses_its_memory_is_named_in_a_notice(ui, lab):
     lab.data("group", "fail", "sql01")
 
     expect(ui.page.locator(".hv-toast.bad")).to_contain_text("The memory of sql01 was lost")
+    expect(ui.page.locator(".q-notification__message").last).not_to_have_css(
+        "color", "rgb(255, 255, 255)"
+    )
 
 
 def test_client_keeps_its_connection_in_migrations_and_loses_it_in_a_failover(ui, browser, lab):
