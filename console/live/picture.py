@@ -163,7 +163,10 @@ def _who_hears_whom(nodes: Sequence[Data]) -> str:
         for name, side in heard.items()
         if side not in map(set, whole)
     ]
-    waiting = [one["name"] for one in nodes if one["state"] == "Joining" and not one["routes"]]
+    named = {one for side in sides for one in side}
+    waiting = [
+        one["name"] for one in nodes if one["state"] == "Joining" and one["name"] not in named
+    ]
     if waiting:
         parts.append(f"No heartbeats reported by {', '.join(waiting)}.")
     return " ".join(parts)

@@ -23,7 +23,7 @@ from protocol.names import Incarnation
 SEND_QUEUE_MAX = 1000
 DEADLINE_CHECK_INTERVAL_S = 2.5
 REJECTIONS_INTERVAL_S = 2.0
-ROUTES_INTERVAL_S = 1.0
+ROUTES_DELAY_S, ROUTES_INTERVAL_S = 0.05, 1.0
 COORDINATOR = "coordinator"
 
 
@@ -171,12 +171,12 @@ class ControlLink:
 
     async def _report_routes(self) -> str:
         """Let a coordinator without quorum show which nodes hear each other."""
-        while True:
-            await asyncio.sleep(ROUTES_INTERVAL_S)
-            if self._discovery.was_welcomed:  # from now on, each Pong has them
-                return await self._wait_for_disconnect()
+        await asyncio.sleep(ROUTES_DELAY_S)
+        while not self._discovery.was_welcomed:  # after that, each Pong has them
             if routes := self._routes():
                 self.send(RoutesReported(self._incarnation, routes))
+            await asyncio.sleep(ROUTES_INTERVAL_S)
+        return await self._wait_for_disconnect()
 
     async def _wait_for_disconnect(self) -> str:
         await self._disconnect_requested.wait()
