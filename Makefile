@@ -13,7 +13,7 @@ COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 PYTEST := PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder
 
 .PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	bench-setup linux-faults linux-migrations console-commands model soak clean compose-up compose-demo compose-test compose-down
+	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands model soak clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
@@ -105,6 +105,14 @@ linux-faults: $(INSTALLED) ## kill and freeze every party of a Linux guest's mig
 linux-migrations: $(INSTALLED) ## 50 verified migrations of a loaded Linux guest for each dirty tracker, with 1 and 2 processors
 	@.venv/bin/hvlab image build
 	@HVLAB_MIGRATIONS=$(or $(MIGRATIONS),50) .venv/bin/pytest -sv -o faulthandler_timeout=0 tests/live/test_linux_migrations.py -k "$(CASE)"
+
+traces: $(INSTALLED) ## record the built-in traces of the Linux guest again
+	@.venv/bin/hvlab image build
+	@.venv/bin/python -m tests.support.builtin_traces record
+
+trace-accuracy: $(INSTALLED) ## compare the bytes that migrations of a Redis guest and of its trace send
+	@.venv/bin/hvlab image build
+	@.venv/bin/python -m tests.support.builtin_traces compare
 
 explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 15 minutes each
 	@.venv/bin/python -m lab.exploration --minutes 15
