@@ -65,7 +65,7 @@ COPY --from=linux /opt/linux-image /opt/linux-image
 # Only a failed download is tolerated: a failed installation would leave broken packages.
 RUN if [ -f /opt/linux-image/image.json ] && ! command -v qemu-system-x86_64; then \
         install="apt-get -qq install --no-install-recommends qemu-system-x86 openssh-client"; \
-        if apt-get -qq update && $install --download-only; then \
+        if apt-get -qq update --error-on=any && $install --download-only; then \
             DEBIAN_FRONTEND=noninteractive $install >/dev/null || exit; \
         else echo "warning: building without Linux guests" >&2; fi; \
         rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb; \
