@@ -115,8 +115,9 @@ class Replay:
         values = next_random(self._registers, len(pages))
         new = np.flatnonzero(self._memory[pages, 0] == 0)
         if len(new):
-            fresh, firsts = np.unique(pages[new], return_index=True)
-            self._fill_pages(fresh, values[new[firsts]], self._written_words)
+            new = new[np.argsort(pages[new], kind="stable")]
+            firsts = new[np.r_[True, pages[new[1:]] != pages[new[:-1]]]]
+            self._fill_pages(pages[firsts], values[firsts], self._written_words)
         self._memory[pages, (values % np.uint64(self._written_words)).astype(np.intp)] = values
         if self._marks is not None:
             self._marks[pages] = 1
