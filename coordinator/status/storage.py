@@ -1,6 +1,6 @@
 """Status data of disks, shared volumes, storage moves, exports and imports."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from coordinator.quorum.arbitration import holders
@@ -73,7 +73,7 @@ def _disk(state: CoreState, row: DiskRow) -> Data:
         "size_bytes": row.size_bytes,
         "volume": row.volume,
         "maintenance": row.maintenance,
-        "content": _content(list(queries.seen_by(state, row.id).values())),
+        "content": _content(queries.seen_by(state, row.id), row.owner),
         "paths": _paths(state, row.id),
         "registered": sorted(r.incarnation for r in row.registrants),
         "to_be_fenced": sorted(
@@ -103,7 +103,7 @@ def _available(state: CoreState, status: DiskStatus) -> Data:
         "size_bytes": status.size_bytes,
         "volume": "",
         "maintenance": False,
-        "content": _content([status]),
+        "content": _content(queries.seen_by(state, status.disk), None),
         "paths": _paths(state, status.disk),
         "registered": [],
         "to_be_fenced": [],
@@ -112,8 +112,16 @@ def _available(state: CoreState, status: DiskStatus) -> Data:
     }
 
 
-def _content(found: list[DiskStatus]) -> str:
-    return DISK_CONTENTS[found[0].content] if found else "unknown"
+def _content(seen: Mapping[NodeName, DiskStatus], owner: NodeName | None) -> str:
+    """Return the owner's view, or else one that shows data.
+
+    A node reads a disk when it finds it and when it acquires it, so its "blank" may be outdated.
+    """
+    if owner in seen:
+        return DISK_CONTENTS[seen[owner].content]
+    kinds = [status.content for status in seen.values()]
+    kinds.sort(key=lambda kind: (kind is DiskContent.UNKNOWN, kind is DiskContent.BLANK))
+    return DISK_CONTENTS[kinds[0]] if kinds else "unknown"
 
 
 def _paths(state: CoreState, disk: Any) -> list[Data]:

@@ -77,9 +77,6 @@ class Observer:
 class Mirror:
     def __init__(self, ui, labs, pwsh, folder):
         self.folder = folder
-        self.ignored = ()
-        """Endings of keys that are no longer compared."""
-
         self.ui, self._labs, self._pwsh = ui, labs, pwsh
         self.observers = {shell: Observer(lab) for shell, lab in labs.items()}
         self.pane = ui.dialog.get_by_role("region", name="Commands")
@@ -155,7 +152,6 @@ class Mirror:
                 for shell, state in states.items()
                 for key in own.keys() | state.keys()
                 if own.get(key) != state.get(key)
-                and not key.endswith(self.ignored)
                 and not (shell == POWERSHELL and any(part in key for part in differs))
             }
             if not differences and own != before and own == last:

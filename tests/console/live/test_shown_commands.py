@@ -324,8 +324,6 @@ def test_disks_volumes_and_quorum(mirror, ui):
         ui.finish("Finish")
     expect(disk).to_contain_text("Available Storage")
     ui.menu(disk, "Remove from the cluster")
-    # Whether the nodes report the former witness as blank varies between equal labs.
-    mirror.ignored = (".content",)
     mirror.check("Remove-ClusterResource", "Remove from the cluster")
 
     ui.select(VOLUMES)

@@ -36,7 +36,7 @@ from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 DISK, NAME = "6000000000000001", "Cluster%20Disk%201"
 
 
-def storing(name: str) -> ScriptedAgent:
+def storing(name: str, content: DiskContent = DiskContent.BLANK) -> ScriptedAgent:
     """Return a scripted agent that sees one LUN."""
     agent = ScriptedAgent(name)
     used: dict[str, Any] = {"registered": 0, "granted": 0, "at": None}
@@ -50,7 +50,7 @@ def storing(name: str) -> ScriptedAgent:
             "HVLAB",
             2,
             2,
-            DiskContent.BLANK,
+            content,
             key=key,  # type: ignore[arg-type]
             registrations=used["registered"],
             granted=used["granted"],
@@ -221,3 +221,12 @@ async def test_unknown_disk_or_volume_returns_404() -> None:
             status, found = await bench.call(method, path, json=body)
             assert status == 404, (path, found)
             assert "ghost" in found["error"]["message"]
+
+
+async def test_disk_is_not_blank_if_any_node_has_seen_data_on_it() -> None:
+    async with coordinator() as bench:
+        await bench.form(storing("node1"), storing("node2", DiskContent.WITNESS))
+
+        await bench.until(f"/disks/{DISK}", clustered=False)
+
+        assert (await bench.get(f"/disks/{DISK}"))["content"] == "witness"
