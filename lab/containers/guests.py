@@ -54,4 +54,5 @@ def start_switch(environ: Mapping[str, str]) -> None:
         rows = json.loads(environ[NETWORKS_VARIABLE])
         write_networks(Path(folder), (GuestNetwork(**row) for row in rows))
         switch = (sys.executable, "-m", "lab.vmswitch", "--foreground", folder)
-        subprocess.run(["sh", "-c", 'while :; do "$@"; sleep 1; done &', "sh", *switch], check=True)
+        loop = 'while :; do "$@"; sleep 1; done &'
+        subprocess.run(["/bin/sh", "-c", loop, "sh", *switch], check=True)

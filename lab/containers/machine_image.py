@@ -26,7 +26,7 @@ HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""
 
 THIRD_PARTY_PROGRAMS = ("etcd", "prometheus")
-PROGRAMS = ("bash", "dirname", "grep", "install", "openssl", *THIRD_PARTY_PROGRAMS)
+PROGRAMS = ("bash", "dirname", "grep", "install", "openssl", "sleep", *THIRD_PARTY_PROGRAMS)
 """Programs that containers run besides Python; copied if installed."""
 
 BIN = Path("/usr/local/bin")
