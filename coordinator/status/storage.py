@@ -117,7 +117,7 @@ def _content(seen: Mapping[NodeName, DiskStatus], owner: NodeName | None) -> str
 
     A node reads a disk when it finds it and when it acquires it, so its "blank" may be outdated.
     """
-    if owner in seen:
+    if owner is not None and owner in seen:
         return DISK_CONTENTS[seen[owner].content]
     kinds = [status.content for status in seen.values()]
     kinds.sort(key=lambda kind: (kind is DiskContent.UNKNOWN, kind is DiskContent.BLANK))
