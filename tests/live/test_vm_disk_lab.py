@@ -143,9 +143,12 @@ async def test_an_attempt_that_is_cancelled_at_s10_leaves_vm_and_disk_on_the_sou
         assert record["outcome"] == "cancelled"
         assert "until node node1 owns Cluster Disk 1 again" in record["reason"]
 
+        async def is_back() -> bool | None:
+            row = await disk(cluster)
+            return True if (row["state"], row["owner"]) == ("Online", "node1") else None
+
+        await until("the disk did not return", is_back)
         vm = await cluster.vm("sql01")
-        vm = await cluster.wait_online("sql01", vm["steps"])
-        row = await disk(cluster)
-        assert (vm["node"], row["owner"], row["state"]) == ("node1", "node1", "Online")
+        assert (await cluster.wait_online("sql01", vm["steps"]))["node"] == "node1"
         record = await cluster.wait_ended(await cluster.migrate("sql01", "node2"))
         assert record["outcome"] == "completed", record["reason"]
