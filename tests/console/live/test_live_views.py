@@ -165,8 +165,11 @@ def test_without_quorum_heartbeats_and_time_line_are_shown_in_a_laptop_window(ui
     ui.select("Live View")
     expect(in_picture(ui, "node1 on management.* with 1 of 1 node$")).to_be_visible()
     expect(ui.centre.get_by_role("region", name="Time line")).to_be_in_viewport(ratio=1)
+    expect(ui.centre.last).to_contain_text("3 of 3 votes")
     right_click(ui, "File share witness", "Take offline")
     ui.finish("Inject")
+    # While the witness still counts, node1 could adopt a view of itself alone, without routes.
+    expect(ui.centre.last).to_contain_text("2 of 3 votes")
 
     lab.data("fault", "kill", "node2")
 
