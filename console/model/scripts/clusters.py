@@ -154,7 +154,7 @@ def _host_settings(node: str, values: Data) -> Iterator[Line]:
     if (is_on := values.pop("migration_enabled", None)) is not None:
         yield ps(f"{'Enable' if is_on else 'Disable'}-VMMigration", ComputerName=node)
     if values.pop("migration_networks", None) is not None:
-        yield ps_remark("The networks are left out: Add-VMMigrationNetwork adds one at a time.")
+        yield ps_remark("The networks are not included: Add-VMMigrationNetwork adds one at a time.")
     hours = values.pop("metering_interval_hours", None)
     given = {
         HOST_PARAMETERS[key]: literal(value) if isinstance(value, bool) else value
