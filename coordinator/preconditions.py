@@ -104,7 +104,7 @@ def check_not_checkpointed(vm: VmRow, disk: VmDisk) -> Declined | None:
         f"Checkpoints of VM {vm.name} depend on disk {disk.path}: delete them, and let their "
         "disks merge. `hvlab vhd convert` copies the disk without that."
     )
-    return Declined(409, "disk-has-checkpoints", message)
+    return Declined(409, "disk-has-checkpoints", message, is_lab_limit=True)
 
 
 def check_checkpoints_reached(vm: VmRow, copier: NodeName | None) -> Declined | None:

@@ -40,7 +40,7 @@ def begin(
         return refusal
     if place is not None and options.encrypted:
         message = "Files are copied to local storage unencrypted: migrate without encryption."
-        return Declined(422, "bad-travel", message)
+        return Declined(422, "bad-travel", message, is_lab_limit=True)
     moving = moves.check_shared_nothing(state) or moves.begin(state, vm, body.storage, target)
     if isinstance(moving, Declined):
         return moving

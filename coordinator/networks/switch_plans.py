@@ -163,7 +163,7 @@ class SetSwitchPlan(Operation[SetSwitch]):
             f"More than {PART_ROWS} VMs on node {node} would have to follow this change: move some "
             "to another node first."
         )
-        return Declined(409, "switch-in-use", message)
+        return Declined(409, "switch-in-use", message, is_lab_limit=True)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return {"node": self.body.node, "name": dict(self.body.changes).get("name", self.body.name)}
@@ -262,7 +262,7 @@ class SetHostAdapterPlan(Operation[SetHostAdapter]):
                 return Declined(422, "bad-adapter", str(error))
         if len(adapters) > HOST_ADAPTERS_MAX:
             message = f"A node can have {HOST_ADAPTERS_MAX} adapters on a switch: remove one."
-            return Declined(422, "bad-adapter", message)
+            return Declined(422, "bad-adapter", message, is_lab_limit=True)
         changed = switch.with_host_adapters(tuple(adapters.values()))
         return _write(core_state, body.node, switch, changed)
 

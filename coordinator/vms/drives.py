@@ -107,7 +107,7 @@ def _check_insert(state: CoreState, vm: VmRow, iso: str, is_unverified: bool) ->
     """Decline an ISO that the VM's node cannot open, or that its guest would not notice."""
     if vm.spec.guest is not None and (vm.spec.saved is not None or vm.paused):
         message = f"The guest of VM {vm.name} would not notice another disc: let it run first."
-        return Declined(409, "vm-paused" if vm.paused else "vm-saved", message)
+        return Declined(409, "vm-paused" if vm.paused else "vm-saved", message, is_lab_limit=True)
     if is_unverified and not vm.live:
         return None
     only = replace(vm.spec, disks=(), dvds=(DvdDrive(Slot(Bus.IDE, 1, 0), iso),))
@@ -209,7 +209,7 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         """Attach the disk at `path` in the place of another, whose file is kept."""
         if not path:
             message = "A hard drive cannot be empty: remove the drive instead."
-            return Declined(422, "bad-drive", message)
+            return Declined(422, "bad-drive", message, is_lab_limit=True)
         refusal = preconditions.check_not_checkpointed(vm, vm.spec.disks[index])
         if refusal := refusal or _check_off(state, vm, "its disks"):
             return refusal

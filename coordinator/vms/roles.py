@@ -153,7 +153,7 @@ class RemoveRole(RequestPlan):
                 f"The files of VM {vm.name} are on {disks[0].name}, which belongs to its group: "
                 "export the VM and import it onto a shared volume first."
             )
-            return Declined(409, "dedicated-disk", message)
+            return Declined(409, "dedicated-disk", message, is_lab_limit=True)
         refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_migration(
             core_state, vm
         )

@@ -111,7 +111,8 @@ class ImportVmPlan(Operation[ImportVm]):
             return Declined(422, "bad-path", message)
         remedy = "rename or delete that VM, or import a copy with Import-VM -Copy -GenerateNewId"
         if refusal := vm_checks.check_name_free(core_state, self.body.create.vm, remedy=remedy):
-            return refusal
+            # Windows takes a second VM of the same name, but not of the same Id.
+            return replace(refusal, is_lab_limit=False)
         write_set = CreateVmPlan(self.request, replace(self.body.create, start=False)).prepare(
             core_state
         )

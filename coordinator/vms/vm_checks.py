@@ -62,7 +62,7 @@ def check_vm_name(vm: VmName) -> Declined | None:
         return Declined(422, "bad-name", f"Invalid VM name {vm!r}: {VM_NAME_HINT}.")
     if spellings(vm, CORE_GROUPS):
         message = f"Invalid VM name {vm!r}: it is reserved for a group of the cluster itself."
-        return Declined(422, "bad-name", message)
+        return Declined(422, "bad-name", message, is_lab_limit=True)
     return None
 
 
@@ -89,10 +89,10 @@ def check_name_free(
     if taken := others_named(vm):
         name, note = (vm, "") if vm in taken else (taken[0], " (names ignore case)")
         message = f"VM {name!r} already exists{note}: {remedy}."
-        return Declined(409, "vm-exists", message)
+        return Declined(409, "vm-exists", message, is_lab_limit=True)
     if renamed := state.cache.vm_index.by_old_name[name_key(vm)]:
         message = f"VM {vm!r} is still being renamed to {renamed[0].name!r}: wait, or {remedy}."
-        return Declined(409, "vm-exists", message)
+        return Declined(409, "vm-exists", message, is_lab_limit=True)
     # "Virtual Machine Configuration x" is a resource of both "x" and "Configuration x".
     first, _, rest = vm.partition(" ")
     rivals = [f"Configuration {vm}", *([rest] if same_name(first, "Configuration") else [])]
@@ -100,7 +100,7 @@ def check_name_free(
         message = (
             f"A resource of VM {vm!r} would have the same name as one of VM {taken[0]!r}: {remedy}."
         )
-        return Declined(409, "vm-exists", message)
+        return Declined(409, "vm-exists", message, is_lab_limit=True)
     return None
 
 
@@ -111,7 +111,7 @@ def check_settings(spec: VmSpec, settings: StoredSettings) -> Declined | None:
             f"A Linux guest cannot have {settings.processor_count} processors: give it at most "
             f"{LINUX_PROCESSORS_MAX}."
         )
-        return Declined(422, "bad-setting", message)
+        return Declined(422, "bad-setting", message, is_lab_limit=True)
     if settings.processor_reserve <= settings.processor_limit:
         return None
     message = (

@@ -201,3 +201,27 @@ def test_earlier_release_lacks_what_came_later(early):
 
     assert {"Notes", "CheckpointType", "CimSession"} & set(parameters) == {"Notes"}
     assert commands == ["Get-VMFirmware"]
+
+
+@pytest.mark.parametrize(
+    ("call", "named"),
+    [
+        ("New-VM off 32MB", "already exists"),
+        ("Rename-VM off vm1", "already exists"),
+        ("New-VM 'Cluster Group' 32MB", "reserved"),
+        ("Get-VMHardDiskDrive off | Remove-VMHardDiskDrive", "Checkpoints"),
+        ("Set-VMHost -MaximumVirtualMachineMigrations 100", "100"),
+    ],
+)
+def test_silenced_limit_of_hvlab_is_a_gap(strict, call, named):
+    result = strict.run(f"{call} -ErrorAction Ignore")
+
+    assert [(gap["kind"], named in gap["message"]) for gap in result.gaps] == [("missing", True)]
+
+
+def test_import_beside_the_original_fails_as_on_windows_without_a_gap(lenient):
+    lenient(r"Export-VM off C:\exports")
+
+    result = lenient.run(r"Import-VM C:\exports\off -Copy")
+
+    assert ([error["code"] for error in result.errors], result.gaps) == (["vm-exists"], [])

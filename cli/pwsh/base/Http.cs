@@ -110,7 +110,13 @@ static class Http
             >= 500 => (ErrorCategory.NotSpecified, HvlabException.ExitInconclusive),
             _ => (ErrorCategory.InvalidOperation, HvlabException.ExitFailed),
         };
-        var refusal = new HvlabException(error.Str("code"), error.Str("message"), category) { Status = status, Body = body, ExitCode = exitCode };
+        var refusal = new HvlabException(error.Str("code"), error.Str("message"), category)
+        {
+            Status = status,
+            Body = body,
+            ExitCode = exitCode,
+            IsLabLimit = error.Bool("lab_limit"),
+        };
         return error.Str("hresult") is ['0', 'x', .. var hex] ? refusal.WithHResult(uint.Parse(hex, NumberStyles.HexNumber)) : refusal;
     }
 

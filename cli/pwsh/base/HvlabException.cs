@@ -17,7 +17,7 @@ public class HvlabException : MethodException
     protected HvlabException(HvlabException other) : this(other.Code, other.Message, other.Category, other.Target)
     {
         (Status, Body, ExitCode, HResult) = (other.Status, other.Body, other.ExitCode, other.HResult);
-        IsGapRecorded = other.IsGapRecorded;
+        (IsLabLimit, IsGapRecorded) = (other.IsLabLimit, other.IsGapRecorded);
     }
 
     public string Code { get; }
@@ -33,8 +33,8 @@ public class HvlabException : MethodException
     /// <summary>The exit code of `hvlab shell` if this error ends the script.</summary>
     public int ExitCode { get; init; } = ExitFailed;
 
-    /// <summary>Whether the API refused because of a limit that only hvlab has.</summary>
-    public bool IsLabLimit => Body is JsonObject body && body["error"] is JsonObject error && (bool?)error["lab_limit"] == true;
+    /// <summary>Whether the cause is a limit that only hvlab has. Throwing the error then records a gap.</summary>
+    public bool IsLabLimit { get; init; }
 
     /// <summary>Whether a gap already stands for this error, so that throwing the error, or throwing it again, adds none.</summary>
     internal bool IsGapRecorded { get; set; }

@@ -27,7 +27,7 @@ def new_child(
     refused = f"{row.volume}/{vhd.path} cannot be the parent"
     if volume and (host := node_of(parent.volume)) not in (None, node_of(volume)):
         problem = f"it is on the local storage of node {host}, where its children must be too"
-        return Declined(409, "local-storage", f"{refused}: {problem}.")
+        return Declined(409, "local-storage", f"{refused}: {problem}.", is_lab_limit=True)
     if not queries.takes_any_vm(row):
         problem = "it is on a VM's dedicated disk"
     elif file_key(volume, path) == file_key(parent.volume, parent.path):
@@ -62,7 +62,7 @@ def new_disk_of_vm(state: CoreState, parent_path: str, volume: VolumeName) -> Vm
         f"{parent.volume}/{parent.path} has no file yet, because no VM has started with it: "
         "create the child with `vhd create --parent`, and attach that."
     )
-    return Declined(409, "bad-parent", message)
+    return Declined(409, "bad-parent", message, is_lab_limit=True)
 
 
 def missing_parent(parent: VmDisk) -> Declined:

@@ -175,7 +175,7 @@ def with_disks(state: CoreState, vm: VmRow, spec: VmSpec) -> VmRow | Declined:
             or (None if spec.home else files.check_volumes(state, vm.name, bare, False))
             or changed
         )
-    return Declined(409, "local-storage", message)
+    return Declined(409, "local-storage", message, is_lab_limit=True)
 
 
 def check_on_node(vm: str, spec: VmSpec, node: NodeName) -> Declined | None:

@@ -116,15 +116,15 @@ def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) ->
     sources = requirements.rows_for(state, vm.spec)
     if any(source and not queries.takes_any_vm(source) for source in sources):
         message = f"VM {vm.name} is on a dedicated disk: export it and import it instead."
-        return Declined(409, "no-files", message)
+        return Declined(409, "no-files", message, is_lab_limit=True)
     if row.volume in vm.spec.own_volumes:
         message = f"VM {vm.name} already has its files on {row.volume}: name another volume."
-        if len(vm.spec.own_volumes) > 1:
+        if is_spread := len(vm.spec.own_volumes) > 1:
             message = (
                 f"VM {vm.name} has some of its files on {row.volume}, and a move takes all of "
                 f"them: name another volume, or first detach its disks outside {vm.spec.home}."
             )
-        return Declined(409, "same-volume", message)
+        return Declined(409, "same-volume", message, is_lab_limit=is_spread)
     spec = moved_spec(vm.spec, row.volume)
     node = node or (node_of(row.volume) if vm.is_off else None) or vm.owner
     if node_of(row.volume) not in (None, node) and node == vm.owner:

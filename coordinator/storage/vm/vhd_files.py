@@ -94,7 +94,7 @@ class CopyVhdPlan(jobs.JobPlan[CopyVhd]):
                 f"{source.disk.volume}/{source.path} has no file yet, because no VM has started "
                 "with it: copy it, and delete the original."
             )
-            return Declined(409, "disk-missing", message)
+            return Declined(409, "disk-missing", message, is_lab_limit=True)
         return dependents.check_changeable(state, source.disk, "moved")
 
     def result(self, state: CoreState) -> dict[str, Any]:
@@ -122,10 +122,10 @@ def _at(state: CoreState, disk: VmDisk, row: DiskRow, path: str) -> VmDisk | Dec
     refused = f"{disk.volume}/{disk.path} cannot become {row.volume}/{path}, because"
     if is_vhdx(path) != is_vhdx(disk.path):
         message = f"{refused} the extension says what format a disk has: convert it instead."
-        return Declined(422, "bad-path", message)
+        return Declined(422, "bad-path", message, is_lab_limit=True)
     if len({node_of(row.volume), node_of(disk.volume)} - {None}) > 1:
         message = f"{refused} no node reaches both places: go by way of a shared volume."
-        return Declined(409, "local-storage", message)
+        return Declined(409, "local-storage", message, is_lab_limit=True)
     if (parent := disk.parent) is None:
         return VmDisk(row.volume, path, disk.size_bytes, kind=disk.kind)
     return chains.new_child(state, f"{parent.volume}/{parent.path}", row.volume, path)

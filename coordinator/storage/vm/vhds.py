@@ -317,7 +317,7 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
                 f"VM {vm.name} has its files on {vm.spec.home} and cannot use {row.volume} too, "
                 "because a dedicated disk holds all files of one VM."
             )
-            return Declined(409, "dedicated-disk", message)
+            return Declined(409, "dedicated-disk", message, is_lab_limit=True)
         disks = (*vm.spec.disks, as_attached(core_state, row, vhd))
         changed = local_files.with_disks(core_state, vm, replace(vm.spec, disks=disks))
         if isinstance(changed, Declined):

@@ -125,7 +125,7 @@ def _check_depth(vm: VmRow, job: Job) -> Declined | None:
                 f"Disk {disk.path} of VM {vm.name} would be a chain of more than "
                 f"{CHAIN_DEPTH_MAX} files: delete checkpoints, and let their disks merge."
             )
-            return Declined(409, "chain-too-deep", message)
+            return Declined(409, "chain-too-deep", message, is_lab_limit=True)
     return None
 
 
@@ -199,7 +199,7 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
             return Declined(409, "too-many-checkpoints", message)
         if len({name_key(disk.path) for disk in vm.spec.disks}) < len(vm.spec.disks):
             message = f"Two disks of VM {vm.name} have one path on different volumes: detach one."
-            return Declined(409, "file-exists", message)
+            return Declined(409, "file-exists", message, is_lab_limit=True)
         if self.body.memory and not vm.live and vm.spec.saved is None:
             message = f"VM {vm.name} is off, so it has no memory: start it, or leave memory out."
             return Declined(409, "vm-off", message)
@@ -247,7 +247,7 @@ class ApplyCheckpointPlan(_CheckpointPlan[ApplyCheckpoint]):
                     f"Applying {job.subject.name!r} would detach disk {disk.path} from VM "
                     f"{vm.name}, but later checkpoints depend on it: delete those first."
                 )
-                return Declined(409, "disk-has-checkpoints", message)
+                return Declined(409, "disk-has-checkpoints", message, is_lab_limit=True)
         return _check_configuration(state, vm, job.subject) or _check_depth(vm, job) or job
 
     def open(self, state: CoreState, vm: VmRow, job: Job) -> VmRow | Declined:

@@ -61,7 +61,10 @@ public abstract class SetVMHostBody : HostCmdlet
             return false;
         }
         if (limit < range.Long("least") || limit > range.Long("most"))
-            throw new HvlabException("out-of-range", $"MaximumVirtualMachineMigrations must be {range["least"]} to {range["most"]}, not {limit}", ErrorCategory.InvalidArgument);
+        {
+            var message = $"MaximumVirtualMachineMigrations must be {range["least"]} to {range["most"]}, not {limit}";
+            throw new HvlabException("out-of-range", message, ErrorCategory.InvalidArgument) { IsLabLimit = limit > range.Long("most") };
+        }
         if (api.Supports("cluster_migration_limit") && limit != range.Long("value"))
             WriteWarning($"The cluster's MaximumParallelMigrations, {range["value"]}, overrides -MaximumVirtualMachineMigrations.");
         return true;

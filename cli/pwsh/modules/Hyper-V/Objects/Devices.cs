@@ -18,7 +18,11 @@ public sealed partial class VMMemory : VMComponentObject
         if (changed?.GetValueOrDefault("dynamic_memory") is true && vm.Row.Str("guest") == "linux")
             Unmodelled.Ignore(cmdlet, $"The Linux guest of VM {vm.Name} has no balloon driver, so it keeps its startup memory.");
         if (changed?.ContainsKey("memory_minimum") == true && !vm.Api.Supports("minimum_memory"))
-            cmdlet.WriteWarning("Windows Server 2008 R2 has no minimum memory below the startup memory. hvlab applies it all the same.");
+        {
+            const string message = "Windows Server 2008 R2 has no minimum memory below the startup memory. hvlab applies it all the same.";
+            Gaps.Record(GapKind.NotOnWindows, cmdlet.MyInvocation.MyCommand.Name, message);
+            cmdlet.WriteWarning(message);
+        }
     }
 }
 

@@ -13,7 +13,10 @@ sealed record Computer(string Name, Api Api)
 
     /// <summary>The API, for something that only a member of a cluster has.</summary>
     public Api Cluster => Api ?? throw new HvlabException("no-cluster",
-        $"{Name} is in no cluster, and in hvlab the cluster keeps the VMs and their settings: run New-Cluster or Add-ClusterNode first", target: Name);
+        $"{Name} is in no cluster, and in hvlab the cluster keeps the VMs and their settings: run New-Cluster or Add-ClusterNode first", target: Name)
+    {
+        IsLabLimit = true,
+    };
 
     /// <summary>The VMs of all nodes of its cluster.</summary>
     public List<VirtualMachine> ClusterVMs() => Api == null ? [] : Inventory.Of(Api).List();
