@@ -47,10 +47,11 @@ def open_session(tmp_path_factory):
         stack.callback(lab.data, "down", "--all", apart=True)
         api = lab.data("up", str(lab.topology), apart=True)["api"]
 
-        def open_session(release=None):
+        def open_session(release=None, is_strict=True):
+            override = ("env", f"HVLAB_STRICT={is_strict:d}", f"HVLAB_RELEASE={release}")
             session = PowerShell(
                 api,
-                prefix=("env", "HVLAB_STRICT=1", f"HVLAB_RELEASE={release}") if release else (),
+                prefix=override if release else (),
                 default_node="node1",
                 drives=folder / "c",
                 journal=tmp_path_factory.mktemp("journal"),
@@ -201,6 +202,61 @@ def test_earlier_release_lacks_what_came_later(early):
 
     assert {"Notes", "CheckpointType", "CimSession"} & set(parameters) == {"Notes"}
     assert commands == ["Get-VMFirmware"]
+
+
+@pytest.fixture(scope="module")
+def early_lenient(open_session):
+    return open_session("2012r2", is_strict=False)
+
+
+@pytest.mark.parametrize(
+    ("expression", "value", "release"),
+    [
+        ("(Get-Cluster).ClusterFunctionalLevel", "11", "2016"),
+        ("(Get-Cluster).ResiliencyDefaultPeriod", "240", "2016"),
+        ("(Get-ClusterGroup vm1).ResiliencyPeriod", "4294967295", "2016"),
+        ("Get-ClusterNode | ForEach-Object StatusInformation", "Normal", "2016"),
+        ("(Get-VM off).LockOnDisconnect", "Off", "2016"),
+        ("(Get-VM off).AutomaticCheckpointsEnabled", "False", "2019"),
+    ],
+)
+def test_property_of_a_later_release_is_a_gap_and_null_if_strict(
+    strict, early, early_lenient, expression, value, release
+):
+    script = f'$value = {expression}; "$value"'
+
+    for session, expected in ((early, ""), (early_lenient, value)):
+        result = session.run(script)
+
+        assert (result.output, result.errors, result.warnings) == ([expected], [], [])
+        assert [(gap["kind"], release in gap["message"]) for gap in result.gaps] == [
+            ("not-on-windows", True)
+        ]
+    current = strict.run(script)
+    assert (current.output, current.gaps) == ([value], [])
+
+
+def test_property_of_a_later_release_is_neither_listed_nor_settable(strict, early):
+    listing = early.run("Get-Cluster | Format-List * | Out-String")
+    (error,) = early.run("(Get-Cluster).QuarantineThreshold = 9").errors
+
+    assert ("DrainOnShutdown" in listing.output[0], listing.gaps) == (True, [])
+    assert "QuarantineThreshold" not in listing.output[0]
+    assert error["code"] == "unknown-property"
+    assert strict("(Get-Cluster).QuarantineThreshold") == [3]
+
+
+@pytest.fixture(scope="module", params=["2008r2", "2012", "2016", "2019"])
+def other_release(open_session, request):
+    return open_session(request.param)
+
+
+def test_modules_compile_and_list_their_objects_in_every_strict_release(other_release):
+    script = "Get-Cluster; Get-ClusterNode; Get-ClusterGroup vm1; Get-VMHost; Get-VM vm1"
+
+    result = other_release.run(script)
+
+    assert (len(result.output), result.errors, result.gaps) == (5, [], [])
 
 
 @pytest.mark.parametrize(

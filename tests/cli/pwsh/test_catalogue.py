@@ -64,6 +64,16 @@ def test_every_parameter_that_is_said_to_work_reaches_the_body(ps, module):
 
 
 @pytest.mark.parametrize("module", MODULES)
+def test_only_generated_properties_are_limited_to_releases(ps, module):
+    properties = of_kind(descendants(read_rows(ps, module)), "property")
+
+    limited = [row for row in properties if {"since", "until", "extension"} & set(row["Options"])]
+
+    assert limited
+    assert [row["Name"] for row in limited if row["Type"] is None] == []
+
+
+@pytest.mark.parametrize("module", MODULES)
 def test_rows_of_a_type_are_its_properties(ps, module):
     differences = ps(f"""
         foreach ($row in [Hvlab.Catalogue]::Rows('{module}') | Where-Object Kind -eq type) {{

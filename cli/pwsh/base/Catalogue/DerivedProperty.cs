@@ -18,7 +18,8 @@ public static class DerivedProperty
     public static T Setting<T>(JsonNode field)
     {
         var text = field?.ToString();
-        if (typeof(T).IsEnum && bool.TryParse(text, out var isOn)) text = isOn ? "On" : "Off";
+        var type = Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T);
+        if (type.IsEnum && bool.TryParse(text, out var isOn)) text = isOn ? "On" : "Off";
         return Constant<T>(text);
     }
 
@@ -35,21 +36,32 @@ public static class DerivedProperty
         if (!isSame) Unmodelled.Write(owner, property: property);
     }
 
-    /// <summary>Record the use of a property that Windows lacks, if the script names it. Lists and exports read every property.</summary>
+    /// <summary>Record the use of a property that Windows lacks, and pass its value on.</summary>
     public static T NotOnWindows<T>(object owner, T value, [CallerMemberName] string property = null)
     {
-        var statement = ScriptPlace.RunningStatement()?.Text ?? "";
-        if (statement.Contains(property, StringComparison.OrdinalIgnoreCase)
-            && System.Text.RegularExpressions.Regex.IsMatch(statement, $@"(?i)(?<![\w$-]|\|\s*){property}(?![\w-])"))
-        {
-            var name = $"{owner.GetType().Name}.{property}";
-            Gaps.Record(GapKind.NotOnWindows, name, $"Windows has no {name}.");
-        }
+        if (!IsNamedByStatement(property)) return value;
+        var name = $"{owner.GetType().Name}.{property}";
+        Gaps.Record(GapKind.NotOnWindows, name, $"Windows has no {name}.");
         return value;
     }
 
-    public static void RefuseAssignment(object owner, [CallerMemberName] string property = null) => throw NotOnWindows(
-        owner,
-        new HvlabException("unknown-property", $"{owner.GetType().Name} has no property {property} on Windows, so a strict lab cannot set it."),
-        property);
+    /// <summary>Record the use of a property on a node that is older than `release`, and pass its value on.</summary>
+    public static T Since<T>(string release, object owner, T value, [CallerMemberName] string property = null)
+    {
+        if (Personality.IsAtLeast(release) || !IsNamedByStatement(property)) return value;
+        var name = $"{owner.GetType().Name}.{property}";
+        Gaps.Record(GapKind.NotOnWindows, name, $"{name} came with Windows Server {release}, so {Personality.Release} lacks it.");
+        return value;
+    }
+
+    /// <summary>Lists and exports read every property, which is no use of one.</summary>
+    static bool IsNamedByStatement(string property)
+    {
+        var statement = ScriptPlace.RunningStatement()?.Text ?? "";
+        return statement.Contains(property, StringComparison.OrdinalIgnoreCase)
+            && System.Text.RegularExpressions.Regex.IsMatch(statement, $@"(?i)(?<![\w$-]|\|\s*){property}(?![\w-])");
+    }
+
+    public static HvlabException RefusedAssignment(object owner, [CallerMemberName] string property = null) =>
+        new("unknown-property", $"{owner.GetType().Name} has no property {property} on Windows Server {Modules.StrictRelease}, so a strict lab cannot set it.");
 }

@@ -136,19 +136,24 @@ public sealed class ModuleSource
     {
         var type = property.Type;
         var getter = $"DerivedProperty.Constant<{type}>({Quote(property.Option("value"))})";
-        var setter = $"DerivedProperty.Ignore(this, value, {getter})";
+        var assigned = NoticeUse(property, "value");
+        var setter = $"DerivedProperty.Ignore(this, {assigned}, {getter})";
         if (!IsDeclared(property))
         {
             type = "object";
-            getter = "DerivedProperty.NotOnWindows<object>(this, null)";
-            setter = "DerivedProperty.RefuseAssignment(this)";
+            getter = "(object)null";
+            setter = $"throw {NoticeUse(property, "DerivedProperty.RefusedAssignment(this)")}";
         }
         else if (property.Option("from") is { } member)
         {
             getter = member;
-            setter = property.Has("extension") ? $"{member} = DerivedProperty.NotOnWindows(this, value)" : $"{member} = value";
+            setter = $"{member} = {assigned}";
         }
-        else if (property.Option("setting") is { } setting) getter = $"DerivedProperty.Setting<{type}>(Row[{Quote(setting)}])";
+        else if (property.Option("setting") is { } setting)
+        {
+            getter = $"DerivedProperty.Setting<{type}>(Row[{Quote(setting)}])";
+            setter = $"Set({assigned}, {Quote(setting)})";
+        }
         else if (property.State == "refused") getter = "Unmodelled.Read(this)";
 
         if (IsDeclared(property) && property.State == "default")
@@ -156,12 +161,20 @@ public sealed class ModuleSource
             getter = $"DerivedProperty.Default(this, {getter})";
             if (!IsStrict) type = "object"; // released setters take any value
         }
-        if (!IsStrict && property.Has("extension")) getter = $"DerivedProperty.NotOnWindows(this, {getter})";
+        getter = NoticeUse(property, getter);
 
         // Outside a strict lab, lists and exports keep the properties that they were released with.
         var isHidden = !IsDeclared(property) || property.Has("hidden") || property.State == "refused" || (property.State == "default" && !IsStrict);
         var accessors = property.Has("settable") ? $"get => {getter}; set => {setter};" : $"get => {getter};";
         source.AppendLine($"{(isHidden ? Hidden : "")}public {type} {property.Name} {{ {accessors} }}");
+    }
+
+    /// <summary>Wrap an expression of an accessor, so that it records a gap if the node's Windows lacks the property.</summary>
+    string NoticeUse(CatalogueRow property, string expression)
+    {
+        if (IsStrict && IsDeclared(property)) return expression;
+        if (property.Option("since") is { } release) return $"DerivedProperty.Since({Quote(release)}, this, {expression})";
+        return IsStrict || property.Has("extension") ? $"DerivedProperty.NotOnWindows(this, {expression})" : expression;
     }
 
     void WriteEnum(CatalogueRow row)

@@ -41,29 +41,20 @@ public sealed partial class Cluster : ClusterObject
     }
 
     public uint AddEvictDelay { get => Number(); set => Set(value); }
-    internal uint OwnClusSvcRegroupOpeningTimeout { get => Number(nameof(ClusSvcRegroupOpeningTimeout)); set => Set(value, nameof(ClusSvcRegroupOpeningTimeout)); }
-    internal uint OwnClusSvcRegroupPruningTimeout { get => Number(nameof(ClusSvcRegroupPruningTimeout)); set => Set(value, nameof(ClusSvcRegroupPruningTimeout)); }
     public uint ClusSvcRegroupStageTimeout { get => Number(); set => Set(value); }
     public uint ClusterGroupWaitDelay { get => Number(); set => Set(value); }
     public uint ClusterLogLevel { get => Number(); set => Set(value); }
     public uint ClusterLogSize { get => Number(); set => Set(value); }
     public uint CrossSubnetDelay { get => Number(); set => Set(value); }
     public uint CrossSubnetThreshold { get => Number(); set => Set(value); }
-    public uint DynamicQuorum { get => Number(); set => Set(value); }
-    public uint LowerQuorumPriorityNodeId { get => Number(); set => Set(value); }
-    public uint DrainOnShutdown { get => Number(); set => Set(value); }
-    public uint QuarantineDuration { get => Number(); set => Set(value); }
-    public uint QuarantineThreshold { get => Number(); set => Set(value); }
-    public uint AutoBalancerLevel { get => Number(); set => Set(value); }
-    public uint AutoBalancerMode { get => Number(); set => Set(value); }
-    public uint ClusterEnforcedAntiAffinity { get => Number(); set => Set(value); }
-    public uint MinimumNeverPreemptPriority { get => Number(); set => Set(value); }
-    public uint MinimumPreemptorPriority { get => Number(); set => Set(value); }
     public uint QuorumArbitrationTimeMax { get => Number(); set => Set(value); }
     public uint RequestReplyTimeout { get => Number(); set => Set(value); }
-    public uint ResiliencyDefaultPeriod { get => Number(); set => Set(value); }
 
-    public ClusterResiliencyLevel ResiliencyLevel { get => (ClusterResiliencyLevel)Number(); set => Set((uint)value); }
+    internal ClusterResiliencyLevel OwnResiliencyLevel
+    {
+        get => (ClusterResiliencyLevel)Number(nameof(ResiliencyLevel));
+        set => Set((uint)value, nameof(ResiliencyLevel));
+    }
 
     public uint SameSubnetDelay { get => Number(); set => Set(value); }
     public uint SameSubnetThreshold { get => Number(); set => Set(value); }
@@ -71,15 +62,15 @@ public sealed partial class Cluster : ClusterObject
     public uint BackupInProgress => Number();
     public uint FixQuorum => Number();
     public uint PreventQuorum => Number();
-    public uint ClusterFunctionalLevel => Unmodelled.Guard(() => Hvlab.Windows.Release.Of(Connection.Api.Get($"/cluster"))).FunctionalLevel;
+    internal uint OwnClusterFunctionalLevel => Unmodelled.Guard(() => Hvlab.Windows.Release.Of(Connection.Api.Get($"/cluster"))).FunctionalLevel;
 
-    public uint MaximumParallelMigrations
+    internal uint OwnMaximumParallelMigrations
     {
         get => OwnMigrationsPerNode;
         set => OwnMigrationsPerNode = value;
     }
 
-    public uint WitnessDynamicWeight =>
+    internal uint OwnWitnessDynamicWeight =>
         (uint)(Unmodelled.Guard(() => Connection.Quorum.Read(""))["witness"]?.Long("votes") ?? 0);
 
     internal string OwnMigrationCompression
@@ -94,20 +85,7 @@ public sealed partial class Cluster : ClusterObject
         set => Set(value, nameof(MigrationCompressionLevel));
     }
 
-    internal uint OwnEventRetentionCount { get => Number(nameof(EventRetentionCount)); set => Set(value, nameof(EventRetentionCount)); }
-    internal uint OwnEventRetentionDays { get => Number(nameof(EventRetentionDays)); set => Set(value, nameof(EventRetentionDays)); }
-    internal uint OwnMigrationDeltaCache { get => Number(nameof(MigrationDeltaCache)); set => Set(value, nameof(MigrationDeltaCache)); }
-    internal uint OwnMigrationDowntime { get => Number(nameof(MigrationDowntime)); set => Set(value, nameof(MigrationDowntime)); }
-    internal uint OwnMigrationEncryption { get => Number(nameof(MigrationEncryption)); set => Set(value, nameof(MigrationEncryption)); }
-    internal uint OwnMigrationKeptPages { get => Number(nameof(MigrationKeptPages)); set => Set(value, nameof(MigrationKeptPages)); }
-    internal uint OwnMigrationRate { get => Number(nameof(MigrationRate)); set => Set(value, nameof(MigrationRate)); }
-    internal uint OwnMigrationRetentionCount { get => Number(nameof(MigrationRetentionCount)); set => Set(value, nameof(MigrationRetentionCount)); }
-    internal uint OwnMigrationRetentionDays { get => Number(nameof(MigrationRetentionDays)); set => Set(value, nameof(MigrationRetentionDays)); }
     internal uint OwnMigrationsPerNode { get => Number(nameof(MigrationsPerNode)); set => Set(value, nameof(MigrationsPerNode)); }
-    internal uint OwnMigrationStreams { get => Number(nameof(MigrationStreams)); set => Set(value, nameof(MigrationStreams)); }
-    internal uint OwnMoveTypeThreshold { get => Number(nameof(MoveTypeThreshold)); set => Set(value, nameof(MoveTypeThreshold)); }
-    internal uint OwnOfflineVmsHoldMemory { get => Number(nameof(OfflineVmsHoldMemory)); set => Set(value, nameof(OfflineVmsHoldMemory)); }
-    internal uint OwnQuorumGraceTime { get => Number(nameof(QuorumGraceTime)); set => Set(value, nameof(QuorumGraceTime)); }
 
     public string Domain => Node.Domain;
 
@@ -129,8 +107,7 @@ public sealed partial class Cluster : ClusterObject
     private protected override void KeepReleasedJson(Dictionary<string, object> fields)
     {
         fields[nameof(SharedVolumesRoot)] = Row.Str(nameof(SharedVolumesRoot));
-        fields.Remove(nameof(LowerQuorumPriorityNodeId), out var node);
-        fields["LowerQuorumPriorityNodeID"] = node;
+        if (fields.Remove(nameof(LowerQuorumPriorityNodeId), out var node)) fields["LowerQuorumPriorityNodeID"] = node;
     }
 
     uint Number([CallerMemberName] string name = null) => (uint)Row.Long(name);

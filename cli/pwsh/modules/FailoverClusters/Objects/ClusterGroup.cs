@@ -32,15 +32,15 @@ public sealed partial class ClusterGroup : SettingsObject
     public uint PersistentState { get => Number(); set => Set(value); }
     public uint Priority { get => Number(); set => Set(value); }
 
-    public uint ResiliencyPeriod
+    internal uint OwnResiliencyPeriod
     {
-        get => Number();
+        get => Number(nameof(ResiliencyPeriod));
         set
         {
             if (Connection.Api.Supports("compute_resiliency"))
-                Set(value);
+                Set(value, nameof(ResiliencyPeriod));
             else
-                Ignore(value);
+                Ignore(value, nameof(ResiliencyPeriod));
         }
     }
 
@@ -56,7 +56,7 @@ public sealed partial class ClusterGroup : SettingsObject
         set => Set(ToStrings(value));
     }
 
-    public ClusterApplicationStatusInformation StatusInformation =>
+    internal ClusterApplicationStatusInformation OwnStatusInformation =>
         Row.Flags<ClusterApplicationStatusInformation>("status_information");
 
     internal string OwnStatusReason => Row.Str("reason") ?? "";

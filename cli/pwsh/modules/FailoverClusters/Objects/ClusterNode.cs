@@ -17,16 +17,16 @@ public sealed partial class ClusterNode : ClusterObject
     public Cluster Cluster => new(Connection);
     public ClusterNodeState State => ReadState<ClusterNodeState>();
 
-    public ClusterNodeDrainStatus DrainStatus =>
+    internal ClusterNodeDrainStatus OwnDrainStatus =>
         Enum.Parse<ClusterNodeDrainStatus>(Row.Str("drain_status"));
 
-    public uint DrainTarget =>
+    internal uint OwnDrainTarget =>
         Named(Connection, Row.Str("drain_target")) is { } target ? uint.Parse(target.Id) : NotSet;
 
-    public ClusterNodeFailbackStatus FailbackStatus =>
+    internal ClusterNodeFailbackStatus OwnFailbackStatus =>
         Enum.Parse<ClusterNodeFailbackStatus>(Row.Str("failback_status"));
 
-    public ClusterNodeStatusInformation StatusInformation =>
+    internal ClusterNodeStatusInformation OwnStatusInformation =>
         Row.Flags<ClusterNodeStatusInformation>("status_information");
 
     public uint NodeWeight
@@ -35,7 +35,6 @@ public sealed partial class ClusterNode : ClusterObject
         set => Connection.Api.Patch($"/nodes/{Key}", new { weight = value });
     }
 
-    public uint DynamicWeight => (uint)Row.Long("votes");
     public uint MajorVersion => (uint)Release.Version.Major;
     public uint MinorVersion => (uint)Release.Version.Minor;
     public uint BuildNumber => (uint)Release.Version.Build;

@@ -10,7 +10,7 @@ public abstract class ControllerCmdlet : ComponentCmdlet
 
 public abstract class GetVMIdeControllerBody : ControllerCmdlet
 {
-    protected override void Process(VirtualMachine vm) => WriteSelected(vm.Generation == 1 ? 2 : 0, number => new VMIdeController(vm, number));
+    protected override void Process(VirtualMachine vm) => WriteSelected(vm.OwnGeneration == 1 ? 2 : 0, number => new VMIdeController(vm, number));
 }
 
 public abstract class GetVMScsiControllerBody : ControllerCmdlet

@@ -3,8 +3,8 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 /// <summary>What the cmdlets need to know of the two generations.</summary>
 static class Generations
 {
-    public static VirtualMachine Require(VirtualMachine vm, int generation) => vm.Generation == generation ? vm
-        : throw new HvlabException("wrong-generation", $"VM {vm.Name} is of generation {vm.Generation}: use {(generation == 1 ? "Get-VMFirmware and Set-VMFirmware" : "Get-VMBios and Set-VMBios")}", ErrorCategory.InvalidOperation, vm);
+    public static VirtualMachine Require(VirtualMachine vm, int generation) => vm.OwnGeneration == generation ? vm
+        : throw new HvlabException("wrong-generation", $"VM {vm.Name} is of generation {vm.OwnGeneration}: use {(generation == 1 ? "Get-VMFirmware and Set-VMFirmware" : "Get-VMBios and Set-VMBios")}", ErrorCategory.InvalidOperation, vm);
 
     /// <summary>Refuse what New-VM could refuse only after it has created the VM, and warn if Windows would refuse generation 2.</summary>
     public static void CheckNew(Operation operation, Api api, int generation, BootDevice? device, string vhd)
@@ -23,7 +23,7 @@ static class Generations
     {
         var row = vm.Refresh();
         string Slot(string kind) => row.Rows("drives").FirstOrDefault(drive => drive.Str("kind") == kind)?.Str("slot");
-        var first = (vm.Generation, device) switch
+        var first = (vm.OwnGeneration, device) switch
         {
             (1, BootDevice.VHD) => "IDE",
             (1, BootDevice.NetworkAdapter) => "LegacyNetworkAdapter",
@@ -81,7 +81,7 @@ public abstract class SetVMFirmwareBody : ComponentCmdlet
 
     protected override void Process(VirtualMachine vm)
     {
-        if (vm.Generation == 1)
+        if (vm.OwnGeneration == 1)
         {
             Unmodelled.Ignore(this, $"Set-VMFirmware has no effect on VM {vm.Name}: it is of generation 1, which has a BIOS and no UEFI firmware.");
             return;

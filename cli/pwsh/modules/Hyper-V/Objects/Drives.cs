@@ -58,10 +58,10 @@ public sealed partial class HardDiskDrive : DriveBase
     static string FileName(JsonNode drive) => drive.Str("path").Split('\\', '/')[^1];
 
     public override string Name => $"Hard Drive {Place}";
-    public ulong? MaximumIOPS => (ulong)Current.Long("maximum_iops");
-    public ulong? MinimumIOPS => (ulong)Current.Long("minimum_iops");
-    public Guid? QoSPolicyID => Guid.TryParse(Current.Str("qos_policy_id"), out var id) ? id : Guid.Empty;
-    public bool? SupportPersistentReservations => Current.Bool("persistent_reservations");
+    internal ulong? OwnMaximumIOPS => (ulong)Current.Long("maximum_iops");
+    internal ulong? OwnMinimumIOPS => (ulong)Current.Long("minimum_iops");
+    internal Guid? OwnQoSPolicyID => Guid.TryParse(Current.Str("qos_policy_id"), out var id) ? id : Guid.Empty;
+    internal bool? OwnSupportPersistentReservations => Current.Bool("persistent_reservations");
 }
 
 public sealed class DvdDrive : DriveBase

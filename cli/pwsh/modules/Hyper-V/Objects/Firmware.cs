@@ -11,7 +11,7 @@ public sealed class VMBios : VMComponentObject
 }
 
 /// <summary>The UEFI firmware of a generation 2 VM.</summary>
-public sealed class VMFirmware : VMComponentObject
+public sealed partial class VMFirmware : VMComponentObject
 {
     internal static readonly Dictionary<string, Guid> Templates = new()
     {
@@ -25,11 +25,8 @@ public sealed class VMFirmware : VMComponentObject
     public override string Name => "Firmware";
     public VMBootSource[] BootOrder => Array.ConvertAll(Row.Strings("boot_devices"), entry => new VMBootSource(Owner, entry));
     public OnOffState SecureBoot => Row.Bool("secure_boot") ? OnOffState.On : OnOffState.Off;
-    public string SecureBootTemplate => Row.Str("secure_boot_template");
-    public Guid? SecureBootTemplateId => Templates[SecureBootTemplate];
+    internal Guid? OwnSecureBootTemplateId => Templates[Row.Str("secure_boot_template")];
     public IPProtocolPreference PreferredNetworkBootProtocol => Enum.Parse<IPProtocolPreference>(Row.Str("network_boot_protocol"));
-    public ConsoleModeType ConsoleMode => Enum.Parse<ConsoleModeType>(Row.Str("console_mode"));
-    public OnOffState PauseAfterBootFailure => Row.Bool("pause_after_boot_failure") ? OnOffState.On : OnOffState.Off;
 }
 
 /// <summary>An entry of a generation 2 VM's boot order.</summary>

@@ -67,16 +67,16 @@ public sealed partial class VMHost : VirtualizationObject
     public string VirtualMachinePath => node.Str("vm_path") is { Length: > 0 } path ? path : LocalVirtualMachinePath;
     public string VirtualHardDiskPath => node.Str("vhd_path") is { Length: > 0 } path ? path : LocalVirtualHardDiskPath;
     public uint MaximumVirtualMachineMigrations => (uint)node.Long("migrations_max");
-    public VMMigrationPerformance VirtualMachineMigrationPerformanceOption => Enum.Parse<VMMigrationPerformance>(node.Str("migration_performance"));
+    internal VMMigrationPerformance OwnVirtualMachineMigrationPerformanceOption => Enum.Parse<VMMigrationPerformance>(node.Str("migration_performance"));
     public string FullyQualifiedDomainName => Node.Domain;
     public bool VirtualMachineMigrationEnabled => (bool?)node["migration_enabled"] ?? true;
     public bool UseAnyNetworkForMigration => node.Bool("migration_any_network");
     public MigrationAuthenticationType VirtualMachineMigrationAuthenticationType => Enum.Parse<MigrationAuthenticationType>(node.Str("migration_authentication"));
     public bool NumaSpanningEnabled => node.Bool("numa_spanning");
-    public bool EnableEnhancedSessionMode => node.Bool("enhanced_session_mode");
+    internal bool OwnEnableEnhancedSessionMode => node.Bool("enhanced_session_mode");
     public uint MaximumStorageMigrations => (uint)node.Long("storage_migrations_max");
     public TimeSpan ResourceMeteringSaveInterval => TimeSpan.FromHours(node.Long("metering_interval_hours"));
-    public string[] SupportedVmVersions => Hvlab.Windows.Release.Of(node).VmVersions;
+    internal string[] OwnSupportedVmVersions => Hvlab.Windows.Release.Of(node).VmVersions;
 
     public override string ToString() => $"VMHost (Name = '{Name}')";
 }

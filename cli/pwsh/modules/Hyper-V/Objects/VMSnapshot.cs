@@ -28,7 +28,7 @@ public sealed partial class VMSnapshot : VirtualizationObject, ILoggedByName
     public VMState State => row.Bool("has_memory") ? VMState.Saved : VMState.Off;
     public long MemoryStartup => row.Long("memory_bytes");
     public long ProcessorCount => row.Long("processor_count");
-    public int Generation => Owner.Generation;
+    internal int OwnGeneration => Owner.OwnGeneration;
     public bool IsClustered => Owner.IsClustered;
     public string Path => Owner.Path;
     public Guid? ParentSnapshotId => parent == null ? null : Guid.Parse(parent.Str("id"));

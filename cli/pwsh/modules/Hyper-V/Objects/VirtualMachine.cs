@@ -86,20 +86,18 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     public string ConfigurationLocation => Path;
     public string SnapshotFileLocation => Row.Str("checkpoint_path") is { Length: > 0 } path ? path : Path;
     public string CheckpointFileLocation => SnapshotFileLocation;
-    public bool AutomaticCheckpointsEnabled => Row.Bool("automatic_checkpoints");
-    public CheckpointType CheckpointType => Enum.Parse<CheckpointType>(Row.Str("checkpoint_type"));
     public Guid? ParentSnapshotId => Guid.TryParse(Row.Str("parent_checkpoint_id"), out var parent) ? parent : null;
     public string ParentSnapshotName => Row.Str("parent_checkpoint_name");
     public Guid? ParentCheckpointId => ParentSnapshotId;
     public string ParentCheckpointName => ParentSnapshotName;
     public HardDiskDrive[] HardDrives => DriveBase.All(this).OfType<HardDiskDrive>().ToArray();
-    internal VMFloppyDiskDrive Floppy => Generation == 1 ? new(this) : null;
+    internal VMFloppyDiskDrive Floppy => OwnGeneration == 1 ? new(this) : null;
     public DvdDrive[] DVDDrives => DriveBase.All(this).OfType<DvdDrive>().ToArray();
-    public int Generation => (int)Row.Long("generation");
-    public VirtualMachineSubType VirtualMachineSubType => (VirtualMachineSubType)Generation;
+    internal int OwnGeneration => (int)Row.Long("generation");
+    internal VirtualMachineSubType OwnVirtualMachineSubType => (VirtualMachineSubType)OwnGeneration;
     public VMComPort ComPort1 => new(this, 1);
     public VMComPort ComPort2 => new(this, 2);
-    public VMGroup[] Groups => [.. VMGroup.All(ComputerName).Where(group => group.Has(this))];
+    internal VMGroup[] OwnGroups => [.. VMGroup.All(ComputerName).Where(group => group.Has(this))];
     public List<VMNetworkAdapter> NetworkAdapters => Row.Rows("adapters").Select(row => new VMNetworkAdapter(this, row)).ToList();
 
     public StartAction AutomaticStartAction => Enum.TryParse(Row.Str("start_action"), out StartAction action) ? action
@@ -107,14 +105,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     public StopAction AutomaticStopAction => Enum.TryParse(Row.Str("stop_action"), out StopAction action) ? action
         : Row.Bool("shared_storage") ? StopAction.Save : StopAction.TurnOff;
     public int AutomaticStartDelay => (int)Row.Long("start_delay_s");
-    public CriticalErrorAction AutomaticCriticalErrorAction => Enum.Parse<CriticalErrorAction>(Row.Str("critical_error_action"));
-    public int AutomaticCriticalErrorActionTimeout => (int)Row.Long("critical_error_timeout_min");
     public string SmartPagingFilePath => Row.Str("smart_paging_path") is { Length: > 0 } path ? path : Path;
-    public OnOffState? LockOnDisconnect => Row.Bool("lock_on_disconnect") ? OnOffState.On : OnOffState.Off;
-    public EnhancedSessionTransportType EnhancedSessionTransportType => Enum.Parse<EnhancedSessionTransportType>(Row.Str("session_transport"));
-    public bool GuestControlledCacheTypes => Row.Bool("guest_cache_types");
-    public uint LowMemoryMappedIoSpace => (uint)Row.Long("low_mmio_space");
-    public ulong HighMemoryMappedIoSpace => (ulong)Row.Long("high_mmio_space");
 
     internal static VMState StateOf(JsonNode row) => Enum.TryParse(row.Str("power_state"), out VMState state) ? state : VMState.Other;
 
