@@ -62,9 +62,15 @@ class OutOfRange(DiskError):
 
 
 class VolumeError(ClusterError):
-    """The volume refused the operation. Nothing changed in memory or on disk."""
+    """The volume refused the operation. If `definite`, nothing changed in memory or on disk."""
 
     definite = True
+
+
+class RequestInDoubt(VolumeError):
+    """The volume went out of service before its owner answered. The request may have been run."""
+
+    definite = False
 
 
 class VolumeFull(VolumeError):

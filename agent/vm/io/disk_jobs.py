@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from agent.storage.errors import BadParent, Conflict, FileExists, PathLost
+from agent.storage.errors import BadParent, Conflict, FileExists, PathLost, RequestInDoubt
 from agent.storage.vdisk.io.interface import VhdFolder, VirtualDisk
 from agent.storage.vhd.io import operations, whole_files
 from agent.storage.vhd.io.chain import open_chain
@@ -75,7 +75,7 @@ class DiskJob:
 
     def failure(self, error: Exception) -> StepsRan:
         reason, effect = str(error), Effect.NONE
-        if isinstance(error, NotReady | Conflict | PathLost):
+        if isinstance(error, NotReady | Conflict | PathLost | RequestInDoubt):
             effect = Effect.UNKNOWN
         elif isinstance(error, whole_files.PartlyDone):
             effect = Effect.PARTIAL

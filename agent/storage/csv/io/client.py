@@ -23,7 +23,14 @@ from agent.storage.csv.io.service import extents_from_reply
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
 from agent.storage.csv.preallocation import Preallocator
 from agent.storage.csvfs.extents import Extent, blocks_for, total_blocks, written_ranges
-from agent.storage.errors import Conflict, NoSpace, PathLost, VolumeError, error_from_code
+from agent.storage.errors import (
+    Conflict,
+    NoSpace,
+    PathLost,
+    RequestInDoubt,
+    VolumeError,
+    error_from_code,
+)
 from agent.storage.io.disk_loop import run_to_completion
 from agent.storage.iscsi.io.lun import Lun
 from protocol import messages
@@ -246,15 +253,18 @@ class ClientDriver:
     async def request(self, make_request: Callable[[int], VolumeRequest]) -> VolumeAnswer:
         """Send a metadata request, waiting for an owner. Raises `VolumeError` if refused.
 
-        The request is resent after a lost reply, so it may be executed twice.
+        The request is resent after a lost reply, so it may be executed twice. If it cannot be
+        resent, the error is `RequestInDoubt`.
         """
+        was_sent = False
         while True:
             link = self._link
             if link is not None and self.client.is_connected:
+                was_sent = True
                 with contextlib.suppress(PeerUnreachable, TimeoutError):
                     return await self._send_request(link, make_request(next(self._request_ids)))
             elif self.client.access in OUT_OF_SERVICE:
-                raise VolumeError(self.client.reason)
+                raise (RequestInDoubt if was_sent else VolumeError)(self.client.reason)
             else:
                 await self._wait_for_wake()
 

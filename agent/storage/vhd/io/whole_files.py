@@ -9,7 +9,14 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import TypeVar
 
-from agent.storage.errors import FileExists, FileInUse, MediumError, NoSuchFile, VolumeError
+from agent.storage.errors import (
+    FileExists,
+    FileInUse,
+    MediumError,
+    NoSuchFile,
+    RequestInDoubt,
+    VolumeError,
+)
 from agent.storage.vdisk.io.interface import VhdFolder
 from agent.storage.vhd.io import operations
 from agent.storage.vhd.io.files import Progress
@@ -96,6 +103,8 @@ async def move(
         await copy(store, source, to, parent, replaces, on_progress, temporary_path)
         try:
             await when_closed(lambda: store.remove_file(source.volume, source.path))
+        except RequestInDoubt:
+            raise  # the source may be gone
         except (VolumeError, MediumError) as error:
             raise PartlyDone(f"{to} is complete, but {source} still exists: {error}") from error
 

@@ -1,5 +1,6 @@
 """File operations on a shared volume: text files, folders, checks and removal."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -8,9 +9,13 @@ import pytest
 from agent.storage.csv.io.listing import list_volume
 from agent.storage.csv.io.service import VolumeService
 from agent.storage.errors import FileInUse, VolumeError
+from agent.vm.export_events import RunSteps
+from agent.vm.io.disk_jobs import DiskJob
+from agent.vm.io.local_folder import LocalFolder
 from protocol import messages
 from protocol.disks import VolumeAccess, VolumeMode
-from protocol.names import Epoch
+from protocol.messages.disk_jobs import Effect, VhdAction, VhdStep
+from protocol.names import Epoch, VmDisk
 from tests.agent.storage.memory_san import DISK
 from tests.agent.storage.volume_cluster import CLUSTER, TERM, VM, VOLUME, Node, VolumeCluster
 
@@ -225,3 +230,20 @@ async def test_a_file_that_is_closed_without_an_owner_can_be_deleted(
     await b.volumes.remove_file(VOLUME, PATH)
 
     assert not await b.volumes.exists(VOLUME, PATH)
+
+
+async def test_job_whose_request_was_unanswered_when_the_volume_left_is_in_doubt(cluster, tmp_path):
+    b = cluster.nodes["b"]
+    await b.volumes.write_text(VOLUME, "/data.vhd", "old")
+    await b.volumes.entries(VOLUME, "/")  # waits until the file is closed
+    order = RunSteps(1, (VhdStep(VhdAction.DELETE, VmDisk(VOLUME, "data.vhd", MIB)),))
+    job = DiskJob(order, b.volumes, LocalFolder(tmp_path))
+    running = asyncio.create_task(job.run())
+    await asyncio.sleep(0)  # the request leaves
+
+    cluster.owner, cluster.mode = None, VolumeMode.OFFLINE
+    cluster.place()
+
+    assert (await running).effect is Effect.UNKNOWN
+    unsent = await job.run()
+    assert (unsent.error, unsent.effect) == ("VolumeError", Effect.NONE)
