@@ -148,7 +148,7 @@ def _correct(
             yield WriteSet(deletes=(known.key,))
         return
     listed = contents.vhd(known.path)
-    if is_attached:
+    if is_attached or dependents.layer_owner(state, known.on(row.volume)):
         yield WriteSet(deletes=(known.key,))
     elif listed is None and known.is_created:
         log_entry = entries.vhd_gone(usage.full_path(state, row, known.path))

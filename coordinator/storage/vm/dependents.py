@@ -18,7 +18,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.indexes import UNKNOWN_PARENT, file_key, top_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
-from protocol.checkpoints.files import is_checkpoint_file
+from protocol.checkpoints.files import is_checkpoint_file, layer_path
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import DiskFile, VhdKind, VmDisk, VmName, VmSpec
 from protocol.naming import name_key, same_name
@@ -139,14 +139,44 @@ def _check_no_other_checkpoints(
                 "attach it to that VM, delete the checkpoints, and let their disks merge."
             )
             return Declined(409, "disk-has-checkpoints", message)
-    configuration = configuration_path(VmName(disk.path.partition("/")[0]))[1:]
-    if is_checkpoint_file(disk.path) and usage.vhd_at(state, disk.volume, configuration):
+    if owner := layer_owner(state, disk):
+        message = (
+            f"{_name(disk)} belongs to the checkpoints of VM {owner}, so it cannot be {verb}: "
+            "delete the checkpoints instead."
+        )
+        return Declined(409, "disk-has-checkpoints", message)
+    configuration = _configuration_above(disk)
+    if configuration and usage.vhd_at(state, disk.volume, configuration):
         message = (
             f"{_name(disk)} belongs to the checkpoints of a VM that the database lacks, so it "
             f"cannot be {verb}: restore a backup that has the VM, copy the disk with "
             f"`vhd convert`, or delete {disk.volume}/{configuration} first."
         )
         return Declined(409, "disk-has-checkpoints", message)
+    return None
+
+
+def _folder_of_layer(disk: VmDisk) -> VmName | None:
+    """Return the VM folder of a checkpoint's disk. On local storage it may be part of `volume`."""
+    parts = _name(disk).split("/")[-3:]
+    return VmName(parts[0]) if is_checkpoint_file("/".join(parts)) else None
+
+
+def _configuration_above(disk: VmDisk) -> str:
+    """Return the path of the configuration that goes with a checkpoint's disk, or ""."""
+    if (folder := _folder_of_layer(disk)) is None:
+        return ""
+    file_name = configuration_path(folder).rpartition("/")[2]
+    return "/".join([*disk.path.split("/")[:-2], file_name])
+
+
+def layer_owner(state: CoreState, disk: VmDisk) -> VmName | None:
+    """Return the VM whose checkpoint tree names this file, whatever other rows say of it."""
+    folder = _folder_of_layer(disk)
+    for vm in state.cache.vm_index.by_folder[name_key(folder)] if folder else ():
+        paths = (layer_path(vm.folder, layer.name)[1:] for layer in vm.checkpoints.tree.layers)
+        if any(file_key(vm.spec.home, path) == _key(disk) for path in paths):
+            return vm.name
     return None
 
 

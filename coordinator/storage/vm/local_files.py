@@ -13,6 +13,7 @@ from coordinator.storage.disks import queries
 from coordinator.storage.vm import files, move_cleanup, requirements, usage
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow
+from coordinator.store.indexes import file_locations
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import is_checkpoint_file
@@ -93,8 +94,9 @@ def row_at(state: CoreState, node: NodeName, folders: Sequence[str]) -> DiskRow:
 def split(state: CoreState, node: NodeName, parts: Sequence[str]) -> tuple[DiskRow, str]:
     """Return the location and path of a file.
 
-    A known file keeps its name, and one in a VM's folder is in that VM's location. Any other keeps
-    its own folder in its path, and so takes that along when it is moved.
+    A known file keeps its name, and one in a VM's folder is in that VM's location, also at the
+    target of an open move. Any other keeps its own folder in its path, and so takes that along when
+    it is moved.
     """
     names = [(row_at(state, node, parts[:n]), "/".join(parts[n:])) for n in range(len(parts))]
     for row, path in names:
@@ -103,7 +105,7 @@ def split(state: CoreState, node: NodeName, parts: Sequence[str]) -> tuple[DiskR
             return row, path
     for row, path in reversed(names[:-1]):
         vms = state.cache.vm_index.by_folder[name_key(path.partition("/")[0])]
-        if any(vm.spec.home == row.volume for vm in vms):
+        if any(spec.home == row.volume for vm in vms for spec in file_locations(vm)):
             return row, path
     if is_checkpoint_file("/".join(parts[-3:])):  # it goes with the folder that its VM has left
         row, path = names[-3]

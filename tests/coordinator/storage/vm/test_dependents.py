@@ -279,3 +279,16 @@ def test_vm_without_disks_waits_until_its_restored_drive_is_listed():
     lab.state.reconciled_volumes.discard("c:")
 
     assert "not listed" in requirements.volume_blocker(lab.state, spec)
+
+
+def test_layer_of_a_vm_that_is_listed_as_detached_is_kept_and_leaves_the_list():
+    lab, path = Lab(), f"{SQL}/checkpoints/1-0.avhd"
+    checkpoint(lab, OWN)
+    lab.one.vhds.append(ListedVhd(path, MIB))
+    row = replace(next(iter(lab.state.cache.detached_vhds.values())), path=path)
+    lab.world.store._write([(row.key, pack(row.data()))])
+    lab.state.cache.apply_row(lab.world.store.get(row.key))
+
+    assert lab.world.ask(DeleteVhdFile(f"Volume1/{path}")).code == "disk-has-checkpoints"
+    lab.relist()
+    assert usage.vhd_at(lab.state, "Volume1", path) is None

@@ -289,6 +289,40 @@ def test_checkpoint_disks_that_await_removal_are_not_listed(cluster):
     assert cluster.removed == [("a:/VMs/web", 1, ())]
 
 
+def put_layer(cluster, node, folder):
+    path, parent = f"{folder}/checkpoints/1-1.avhd", f"/{folder}/disk1.vhd"
+    cluster.vhds[node].append(ListedVhd(path, MIB, kind=VhdKind.DIFFERENCING, parent=parent))
+    return f"{node}:/{path}"
+
+
+def list_again(cluster):
+    cluster.world.core.state.reconciled_volumes.clear()
+    cluster.world.after(2 * WAIT_MAX_S)
+
+
+def test_checkpoint_disks_at_the_target_of_an_open_move_are_not_listed(cluster):
+    cluster.ask(migrate())
+    cluster.put("b", "Moved/web")
+    put_layer(cluster, "b", "Moved/web")
+    cluster.vhds["b"].append(ListedVhd("x.vhd", MIB))
+
+    list_again(cluster)
+
+    assert cluster.web.move.is_open
+    assert cluster.detached() == [r"C:\x.vhd"]
+
+
+def test_checkpoint_disk_of_a_vm_that_the_database_lacks_cannot_be_deleted(cluster):
+    cluster.put("b", "VMs/forgotten")
+    layer = put_layer(cluster, "b", "VMs/forgotten")
+    cluster.restore()
+
+    refusal = cluster.refuse(DeleteVhd(layer))
+
+    assert refusal.code == "disk-has-checkpoints"
+    assert "b:/VMs/forgotten/forgotten.json" in refusal.message
+
+
 def test_saved_memory_in_a_folder_without_configuration_is_not_listed(cluster):
     cluster.vhds["b"] = [ListedVhd("Moved/web/saved/memory.vhd", MIB), ListedVhd("x.vhd", MIB)]
     cluster.restore()
