@@ -141,7 +141,10 @@ def write(state: CoreState, vm: VmRow) -> WriteSet:
 
 def is_cleanup_due(state: CoreState, vm: VmRow) -> bool:
     held = vm.checkpoints
-    if not held.needs_cleanup or state.wall < held.retry_at or vm.phase is VmPhase.UNPLACED:
+    if not held.needs_cleanup or state.wall < held.retry_at:
+        return False
+    # A job would delay a start. But a VM that finds no node must still show its true checkpoints.
+    if vm.phase is VmPhase.UNPLACED and not (held.is_stale and vm.waiting):
         return False
     step = held.tree.next_cleanup()
     is_waiting = step is not None and step.merges and not may_merge(state, vm)

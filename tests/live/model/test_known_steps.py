@@ -155,3 +155,24 @@ async def remove_layer_of_a_forgotten_vm(lab):
 def test_remove_item_does_not_take_a_detached_checkpoint_disk_for_a_plain_file(tmp_path):
     with running_lab(tmp_path) as (lab, run):
         run(remove_layer_of_a_forgotten_vm(lab))
+
+
+async def restore_vm_that_waits_for_its_node(lab):
+    options = f"{vms.LEDGER_GUEST} --seed 1 --volume Volume1 --node node2 --no-ha"
+    await lab.insist(f"vm create a {options}", lambda now: "a" in now.vms)
+    await lab.check()
+    name = await checkpoints.create(lab, lab.lists.vms["a"])
+    await lab.require("node pause node2")
+    await lab.check()
+    await checkpoints.apply(lab, (lab.lists.vms["a"], name))
+    await lab.check()
+    await backups.backup(lab, None)
+    await checkpoints.delete(lab, (lab.lists.vms["a"], name))
+    await lab.check()
+    await backups.restore(lab, lab.backups[0])
+    assert (lab.lists.vms["a"].running, lab.lists.vms["a"].checkpoint_count) == (False, 0)
+
+
+def test_restore_reads_the_checkpoints_of_a_vm_that_cannot_start(tmp_path):
+    with running_lab(tmp_path) as (lab, run):
+        run(restore_vm_that_waits_for_its_node(lab))
