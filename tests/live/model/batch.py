@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK
+from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from hvlab._paths import child_environment
 
 COMMAND_TIMEOUT_S = 200.0
@@ -29,7 +29,14 @@ class Result:
 
     @property
     def may_have_happened(self) -> bool:
-        return self.code not in (EXIT_FAILED, EXIT_NO_API) or self.error_code == "partly-done"
+        is_refused = self.code in (EXIT_FAILED, EXIT_NO_API, EXIT_USAGE)
+        return not is_refused or self.error_code == "partly-done"
+
+    @property
+    def is_misuse(self) -> bool:
+        """Whether a step gave an invalid command. Steps may mix VHD and VHDX, which is refused."""
+        mixes_formats = "VHDX" in self.message or "format a disk has" in self.message
+        return self.code == EXIT_USAGE and not mixes_formats
 
     @property
     def error_code(self) -> str:

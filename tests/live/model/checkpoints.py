@@ -15,6 +15,13 @@ def names_of(vm: Row, files: dict) -> list[str]:
     return [checkpoint["name"] for checkpoint in tree_of(vm, files).get("checkpoints", ())]
 
 
+def _names_on_evicted_nodes(vm: Row, lists: Lists, files: dict) -> Iterator[str]:
+    """A VM may have moved to a node that a restored cluster lacks. Its files wait there."""
+    for at, tree in files.items():
+        if at.endswith(f"/{vm.folder}/checkpoints/tree.json") and lists.is_evicted(at):
+            yield from (checkpoint["name"] for checkpoint in tree.get("checkpoints", ()))
+
+
 def through_layers(lists: Lists, files: dict) -> dict:
     """Return `files` with each VM's disks as its guest sees them.
 
@@ -61,7 +68,8 @@ class Frozen:
             names = names_of(vm, files)
             if len(names) != vm.checkpoint_count:
                 yield f"{name} is shown with {vm.checkpoint_count} checkpoints, but has {names}"
-            for lost in self.names.get(vm.created_at, set()) - set(names):
+            kept = {*names, *_names_on_evicted_nodes(vm, lists, files)}
+            for lost in self.names.get(vm.created_at, set()) - kept:
                 yield f"{name} has lost its checkpoint {lost}"
             for checkpoint in names:
                 ledger = files[f"{name}@{checkpoint}"]

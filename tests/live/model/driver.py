@@ -12,7 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import ClassVar
 
-from cli.errors import EXIT_INCONCLUSIVE, EXIT_USAGE, CliError, NoApi
+from cli.errors import EXIT_INCONCLUSIVE, CliError, NoApi
 from cli.io.client import Client
 from lab.polling import Poll
 from protocol.windows.personalities import Feature, Personality
@@ -262,7 +262,7 @@ class Lab:
         result = await runner.run(command)
         if not result:
             self.commands[line] += f"  # exit {result.code}, {result.error_code}: {result.message}"
-            is_bug = result.code == EXIT_USAGE or "internal error" in result.message.lower()
+            is_bug = result.is_misuse or "internal error" in result.message.lower()
             assert not is_bug, self.commands[line]
         return result
 

@@ -76,12 +76,18 @@ def _first_disk(lists: Lists, files: Files, vm: str) -> Ledger | None:
     return next((files.get(at) for at in lists.disks_of(vm)), None)
 
 
+def _is_layer_of_a_vm(lists: Lists, at: str) -> bool:
+    return any(at.startswith(f"{vm.home}/{vm.folder}/checkpoints/") for vm in lists.vms.values())
+
+
 def lost_entries(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
     """Every ledger is on a listed disk. Copies that an import made count separately."""
     # No VM leads to the checkpoints' layers on a node that a restored cluster lacks.
     layers = [at for at in files if at.endswith(".avhd") and lists.is_evicted(at)]
     reachable = {at: files[at] for at in (*_listed(promises, lists), *layers) if files.get(at)}
     for was_at, ledger in sorted(promises.ledgers.items(), key=lambda item: -item[1].end):
+        if _is_layer_of_a_vm(lists, was_at) and files.get(was_at):
+            reachable[was_at] = files[was_at]  # a restore has brought its VM back
         matches = [at for at, on_disk in reachable.items() if on_disk.continues(ledger)]
         if matches:
             del reachable[was_at if was_at in matches else matches[0]]
