@@ -110,8 +110,12 @@ class Comparison:
 
     def _files(self, snapshot: Snapshot) -> dict[str, object]:
         in_use = tuple(self._paths_in_use())
+        # An earlier change of a VM that is off reaches its configuration at the files' next use.
+        caught_up = self.after.current_configurations - self.before.current_configurations
         values: dict[str, object] = {}
         for at, fingerprint in snapshot.fingerprints.items():
+            if at in caught_up:
+                continue
             if at.startswith(in_use) or self._is_leftover(at) or self._is_created_late(at):
                 continue
             if isinstance(tree := snapshot.files.get(at), dict):  # a failed job uses up a revision

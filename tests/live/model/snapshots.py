@@ -1,5 +1,6 @@
 """The lists and files of a lab at one moment."""
 
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +25,9 @@ class Snapshot:
     merging: frozenset[str] = frozenset()
     """The VMs with deleted checkpoints, whose disks may be merged at any time."""
 
+    current_configurations: frozenset[str] = frozenset()
+    """The configuration files that have the seed, memory and disks of their VM's row."""
+
     @classmethod
     def read(
         cls, lists: Lists, merging: frozenset[str], folder: Path, luns: dict[str, Path]
@@ -34,7 +38,8 @@ class Snapshot:
         fingerprints = {at: Fingerprint.of(file) for at, file in stored.items()}
         for path, file in files_on(folder / EXPORTS).items():
             fingerprints[f"{EXPORTS}/{path}"] = Fingerprint(file.node.size_bytes)
-        return cls(lists, through_layers(lists, files), fingerprints, merging)
+        current = frozenset(_current_configurations(lists, stored))
+        return cls(lists, through_layers(lists, files), fingerprints, merging, current)
 
     def free_bytes(self, volume: str) -> int:
         """Return the true free space. The listed one is as old as its owner's last report."""
@@ -47,6 +52,21 @@ class Snapshot:
             file = self.fingerprints.get(at)
             if file and file.has_parent != bool(vhd.parent):
                 yield f"{at} is listed with the parent {vhd.parent}, but its file is {file}"
+
+
+def _current_configurations(lists: Lists, stored: dict[str, ImageFile]) -> Iterator[str]:
+    for vm in lists.vms.values():
+        at = f"{vm.home}/{vm.folder}/{vm.folder}.json"
+        if (file := stored.get(at)) is None:
+            continue
+        try:
+            content = json.loads(file.read(0, file.node.size_bytes))
+        except ValueError:  # a node replaced the file while it was read
+            continue
+        disks = [[disk["volume"], disk["path"], disk["size_bytes"]] for disk in vm.disks]
+        written = content["seed"], content["memory_bytes"], [disk[:3] for disk in content["disks"]]
+        if written == (vm.seed, vm.memory_bytes, disks):
+            yield at
 
 
 def _stored_files(
