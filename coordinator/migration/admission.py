@@ -139,7 +139,7 @@ def target_checks(
         yield same_node_error(vm)
         return
     yield requirements.check_may_migrate(state, vm, target)
-    yield check_accepts_vms(state, target)
+    yield check_accepts_vms(state, target, vm.clustered)
     yield _check_host(state, target, vm)
     yield _check_network(state, vm, target)
     yield check_slot(state, target, kept)

@@ -46,7 +46,16 @@ from coordinator.txn.writer import PART_ROWS, InternalPlan, VmControl, WriteSet
 from coordinator.vms import adapters, create_local, create_on_disk, vm_checks
 from coordinator.vms.create_request import CreateVm, check_location
 from protocol.checkpoints.jobs import JobKind
-from protocol.names import DiskFile, Epoch, NodeName, ResourceState, VmDisk, VmName, VmSpec
+from protocol.names import (
+    DiskFile,
+    Epoch,
+    NodeName,
+    NodeState,
+    ResourceState,
+    VmDisk,
+    VmName,
+    VmSpec,
+)
 from protocol.vm_files import ANY_VHDX, is_vhdx
 
 HAS_CHECKPOINTS = "has-checkpoints"
@@ -351,6 +360,21 @@ class StartVm(Request):
     vm: VmName
 
 
+def _no_node_to_start(state: CoreState, vm: VmRow, pinned: NodeName | None) -> Declined:
+    storage_blocked = vm.spec.volumes and (
+        requirements.start_blocker(state, vm.spec)
+        or not any(requirements.has_access(state, node, vm.spec) for node in state.cache.nodes)
+    )
+    is_paused = pinned in state.cache.nodes and state.node_state(pinned) is NodeState.PAUSED
+    remedy = f"Resume node {pinned}" if is_paused else "Free up resources or add a node"
+    return Declined(
+        409,
+        "volume-offline" if storage_blocked else "no-memory",
+        f"VM {vm.name} cannot start: {unplaced_reason(state, vm)}. {remedy}.",
+        is_lab_limit=is_paused and not (vm.clustered or storage_blocked),
+    )
+
+
 class StartVmPlan(VmStatePlan[StartVm]):
     """Start a VM on its current owner if possible, otherwise on a node chosen by placement."""
 
@@ -412,17 +436,7 @@ class StartVmPlan(VmStatePlan[StartVm]):
         if node is None and (reason := capabilities.missing_linux_reason(core_state, vm.spec)):
             return Declined(409, "no-linux", f"VM {vm.name} cannot start: {reason}.")
         if node is None:
-            message = (
-                f"VM {vm.name} cannot start: {unplaced_reason(core_state, vm)}. Free up resources "
-                "or add a node."
-            )
-            storage_blocked = vm.spec.volumes and (
-                requirements.start_blocker(core_state, vm.spec)
-                or not any(
-                    requirements.has_access(core_state, n, vm.spec) for n in core_state.cache.nodes
-                )
-            )
-            return Declined(409, "volume-offline" if storage_blocked else "no-memory", message)
+            return _no_node_to_start(core_state, vm, pinned)
         row = assign_owner(core_state, wanted, node)
         log_entry = entries.group_coming_online(vm.name, node, row.epoch)
         puts = (

@@ -227,7 +227,7 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
             or capabilities.check_anywhere(state, body.vm, body.spec)
             or no_node_with_memory(state, size)
         )
-    if refusal := check_accepts_vms(state, body.node) or releases.check_new(
+    if refusal := check_accepts_vms(state, body.node, body.clustered) or releases.check_new(
         state, body.vm, body.node, body.settings
     ):
         return refusal
@@ -242,15 +242,18 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     )
 
 
-def check_accepts_vms(core_state: CoreState, node: NodeName) -> Declined | None:
-    """Return why `node` cannot accept a VM now, or None."""
+def check_accepts_vms(
+    core_state: CoreState, node: NodeName, clustered: bool = True
+) -> Declined | None:
+    """Return why `node` cannot accept a VM now, or None. Windows' pause holds only for groups."""
     if node not in core_state.cache.nodes:
         return unknown_node(core_state, node)
     state = core_state.node_state(node)
     if state is not NodeState.UP:
         remedy = "resume it first" if state is NodeState.PAUSED else "wait until it is Up"
         message = f"Node {node} is {state.value} and accepts no VMs: {remedy}, or choose another."
-        return Declined(409, f"node-{state.value.lower()}", message)
+        windows_allows = state is NodeState.PAUSED and not clustered
+        return Declined(409, f"node-{state.value.lower()}", message, is_lab_limit=windows_allows)
     if not accepts_groups(core_state, node):
         message = f"Node {node} is not connected to the coordinator: wait, or choose another."
         return Declined(409, "node-unreachable", message)

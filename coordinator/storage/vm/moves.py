@@ -166,7 +166,8 @@ def check_shared_nothing(state: CoreState) -> Declined | None:
 def _check_new_owner(state: CoreState, vm: VmRow, node: NodeName) -> Declined | None:
     """Check what a node needs to be given a VM that is off. Its start checks the rest."""
     if state.node_state(node) is NodeState.PAUSED:
-        return Declined(409, "node-paused", f"Node {node} is Paused: resume it first.")
+        message = f"Node {node} is Paused: resume it first."
+        return Declined(409, "node-paused", message, is_lab_limit=not vm.clustered)
     return check_shared_nothing(state)
 
 

@@ -7,7 +7,7 @@ from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Accepted, Declined, Request
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup
-from coordinator.vms.lifecycle import StopVm
+from coordinator.vms.lifecycle import StartVm, StopVm
 from protocol.names import Verify, VmName
 from tests.coordinator.builders import spec
 from tests.coordinator.driver import World, formed, with_vm
@@ -107,3 +107,17 @@ def test_drain_ends_and_logs_local_vm_that_stays() -> None:
     assert (row["paused"], row["draining"]) == (True, False)
     assert world.vm("sql01")["node"] == "a"
     assert 1137 in world.events(), "and that it stayed is told"
+
+
+@pytest.mark.parametrize("clustered", [True, False])
+def test_pause_that_holds_back_a_vm_without_a_group_is_a_limit_of_hvlab(clustered):
+    world, _, _ = shared()
+    world.ask(CreateVm(SQL, spec(), A, False, local=True, clustered=clustered))
+    world.ask(PauseNode(A, False))
+
+    start = world.ask(StartVm(SQL))
+    create = world.ask(CreateVm("web", spec(), A, False, local=True, clustered=clustered))
+
+    assert "Resume node a" in start.message
+    assert create.code == "node-paused"
+    assert start.is_lab_limit == create.is_lab_limit == (not clustered)
