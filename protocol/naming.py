@@ -27,15 +27,42 @@ NOT_IN_FILE_NAMES = '<>:"/\\|?*'
 def name_key(name: str) -> str:
     """Return what all spellings of a name have in common, whatever their case and Unicode form.
 
-    Volumes compare file names in upper case, which also merges letters that case folding keeps
-    apart, such as i and the dotless i. Starting with `upper` ensures that two names with one
-    folder have one key.
+    It is not for files and folders, which have `file_key`. That also merges letters that case
+    folding keeps apart, such as i and the dotless i. Starting with `upper` ensures that two names
+    with one folder have one key.
     """
     return unicodedata.normalize("NFD", name.upper()).casefold()
 
 
 def same_name(name: str, other: str) -> bool:
     return name_key(name) == name_key(other)
+
+
+@functools.lru_cache(maxsize=2**16)
+def file_key(path: str) -> str:
+    """Return what all names or paths of one file or folder have in common.
+
+    Each character is replaced by its upper case if that is one character. Nothing is normalised.
+    So ß and ss name different files, as do a composed and a decomposed accent. Volumes hold such
+    pairs, so the rule cannot change.
+    """
+    if path.isascii():
+        return path.upper()
+    return "".join(upper if len(upper := char.upper()) == 1 else char for char in path)
+
+
+def same_file(path: str, other: str) -> bool:
+    return file_key(path) == file_key(other)
+
+
+def has_file(paths: Iterable[str], path: str) -> bool:
+    """Return whether one of `paths` names the same file or folder as `path`."""
+    return file_key(path) in map(file_key, paths)
+
+
+def has_suffix(path: str, *suffixes: str) -> bool:
+    """Return whether the name of a file or folder ends in one of `suffixes`, in any spelling."""
+    return file_key(path).endswith(tuple(map(file_key, suffixes)))
 
 
 def spellings(name: str, known: Iterable[N]) -> list[N]:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from protocol.names import NodeName, VhdKind, VmDisk, VmName, VmSpec, VolumeName
-from protocol.naming import file_name, is_file_name, name_key
+from protocol.naming import file_key, file_name, has_suffix, is_file_name
 
 VHD_BYTES_MAX = 2040 << 30
 """Hyper-V's size limit for the VHD format."""
@@ -115,10 +115,10 @@ def initial_bytes(disk: VmDisk) -> int:
 
 def is_among(path: str, paths: Sequence[str]) -> bool:
     """Return whether a file is one of `paths`, lies in one, or is the temporary file of one."""
-    key = name_key(path.removeprefix("/"))
+    key = file_key(path.removeprefix("/"))
     return any(
         key == named
         or key.startswith(f"{named}/")
-        or (key.startswith(f"{named}.") and key.endswith(".new"))
-        for named in map(name_key, paths)
+        or (key.startswith(f"{named}.") and has_suffix(path, ".new"))
+        for named in map(file_key, paths)
     )

@@ -6,7 +6,7 @@ A cancelled copy may still create files, so their removal waits until the node r
 from dataclasses import dataclass, field
 
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
-from protocol.naming import same_name
+from protocol.naming import same_file
 
 END_WAIT_S = 10.0
 """How long after its last order a copy is expected to report its end."""
@@ -44,4 +44,4 @@ class Copiers:
             for key, (target, ordered_at) in self._ordered.items()
             if now < ordered_at + END_WAIT_S
         }
-        return any(same_name(target.folder, folder) for target, _ in self._ordered.values())
+        return any(same_file(target.folder, folder) for target, _ in self._ordered.values())

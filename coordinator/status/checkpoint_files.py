@@ -10,7 +10,7 @@ from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import layer_path
 from protocol.checkpoints.tree import Layer
 from protocol.names import VhdKind, VmDisk
-from protocol.naming import same_name
+from protocol.naming import same_file
 from protocol.vm_files import is_vhdx
 from protocol.windows.personalities import Feature
 
@@ -24,7 +24,7 @@ def checkpoint_files(state: CoreState, vm: VmRow) -> list[dict[str, Any]]:
         _layer_data(state, vm, disk, layer)
         for disk in vm.spec.disks
         for layer in layers
-        if same_name(layer.disk, disk.path)
+        if same_file(layer.disk, disk.path)
     ]
 
 

@@ -12,7 +12,7 @@ from coordinator.vms.checkpoints.plans import checkpoint_guid
 from protocol.checkpoints.files import layer_path
 from protocol.checkpoints.tree import Checkpoint
 from protocol.names import VmDisk
-from protocol.naming import same_name
+from protocol.naming import same_file
 
 Data = dict[str, Any]
 
@@ -60,7 +60,7 @@ def _job(state: CoreState, vm: VmRow, job: EndedJob) -> Data:
 
 def _checkpoint(state: CoreState, vm: VmRow, checkpoint: Checkpoint) -> Data:
     held = [
-        d for d in vm.spec.disks if any(same_name(d.path, o.path) for o in checkpoint.spec.disks)
+        d for d in vm.spec.disks if any(same_file(d.path, o.path) for o in checkpoint.spec.disks)
     ]
     count = dict(checkpoint.settings).get("processor_count", "")
     return {

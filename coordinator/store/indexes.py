@@ -1,6 +1,7 @@
 """Secondary indexes of the cached rows, so that no request or commit has to scan all VMs.
 
-`StoreCache.apply` keeps them current. Names and paths are indexed by their `name_key`.
+`StoreCache.apply` keeps them current. Names are indexed by their `name_key`, and folders and paths
+by their `file_key`.
 """
 
 from collections.abc import Callable, Hashable, Iterable, KeysView
@@ -14,7 +15,7 @@ from coordinator.store.rows import VmRow
 from coordinator.store.tombstones import DeletedRow
 from coordinator.store.vhd_rows import DetachedVhdRow
 from protocol.names import NodeName, VmName, VmSpec
-from protocol.naming import name_key
+from protocol.naming import file_key, name_key
 from protocol.vm_settings.adapter_list import macs_of
 
 K = TypeVar("K", bound=Hashable)
@@ -66,7 +67,7 @@ def file_locations(vm: VmRow) -> tuple[VmSpec, ...]:
 
 def top_key(path: str) -> str:
     """Return the key of a path's first part: its top folder, or the file if it is in none."""
-    return name_key(path.partition("/")[0])
+    return file_key(path.partition("/")[0])
 
 
 # The key functions have names because the exploration pickles the cache.
@@ -77,7 +78,7 @@ def _name(row: VmRow | DeletedRow) -> tuple[str]:
 
 
 def _folder(vm: VmRow) -> tuple[str]:
-    return (name_key(vm.folder),)
+    return (file_key(vm.folder),)
 
 
 def _address(vm: VmRow) -> tuple[str, ...]:
@@ -92,23 +93,23 @@ def _disk_tops(vm: VmRow) -> list[str]:
     return [top_key(disk.path) for spec in file_locations(vm) for disk in spec.disks]
 
 
-def file_key(volume: str, path: str) -> str:
+def path_key(volume: str, path: str) -> str:
     """Return what all names of a file have in common, also those from nested local locations."""
-    return name_key(f"{volume}/{path}")
+    return file_key(f"{volume}/{path}")
 
 
 def _layer_bases(vm: VmRow) -> list[str]:
-    return [name_key(layer.disk) for layer in vm.checkpoints.tree.layers]
+    return [file_key(layer.disk) for layer in vm.checkpoints.tree.layers]
 
 
 def _parents_of_vm(vm: VmRow) -> list[str]:
-    return [file_key(p.volume, p.path) for disk in vm.spec.disks for p in disk.parents[:1]]
+    return [path_key(p.volume, p.path) for disk in vm.spec.disks for p in disk.parents[:1]]
 
 
 def _parent(vhd: DetachedVhdRow) -> list[str]:
     if vhd.is_unreadable:
         return [UNKNOWN_PARENT]
-    return [file_key(parent.volume, parent.path) for parent in vhd.parents[:1]]
+    return [path_key(parent.volume, parent.path) for parent in vhd.parents[:1]]
 
 
 def _volumes_if_live(vm: VmRow) -> tuple[str, ...]:
@@ -149,7 +150,7 @@ def _disk(vhd: DetachedVhdRow) -> tuple[str]:
 
 
 def _subject(orphans: OrphanedFilesRow) -> tuple[str]:
-    return (name_key(orphans.subject),)
+    return (file_key(orphans.subject),)
 
 
 def _if_metered(vm: VmRow) -> tuple[bool, ...]:
@@ -180,7 +181,7 @@ class VmIndexes(TableIndexes[VmRow]):
         """By the `top_key` of each virtual disk in their `file_locations`."""
 
         self.by_parent = Index(_parents_of_vm)
-        """By the `file_key` of the parent of each of their disks."""
+        """By the `path_key` of the parent of each of their disks."""
 
         self.by_layer_base = Index(_layer_bases)
         """By the path of each disk on which their checkpoints have layers."""

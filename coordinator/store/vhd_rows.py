@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from protocol.disks import DiskId
 from protocol.messages.disk_jobs import VhdStep
 from protocol.names import DiskFile, Incarnation, NodeName, ParentDisk, VhdKind, VmDisk, VolumeName
-from protocol.naming import same_name
+from protocol.naming import same_file
 from protocol.records import CheckedRecord
 
 
@@ -93,7 +93,7 @@ class DiskJobRow(CheckedRecord):
     def locks(self, disk: VmDisk, is_changed: bool) -> bool:
         """Return whether the job keeps others from reading a file, or from changing it."""
         return any(
-            same_name(f"{held.volume}/{held.path}", f"{disk.volume}/{disk.path}")
+            same_file(f"{held.volume}/{held.path}", f"{disk.volume}/{disk.path}")
             for step in self.steps
             for held in (step.files if is_changed else step.written)
         )

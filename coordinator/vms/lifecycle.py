@@ -56,6 +56,7 @@ from protocol.names import (
     VmName,
     VmSpec,
 )
+from protocol.naming import same_file
 from protocol.vm_files import ANY_VHDX, is_vhdx
 
 HAS_CHECKPOINTS = "has-checkpoints"
@@ -189,7 +190,9 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
             return resolved
         body = replace(resolved, spec=firmware.with_disk_names(resolved.spec, body.settings))
         for disk in attached.values():
-            if any(new.parents and new.parents[0].path == disk.path for new in body.spec.disks):
+            if any(
+                new.parents and same_file(new.parents[0].path, disk.path) for new in body.spec.disks
+            ):
                 message = f"{disk.path} cannot be both attached and a parent: name it once."
                 return Declined(422, "bad-parent", message)
         placed = create_local.place(core_state, body, attached.values())

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from protocol.names import Epoch, VmSpec
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_file
 
 CHECKPOINTS_MAX = 50
 NAME_CHARS_MAX = 100
@@ -97,12 +97,12 @@ class Tree:
     def layer_of(self, disk: str, among: Collection[str]) -> str:
         """Return the layer of a disk among these names, or an empty string for its base."""
         matching = (
-            layer for layer in self.layers if layer.name in among and same_name(layer.disk, disk)
+            layer for layer in self.layers if layer.name in among and same_file(layer.disk, disk)
         )
         return next((layer.name for layer in matching), "")
 
     def has_layers(self, disk: str) -> bool:
-        return any(same_name(layer.disk, disk) for layer in self.layers)
+        return any(same_file(layer.disk, disk) for layer in self.layers)
 
     def children(self, disk: str, name: str) -> list[Layer]:
         return [child for child in self.layers if child.parent == name and child.disk == disk]
@@ -157,10 +157,10 @@ class Tree:
         )
 
     def with_disk_paths(self, paths: Mapping[str, str]) -> "Tree":
-        """Return the tree of a copy of the VM. `paths` maps each `name_key` to the new path."""
+        """Return the tree of a copy of the VM. `paths` maps each `file_key` to the new path."""
 
         def moved(path: str) -> str:
-            return paths.get(name_key(path), path)
+            return paths.get(file_key(path), path)
 
         def renamed(spec: VmSpec) -> VmSpec:
             return replace(spec, disks=tuple(replace(d, path=moved(d.path)) for d in spec.disks))
@@ -181,7 +181,7 @@ class Tree:
         return self.layer_of(disk, self.active) == name or any(
             self.layer_of(disk, checkpoint.layers) == name
             for checkpoint in self.checkpoints
-            if any(same_name(held.path, disk) for held in checkpoint.spec.disks)
+            if any(same_file(held.path, disk) for held in checkpoint.spec.disks)
         )
 
     def _cleanups(self) -> Iterator[Cleanup]:

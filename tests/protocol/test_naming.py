@@ -4,8 +4,16 @@ import sys
 
 import pytest
 
-from agent.storage.csvfs.paths import fold_case
-from protocol.naming import escape_controls, file_name, is_vm_name, name_key, resolve, same_name
+from protocol.naming import (
+    escape_controls,
+    file_key,
+    file_name,
+    is_vm_name,
+    name_key,
+    resolve,
+    same_file,
+    same_name,
+)
 
 
 def test_names_compare_without_case_and_unicode_form():
@@ -15,7 +23,21 @@ def test_names_compare_without_case_and_unicode_form():
 
 def test_names_that_share_a_folder_on_a_volume_are_the_same_name():
     cased = [char for char in map(chr, range(sys.maxunicode + 1)) if char.upper() != char]
-    assert [char for char in cased if name_key(char) != name_key(fold_case(char))] == []
+    assert [char for char in cased if name_key(char) != name_key(file_key(char))] == []
+
+
+@pytest.mark.parametrize(
+    ("name", "other"), [("Ärger.VHD", "äRGER.vhd"), ("\u017faved", "Saved"), ("\u0131", "i")]
+)
+def test_names_of_one_file(name, other):
+    assert same_file(name, other)
+
+
+@pytest.mark.parametrize(
+    ("name", "other"), [("Straße", "Strasse"), ("Caf\u00e9", "Cafe\u0301"), ("\u212a", "k")]
+)
+def test_names_of_different_files(name, other):
+    assert not same_file(name, other)
 
 
 def test_lookup_returns_stored_spelling_unless_ambiguous():

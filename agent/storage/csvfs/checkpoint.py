@@ -11,8 +11,8 @@ from agent.storage.csvfs.journal_records import (
     flatten_extents,
     unflatten_extents,
 )
-from agent.storage.csvfs.paths import fold_case
 from agent.storage.errors import Damaged
+from protocol.naming import file_key
 
 
 def encode(metadata: Metadata) -> bytes:
@@ -80,7 +80,7 @@ def _add_node(metadata: Metadata, values: Any) -> None:
     if node.id in metadata.nodes:
         raise Damaged(f"file {node.id} appears twice in the checkpoint")
     metadata.nodes[node.id] = node
-    metadata.children.setdefault(node.parent, {}).setdefault(fold_case(node.name), node.id)
+    metadata.children.setdefault(node.parent, {}).setdefault(file_key(node.name), node.id)
     if node.is_folder:
         metadata.children.setdefault(node.id, {})
     metadata.cost_bytes += node.cost_bytes

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from agent.storage.csvfs.directory import ROOT, Metadata, Node
 from agent.storage.csvfs.extents import Extent, blocks_for, total_blocks
 from agent.storage.csvfs.layout import Superblock
-from agent.storage.csvfs.paths import check_name, fold_case
+from agent.storage.csvfs.paths import check_name
 from agent.storage.errors import BadName
+from protocol.naming import file_key
 from protocol.units import plural
 
 
@@ -64,7 +65,7 @@ def _check_tree(metadata: Metadata) -> Iterator[Finding]:
             check_name(node.name)
         except BadName as exc:
             yield Finding("bad-name", f"file {node.id}: {exc.message}")
-        if metadata.children[node.parent].get(fold_case(node.name)) != node.id:
+        if metadata.children[node.parent].get(file_key(node.name)) != node.id:
             yield Finding("twice", f"two files have the path {path}")
         if total_blocks(node.extents) != blocks_for(node.size_bytes):
             yield Finding(

@@ -17,8 +17,8 @@ from agent.storage.csvfs.extents import (
     with_written,
 )
 from agent.storage.csvfs.journal_records import Change
-from agent.storage.csvfs.paths import fold_case
 from agent.storage.errors import Damaged
+from protocol.naming import file_key
 
 ROOT = 1
 
@@ -152,7 +152,7 @@ class Metadata:
         """Return the entries of folder `parent`, after checking that `name` is unused."""
         if parent not in self.children:
             raise Damaged(f"the journal puts {name!r} into unknown folder {parent}")
-        if fold_case(name) in self.children[parent]:
+        if file_key(name) in self.children[parent]:
             raise Damaged(f"the journal creates {name!r} twice")
         return self.children[parent]
 
@@ -161,7 +161,7 @@ class Metadata:
         if node.id in self.nodes:
             raise Damaged(f"the journal creates file {node.id} twice")
         self.nodes[node.id] = node
-        names[fold_case(node.name)] = node.id
+        names[file_key(node.name)] = node.id
         if node.is_folder:
             self.children[node.id] = {}
         self.next_file = max(self.next_file, node.id + 1)
@@ -172,7 +172,7 @@ class Metadata:
             raise Damaged(f"the journal deletes folder {node.id}, which is not empty")
         del self.nodes[node.id]
         self.children.pop(node.id, None)
-        self.children.get(node.parent, {}).pop(fold_case(node.name), None)
+        self.children.get(node.parent, {}).pop(file_key(node.name), None)
         self.cost_bytes -= node.cost_bytes
         return self._free(node.id, node.extents)
 
@@ -181,13 +181,13 @@ class Metadata:
         if change.replaced:
             delta = self._delete(self._file(change.replaced))
         before = self.children.get(node.parent, {})
-        if before.get(fold_case(node.name)) == node.id:
-            del before[fold_case(node.name)]
+        if before.get(file_key(node.name)) == node.id:
+            del before[file_key(node.name)]
         names = self._entries_for_insert(change.parent, change.name)
         self.cost_bytes -= node.cost_bytes
         node.parent, node.name = change.parent, change.name
         self.cost_bytes += node.cost_bytes
-        names[fold_case(change.name)] = node.id
+        names[file_key(change.name)] = node.id
         return delta
 
     # ---- blocks

@@ -14,7 +14,6 @@ from agent.storage.csvfs import journal_records, paths
 from agent.storage.csvfs.directory import ROOT, Grant, Metadata, Node
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, blocks_for, slice_extents, total_blocks
 from agent.storage.csvfs.group_commit import Committer
-from agent.storage.csvfs.paths import fold_case
 from agent.storage.csvfs.transaction import Transaction
 from agent.storage.errors import (
     BadRange,
@@ -27,6 +26,7 @@ from agent.storage.errors import (
     VolumeReadOnly,
     WrongKind,
 )
+from protocol.naming import file_key
 
 SIZE_BYTES_MAX = 1 << 62
 
@@ -154,7 +154,7 @@ class Filesystem:
                 if ancestor.id == node.id:
                     raise BadRange(f"cannot move {path} into itself, to {to}")
                 ancestor = self.metadata.nodes[ancestor.parent]
-        replaced = self.metadata.children[folder.id].get(fold_case(name), 0)
+        replaced = self.metadata.children[folder.id].get(file_key(name), 0)
         if replaced == node.id:
             replaced = 0
         if replaced:
@@ -203,7 +203,7 @@ class Filesystem:
 
     def _resolve_new_path(self, path: str) -> tuple[int, str]:
         folder, name = self._resolve_parent(path)
-        if fold_case(name) in self.metadata.children[folder.id]:
+        if file_key(name) in self.metadata.children[folder.id]:
             raise FileExists(f"{path} already exists")
         return folder.id, name
 
@@ -383,7 +383,7 @@ class Filesystem:
         for name in names:
             if not node.is_folder:
                 raise WrongKind(f"{node.name!r} in {path} is a file, not a folder")
-            id = self.metadata.children[node.id].get(paths.fold_case(name))
+            id = self.metadata.children[node.id].get(file_key(name))
             if id is None:
                 raise NoSuchFile(f"{name!r} in {path} does not exist")
             node = self.metadata.nodes[id]

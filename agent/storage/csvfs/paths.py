@@ -6,12 +6,6 @@ NAME_BYTES_MAX = 255
 DEPTH_MAX = 64
 
 
-def fold_case(name: str) -> str:
-    """Fold case for comparison, mapping each character to exactly one, as Windows does."""
-    upper = (char.upper() for char in name)
-    return "".join(big if len(big) == 1 else char for big, char in zip(upper, name, strict=True))
-
-
 def check_name(name: str) -> str:
     if name in {"", ".", ".."}:
         raise BadName(f"invalid name {name!r}: a name must not be empty, . or ..")

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.errors import NoSuchFile, WrongKind
 from protocol.names import Epoch, VmName
-from protocol.naming import spellings
+from protocol.naming import has_file, same_file
 from protocol.vm_files import is_among
 
 
@@ -31,14 +31,16 @@ def remove_folder(
         entries = filesystem.list(path)
     except (NoSuchFile, WrongKind):
         return
-    epochs = (entry.epochs[name] for entry in entries for name in spellings(vm, entry.epochs))
+    epochs = (
+        epoch for entry in entries for name, epoch in entry.epochs.items() if same_file(name, vm)
+    )
     if any(epoch > vm_epoch for epoch in epochs):
         return
     for entry in entries:
         inner = f"{path}/{entry.name}"
         if entry.is_folder:
             remove_folder(filesystem, inner, vm, vm_epoch, keep, only)
-        elif not spellings(inner.removeprefix("/"), keep) and (not only or is_among(inner, only)):
+        elif not has_file(keep, inner.removeprefix("/")) and (not only or is_among(inner, only)):
             filesystem.delete(inner, allow_open=True)
     if not ((keep or only) and filesystem.list(path)):
         filesystem.delete(path)

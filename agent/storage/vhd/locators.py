@@ -9,7 +9,7 @@ import re
 
 from agent.storage.errors import BadParent
 from protocol.names import VolumeName
-from protocol.naming import same_name
+from protocol.naming import file_key
 from protocol.vm_files import VhdPath
 
 _SHARED = re.compile(r"[a-z]:/ClusterStorage/([^/:]+)/(.+)", re.IGNORECASE)
@@ -17,12 +17,12 @@ _LOCAL = re.compile(r"//([^/:]+)/C\$(.*?)/\./(.+)")
 
 
 def same_file(path: VhdPath, other: VhdPath) -> bool:
-    return same_name(str(path), str(other))
+    return file_key(str(path)) == file_key(str(other))
 
 
 def locator_of(child: VhdPath, parent: VhdPath) -> str:
     node, is_local, folder = parent.volume.partition(":")
-    if same_name(child.volume, parent.volume):
+    if file_key(child.volume) == file_key(parent.volume):
         path = posixpath.relpath(parent.path, posixpath.dirname(child.path))
         path = path if path.startswith("../") else f"./{path}"
     elif is_local:

@@ -14,6 +14,7 @@ from pathlib import Path
 from agent.events import Event, QueryAnswered
 from protocol.errors import Refused
 from protocol.messages.isos import IsoReport, IsosProbed, ProbeIsos
+from protocol.naming import same_file
 from protocol.vm_settings.drives import is_windows_path
 
 
@@ -51,7 +52,7 @@ def _find(drive: Path, iso: str) -> Path:
 def _ignoring_case(path: Path, parts: list[str]) -> Path:
     for part in parts:
         names = os.listdir(path) if path.is_dir() and not (path / part).exists() else ()  # noqa: PTH208
-        path /= next((name for name in sorted(names) if name.lower() == part.lower()), part)
+        path /= next((name for name in sorted(names) if same_file(name, part)), part)
     return path
 
 

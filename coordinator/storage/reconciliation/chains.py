@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from coordinator.storage.reconciliation.survey import Volumes
 from coordinator.storage.vm import local_files
-from coordinator.store.indexes import file_key
+from coordinator.store.indexes import path_key
 from coordinator.txn.state import CoreState
 from protocol.messages import ListedVhd
 from protocol.messages.volume_listings import HeaderState
@@ -23,12 +23,12 @@ def as_listed(state: CoreState, volumes: Volumes, disk: VmDisk, listed: ListedVh
         listed.header is HeaderState.NONE and disk.parents
     ):
         return replace(disk, file=DiskFile.CREATED)
-    known = [file_key(parent.volume, parent.path) for parent in disk.parents]
-    seen, parents = {file_key(disk.volume, disk.path)}, list[ParentDisk]()
+    known = [path_key(parent.volume, parent.path) for parent in disk.parents]
+    seen, parents = {path_key(disk.volume, disk.path)}, list[ParentDisk]()
     volume, layer = disk.volume, listed
     while layer.parent and len(seen) < CHAIN_DEPTH_MAX:
         volume, path = _place(state, volumes, volume, layer.parent)
-        if (key := file_key(volume, path)) in seen:
+        if (key := path_key(volume, path)) in seen:
             parents.clear()
             break
         seen.add(key)

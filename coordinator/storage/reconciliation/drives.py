@@ -9,7 +9,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
 from protocol.names import NodeName, VmName
-from protocol.naming import name_key
+from protocol.naming import file_key
 from protocol.vm_files import SAVED_STATES, folders_of, location, node_of
 
 
@@ -49,10 +49,10 @@ def by_location(state: CoreState, survey: Survey) -> Survey:
 
 
 def _below(listed: Contents, names: tuple[str, ...]) -> Contents:
-    prefix, subtree = name_key("".join(f"{name}/" for name in names)), Contents()
+    prefix, subtree = file_key("".join(f"{name}/" for name in names)), Contents()
 
     def inner(path: str) -> str:
-        return path.split("/", len(names))[-1] if name_key(path).startswith(prefix) else ""
+        return path.split("/", len(names))[-1] if file_key(path).startswith(prefix) else ""
 
     for folder in listed.folders.values():
         if (name := inner(folder.name)) and "/" not in name:

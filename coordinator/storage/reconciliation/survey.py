@@ -11,12 +11,12 @@ from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
 from protocol.messages import ListedFolder, ListedVhd, VolumeListed
 from protocol.names import Epoch, Incarnation, VmName
-from protocol.naming import name_key
+from protocol.naming import file_key
 
 
 @dataclass(slots=True)
 class Contents:
-    """What one volume holds. The keys are those of `name_key`."""
+    """What one volume holds. The keys are those of `file_key`."""
 
     folders: dict[str, ListedFolder] = field(default_factory=dict)
     vhds: dict[str, ListedVhd] = field(default_factory=dict)
@@ -33,25 +33,25 @@ class Contents:
             self.add_vhd(vhd)
 
     def add_folder(self, folder: ListedFolder) -> None:
-        self.folders[name_key(folder.name)] = folder
+        self.folders[file_key(folder.name)] = folder
         self._note_epoch(folder.name, folder.epoch)
 
     def add_vhd(self, vhd: ListedVhd) -> None:
-        self.vhds[name_key(vhd.path)] = vhd
+        self.vhds[file_key(vhd.path)] = vhd
         for vm, epoch in vhd.epochs:
             self._note_epoch(vm, epoch)
 
     def _note_epoch(self, folder: str, epoch: Epoch) -> None:
-        self.epochs[name_key(folder)] = max(epoch, self.epoch(folder))
+        self.epochs[file_key(folder)] = max(epoch, self.epoch(folder))
 
     def folder(self, name: str) -> ListedFolder | None:
-        return self.folders.get(name_key(name))
+        return self.folders.get(file_key(name))
 
     def vhd(self, path: str) -> ListedVhd | None:
-        return self.vhds.get(name_key(path))
+        return self.vhds.get(file_key(path))
 
     def epoch(self, folder: str) -> Epoch:
-        return self.epochs.get(name_key(folder), Epoch(0))
+        return self.epochs.get(file_key(folder), Epoch(0))
 
 
 Volumes = dict[str, tuple[DiskRow, Contents]]

@@ -24,7 +24,7 @@ from coordinator.txn.writer import WriteSet
 from protocol.checkpoints.files import is_checkpoint_file
 from protocol.messages.volume_listings import HeaderState
 from protocol.names import Decision, DiskFile, VmDisk, VmName
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_file
 from protocol.vm_files import SAVED_STATES, configuration_path, folders_of, node_of
 
 
@@ -75,13 +75,13 @@ def _may_be_newer(state: CoreState, survey: Survey, orphans: OrphanedFilesRow) -
     if orphans.path:
         listed = contents.vhd(orphans.path)
         return is_remounted and any(
-            not same_name(vm, orphans.vm) or epoch > orphans.epoch
+            not same_file(vm, orphans.vm) or epoch > orphans.epoch
             for vm, epoch in (() if listed is None else listed.epochs)
         )
     if contents.epoch(orphans.vm) > orphans.epoch:
         return True
     # A move that the restored database has aborted may have been committed after the backup.
-    moves = (vm.move for vm in state.cache.vm_index.by_folder[name_key(orphans.vm)])
+    moves = (vm.move for vm in state.cache.vm_index.by_folder[file_key(orphans.vm)])
     members = fencing.members(state) if is_local else ()
     is_aborted = any(
         move is not None and move.decision is Decision.ABORTED and move.incarnation not in members
@@ -98,18 +98,18 @@ def detached_files(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
     volumes: Volumes = {row.volume: (row, contents) for row, contents in survey.listed(state)}
     for row, contents in due_volumes(state, survey):
         in_database = list(usage.vhds_on(state, row))
-        listed = {name_key(vhd.path) for vhd in in_database}
-        attached = {name_key(vhd.path) for vhd in in_database if vhd.vm is not None}
+        listed = {file_key(vhd.path) for vhd in in_database}
+        attached = {file_key(vhd.path) for vhd in in_database if vhd.vm is not None}
         for known in state.cache.detached_index.by_disk[row.id]:
             if survey.detached.get(f"{row.id}/{known.path}") == known:
-                yield from _correct(state, row, volumes, known, name_key(known.path) in attached)
+                yield from _correct(state, row, volumes, known, file_key(known.path) in attached)
         paths = {vhd.path: vhd.size_bytes for vhd in contents.vhds.values()}
         for folder in contents.folders.values():
             if not _is_home(state, row, folder.name):
                 paths[configuration_path(folder.name)[1:]] = 0
         for path, size_bytes in paths.items():
             disk = VmDisk(row.volume, path, size_bytes, file=DiskFile.CREATED)
-            if name_key(path) in listed or _is_coming_or_going(state, row, disk):
+            if file_key(path) in listed or _is_coming_or_going(state, row, disk):
                 continue
             if size_bytes and queries.is_local(row) and not local_files.is_name(state, row, path):
                 continue

@@ -16,7 +16,7 @@ from coordinator.txn.writer import WriteSet
 from protocol.checkpoints.files import is_checkpoint_file
 from protocol.messages import ListedFolder, ListedVhd
 from protocol.names import DiskFile, Epoch, SavedState, VmDisk, VmName
-from protocol.naming import name_key, spellings
+from protocol.naming import file_key, has_file
 from protocol.units import exact_size
 from protocol.vm_files import (
     SAVED_STATES,
@@ -194,10 +194,10 @@ class _Correction:
         is_below_checkpoint = any(
             is_checkpoint_file(layer.path)
             and usage.is_inside(layer.path, vm.folder)
-            and name_key(layer.parent).endswith(name_key(f"/{disk.path}"))
+            and file_key(layer.parent).endswith(file_key(f"/{disk.path}"))
             for layer in contents.vhds.values()
         )
-        return listed if is_below_checkpoint or spellings(vm.folder, dict(listed.epochs)) else None
+        return listed if is_below_checkpoint or has_file(dict(listed.epochs), vm.folder) else None
 
     # ---- saved state and epoch
 
@@ -240,7 +240,7 @@ class _Correction:
         return saved
 
     def _highest_epoch(self, vm: VmRow) -> Epoch:
-        key = name_key(vm.folder)
+        key = file_key(vm.folder)
         return Epoch(max(contents.epochs.get(key, 0) for _, contents in self._volumes.values()))
 
     def _epoch(self, vm: VmRow) -> Epoch:

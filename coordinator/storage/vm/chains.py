@@ -5,7 +5,7 @@ from dataclasses import replace
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import dependents, usage, vhds
-from coordinator.store.indexes import file_key
+from coordinator.store.indexes import path_key
 from coordinator.txn.state import CoreState
 from protocol.names import DiskFile, VmDisk, VolumeName
 from protocol.units import exact_size
@@ -30,7 +30,7 @@ def new_child(
         return Declined(409, "local-storage", f"{refused}: {problem}.", is_lab_limit=True)
     if not queries.takes_any_vm(row):
         problem = "it is on a VM's dedicated disk"
-    elif file_key(volume, path) == file_key(parent.volume, parent.path):
+    elif path_key(volume, path) == path_key(parent.volume, parent.path):
         problem = "it is the disk itself"
     elif len(parent.chain) >= CHAIN_DEPTH_MAX:
         problem = f"its chain has {CHAIN_DEPTH_MAX} files, which is the limit. Merge some first"

@@ -19,7 +19,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan
 from protocol.disks import DiskId
 from protocol.messages import FilesRemoved, RemoveFiles
-from protocol.naming import name_key
+from protocol.naming import file_key
 
 CONCURRENT_REMOVALS_MAX = 32
 """Maximum number of deleted VMs per disk whose files are being removed at once."""
@@ -129,7 +129,7 @@ def _is_in_use(state: CoreState, row: DiskRow, files: OrphanedFilesRow) -> bool:
 
 
 def _may_be_written(state: CoreState, files: OrphanedFilesRow) -> bool:
-    vms = state.cache.vm_index.by_folder[name_key(files.vm)]
+    vms = state.cache.vm_index.by_folder[file_key(files.vm)]
     is_moving = any(_may_use_both_copies(vm) and vm.folder == files.vm for vm in vms)
     return is_moving or state.copiers.may_write(files.vm, state.now)
 

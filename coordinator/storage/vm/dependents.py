@@ -15,13 +15,13 @@ from coordinator.storage.disks import queries
 from coordinator.storage.disks.reconciled import awaits_reconciliation
 from coordinator.storage.vm import usage
 from coordinator.store.disk_rows import DiskRow
-from coordinator.store.indexes import UNKNOWN_PARENT, file_key, top_key
+from coordinator.store.indexes import UNKNOWN_PARENT, path_key, top_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import is_checkpoint_file, layer_path
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import DiskFile, VhdKind, VmDisk, VmName, VmSpec
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_file
 from protocol.vm_files import configuration_path, node_of
 
 UNKNOWN = "dependents-unknown"
@@ -81,7 +81,7 @@ def _name(disk: VmDisk) -> str:
 
 
 def _key(disk: VmDisk) -> str:
-    return file_key(disk.volume, disk.path)
+    return path_key(disk.volume, disk.path)
 
 
 # ---- differencing disks
@@ -173,9 +173,9 @@ def _configuration_above(disk: VmDisk) -> str:
 def layer_owner(state: CoreState, disk: VmDisk) -> VmName | None:
     """Return the VM whose checkpoint tree names this file, whatever other rows say of it."""
     folder = _folder_of_layer(disk)
-    for vm in state.cache.vm_index.by_folder[name_key(folder)] if folder else ():
+    for vm in state.cache.vm_index.by_folder[file_key(folder)] if folder else ():
         paths = (layer_path(vm.folder, layer.name)[1:] for layer in vm.checkpoints.tree.layers)
-        if any(file_key(vm.spec.home, path) == _key(disk) for path in paths):
+        if any(path_key(vm.spec.home, path) == _key(disk) for path in paths):
             return vm.name
     return None
 
@@ -183,9 +183,9 @@ def layer_owner(state: CoreState, disk: VmDisk) -> VmName | None:
 def _checkpointed_by(state: CoreState, disk: VmDisk) -> Iterator[VmRow]:
     """Yield the VMs with layers on the disk, and one with unread checkpoints in its folder."""
     index = state.cache.vm_index
-    for vm in index.by_layer_base[name_key(disk.path)]:
+    for vm in index.by_layer_base[file_key(disk.path)]:
         # A layer names its base by path alone.
-        volumes = {own.volume for own in vm.spec.disks if same_name(own.path, disk.path)}
+        volumes = {own.volume for own in vm.spec.disks if same_file(own.path, disk.path)}
         if not volumes:
             specs = [vm.spec, *(checkpoint.spec for checkpoint in vm.checkpoints.tree.checkpoints)]
             volumes = {volume for spec in specs for volume in spec.own_volumes}
@@ -325,13 +325,13 @@ def check_volume_unused(state: CoreState, row: DiskRow) -> Declined | None:
 
 def check_formattable(state: CoreState, row: DiskRow) -> Declined | None:
     """Decline to format a disk in Available Storage whose volume may hold a parent."""
-    paths = {name_key(vhd.path) for vhd in state.cache.detached_index.by_disk[row.id]}
+    paths = {file_key(vhd.path) for vhd in state.cache.detached_index.by_disk[row.id]}
     if not (_has_volume(state, row) and (paths or row.is_unread)):
         return None
     for child in _differencing_disks(state):
         parent = child.chain[1]
         is_lost = not (node_of(parent.volume) or usage.vhd_at(state, parent.volume, parent.path))
-        if is_lost and (row.is_unread or name_key(parent.path) in paths):
+        if is_lost and (row.is_unread or file_key(parent.path) in paths):
             reason = (
                 f"{_name(child)} lacks its parent {_name(parent)}: add the volume without --force, "
                 "or delete that child"

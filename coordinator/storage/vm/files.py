@@ -12,7 +12,7 @@ from coordinator.storage.vm import move_cleanup, namesakes, requirements, usage
 from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmDisk, VmName, VmSpec
-from protocol.naming import NOT_IN_FILE_NAMES, is_file_name, name_key
+from protocol.naming import NOT_IN_FILE_NAMES, file_key, is_file_name
 from protocol.vm_files import VHD_BYTES_MAX, initial_bytes, is_vhdx, local_node
 
 SECTOR_BYTES = 512
@@ -100,12 +100,12 @@ def check_path_free(
 
 def default_paths(state: CoreState, folder: VmName, taken: Iterable[str] = ()) -> Iterator[str]:
     """Yield `FOLDER/diskN.vhd` for each N that no .vhd or .vhdx has, and is not in `taken`."""
-    used, orphans = set(map(name_key, taken)), state.cache.orphan_index.by_subject
+    used, orphans = set(map(file_key, taken)), state.cache.orphan_index.by_subject
     candidates = (f"{folder}/disk{number}.vhd" for number in itertools.count(1))
     return (
         path
         for path in candidates
-        if not (name_key(path) in used or name_key(path) in orphans)
+        if not (file_key(path) in used or file_key(path) in orphans)
         and not usage.is_path_used(state, path)
         and not usage.is_path_used(state, f"{path}x")
     )

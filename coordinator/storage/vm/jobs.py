@@ -14,7 +14,7 @@ from coordinator.eventlog import entries
 from coordinator.requests import Declined, Response
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import move_cleanup, requirements, usage
-from coordinator.store.indexes import file_key
+from coordinator.store.indexes import path_key
 from coordinator.store.rows import VIEW, HotPlug, VmRow, vm_key
 from coordinator.store.vhd_rows import DetachedVhdRow, DiskJobRow, VhdChange
 from coordinator.txn.operation import Operation
@@ -233,7 +233,7 @@ def _changed_rows(state: CoreState, job: DiskJobRow) -> dict[str, dict[str, Any]
 
 
 def _is_same(disk: VmDisk, other: VmDisk) -> bool:
-    return file_key(disk.volume, disk.path) == file_key(other.volume, other.path)
+    return path_key(disk.volume, disk.path) == path_key(other.volume, other.path)
 
 
 def _in_place_of(disk: VmDisk, new: VmDisk) -> VmDisk:

@@ -18,7 +18,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import is_checkpoint_file
 from protocol.names import NodeName, VmSpec, VolumeName
-from protocol.naming import name_key, resolve, same_name
+from protocol.naming import file_key, has_file, resolve, same_file
 from protocol.suggestions import unknown_name_message
 from protocol.vm_files import (
     DEFAULT_FOLDER,
@@ -36,16 +36,16 @@ def parse(state: CoreState, text: str, node: NodeName | None = None) -> LocalPat
     r"""Split `hv1:/VMs`, `\\hv1\C$\VMs`, or `C:\VMs` on `node`. Return None if it is not local."""
     first, *parts = [part for part in text.replace("\\", "/").split("/") if part] or [""]
     name = first.removesuffix(":")
-    if text.startswith("\\\\") and parts and same_name(parts[0], "C$"):
+    if text.startswith("\\\\") and parts and same_file(parts[0], "C$"):
         del parts[0]
     elif name == first:
         return None
     elif len(name) == 1 and (
         "\\" in text or resolve(name, state.cache.nodes) not in state.cache.nodes
     ):
-        if parts and same_name(parts[0], volumes_root(state.cache.cluster)):
+        if parts and same_file(parts[0], volumes_root(state.cache.cluster)):
             return None
-        if node is None or not same_name(name, "C"):
+        if node is None or not same_file(name, "C"):
             message = (
                 f"{text[:80]} is neither on a shared volume nor on drive C: of a named node: write "
                 f"it like C:\\{volumes_root(state.cache.cluster)}\\Volume1\\VMs or hv1:/VMs."
@@ -61,9 +61,7 @@ def parse(state: CoreState, text: str, node: NodeName | None = None) -> LocalPat
 def _check_path(state: CoreState, parts: list[str]) -> Declined | None:
     if not parts:
         return None
-    if same_name(parts[0], volumes_root(state.cache.cluster)) or "saved" in map(
-        name_key, parts[1:]
-    ):
+    if same_file(parts[0], volumes_root(state.cache.cluster)) or has_file(parts[1:], "saved"):
         message = (
             f"{windows_path('', '/'.join(parts))[:80]} is reserved for shared volumes or saved "
             "states: choose another folder."
@@ -85,7 +83,9 @@ def check_agent(state: CoreState, node: NodeName) -> Declined | None:
 
 def row_at(state: CoreState, node: NodeName, folders: Sequence[str]) -> DiskRow:
     """Return the row of a location, spelled as other rows have it."""
-    name = resolve(location(node, folders), queries.locations_on(state, node))
+    wanted = location(node, folders)
+    known = {name for name in queries.locations_on(state, node) if same_file(name, wanted)}
+    name = known.pop() if len(known) == 1 else wanted
     row = queries.row_of(state, name)
     assert row is not None, name
     return row
@@ -104,7 +104,7 @@ def split(state: CoreState, node: NodeName, parts: Sequence[str]) -> tuple[DiskR
         if (vhd and vhd.disk.volume == row.volume) or move_cleanup.is_marked(state, row.id, path):
             return row, path
     for row, path in reversed(names[:-1]):
-        vms = state.cache.vm_index.by_folder[name_key(path.partition("/")[0])]
+        vms = state.cache.vm_index.by_folder[file_key(path.partition("/")[0])]
         if any(spec.home == row.volume for vm in vms for spec in file_locations(vm)):
             return row, path
     if is_checkpoint_file("/".join(parts[-3:])):  # it goes with the folder that its VM has left
@@ -119,7 +119,7 @@ def is_name(state: CoreState, row: DiskRow, path: str) -> bool:
     assert row.owner is not None, row.id
     parts = [*folders_of(row.volume), *path.split("/")]
     # A node takes it for a disk while the folder has no configuration, as during a move.
-    is_memory = len(parts) > 2 and same_name("/".join(parts[-2:]), "saved/memory.vhd")
+    is_memory = len(parts) > 2 and same_file("/".join(parts[-2:]), "saved/memory.vhd")
     return not is_memory and split(state, row.owner, parts)[0].id == row.id
 
 
@@ -143,7 +143,7 @@ def parse_folder(
     if not isinstance(parsed, tuple):
         return parsed
     host, parts = parsed
-    return row_at(state, host, parts[:-1] if parts and same_name(parts[-1], vm_folder) else parts)
+    return row_at(state, host, parts[:-1] if parts and same_file(parts[-1], vm_folder) else parts)
 
 
 def default_home(state: CoreState, node: NodeName) -> VolumeName:

@@ -15,7 +15,7 @@ from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.checkpoints.files import checkpoints_folder
 from protocol.disks import DiskId, DiskRole
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
-from protocol.naming import name_key
+from protocol.naming import file_key
 from protocol.vm_files import configuration_path, is_among, state_folder
 
 REUSE_GRACE_S = 10.0
@@ -73,7 +73,7 @@ def folder_put(disk: DiskId, folder: VmName, epoch: Epoch) -> tuple[str, dict[st
 
 def is_marked(state: CoreState, disk: DiskId, subject: str) -> bool:
     """Return whether this very file or folder is to be removed, or has just been."""
-    return any(row.disk == disk for row in state.cache.orphan_index.by_subject[name_key(subject)])
+    return any(row.disk == disk for row in state.cache.orphan_index.by_subject[file_key(subject)])
 
 
 def is_being_removed(state: CoreState, disk: DiskId, path: str) -> bool:
@@ -87,7 +87,7 @@ def is_being_removed(state: CoreState, disk: DiskId, path: str) -> bool:
 def awaits_removal(state: CoreState, disk: DiskId, path: str) -> bool:
     """Return whether the file is still to be removed, by itself or with its folder."""
     top, by_subject = VmName(path.partition("/")[0]), state.cache.orphan_index.by_subject
-    marked = (row for name in (path, top) for row in by_subject[name_key(name)])
+    marked = (row for name in (path, top) for row in by_subject[file_key(name)])
     limits = [row.only for row in marked if row.disk == disk and row.gone_at is None]
     limits += [row.only for row in namesakes.tombstones(state, top) if disk in row.files]
     return any(not only or is_among(path, only) for only in limits)

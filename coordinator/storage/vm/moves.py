@@ -37,7 +37,7 @@ from protocol.names import (
     VmSpec,
     VolumeName,
 )
-from protocol.naming import name_key
+from protocol.naming import file_key
 from protocol.vm_files import initial_bytes, node_of
 from protocol.windows.personalities import Feature
 from protocol.workload import expected_memory_bytes
@@ -207,7 +207,7 @@ def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> De
     if reason := requirements.start_blocker(state, spec):
         message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {reason}."
         return Declined(409, "volume-offline", message)
-    if len({name_key(disk.path) for disk in spec.disks}) < len(spec.disks):
+    if len({file_key(disk.path) for disk in spec.disks}) < len(spec.disks):
         message = (
             f"Two virtual disks of VM {vm.name} would have the same path on {row.volume}: detach "
             "one of them first."

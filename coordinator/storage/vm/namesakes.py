@@ -1,8 +1,8 @@
 """The folders and epochs of VMs that have, or have had, the same name.
 
 A renamed VM keeps its folder, so a later VM of the old name gets another. Names that differ only in
-case or Unicode form have the same folder. No such pair can be created, but a store of 0.1.0 may
-hold one, and a new VM may take the name of a deleted one in another spelling.
+case have the same folder. No such pair can be created, but a store of 0.1.0 may hold one, and a
+new VM may take the name of a deleted one in another spelling.
 
 A tombstone stands for a name and for a folder of that name: it has the last epoch of either, and
 the disks from which the folder must be removed.
@@ -17,7 +17,7 @@ from coordinator.store.tombstones import DeletedRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
 from protocol.names import Epoch, VmName, VmSpec
-from protocol.naming import file_name, name_key
+from protocol.naming import file_key, file_name, name_key
 from protocol.vm_files import configuration_path
 
 
@@ -27,7 +27,7 @@ def sharing_folder(
     """Return a VM that has `folder` on the disk, or is moving its files there."""
     row = queries.row_of(state, disk)
     volume = None if row is None else row.volume
-    for other in state.cache.vm_index.by_folder[name_key(folder)]:
+    for other in state.cache.vm_index.by_folder[file_key(folder)]:
         if other.name == other_than:
             continue
         is_moving_in = other.move is not None and other.move.is_open and other.move.volume == volume
@@ -53,7 +53,7 @@ def choose_folder(state: CoreState, vm: VmName) -> VmName:
 
 def _is_folder_taken(state: CoreState, folder: VmName) -> bool:
     # A virtual disk at the top of a volume has no folder, and its name cannot be that of one.
-    return name_key(folder) in state.cache.vm_index.by_folder or any(
+    return file_key(folder) in state.cache.vm_index.by_folder or any(
         usage.is_path_used(state, path) for path in (folder, configuration_path(folder)[1:])
     )
 
@@ -100,8 +100,8 @@ def highest_epoch(state: CoreState, vm: VmName) -> Epoch:
     tombstone records it, so that its own request succeeds. The epoch floor stands in for the
     tombstones that were deleted for age.
     """
-    key, index = name_key(vm), state.cache.vm_index
-    living = [row.epoch for row in (*index.by_name[key], *index.by_folder[key])]
+    index = state.cache.vm_index
+    living = [row.epoch for row in (*index.by_name[name_key(vm)], *index.by_folder[file_key(vm)])]
     floor = Epoch(state.cache.counter.epoch_floor)
     return max([floor, *living, *(row.epoch for row in tombstones(state, vm))])
 

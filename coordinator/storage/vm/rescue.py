@@ -14,7 +14,7 @@ from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import RESCUE_REMEDY, layer_path
 from protocol.checkpoints.tree import layer_name
 from protocol.names import VmDisk, VmName
-from protocol.naming import same_name
+from protocol.naming import same_file
 
 
 def find_source(state: CoreState, text: str, *, is_base: bool) -> tuple[VmDisk, VmDisk] | Declined:
@@ -70,7 +70,7 @@ def _find_layer(state: CoreState, text: str) -> tuple[VmRow, VmDisk] | None:
     if holder is None:
         return None
     vm, name = state.cache.vms[holder], path.rpartition("/")[2].lower()
-    if not same_name(f"/{path}", layer_path(vm.folder, name)):
+    if not same_file(f"/{path}", layer_path(vm.folder, name)):
         return None
     tree, job = vm.checkpoints.tree, name.partition("-")[0]
     bases = [disk for disk in vm.spec.disks if tree.layer_of(disk.path, [name])]

@@ -8,13 +8,13 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow
-from coordinator.store.indexes import file_key, file_locations, top_key
+from coordinator.store.indexes import file_locations, path_key, top_key
 from coordinator.store.rows import VmRow
 from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
 from protocol.names import NodeName, VmDisk, VmName, VolumeName
-from protocol.naming import name_key, same_name, spellings
+from protocol.naming import file_key, has_file, same_file
 from protocol.vm_files import folders_of, node_of, windows_path
 
 
@@ -67,21 +67,21 @@ def _vhds_of_other_locations(state: CoreState, row: DiskRow, top: str) -> Iterat
 
     Each has its path from `row`, but keeps its `volume`.
     """
-    depth, wanted = len(folders_of(row.volume)), [*map(name_key, folders_of(row.volume)), top]
+    depth, wanted = len(folders_of(row.volume)), [*map(file_key, folders_of(row.volume)), top]
     for name in queries.locations_on(state, row.owner):
         folders = folders_of(name)
-        is_related = all(name_key(a) == b for a, b in zip(folders, wanted, strict=False))
+        is_related = all(file_key(a) == b for a, b in zip(folders, wanted, strict=False))
         other = queries.row_of(state, name) if is_related and name != row.volume else None
         for vhd in () if other is None else vhds_on(state, other):
             parts = [*folders, *vhd.path.split("/")]
-            if [*map(name_key, parts[: depth + 1])] == wanted:
+            if [*map(file_key, parts[: depth + 1])] == wanted:
                 yield replace(vhd, disk=replace(vhd.disk, path="/".join(parts[depth:])))
 
 
 def find_vhd(state: CoreState, row: DiskRow, path: str, other_than: str = "") -> Vhd | None:
     """Return the virtual disk at `path`, ignoring those of the VM `other_than`."""
     candidates = (vhd for vhd in _vhds_near(state, row, path) if vhd.vm != other_than)
-    return next((vhd for vhd in candidates if same_name(vhd.path, path)), None)
+    return next((vhd for vhd in candidates if same_file(vhd.path, path)), None)
 
 
 def vhd_at(state: CoreState, volume: VolumeName, path: str) -> Vhd | None:
@@ -112,28 +112,28 @@ def is_path_used(state: CoreState, path: str) -> bool:
     paths = [disk.path for vm in cache.vm_index.by_disk_top[top] for disk in vm.spec.disks]
     paths += [vhd.path for vhd in cache.detached_index.by_top[top]]
     paths += [step.disk.path for job in cache.disk_jobs.values() for step in job.steps]
-    return bool(spellings(path, paths))
+    return has_file(paths, path)
 
 
 def is_inside(path: str, folder: str) -> bool:
     top, slash, _ = path.partition("/")
-    return bool(slash) and same_name(top, folder)
+    return bool(slash) and same_file(top, folder)
 
 
 def files_to_keep(state: CoreState, row: DiskRow, folder: VmName) -> tuple[str, ...]:
     """Return what stays in a folder that its VM has left: other disks, parents, jobs' files."""
-    cache, prefix = state.cache, file_key(row.volume, f"{folder}/")
+    cache, prefix = state.cache, path_key(row.volume, f"{folder}/")
     near = (vhd.path for vhd in _vhds_near(state, row, folder))
-    paths = {name_key(path): path for path in near if is_inside(path, folder)}
+    paths = {file_key(path): path for path in near if is_inside(path, folder)}
     in_jobs = (
         disk for job in cache.disk_jobs.values() for step in job.steps for disk in step.files
     )
     needed = [f"{disk.volume}/{disk.path}" for disk in in_jobs]
     needed += [*cache.vm_index.by_parent.keys(), *cache.detached_index.by_parent.keys()]
     for name in needed:
-        if name_key(name).startswith(prefix):
+        if file_key(name).startswith(prefix):
             path = name.split("/", row.volume.count("/") + 1)[-1]
-            paths.setdefault(name_key(path), path)
+            paths.setdefault(file_key(path), path)
     return tuple(sorted(paths.values()))
 
 

@@ -30,7 +30,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from protocol.names import DiskFile, NodeName, VhdKind, VmDisk, VmName, VmSpec
-from protocol.naming import name_key, resolve, same_name
+from protocol.naming import file_key, has_file, has_suffix, resolve, same_file
 from protocol.suggestions import unknown_name_message
 from protocol.units import exact_size
 from protocol.vm_files import disk_extension, initial_bytes, is_vhdx
@@ -58,7 +58,7 @@ def parse_path(
     parts = [part for part in text.replace("\\", "/").split("/") if part]
     root = volumes_root(state.cache.cluster)
     if parts and parts[0].endswith(":"):
-        if not same_name("/".join(parts[:2]), f"C:/{root}"):
+        if not same_file("/".join(parts[:2]), f"C:/{root}"):
             message = (
                 f"{text[:80]} is not on a shared volume: virtual disks are stored under "
                 f"C:\\{root}\\VOLUME."
@@ -175,17 +175,17 @@ def check_new_file(state: CoreState, row: DiskRow, disk: VmDisk) -> Declined | N
 
 def _check_file_name(state: CoreState, path: str, allows_suffix: bool) -> Declined | None:
     """Decline a path that could collide with a folder, a configuration or a saved state."""
-    *folders, name = path.lower().split("/")
-    is_vm_folder = name_key(path) in state.cache.vm_index.by_folder
-    if not allows_suffix and not name.endswith(SUFFIXES):
+    *folders, name = path.split("/")
+    is_vm_folder = file_key(path) in state.cache.vm_index.by_folder
+    if not allows_suffix and not has_suffix(name, *SUFFIXES):
         problem = "its name must end in .vhd or .vhdx"
     elif disk_extension(name) is None:
         problem = "its name must keep .vhd or .vhdx, as in data.vhd or data.vhd.old"
-    elif name.endswith(RESERVED_SUFFIXES):
+    elif has_suffix(name, *RESERVED_SUFFIXES):
         problem = f"the endings {', '.join(RESERVED_SUFFIXES)} are reserved"
-    elif is_vm_folder or any(folder.endswith((*SUFFIXES, ".json")) for folder in folders):
+    elif is_vm_folder or any(has_suffix(folder, *SUFFIXES, ".json") for folder in folders):
         problem = "a file and a folder would have the same name"
-    elif folders[1:2] == ["saved"]:
+    elif has_file(folders[1:2], "saved"):
         problem = "the folder `saved` is reserved for saved states"
     else:
         return None

@@ -7,7 +7,7 @@ from coordinator.store.rows import VmRow
 from protocol.checkpoints.tree import Checkpoint
 from protocol.json_text import parse_json
 from protocol.names import SavedState, VmDisk, VmSpec
-from protocol.naming import name_key
+from protocol.naming import file_key
 from protocol.vm_settings.adapter_list import adapters_of, with_adapters
 from protocol.vm_settings.table import SETTINGS, StoredSettings
 
@@ -46,11 +46,11 @@ def applied_settings(vm: VmRow, checkpoint: Checkpoint) -> StoredSettings:
 
 def applied_spec(spec: VmSpec, checkpoint: Checkpoint) -> VmSpec:
     """Return the checkpoint's hardware, with the VM's identity and the places of its files now."""
-    now = {name_key(disk.path): disk for disk in spec.disks}
+    now = {file_key(disk.path): disk for disk in spec.disks}
     disks = tuple(
         replace(now[key], drive=disk.drive)
         for disk in checkpoint.spec.disks
-        if (key := name_key(disk.path)) in now
+        if (key := file_key(disk.path)) in now
     )
     identity = ("seed", "home", "folder", "address", "import_id", "has_layers", "saved")
     old = replace(checkpoint.spec, disks=disks, **{name: getattr(spec, name) for name in identity})
@@ -59,5 +59,5 @@ def applied_spec(spec: VmSpec, checkpoint: Checkpoint) -> VmSpec:
 
 def later_disks(spec: VmSpec, checkpoint: Checkpoint) -> list[VmDisk]:
     """Return the VM's disks that it did not have at the checkpoint."""
-    held = {name_key(disk.path) for disk in checkpoint.spec.disks}
-    return [disk for disk in spec.disks if name_key(disk.path) not in held]
+    held = {file_key(disk.path) for disk in checkpoint.spec.disks}
+    return [disk for disk in spec.disks if file_key(disk.path) not in held]

@@ -18,7 +18,7 @@ from protocol.checkpoints.jobs import FIRST_ATTEMPT, PREPARATION, Job, JobKind
 from protocol.checkpoints.tree import NO_TREE, Tree
 from protocol.messages.checkpoints import CheckpointJobEnded
 from protocol.names import NodeName, SavedState, VmName
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_file
 
 RETRY_S = 30.0
 IN_DOUBT = "the change may have been made, which the list of checkpoints shows once it can be read"
@@ -200,13 +200,13 @@ def _with_layered_disks(state: CoreState, vm: VmRow) -> tuple[VmRow, tuple[str, 
 
     A running VM takes them at its next job while it is off.
     """
-    attached, keys = {name_key(disk.path) for disk in vm.spec.disks}, []
+    attached, keys = {file_key(disk.path) for disk in vm.spec.disks}, []
     for path in dict.fromkeys(layer.disk for layer in vm.checkpoints.tree.layers):
         near = state.cache.detached_index.by_top[top_key(path)]
         matches = [
-            vhd for vhd in near if same_name(vhd.path, path) and vhd.disk in state.cache.disks
+            vhd for vhd in near if same_file(vhd.path, path) and vhd.disk in state.cache.disks
         ]
-        if name_key(path) not in attached and len(matches) == 1 and not vm.live:
+        if file_key(path) not in attached and len(matches) == 1 and not vm.live:
             disk = vhds.as_attached(state, state.cache.disks[matches[0].disk], matches[0])
             vm = replace(vm, spec=replace(vm.spec, disks=(*vm.spec.disks, disk)))
             keys.append(matches[0].key)

@@ -22,7 +22,7 @@ from coordinator.vms.checkpoints.endings import with_tree
 from protocol.checkpoints.jobs import PREPARATION, Job, JobKind
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
 from protocol.names import NodeName, SavedState, VmName
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_name
 from protocol.suggestions import unknown_name_message
 from protocol.vm_files import CHAIN_DEPTH_MAX
 
@@ -197,7 +197,7 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
         if len(vm.checkpoints.tree.checkpoints) >= CHECKPOINTS_MAX:
             message = f"VM {vm.name} has {CHECKPOINTS_MAX} checkpoints, the limit: delete one."
             return Declined(409, "too-many-checkpoints", message)
-        if len({name_key(disk.path) for disk in vm.spec.disks}) < len(vm.spec.disks):
+        if len({file_key(disk.path) for disk in vm.spec.disks}) < len(vm.spec.disks):
             message = f"Two disks of VM {vm.name} have one path on different volumes: detach one."
             return Declined(409, "file-exists", message, is_lab_limit=True)
         if self.body.memory and not vm.live and vm.spec.saved is None:

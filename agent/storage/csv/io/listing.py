@@ -18,7 +18,7 @@ from protocol.checkpoints.files import is_checkpoint_file, tree_path
 from protocol.messages import ListedFolder, ListedVhd
 from protocol.messages.volume_listings import HeaderState
 from protocol.names import Epoch, VhdKind, VmName, VolumeName
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_file
 from protocol.schema import INT_MAX, NUMBER_MAX
 from protocol.vm_files import VhdPath, configuration_path, metadata_path, state_folder
 
@@ -31,20 +31,20 @@ UNREADABLE_REVISION = 1
 async def list_volume(mount: Mount) -> tuple[tuple[ListedFolder, ...], tuple[ListedVhd, ...]]:
     """Return the volume's contents. Raises `DiskError` if the mount ends."""
     files = await mount.change(lambda filesystem: dict(_walk(filesystem, "")))
-    keys = set(map(name_key, files))
+    keys = set(map(file_key, files))
     epochs: dict[str, int] = {}
     folders, vhds = [], []
     for entry in files.values():
         for vm, epoch in entry.epochs.items():
-            epochs[name_key(vm)] = max(epoch, epochs.get(name_key(vm), 0))
+            epochs[file_key(vm)] = max(epoch, epochs.get(file_key(vm), 0))
     for path, entry in files.items():
         folder = VmName(path.split("/")[1])
-        if same_name(path, configuration_path(folder)):
+        if same_file(path, configuration_path(folder)):
             if entry.size_bytes:  # an empty file was never written completely
-                epoch = Epoch(epochs.get(name_key(folder), 0))
-                is_saved = name_key(metadata_path(folder)) in keys
+                epoch = Epoch(epochs.get(file_key(folder), 0))
+                is_saved = file_key(metadata_path(folder)) in keys
                 described = await _describe_folder(mount, folder, epoch, is_saved)
-                if not described.checkpoints and name_key(tree_path(folder)) in keys:
+                if not described.checkpoints and file_key(tree_path(folder)) in keys:
                     described = replace(described, checkpoints=UNREADABLE_REVISION)
                 folders.append(described)
         elif _is_vhd(path, folder, entry):
@@ -64,7 +64,7 @@ def _walk(filesystem: Filesystem, folder: str) -> Iterator[tuple[str, Entry]]:
 
 def _is_vhd(path: str, folder: VmName, entry: Entry) -> bool:
     """Return whether a file is a virtual disk: neither saved state nor an unfinished text file."""
-    is_saved_state = same_name(path.rpartition("/")[0], state_folder(folder)) or (
+    is_saved_state = same_file(path.rpartition("/")[0], state_folder(folder)) or (
         is_checkpoint_file(path) and not path.lower().endswith(".avhd")
     )
     return entry.size_bytes > FOOTER_BYTES and not is_saved_state and not path.endswith(".new")

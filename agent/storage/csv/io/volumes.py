@@ -20,7 +20,7 @@ from protocol import messages
 from protocol.errors import NotReady
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, VmName, VolumeName
-from protocol.naming import name_key, same_name
+from protocol.naming import file_key, same_file
 
 SECTOR_BYTES = 512
 TEXT_BYTES_MAX = 1024 * 1024
@@ -131,7 +131,7 @@ class Volumes(VhdStore):
         driver, path = self._driver(volume), absolute_path(path)
         file = VolumeFile(driver, await driver.open(path, writable, vm, epoch), epoch)
         if vm and writable:
-            key = vm, name_key(volume + path)
+            key = vm, file_key(volume + path)
             if (old := self._writers.get(key)) is not None and old.epoch < epoch:
                 try:
                     await old.supersede(epoch)
@@ -234,7 +234,7 @@ class Volumes(VhdStore):
     async def exists(self, volume: VolumeName, path: str) -> bool:
         folder, _, name = absolute_path(path).rpartition("/")
         try:
-            return any(same_name(entry.name, name) for entry in await self.entries(volume, folder))
+            return any(same_file(entry.name, name) for entry in await self.entries(volume, folder))
         except NoSuchFile:
             return False
 

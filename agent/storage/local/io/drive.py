@@ -18,7 +18,7 @@ from pathlib import Path
 
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, blocks_for
 from agent.storage.csvfs.filesystem import Entry, FileInfo
-from agent.storage.csvfs.paths import fold_case, split_path
+from agent.storage.csvfs.paths import split_path
 from agent.storage.errors import (
     BadName,
     BadRange,
@@ -29,6 +29,7 @@ from agent.storage.errors import (
     StaleEpoch,
     WrongKind,
 )
+from protocol.naming import file_key
 
 Names = tuple[str, ...]
 
@@ -78,7 +79,7 @@ class Drive:
             if resolved.is_dir() and not os.path.lexists(resolved / name):
                 known = (child.name for child in resolved.iterdir())
                 name = next(
-                    (spelling for spelling in known if fold_case(spelling) == fold_case(name)), name
+                    (spelling for spelling in known if file_key(spelling) == file_key(name)), name
                 )
             resolved /= name
             if resolved.is_symlink():
@@ -281,8 +282,8 @@ class Drive:
 def _is_vm_folder(path: Path) -> bool:
     if path.is_symlink() or not path.is_dir():
         return False
-    configuration = fold_case(f"{path.name}.json")
-    return any(fold_case(file.name) == configuration and file.is_file() for file in path.iterdir())
+    configuration = file_key(f"{path.name}.json")
+    return any(file_key(file.name) == configuration and file.is_file() for file in path.iterdir())
 
 
 def _length_inside(fd: int, offset: int, length: int) -> int:

@@ -12,7 +12,7 @@ from protocol.checkpoints.files import is_checkpoint_file, memory_folder
 from protocol.checkpoints.tree import Tree
 from protocol.errors import Refused
 from protocol.names import Epoch, VhdKind, VmDisk, VmSpec
-from protocol.naming import name_key
+from protocol.naming import file_key
 from protocol.vm_files import VhdPath
 
 
@@ -38,9 +38,9 @@ async def copy_checkpoints(
     """
     while (step := tree.next_cleanup()) is not None and not step.merges:
         tree = tree.after(step)  # its file may be gone already
-    bases = {name_key(old_base.path[1:]): base for old_base, base in zip(old, new, strict=True)}
+    bases = {file_key(old_base.path[1:]): base for old_base, base in zip(old, new, strict=True)}
     for layer in tree.layers:
-        if (base := bases.get(name_key(layer.disk))) is None:
+        if (base := bases.get(file_key(layer.disk))) is None:
             raise Refused(f"The checkpoints need the disk {layer.disk}: attach it to the VM.")
         original, copy = source.layer(layer.name), target.layer(layer.name)
         if is_live and layer.name in tree.active:

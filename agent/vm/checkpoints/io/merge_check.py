@@ -13,7 +13,7 @@ from agent.vm.checkpoints.io.files import CheckpointFiles
 from protocol.checkpoints.files import memory_folder
 from protocol.checkpoints.tree import Tree
 from protocol.names import VmSpec, VolumeName
-from protocol.naming import name_key
+from protocol.naming import file_key
 from protocol.vm_files import MEMORY_FILE, VhdPath
 
 
@@ -45,7 +45,7 @@ class MergeCheck:
 
     def __init__(self, files: CheckpointFiles, spec: VmSpec, chains: Sequence[Chain]) -> None:
         self._files = files
-        self._bases = {name_key(disk.path): VhdPath(disk.volume, disk.path) for disk in spec.disks}
+        self._bases = {file_key(disk.path): VhdPath(disk.volume, disk.path) for disk in spec.disks}
         self._open_layers = [layer for chain in chains for layer in chain.layers]
         self._contents: dict[VhdPath, _Content] = {}
 
@@ -60,7 +60,7 @@ class MergeCheck:
             memory = VhdPath(files.volume, f"{memory_folder(files.folder, id)}/{MEMORY_FILE}")
             used[files.volume] -= await self._freed_bytes(memory)
         while (step := tree.next_cleanup()) is not None:
-            child, parent = files.layer(step.layer.name), self._bases.get(name_key(step.layer.disk))
+            child, parent = files.layer(step.layer.name), self._bases.get(file_key(step.layer.disk))
             if step.layer.parent:
                 parent = files.layer(step.layer.parent)
             if not step.merges:

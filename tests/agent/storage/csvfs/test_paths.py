@@ -1,6 +1,6 @@
 import pytest
 
-from agent.storage.csvfs.paths import DEPTH_MAX, fold_case, split_path
+from agent.storage.csvfs.paths import DEPTH_MAX, split_path
 from agent.storage.errors import BadName
 
 
@@ -31,8 +31,3 @@ def test_path_is_split_into_components() -> None:
 def test_invalid_path_is_refused(path: str) -> None:
     with pytest.raises(BadName):
         split_path(path)
-
-
-def test_case_folding_maps_characters_one_to_one() -> None:
-    assert fold_case("Ärger.VHD") == fold_case("äRGER.vhd")
-    assert fold_case("ß") != fold_case("ss")

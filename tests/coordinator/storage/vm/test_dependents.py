@@ -23,6 +23,7 @@ from protocol.checkpoints.tree import Layer, Tree
 from protocol.messages import ListedVhd, RemoveFiles
 from protocol.messages.volume_listings import HeaderState
 from protocol.names import VhdKind, VmDisk
+from protocol.naming import file_key
 from tests.coordinator.storage.clusters import SQL, A, on_volume
 from tests.coordinator.storage.test_reconciliation import DISK, MIB, Cluster
 from tests.coordinator.storage.test_reconciliation_of_chains import child
@@ -246,7 +247,7 @@ def test_removal_of_a_folder_keeps_a_parent_that_has_no_row(lab):
     differencing_disk(lab, "Volume1/gone/base.vhd")
 
     row = lab.state.cache.disks[lab.one.id]
-    assert usage.files_to_keep(lab.state, row, "Gone") == ("gone/base.vhd",)
+    assert usage.files_to_keep(lab.state, row, "Gone") == (file_key("gone/base.vhd"),)
 
 
 def test_volume_with_a_mounted_disk_is_not_removed(lab):

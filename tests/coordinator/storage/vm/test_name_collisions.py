@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from agent.storage.csvfs.paths import fold_case
 from coordinator.requests import Accepted
 from coordinator.storage.vm import files, namesakes
 from coordinator.storage.vm.moves import CancelStorageMove, MoveVmStorage
@@ -13,6 +12,7 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import DeleteVm
 from coordinator.vms.transfers import ImportVm
 from protocol.names import VmDisk
+from protocol.naming import file_key
 from tests.coordinator.storage.clusters import SQL, V1, A, on_volume
 from tests.coordinator.storage.vm.test_delete_cleanup import with_deleted
 from tests.coordinator.storage.vm.test_moves import V2, with_two_volumes
@@ -40,7 +40,7 @@ def store_namesake(world, volume):
 
 
 def removed(san):
-    return {(disk, fold_case(vm)) for _, disk, vm, _ in san.removed}
+    return {(disk, file_key(vm)) for _, disk, vm, _ in san.removed}
 
 
 @pytest.mark.parametrize(

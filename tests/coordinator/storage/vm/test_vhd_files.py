@@ -129,6 +129,15 @@ def test_a_change_of_case_needs_no_job_and_removes_no_file(lab):
     assert lab.removed() == set()
 
 
+@pytest.mark.parametrize(("old", "new"), [("Straße", "Strasse"), ("Caf\u00e9", "Cafe\u0301")])
+def test_a_move_to_a_name_that_differs_in_more_than_case_moves_the_file(lab, old, new):
+    lab.do(CreateVhd(f"Volume2/{old}.vhd", MIB))
+
+    lab.do(CopyVhd(f"Volume2/{old}.vhd", f"Volume2/{new}.vhd", is_move=True))
+
+    assert steps(lab) == [("move-file", f"{new}.vhd")]
+
+
 @pytest.mark.parametrize("path", ["p (old)/a.vhdx", "a.vhdx.old", "a.vhd.vhdx.1", "R&D/#1.vhdx"])
 def test_a_moved_disk_keeps_its_format_under_other_names(lab, path):
     moved = lab.do(CopyVhd(CHILD, f"Volume1/{path}", is_move=True))
