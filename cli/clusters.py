@@ -6,15 +6,13 @@ from typing import TypeVar
 from cli.cluster_status import get_summary
 from cli.errors import Inconclusive, RequestRefused
 from cli.session import Data, Session
+from protocol.error_codes import clears_by_itself
 
 T = TypeVar("T")
 
 VALIDATION_FAILED = "validation-failed"
 REMOVE_TIMEOUT_S = 60.0
 FREE_TIMEOUT_S = 20.0
-
-TRANSIENT_CODES = {"view-pending", "cluster-busy", "disk-busy", "files-remain"}
-"""Error codes of refusals that clear up without intervention."""
 
 
 async def form(
@@ -107,9 +105,9 @@ async def _clear_blocker(session: Session, code: str) -> bool:
             case "disks-remain":
                 await _release_disks(session)
             case _:
-                return code in TRANSIENT_CODES
+                return clears_by_itself(code)
     except RequestRefused as exc:
-        return exc.code in TRANSIENT_CODES
+        return clears_by_itself(exc.code)
     return True
 
 

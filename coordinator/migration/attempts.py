@@ -17,6 +17,7 @@ from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import BlackoutPart, RoundRecord
 from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, Decision, Epoch, NetworkName, NodeName, Outcome, Priority
@@ -106,11 +107,13 @@ class MigrateVmPlan(Operation[MigrateVm]):
                 return opened
             log_entry = entries.group_failing_back(vm.name, vm.owner, target)
             return replace(opened, log_entries=(log_entry, *opened.log_entries))
-        if self.body.priority is not None and checked.code in queue.TEMPORARY_REFUSALS:
+        # A VM has at most one queued attempt.
+        may_wait = checked.code.clears_by_itself and checked.code is not ErrorCode.VM_QUEUED
+        if self.body.priority is not None and may_wait:
             return self._enqueue(core_state, migration_options, self.body.priority, checked)
         if (implied := self._implied_priority(core_state)) and checked.code == "node-busy":
             return self._enqueue(core_state, migration_options, implied, checked)
-        if self.request is not None and checked.code == admission.VOLUME_MOVING:
+        if self.request is not None and checked.code == ErrorCode.VOLUME_MOVING:
             # Pausing a node moves its volumes, and scripts migrate its VMs right afterwards.
             return self._enqueue(core_state, migration_options, implied or Priority.MEDIUM, checked)
         return (
@@ -129,7 +132,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
         move, target = begun
         plan = replace(self, body=replace(self.body, target=target))
         priority = self.body.priority or self._implied_priority(state) or Priority.MEDIUM
-        reason = Declined(409, with_storage.COPYING, "Its files are copied first.")
+        reason = Declined(409, "storage-copying", "Its files are copied first.")
         queued = plan._enqueue(state, migration_options, priority, reason)
         return replace(
             move,
@@ -150,7 +153,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
                 return refusal
             reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, priority))
         checked = admission.migration_target(state, self.body.vm, self.body.target, reserved)
-        if isinstance(checked, Declined) and checked.code == admission.VOLUME_MOVING:
+        if isinstance(checked, Declined) and checked.code == ErrorCode.VOLUME_MOVING:
             return self._check_not_queued(state) or checked
         return checked
 
@@ -212,7 +215,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
                 entries.migration_refused(self.body.vm, row.id, refusal.message, refusal.code),
             ),
             attempt=row.id,
-            answer=refusal,
+            answer=replace(refusal, attempt=row.id),
         )
 
 
@@ -223,7 +226,7 @@ def refused_row(state: CoreState, row: AttemptRow, refusal: Declined) -> Attempt
         decision=Decision.ABORTED,
         outcome=Outcome.REFUSED,
         reason=refusal.message,
-        refusal=refusal.code,
+        refusal=refusal.code.value,
         ended_at=state.wall,
     )
 
@@ -292,7 +295,7 @@ class Commit(InternalPlan):
         files = WriteSet()
         if (move := moves.move_with(vm, row.id)) is not None:
             if not move.is_open:
-                return Declined(409, with_storage.COPY_FAILED, moves.failure_reason(move))
+                return Declined(409, "storage-move-failed", moves.failure_reason(move))
             vm, files = moves.commit(core_state, vm, move)
         decided = replace(row, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
         epoch = Epoch(vm.epoch + 1)

@@ -13,7 +13,7 @@ from coordinator.membership.pauses import (
     remaining_vms,
 )
 from coordinator.membership.stopping import ShutDownNodePlan, StopAfterDrain
-from coordinator.migration import admission, queue
+from coordinator.migration import admission
 from coordinator.migration.admission import migration_target
 from coordinator.migration.attempts import Close, MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
@@ -27,22 +27,6 @@ from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
 from protocol.names import NodeName, Verify, VmName
-
-PERMANENT_REFUSALS = frozenset(
-    {
-        "no-memory",
-        "no-switch",
-        "no-iso",
-        "other-processor",
-        "migration-disabled",
-        "affinity-conflict",
-        "vm-version",
-        "no-linux",
-        "old-agent",
-        "switch-disconnected",
-    }
-)
-"""Refusals that waiting cannot resolve. They count as failed tries, so the drain can end."""
 
 
 class DrainController(Component):
@@ -140,18 +124,16 @@ class DrainController(Component):
     def _count_stuck(self, row: NodeRow) -> None:
         """Count a try for each VM without a target, and log the refusal at its last try.
 
-        No migration is active, so waiting will not free one.
+        No migration is active, so waiting will not free one, unless the refusal clears by itself.
         """
         for vm in remaining_vms(self._context.state, row.name):
             checked = migration_target(self._context.state, vm, _target(row))
-            if not isinstance(checked, Declined):
+            if not isinstance(checked, Declined) or checked.code.clears_by_itself:
                 continue
-            target_refuses = _target(row) and checked.code not in queue.TEMPORARY_REFUSALS
-            if checked.code in PERMANENT_REFUSALS or target_refuses:
-                self.count_try(vm)
-                if self._tries[vm] == self._context.state.config.drain_tries:
-                    log_entry = entries.migration_refused(vm, None, checked.message, checked.code)
-                    self._context.writer.put(LogEvents((log_entry,)))
+            self.count_try(vm)
+            if self._tries[vm] == self._context.state.config.drain_tries:
+                log_entry = entries.migration_refused(vm, None, checked.message, checked.code)
+                self._context.writer.put(LogEvents((log_entry,)))
 
 
 def _target(row: NodeRow) -> NodeName | None:

@@ -4,29 +4,23 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from coordinator.migration import admission, with_storage
+from coordinator.migration import with_storage
 from coordinator.migration.records import new_attempt_row
 from coordinator.requests import Declined
 from coordinator.store.cache import StoreCache
 from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, Priority, VmName
 
 Start = tuple[VmRow, NodeName]
 
-BUSY_REFUSALS = frozenset({"node-busy", "vm-busy"})
+BUSY_REFUSALS = frozenset({ErrorCode.NODE_BUSY, ErrorCode.VM_BUSY})
 """Refusals that clear when a migration ends.
 
 An attempt queued for one reserves its nodes' slots.
 """
-
-TEMPORARY_REFUSALS = BUSY_REFUSALS | {
-    *("vm-pending", "disk-pending", "vm-storage-moving", admission.VOLUME_MOVING),
-    with_storage.COPYING,
-    *("source-unreachable", "node-unreachable", "node-joining"),
-}
-"""Refusals that clear without operator action."""
 
 BEHIND_OTHERS = "Other migrations are ahead of it in the queue."
 

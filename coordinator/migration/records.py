@@ -7,11 +7,12 @@ from coordinator.migration import options
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import find_code
 from protocol.failure_causes import CONNECTION_RESET, NO_MIGRATION_NETWORK
 from protocol.messages import BlackoutPart, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Outcome, Verify, VmName
 from protocol.records import record_data
-from protocol.windows import errors as windows_errors
+from protocol.windows.errors import E_FAIL, Win32, format_hresult, to_hresult
 
 PART_ORDER = ("pause", "last pages", "verify", "storage", "commit", "resume", "announce")
 
@@ -79,14 +80,15 @@ def failure_hresult(row: AttemptRow) -> int | None:
     """Return the HRESULT that Windows reports for an attempt that did not complete."""
     if row.outcome in (None, Outcome.COMPLETED):
         return None
-    win32 = windows_errors.WIN32_BY_CODE.get(row.refusal)
+    refusal = find_code(row.refusal)
+    win32 = None if refusal is None else refusal.win32
     if row.outcome is Outcome.CANCELLED:
-        win32 = windows_errors.CANCELLED
+        win32 = Win32.CANCELLED
     elif row.outcome is Outcome.FAILED and row.cause == NO_MIGRATION_NETWORK:
-        win32 = windows_errors.NETWORK_NOT_AVAILABLE
+        win32 = Win32.NETWORK_NOT_AVAILABLE
     elif row.outcome is Outcome.FAILED and row.cause == CONNECTION_RESET:
-        win32 = windows_errors.CONNECTION_RESET
-    return windows_errors.E_FAIL if win32 is None else windows_errors.to_hresult(win32)
+        win32 = Win32.WSAECONNRESET
+    return E_FAIL if win32 is None else to_hresult(win32)
 
 
 def attempt_record(row: AttemptRow) -> dict[str, Any]:
@@ -123,6 +125,6 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "ended_at": row.ended_at,
         "because": row.because,
         "steps": dict(row.steps),
-        "hresult": None if hresult is None else windows_errors.format_hresult(hresult),
+        "hresult": None if hresult is None else format_hresult(hresult),
         "memory_lost": row.memory_lost,
     }

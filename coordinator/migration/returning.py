@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.groups.placement import Candidates, needed_bytes
 from coordinator.membership.pauses import FailbackMode
-from coordinator.migration import admission, queue
+from coordinator.migration import admission
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.failback import FailBackOffline, in_window, local_hour
 from coordinator.migration.migrate_request import MigrateVm
@@ -135,7 +135,7 @@ class ResumeFailback(Component):
                 because = f"node {node} was resumed with failback"
                 body = MigrateVm(vm.name, node, state.config.policy, Verify.OFF)
                 writer.put(MigrateVmPlan(None, body, because, is_failback=True))
-            if not isinstance(checked, Declined) or checked.code in queue.TEMPORARY_REFUSALS:
+            if not isinstance(checked, Declined) or checked.code.clears_by_itself:
                 refused.pop(vm.name, None)
                 return True
         elif node in Candidates(state, needed_bytes(state, vm), state.cache.group(vm.name)):

@@ -30,7 +30,7 @@ class StartQueued(InternalPlan):
         checked = admission.check_policy(row.policy) or with_storage.admit(core_state, row)
         new = queue.as_attempt(core_state, row, "")
         if isinstance(checked, Declined):
-            if checked.code in queue.TEMPORARY_REFUSALS:
+            if checked.code.clears_by_itself:
                 return None
             ended = refused_row(core_state, new, checked)
             log_entry = entries.migration_refused(row.vm, row.id, checked.message, checked.code)
@@ -64,5 +64,5 @@ class QueueScheduler(Component):
             return
         reserved: Counter[NodeName] = Counter()
         for row, checked in queue.evaluate(state, queue.in_order(state.cache), reserved):
-            if not isinstance(checked, Declined) or checked.code not in queue.TEMPORARY_REFUSALS:
+            if not isinstance(checked, Declined) or not checked.code.clears_by_itself:
                 self._context.writer.put(StartQueued(row.id))

@@ -1,68 +1,59 @@
-"""The Win32 error numbers that Windows uses where hvlab has an API error code."""
+"""Windows' error numbers. `protocol/error_codes.py` says which API error has which."""
 
-from collections.abc import Mapping
+import enum
 
 E_FAIL = 0x80004005
 """The HRESULT of a failure that has no more specific number."""
 
-CANCELLED, NETWORK_NOT_AVAILABLE = 1223, 5035
-CONNECTION_RESET = 10054  # WSAECONNRESET
 
-_CODES: Mapping[int, tuple[str, ...]] = {
-    5: ("token-required", "invalid-token", "read-only-token"),  # ERROR_ACCESS_DENIED
-    87: ("bad-request", "bad-setting", "bad-name", "bad-address"),  # ERROR_INVALID_PARAMETER
-    112: ("no-space", "store-full"),  # ERROR_DISK_FULL
-    170: ("node-busy", "disk-in-use"),  # ERROR_BUSY
-    1450: ("no-memory",),  # ERROR_NO_SYSTEM_RESOURCES
-    1722: ("unknown-cluster",),  # RPC_S_SERVER_UNAVAILABLE
-    1753: ("no-cluster", "cluster-stopped"),  # EPT_S_NOT_REGISTERED: the service is not running
-    5004: ("volume-offline",),  # ERROR_RESOURCE_NOT_ONLINE
-    5005: ("no-other-owner",),  # ERROR_HOST_NODE_NOT_AVAILABLE
-    5007: ("unknown-resource", "unknown-disk", "unknown-volume"),  # ERROR_RESOURCE_NOT_FOUND
-    5009: ("node-owns-groups",),  # ERROR_CANT_EVICT_ACTIVE_NODE
-    5010: ("vm-exists", "disk-exists", "volume-exists"),  # ERROR_OBJECT_ALREADY_EXISTS
-    5013: ("unknown-group", "unknown-vm"),  # ERROR_GROUP_NOT_FOUND
-    5016: ("not-possible-owner",),  # ERROR_HOST_NODE_NOT_GROUP_OWNER
-    5023: (  # ERROR_INVALID_STATE
-        *("vm-on", "vm-off", "vm-saved", "vm-pending", "group-off", "disk-busy", "disk-pending"),
-    ),
-    5026: ("core-resource",),  # ERROR_CORE_RESOURCE
-    NETWORK_NOT_AVAILABLE: ("no-network-left", "no-cluster-network"),
-    5040: ("node-exists",),  # ERROR_CLUSTER_NODE_EXISTS
-    5041: ("node-joining",),  # ERROR_CLUSTER_JOIN_IN_PROGRESS
-    5042: ("unknown-node",),  # ERROR_CLUSTER_NODE_NOT_FOUND
-    5045: ("unknown-network",),  # ERROR_CLUSTER_NETWORK_NOT_FOUND
-    5050: ("node-down",),  # ERROR_CLUSTER_NODE_DOWN
-    5051: ("node-unreachable", "source-unreachable"),  # ERROR_CLUSTER_NODE_UNREACHABLE
-    5058: ("node-not-paused",),  # ERROR_CLUSTER_NODE_NOT_PAUSED
-    5061: ("node-not-stopped",),  # ERROR_CLUSTER_NODE_ALREADY_UP
-    5062: ("node-stopped",),  # ERROR_CLUSTER_NODE_ALREADY_DOWN
-    5065: ("node-taken", "node-in-cluster"),  # ERROR_CLUSTER_NODE_ALREADY_MEMBER
-    5066: ("last-cluster-network",),  # ERROR_CLUSTER_LAST_INTERNAL_NETWORK
-    5068: ("quorum-resource", "disk-is-witness"),  # ERROR_INVALID_OPERATION_ON_QUORUM
-    5070: ("node-paused",),  # ERROR_CLUSTER_NODE_PAUSED
-    5071: (  # ERROR_NODE_CANT_HOST_RESOURCE
-        *("cannot-own", "no-switch", "other-processor", "not-highly-available"),
-        *("no-linux", "vm-version"),
-    ),
-    5900: ("cluster-exists",),  # ERROR_CLUSTER_CANT_CREATE_DUP_CLUSTER_NAME
-    5913: ("out-of-range",),  # ERROR_CLUSTER_PARAMETER_OUT_OF_BOUNDS
-    5925: ("no-quorum", "no-leader"),  # ERROR_CLUSTER_NO_QUORUM
-    5932: ("feature-missing",),  # ERROR_CLUSTER_NOT_INSTALLED
-    5937: ("groups-remain",),  # ERROR_NONCORE_GROUPS_FOUND
-    5939: ("last-node",),  # ERROR_CLUSTER_EVICT_INVALID_REQUEST
-    5944: ("vm-busy", "vm-storage-moving"),  # ERROR_CLUSTER_GROUP_BUSY
-    5947: ("volume-in-use", "cannot-disable"),  # ERROR_CLUSTER_SHARED_VOLUMES_IN_USE
-    5948: ("use-csv",),  # ERROR_CLUSTER_USE_SHARED_VOLUMES_API
-    5959: ("vm-queued",),  # ERROR_CLUSTER_GROUP_QUEUED
-    5964: ("disk-not-blank", "disk-too-small"),  # ERROR_DISK_NOT_CSV_CAPABLE
-    5965: ("not-available-storage",),  # ERROR_RESOURCE_NOT_IN_AVAILABLE_STORAGE
-    5971: ("affinity-conflict",),  # ERROR_CLUSTER_AFFINITY_CONFLICT
-}
+class Win32(enum.IntEnum):
+    """Win32 errors, by their names in `winerror.h` without the prefix `ERROR_`."""
 
-WIN32_BY_CODE: Mapping[str, int] = {
-    code: number for number, codes in _CODES.items() for code in codes
-}
+    ACCESS_DENIED = 5
+    INVALID_PARAMETER = 87
+    DISK_FULL = 112
+    BUSY = 170
+    CANCELLED = 1223
+    NO_SYSTEM_RESOURCES = 1450
+    RPC_S_SERVER_UNAVAILABLE = 1722
+    EPT_S_NOT_REGISTERED = 1753
+    RESOURCE_NOT_ONLINE = 5004
+    HOST_NODE_NOT_AVAILABLE = 5005
+    RESOURCE_NOT_FOUND = 5007
+    CANT_EVICT_ACTIVE_NODE = 5009
+    OBJECT_ALREADY_EXISTS = 5010
+    GROUP_NOT_FOUND = 5013
+    HOST_NODE_NOT_GROUP_OWNER = 5016
+    INVALID_STATE = 5023
+    NETWORK_NOT_AVAILABLE = 5035
+    CLUSTER_NODE_EXISTS = 5040
+    CLUSTER_JOIN_IN_PROGRESS = 5041
+    CLUSTER_NODE_NOT_FOUND = 5042
+    CLUSTER_NETWORK_NOT_FOUND = 5045
+    CLUSTER_NODE_DOWN = 5050
+    CLUSTER_NODE_UNREACHABLE = 5051
+    CLUSTER_NODE_NOT_PAUSED = 5058
+    CLUSTER_NODE_ALREADY_UP = 5061
+    CLUSTER_NODE_ALREADY_DOWN = 5062
+    CLUSTER_NODE_ALREADY_MEMBER = 5065
+    CLUSTER_LAST_INTERNAL_NETWORK = 5066
+    INVALID_OPERATION_ON_QUORUM = 5068
+    CLUSTER_NODE_PAUSED = 5070
+    NODE_CANT_HOST_RESOURCE = 5071
+    CLUSTER_CANT_CREATE_DUP_CLUSTER_NAME = 5900
+    CLUSTER_PARAMETER_OUT_OF_BOUNDS = 5913
+    CLUSTER_NO_QUORUM = 5925
+    CLUSTER_NOT_INSTALLED = 5932
+    NONCORE_GROUPS_FOUND = 5937
+    CLUSTER_EVICT_INVALID_REQUEST = 5939
+    CLUSTER_GROUP_BUSY = 5944
+    CLUSTER_SHARED_VOLUMES_IN_USE = 5947
+    CLUSTER_USE_SHARED_VOLUMES_API = 5948
+    CLUSTER_GROUP_QUEUED = 5959
+    DISK_NOT_CSV_CAPABLE = 5964
+    RESOURCE_NOT_IN_AVAILABLE_STORAGE = 5965
+    CLUSTER_AFFINITY_CONFLICT = 5971
+    WSAECONNRESET = 10054
 
 
 def to_hresult(win32: int) -> int:

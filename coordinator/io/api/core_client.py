@@ -13,7 +13,7 @@ from coordinator.membership.pauses import PauseNode
 from coordinator.membership.shutdown import STOPPED_MESSAGE, RunState
 from coordinator.migration.estimates import EstimateDrain, EstimateVm
 from coordinator.migration.migrate_request import MigrateVm
-from coordinator.requests import Request, Unknown
+from coordinator.requests import Request, Response, Unknown
 from coordinator.resources import core_groups
 from coordinator.status.lookup import vms_near
 from coordinator.status.snapshot import Data, StatusSnapshot
@@ -74,12 +74,16 @@ class CoreClient:
         return () if row is None else row.spec.isos
 
     async def ask(self, request: Request, status: int) -> Reply:
+        """Send a request, and return the HTTP reply, which has `status` on success."""
+        return to_reply(await self.send(request), status)
+
+    async def send(self, request: Request) -> Response:
         await self.refresh_isos(self._isos_for(request))
         try:
             async with asyncio.timeout(self._timeout_s):
-                return to_reply(await self._backend.ask(request), status)
+                return await self._backend.ask(request)
         except TimeoutError:
-            return to_reply(TIMED_OUT, status)
+            return TIMED_OUT
 
     def check_running(self) -> Reply | None:
         """Return the error that Windows gives a client of a cluster that is not running."""

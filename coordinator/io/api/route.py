@@ -14,7 +14,7 @@ from pydantic import BaseModel
 from pydantic.alias_generators import to_camel
 
 from coordinator.requests import Accepted, Declined, Response, Unknown
-from protocol.windows.errors import WIN32_BY_CODE, format_hresult, to_hresult
+from protocol.windows.errors import format_hresult, to_hresult
 
 BASE = "/api/v1"
 EVENT_STREAM = "text/event-stream"
@@ -110,13 +110,19 @@ def routes_of(handlers: object) -> Iterator[Route]:
             yield _DECLARED[member](partial(member, handlers))
 
 
-def error(status: int, code: str, message: str, *, is_lab_limit: bool = False) -> Reply:
-    problem: dict[str, Any] = {"code": code, "message": message}
-    if (win32 := WIN32_BY_CODE.get(code)) is not None:
-        problem |= {"windows_code": win32, "hresult": format_hresult(to_hresult(win32))}
-    if is_lab_limit:
+def error(*args: Any, **fields: Any) -> Reply:
+    """Return the reply to a request that is refused without asking the core."""
+    return refusal_reply(Declined(*args, **fields))
+
+
+def refusal_reply(refusal: Declined) -> Reply:
+    problem: dict[str, Any] = {"code": refusal.code.value, "message": refusal.message}
+    if (win32 := refusal.code.win32) is not None:
+        problem["windows_code"] = win32.value
+        problem["hresult"] = format_hresult(to_hresult(win32))
+    if refusal.is_lab_limit:
         problem["lab_limit"] = True
-    return Reply(status, {"error": problem})
+    return Reply(refusal.status, {"error": problem})
 
 
 def to_reply(response: Response, status: int) -> Reply:
@@ -124,7 +130,7 @@ def to_reply(response: Response, status: int) -> Reply:
     match response:
         case Accepted(body):
             return Reply(status, body)
-        case Declined(error_status, code, message):
-            return error(error_status, code, message, is_lab_limit=response.is_lab_limit)
+        case Declined():
+            return refusal_reply(response)
         case Unknown(message):
             return error(HTTPStatus.GATEWAY_TIMEOUT, "unknown-outcome", message)

@@ -1,6 +1,5 @@
 """Routes and handlers for live migrations and their attempts."""
 
-from http import HTTPStatus
 from typing import Any
 
 from coordinator.io.api.core_client import CoreClient, is_success
@@ -21,9 +20,10 @@ from coordinator.migration.io.schemas import (
 from coordinator.migration.memory_maps import ReadMemoryMap, already_ended
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.rate_limit import LimitNode
+from coordinator.requests import Declined, Response
 from coordinator.status.attempts import stored_attempt_data
 from coordinator.status.io import from_status
-from protocol.names import AttemptId, NodeName, Outcome, VmName
+from protocol.names import AttemptId, NodeName, VmName
 
 
 class MigrationHandlers:
@@ -38,24 +38,20 @@ class MigrationHandlers:
         vm = VmName(call.path_params["vm"])
         target = None if body.to is None else NodeName(body.to)
         overrides = tuple(option_overrides(body))
-        reply = await self._core.ask(
-            MigrateVm(
-                vm, target, body.policy, body.verify, overrides, body.priority, body.storage or ""
-            ),
-            ACCEPTED,
+        request = MigrateVm(
+            vm, target, body.policy, body.verify, overrides, body.priority, body.storage or ""
         )
-        record = self._refusal_record(vm, reply)
+        response = await self._core.send(request)
+        reply = to_reply(response, ACCEPTED)
+        record = self._refusal_record(response)
         return reply if record is None else Reply(reply.status, {**reply.data, "record": record})
 
-    def _refusal_record(self, vm: str, reply: Reply) -> dict[str, Any] | None:
+    def _refusal_record(self, response: Response) -> dict[str, Any] | None:
         """Return the record of the refused attempt, or None if the request did not create one."""
-        if reply.status < HTTPStatus.BAD_REQUEST or reply.status == HTTPStatus.GATEWAY_TIMEOUT:
+        if not isinstance(response, Declined) or response.attempt is None:
             return None
-        expected = (Outcome.REFUSED, reply.data["error"]["message"])
-        for row in self._core.snapshot.state.cache.attempts.of_vm(VmName(vm)):
-            if (row.outcome, row.reason) == expected:
-                return from_status.attempt(stored_attempt_data(row))
-        return None
+        row = self._core.snapshot.state.cache.attempts.get(response.attempt)
+        return None if row is None else from_status.attempt(stored_attempt_data(row))
 
     @route("GET", "/attempts", list[Attempt], query=AttemptsQuery)
     async def attempts(self, call: Call) -> Reply:

@@ -81,7 +81,7 @@ class CompatibilityHandlers:
             adapter.number for adapter in adapters_of(vm.spec) if spellings(adapter.switch, missing)
         ]
         rows = [
-            {"code": refusal.code, "message": refusal.message, "adapter": number}
+            {"code": refusal.code.value, "message": refusal.message, "adapter": number}
             for refusal in refusals
             for number in (cut_off if refusal.code == "no-switch" and cut_off else [None])
         ]
