@@ -32,14 +32,16 @@ from coordinator.events import (
     WorkId,
 )
 from coordinator.groups.balancer import MemoryBalancer
-from coordinator.history import tombstone_limit
+from coordinator.history.tombstone_limit import TombstoneLimit
 from coordinator.jobs.disk_requests import DiskRequests
 from coordinator.jobs.runner import JobRunner
 from coordinator.leadership import hello_checks, leading, staleness
 from coordinator.leadership.db_copy import DbReplicator
 from coordinator.leadership.db_restore import DbRestore
+from coordinator.leadership.forcing import QuorumForcer
 from coordinator.leadership.leading import Leadership, Phase
 from coordinator.leadership.quorum_loss import SPLIT_REFUSAL, QuorumMonitor
+from coordinator.leadership.witness_reports import WitnessReports
 from coordinator.membership import joining, removing, shutdown, views
 from coordinator.membership.announcements import Announcer
 from coordinator.membership.clearing import NodeClearer
@@ -60,7 +62,6 @@ from coordinator.networks.network_monitor import NetworkMonitor
 from coordinator.networks.network_plans import SetNetwork
 from coordinator.properties import SetPropertiesPlan
 from coordinator.quorum import force
-from coordinator.quorum.force import ForceQuorum
 from coordinator.registration import Registration
 from coordinator.requests import Declined, Request, Unknown
 from coordinator.resources.witness_restarts import WitnessRestarts
@@ -86,10 +87,6 @@ from protocol.messages import (
     Hello,
     Pong,
     RoutesReported,
-    WitnessChanged,
-    WitnessCopyPart,
-    WitnessCopyWritten,
-    WitnessStatus,
 )
 from protocol.messages.rejections import PeersRejected
 from protocol.names import Term
@@ -102,7 +99,8 @@ class CoordinatorCore:
     """
 
     def __init__(self, config: CoordinatorConfig, now: float) -> None:
-        self._context = context = CoreContext(CoreState(config, now, resigned_at=float("-inf")))
+        context = CoreContext(CoreState(config, now, resigned_at=float("-inf")))
+        self._context = context
         self._leadership = Leadership()
         self._quorum = QuorumMonitor()
         self._plan_errors = PlanErrors(context)
@@ -113,8 +111,26 @@ class CoordinatorCore:
         announcer = Announcer(context, self._reconciler)
         disks = DiskReconciler(context, self._reconciler)
         self._registration = Registration(context, self._reconciler, self._orchestrator, announcer)
-        self._db_restore = DbRestore(context, self._registration.admit)
-        self._db_copies = DbReplicator()
+        self._db_restore = DbRestore(
+            context,
+            self._leadership,
+            reject=self._registration.admit,
+            try_to_lead=self._try_to_lead,
+            resign=self._resign,
+        )
+        self._forcer = QuorumForcer(
+            context,
+            self._leadership,
+            self._quorum,
+            try_to_lead=self._try_to_lead,
+            resign=self._resign,
+        )
+        witness_reports = WitnessReports(
+            context,
+            self._leadership,
+            try_to_lead=self._try_to_lead,
+            resign_if_stale=self._resign_if_stale,
+        )
 
         # The order is that of all calls, and so of the transactions that the components queue.
         self._request_components: tuple[Component, ...] = (
@@ -134,6 +150,9 @@ class CoordinatorCore:
         """These components answer requests, so they tick even before there is a cluster."""
 
         self._cluster_components: tuple[Component, ...] = (
+            witness_reports,
+            DbReplicator(context),
+            TombstoneLimit(context),
             self._registration,
             announcer,
             DropoutMonitor(context),
@@ -156,7 +175,15 @@ class CoordinatorCore:
         )
         """These components run the cluster, so they tick only while the cluster has quorum."""
 
-        self._components = self._request_components + self._cluster_components
+        self._takeover_components: tuple[Component, ...] = (self._db_restore, self._forcer)
+        """These components may resign after a plan, so all others learn of that plan first.
+
+        They too tick before there is a cluster.
+        """
+
+        self._components = (
+            self._request_components + self._cluster_components + self._takeover_components
+        )
         self._subscriptions = Subscriptions()
         for component in self._components:
             component.subscribe(self._subscriptions)
@@ -165,7 +192,6 @@ class CoordinatorCore:
         self._ping_seq = 0
         self._vm_table = VmTable()
         self._resignation_entry: entries.LogEntry | None = None
-        self._waiting_forces: list[tuple[RequestId, ForceQuorum]] = []
         self._term_confirmed_at = now
         """When the store last confirmed that this coordinator's term is current."""
 
@@ -212,10 +238,8 @@ class CoordinatorCore:
                 state.neighbours = neighbours
             case _:
                 assert_never(event)
-        if self._waiting_forces:
-            waiting, self._waiting_forces = self._waiting_forces, []
-            for request, body in waiting:
-                self._on_request(request, body)
+        for request, body in self._forcer.take_waiting():
+            self._on_request(request, body)
         return self._flush()
 
     def wake_at(self) -> float:
@@ -308,14 +332,8 @@ class CoordinatorCore:
                 case Committed(plan, write_set):
                     self._term_confirmed_at = state.now
                     self._on_committed(plan, write_set)
-                    if self._db_restore.is_done(plan) or isinstance(
-                        plan, removing.RemoveClusterPlan
-                    ):
-                        self._resign(None, int(state.term) + 1)  # lead again from the new rows
-                        return
-                    if isinstance(plan, force.ForceQuorumPlan):
-                        state.is_split = False
-                        self._quorum.reset()
+                    if isinstance(plan, removing.RemoveClusterPlan):
+                        self._resign()  # lead again from the new rows
                     if isinstance(plan, FormClusterPlan | SetPropertiesPlan):
                         # The next ping was scheduled with the default timing, and a short lease
                         # could expire before it.
@@ -325,14 +343,12 @@ class CoordinatorCore:
                 case Dropped(plan, why):
                     for component in self._components:
                         component.on_dropped(plan, why)
-                    self._db_restore.on_dropped(plan)
-                    if isinstance(plan, force.ForceQuorumPlan):
-                        self._resign(None, int(state.term) + 1)
-                        return
                 case TermLost():
                     self._leadership.depose()
                     self._depose()
                     return
+            if self._leadership.phase is Phase.CHECKING:
+                return  # this coordinator has just resigned
 
     def _on_committed(self, plan: Plan, write_set: WriteSet) -> None:
         """Announce a decision to operators and agents. That never happens before its commit."""
@@ -355,28 +371,25 @@ class CoordinatorCore:
     # ---- Leadership
 
     def _try_to_lead(self) -> None:
-        if self._leadership.is_gathering and self._db_restore.advance(
-            self._leadership.force is not None
-        ):
-            self._leadership.ask_at = (
-                self._context.state.now + self._context.state.cache.timing.delay_s
-            )
+        context = self._context
+        state = context.state
+        is_forced = self._leadership.force is not None
+        if self._leadership.is_gathering and self._db_restore.advance(is_forced):
+            self._leadership.ask_at = state.now + state.cache.timing.delay_s
             return
-        if not self._leadership.try_to_lead(self._context):
+        if not self._leadership.try_to_lead(context):
             if not self._may_write:
-                self._context.writer.clear()  # a write of the previous term gets no result
+                context.writer.clear()  # a write of the previous term gets no result
             return
-        context, state = self._context, self._context.state
         state.start_leading()
         self._quorum.reset()
-        self._ping_at = self._term_confirmed_at = state.now
+        self._ping_at = state.now
+        self._term_confirmed_at = state.now
         log_entries = [entries.leader_elected(state.config.leader, state.term)]
         if self._resignation_entry is not None:
             log_entries.insert(0, self._resignation_entry)
             self._resignation_entry = None
-        if self._leadership.force is not None:
-            context.writer.put(self._leadership.force, urgent=True)
-            self._leadership.force = None
+        self._forcer.on_leadership_gained()
         context.writer.put(LogEvents(tuple(log_entries)))
         leading.advance_past_reported(context)
         self._orchestrator.resume_all()
@@ -384,11 +397,14 @@ class CoordinatorCore:
             self._registration.admit(agent)
         context.membership_dirty = True
 
-    def _resign(self, why: entries.LogEntry | None, at_least: int) -> None:
-        """Stop leading and close all links. Agents must reconnect before leadership resumes."""
+    def _resign(self, why: entries.LogEntry | None = None, above: Term | None = None) -> None:
+        """Stop leading and close all links. Agents must reconnect before leadership resumes.
+
+        The next term will be higher than `above`, which is the current term by default.
+        """
         self._resignation_entry = why
         self._step_down("the coordinator resigned; reconnect")
-        self._leadership.check_term(self._context, at_least)
+        self._leadership.check_term(self._context, at_least=(above or self.term) + 1)
 
     def _depose(self) -> None:
         self._step_down("another coordinator is the leader")
@@ -412,8 +428,6 @@ class CoordinatorCore:
         context.answer_all(context.pending.abandon())
         for component in self._components:
             component.on_leadership_lost()
-        self._db_restore.reset()
-        self._db_copies.reset()
         context.actions.extend(
             CloseLink(link, reason) for link in context.state.agents.forget_all()
         )
@@ -432,46 +446,28 @@ class CoordinatorCore:
             handler(request, body)
         elif (full := self._space.refusal) is not None:
             self._context.answer(request, full)
-        elif isinstance(body, ForceQuorum) and self._force_must_wait(body):
-            self._waiting_forces.append((request, body))
+        elif self._forcer.intercept(request, body):
+            return
         elif self._context.state.is_split and not isinstance(body, SetNetwork):
-            self._on_request_while_split(request, body)
-        elif self._leadership.leads:
-            if stopped := check_running(self._context.state, body):
-                return self._context.answer(request, stopped)
-            plan = dispatch.plan_for(request, body)
-            try:
-                self._context.writer.put(plan)
-            except TypeError as error:  # the plan holds a value that is not hashable
-                self._context.answer(request, self._plan_errors.report(plan, error))
-        elif isinstance(body, ForceQuorum) and self._leadership.phase is Phase.GATHERING:
-            refusal = force.check_force(self._context.state, body)
-            if refusal is None:
-                self._leadership.force = force.ForceQuorumPlan(request, body)
-                self._try_to_lead()
-            self._context.answer(
-                None if refusal is None else request, refusal or self._no_quorum_error()
-            )
-        else:
-            self._context.answer(request, self._no_quorum_error())
-
-    def _force_must_wait(self, body: ForceQuorum) -> bool:
-        is_gathering = self._leadership.is_gathering
-        return not self.deposed and force.must_wait(
-            self._context.state, body, is_gathering=is_gathering
-        )
-
-    def _on_request_while_split(self, request: RequestId, body: Request) -> None:
-        if not isinstance(body, ForceQuorum):
             self._context.answer(request, SPLIT_REFUSAL)
-        elif refusal := force.check_force(self._context.state, body):
-            self._context.answer(request, refusal)
+        elif not self._leadership.leads:
+            self._context.answer(request, self._no_quorum_error())
+        elif stopped := check_running(self._context.state, body):
+            self._context.answer(request, stopped)
         else:
-            self._context.writer.put(force.ForceQuorumPlan(request, body), urgent=True)
+            self._queue_plan(request, body)
+
+    def _queue_plan(self, request: RequestId, body: Request) -> None:
+        plan = dispatch.plan_for(request, body)
+        try:
+            self._context.writer.put(plan)
+        except TypeError as error:  # the plan holds a value that is not hashable
+            self._context.answer(request, self._plan_errors.report(plan, error))
 
     def _on_tick(self) -> None:
         self._leadership.retry(self._context)
-        context, state = self._context, self._context.state
+        context = self._context
+        state = context.state
         if state.now >= self._leadership.ask_at:
             self._try_to_lead()
         if state.now >= self._quorum.check_at:
@@ -480,15 +476,14 @@ class CoordinatorCore:
         if not self._leadership.leads or state.now < self._ping_at:
             return
         context.answer_all(context.pending.expire())
-        for component in self._request_components:
+        for component in self._request_components + self._takeover_components:
             component.tick()
         timing = state.cache.timing
         self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
         if state.cache.cluster is None:
-            self._db_restore.advance()
             return
         if state.now - leading.last_quorum_contact(state) > timing.grant_s:
-            self._resign(None, int(state.term) + 1)
+            self._resign()
             self._quorum.on_resigned(state)
             return
         self._quorum.check_leases(context)
@@ -497,9 +492,6 @@ class CoordinatorCore:
         context.membership_dirty = True
         if state.now - self._term_confirmed_at >= timing.grant_s:
             context.writer.put(leading.CheckTerm())
-        self._leadership.witness.tick(context)
-        self._db_copies.tick(context)
-        tombstone_limit.enforce(context)
         for component in self._cluster_components:
             component.tick()
 
@@ -532,14 +524,8 @@ class CoordinatorCore:
             agent.rejected = message.peers
             return
         if isinstance(message, RoutesReported):
-            agent.early_routes, agent.early_routes_at = message.routes, self._context.state.now
-            return
-        if isinstance(message, WitnessChanged):
-            return self._on_witness_changed(agent, message.witness)
-        if isinstance(message, WitnessCopyPart):
-            self._db_restore.on_copy_part(agent, message)
-            if not self._leadership.leads:
-                self._try_to_lead()
+            agent.early_routes = message.routes
+            agent.early_routes_at = self._context.state.now
             return
         for handler in self._subscriptions.node_messages.get(type(message), ()):
             handler(agent, message)
@@ -551,31 +537,17 @@ class CoordinatorCore:
             return  # the message is resent, or requested again, once this coordinator leads
         if isinstance(message, Pong):
             self._on_pong(agent, message)
-        elif isinstance(message, WitnessCopyWritten):
-            self._db_copies.on_copy_stored(self._context, agent, message)
         for handler in self._subscriptions.member_messages.get(type(message), ()):
             handler(agent, message)
 
-    def _on_witness_changed(self, agent: Agent, status: WitnessStatus) -> None:
-        if not hello_checks.is_witness_plausible(self._context.state, status):
-            return
-        agent.witness = status
-        self._context.membership_dirty = True
-        if self._leadership.leads:
-            self._resign_if_stale(agent)
-        else:
-            self._try_to_lead()
-
     def _resign_if_stale(self, agent: Agent) -> None:
-        """Resign if the agent shows that the store is stale and some nodes have not reported
-        yet.
-        """
+        """Resign if the agent shows that the store is stale, unless all nodes have reported."""
         state = self._context.state
         if not staleness.is_ahead_of_store(state, agent):
             return
         staleness.record_highest_numbers(state)
         if missing := staleness.disconnected_nodes(state):
-            self._resign(entries.store_is_stale(missing), int(state.term) + 1)
+            self._resign(entries.store_is_stale(missing))
         else:
             self._context.writer.put(views.RenumberView())
 
@@ -595,7 +567,8 @@ class CoordinatorCore:
         self._registration.verify_vm_reports(agent)
 
     def _on_hello(self, link: LinkId, hello: Hello) -> None:
-        context, state = self._context, self._context.state
+        context = self._context
+        state = context.state
         if reason := self._registration.rejection_reason(hello, self._leadership.leads):
             return self._registration.reject(link, hello, reason)
         replaced = state.agents.register(link, hello, state.now)
@@ -607,7 +580,7 @@ class CoordinatorCore:
         if hello_checks.is_configured(state, hello) and hello.highest_term > state.term:
             # The term check shows whether another coordinator leads or the store was restored from
             # a backup.
-            self._resign(None, int(hello.highest_term) + 1)
+            self._resign(above=hello.highest_term)
             return
         agent = state.agents.by_link(link)
         assert agent is not None

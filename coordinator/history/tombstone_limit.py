@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from coordinator.store.cache import StoreCache
 from coordinator.store.disk_rows import disk_tombstone_key
 from coordinator.store.tombstones import deleted_key, evicted_key
+from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
@@ -20,10 +21,14 @@ TOMBSTONES_MAX = 1000
 """Tombstones that are kept of each kind, besides those with a pending clean-up."""
 
 
-def enforce(context: CoreContext) -> None:
-    cache = context.state.cache
-    if max(len(cache.deleted), len(cache.gone_disks), len(cache.evicted)) > TOMBSTONES_MAX:
-        context.writer.put(DeleteOldTombstones())
+class TombstoneLimit(Component):
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
+
+    def tick(self) -> None:
+        cache = self._context.state.cache
+        if max(len(cache.deleted), len(cache.gone_disks), len(cache.evicted)) > TOMBSTONES_MAX:
+            self._context.writer.put(DeleteOldTombstones())
 
 
 @dataclass(frozen=True, slots=True)

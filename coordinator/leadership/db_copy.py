@@ -10,6 +10,7 @@ from coordinator.store.cache import StoreCache
 from coordinator.store.changes import ChangeCursor
 from coordinator.store.rows import COUNTER
 from coordinator.store.validation_row import VALIDATIONS
+from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
 from protocol.chunks import split_content
@@ -40,34 +41,38 @@ class _SentCopy:
     stored: bool = False
 
 
-class DbReplicator:
+class DbReplicator(Component):
     """Tracks the last copy sent, its recipient, and whether it reached the disk."""
 
-    def __init__(self) -> None:
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
         self._sent: _SentCopy | None = None
         self._failed = False
         self._encoder = DatabaseEncoder()
         self._row_changes: ChangeCursor[str] = ChangeCursor()
         self._change_count = 0
 
-    def reset(self) -> None:
-        """Forget the last copy after a loss of leadership."""
+    def subscribe(self, to: Subscriptions) -> None:
+        to.message(WitnessCopyWritten, self._on_copy_stored)
+
+    def on_leadership_lost(self) -> None:
         self._sent = None
 
-    def tick(self, context: CoreContext) -> None:
-        """Send the database to the disk's holder if the copy there is outdated. Leader only."""
-        state = context.state
+    def tick(self) -> None:
+        """Send the database to the disk's holder if the copy there is outdated."""
+        state = self._context.state
         holder = disk_witness_holder(state)
         if holder is None:
             return
-        fingerprint, sent = self._fingerprint(state.cache), self._sent
+        fingerprint = self._fingerprint(state.cache)
+        sent = self._sent
         if sent is not None and sent.to == holder.incarnation:
             since_s = state.now - sent.at
             if fingerprint == sent.fingerprint and (sent.stored or since_s < RETRY_INTERVAL_S):
                 return
             if fingerprint.votes == sent.fingerprint.votes and since_s < MIN_INTERVAL_S:
                 return
-        self._send(context, holder, fingerprint)
+        self._send(holder, fingerprint)
 
     def _fingerprint(self, cache: StoreCache) -> Fingerprint:
         """Count changes, except to attempts, validations and the counter, which grant no rights."""
@@ -80,20 +85,21 @@ class DbReplicator:
             0 if cache.view is None else cache.view.view.votes.index, self._change_count
         )
 
-    def _send(self, context: CoreContext, holder: Agent, fingerprint: Fingerprint) -> None:
-        state = context.state
-        content, revision = self._encoder.encode(state.cache), self._encoder.revision
+    def _send(self, holder: Agent, fingerprint: Fingerprint) -> None:
+        state = self._context.state
+        content = self._encoder.encode(state.cache)
+        revision = self._encoder.revision
         self._sent = _SentCopy(holder.incarnation, fingerprint, revision, state.now)
         try:
             pieces = split_content(content)
         except ValueError as error:
-            self._fail(context, holder, str(error))
+            self._fail(holder, str(error))
             return
         for part, piece in enumerate(pieces):
-            context.send(
+            self._context.send(
                 holder,
                 WriteWitnessCopy(
-                    context.cluster,
+                    self._context.cluster,
                     state.term,
                     holder.incarnation,
                     revision,
@@ -103,19 +109,21 @@ class DbReplicator:
                 ),
             )
 
-    def on_copy_stored(self, context: CoreContext, agent: Agent, ack: WitnessCopyWritten) -> None:
+    def _on_copy_stored(self, agent: Agent, ack: WitnessCopyWritten) -> None:
         sent = self._sent
-        if sent is None or ack.term != context.state.term or sent.to != agent.incarnation:
+        if sent is None or ack.term != self._context.state.term or sent.to != agent.incarnation:
             return
         if ack.reason:
-            self._fail(context, agent, ack.reason)
+            self._fail(agent, ack.reason)
         elif ack.revision == sent.revision:
-            sent.stored, self._failed = True, False
+            sent.stored = True
+            self._failed = False
 
-    def _fail(self, context: CoreContext, holder: Agent, reason: str) -> None:
+    def _fail(self, holder: Agent, reason: str) -> None:
         """Log the failure, once until a copy succeeds again."""
         if not self._failed:
-            context.writer.put(LogEvents((entries.database_copy_failed(holder.node, reason),)))
+            log_entry = entries.database_copy_failed(holder.node, reason)
+            self._context.writer.put(LogEvents((log_entry,)))
         self._failed = True
 
 

@@ -14,11 +14,14 @@ from coordinator.leadership import staleness
 from coordinator.leadership.db_import import ImportBatch, import_plans
 from coordinator.leadership.db_restore_checks import AwaitingNodes, Unusable, check_restore
 from coordinator.leadership.hello_checks import may_have_db_copy
+from coordinator.leadership.leading import Leadership
 from coordinator.quorum.arbitration import HOLDING_STATES
+from coordinator.requests import Declined
 from coordinator.store.database import InvalidDatabase, Snapshot, deserialize
+from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import Plan
+from coordinator.txn.writer import Plan, WriteSet
 from protocol.chunks import Reassembler
 from protocol.messages import ReadWitnessCopy, WitnessCopyPart
 from protocol.names import ClusterId, Incarnation, Term, WitnessKind, WitnessState
@@ -29,13 +32,24 @@ READ_TIMEOUT_S = 15.0
 CopyKey = tuple[Incarnation, ClusterId, Term, int]
 
 
-class DbRestore:
+class DbRestore(Component):
     """The state of a restore: which nodes were asked, the copy received and the import."""
 
-    def __init__(self, context: CoreContext, reject: Callable[[Agent], None]) -> None:
+    def __init__(
+        self,
+        context: CoreContext,
+        leadership: Leadership,
+        *,
+        reject: Callable[[Agent], None],
+        try_to_lead: Callable[[], None],
+        resign: Callable[[], None],
+    ) -> None:
         """`reject` is called for agents that have no usable copy for an empty store."""
         self._context = context
+        self._leadership = leadership
         self._reject = reject
+        self._try_to_lead = try_to_lead
+        self._resign = resign
         self._requested_from: Agent | None = None
         self._requested_at = 0.0
         self._tried: set[Incarnation] = set()
@@ -46,12 +60,20 @@ class DbRestore:
         self.wait_message = ""
         """Explanation for operators while a restore blocks the coordinator; otherwise empty."""
 
-    def reset(self) -> None:
-        """Discard all progress.
+    def subscribe(self, to: Subscriptions) -> None:
+        to.message_from_any_node(WitnessCopyPart, self._on_copy_part)
 
-        In a new term agents reconnect, and earlier replies may be stale.
-        """
-        self._requested_from, self._snapshot, self.wait_message = None, None, ""
+    def tick(self) -> None:
+        if self._context.state.cache.cluster is None:
+            self.advance()
+
+    def on_leadership_lost(self) -> None:
+        self._reset()  # in a new term agents reconnect, and earlier replies may be stale
+
+    def _reset(self) -> None:
+        self._requested_from = None
+        self._snapshot = None
+        self.wait_message = ""
         self._tried.clear()
         self._assembly.reset()
         self.is_importing = False
@@ -116,16 +138,10 @@ class DbRestore:
 
     def _request_copy(self) -> bool:
         """Ask the next node if necessary. Return whether a request is outstanding."""
-        context, state = self._context, self._context.state
-        requested_from = self._requested_from
-        if requested_from is not None:
-            self._requested_from = (
-                requested_from
-                if state.agents.by_link(requested_from.link) is requested_from
-                else None
-            )
-            if self._requested_from is None:
-                self._tried.discard(requested_from.incarnation)  # it may reconnect
+        state = self._context.state
+        if (asked := self._requested_from) is not None:
+            if state.agents.by_link(asked.link) is not asked:
+                self._tried.discard(asked.incarnation)  # it may reconnect
             elif state.now < self._requested_at + READ_TIMEOUT_S:
                 return True
             self._requested_from = None
@@ -135,17 +151,23 @@ class DbRestore:
             return False
         cluster = best.hello.cluster
         assert cluster is not None, "a candidate belongs to a cluster"
-        self._requested_from, self._requested_at = best, state.now
+        self._requested_from = best
+        self._requested_at = state.now
         self._tried.add(best.incarnation)
         self._assembly.reset()
-        context.send(best, ReadWitnessCopy(cluster, state.term, best.incarnation))
+        self._context.send(best, ReadWitnessCopy(cluster, state.term, best.incarnation))
         if not self.wait_message:
             self.wait_message = (
                 f"The coordinator is reading the disk witness through {best.node}: wait a moment."
             )
         return True
 
-    def on_copy_part(self, agent: Agent, offer: WitnessCopyPart) -> None:
+    def _on_copy_part(self, agent: Agent, offer: WitnessCopyPart) -> None:
+        self._add_copy_part(agent, offer)
+        if not self._leadership.leads:
+            self._try_to_lead()
+
+    def _add_copy_part(self, agent: Agent, offer: WitnessCopyPart) -> None:
         """Handle one part of a copy. Unrequested or outdated parts are ignored."""
         if self._requested_from is not agent or offer.cluster != agent.hello.cluster:
             return
@@ -184,14 +206,14 @@ class DbRestore:
 
     # ---- Import results
 
-    def is_done(self, plan: Plan) -> bool:
-        """Return whether the committed `plan` completed the import."""
-        return isinstance(plan, ImportBatch) and plan.is_last
+    def on_commit(self, plan: Plan, write_set: WriteSet) -> None:
+        if isinstance(plan, ImportBatch) and plan.is_last:
+            self._resign()  # lead again from the new rows
 
-    def on_dropped(self, plan: Plan) -> None:
+    def on_dropped(self, plan: Plan, refusal: Declined | None) -> None:
         """Restart if an import plan was dropped, which means that the store has changed."""
         if isinstance(plan, ImportBatch):
-            self.reset()
+            self._reset()
 
 
 def is_restore_needed(state: CoreState) -> bool:
@@ -208,7 +230,8 @@ def candidates(state: CoreState, tried: set[Incarnation]) -> list[Agent]:
     cluster = state.cache.cluster
     agents = []
     for agent in state.agents:
-        hello, status = agent.hello, agent.witness
+        hello = agent.hello
+        status = agent.witness
         witness = None if hello.votes is None else hello.votes.witness
         if (
             hello.cluster is not None

@@ -1,0 +1,41 @@
+"""Follows what the agents report about the witness, on which this coordinator's quorum may rest."""
+
+from collections.abc import Callable
+
+from coordinator.connectivity.agents import Agent
+from coordinator.leadership.hello_checks import is_witness_plausible
+from coordinator.leadership.leading import Leadership
+from coordinator.txn.component import Component, Subscriptions
+from coordinator.txn.context import CoreContext
+from protocol.messages import WitnessChanged
+
+
+class WitnessReports(Component):
+    def __init__(
+        self,
+        context: CoreContext,
+        leadership: Leadership,
+        *,
+        try_to_lead: Callable[[], None],
+        resign_if_stale: Callable[[Agent], None],
+    ) -> None:
+        self._context = context
+        self._leadership = leadership
+        self._try_to_lead = try_to_lead
+        self._resign_if_stale = resign_if_stale
+
+    def subscribe(self, to: Subscriptions) -> None:
+        to.message_from_any_node(WitnessChanged, self._on_witness_changed)
+
+    def tick(self) -> None:
+        self._leadership.witness.tick(self._context)
+
+    def _on_witness_changed(self, agent: Agent, message: WitnessChanged) -> None:
+        if not is_witness_plausible(self._context.state, message.witness):
+            return
+        agent.witness = message.witness
+        self._context.membership_dirty = True
+        if self._leadership.leads:
+            self._resign_if_stale(agent)
+        else:
+            self._try_to_lead()
