@@ -14,6 +14,7 @@ from tests.compatibility.live.batch import batch
 from tests.compatibility.live.modules import WITH_HELP, help_lines
 from tests.compatibility.live.samples import (
     describe_2022_lab,
+    describe_strict_lab,
     write_etcd_lab,
     write_hosts,
     write_interrupted_experiment,
@@ -84,6 +85,8 @@ def run_tour(name):
         seen_first = set(cli.seen)
         if name == "2022":
             (FILES / "ws2022-answers.json").write_text(json.dumps(describe_2022_lab(cli, first)))
+        if name == "strict":
+            (FILES / "strict-answers.json").write_text(json.dumps(describe_strict_lab(cli)))
         copy_lab(cli, first, FILES)
     with batch(second) as cli:
         tour(cli, second)
@@ -144,6 +147,8 @@ def copy_experiment():
 
 def pack_files():
     shutil.copy(WORK / "2022/collected.json", FILES)
+    shutil.copy(WORK / "imported/degraded.json", FILES)
+    shutil.copy(WORK / "imported/degraded.yaml", FILES)
     shutil.copy(WORK / "analysis/trace.json", FILES)
     shutil.copytree(WORK / "with-san/exports", FILES / "exports")
     shutil.copytree(WORK / "2022/exports/tree", FILES / "exports/tree")

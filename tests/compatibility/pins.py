@@ -6,10 +6,17 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
-RELEASES = {"e2b64df": HERE, "c04dfc88": HERE / "c04dfc88", "16d3948d": HERE / "16d3948d"}
+RELEASES = {
+    "e2b64df": HERE,
+    "c04dfc88": HERE / "c04dfc88",
+    "16d3948d": HERE / "16d3948d",
+    "f417ab1f": HERE / "f417ab1f",
+}
 """The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
 
 OLDEST, *_, NEWEST = RELEASES
+SINCE_0_2 = tuple(RELEASES)[2:]
+"""The releases that also store a lab of 2022, an etcd store, an experiment and a trace."""
 
 CORRECTED = {
     "event-ids": {

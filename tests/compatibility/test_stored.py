@@ -33,8 +33,15 @@ from protocol.names import DEVICE_STATE_BYTES
 from protocol.traces.io.files import load_trace
 from san.reservation_record import read_record as read_reservations
 from san.reservation_record import write_record as write_reservations
-from tests.compatibility.live.samples import MEMO_PROGRAM, NOTE, VMS, VMS_2022
-from tests.compatibility.pins import OLDEST, RELEASES, assert_kept, leaves, unpack_files
+from tests.compatibility.live.samples import (
+    MEMO_PROGRAM,
+    NOTE,
+    TWIN_FILES,
+    VMS,
+    VMS_2022,
+    VMS_STRICT,
+)
+from tests.compatibility.pins import OLDEST, RELEASES, SINCE_0_2, assert_kept, leaves, unpack_files
 
 BLOCK = 4096
 COMMON_ROWS = {"cluster", "view", "counter", "node", "vm", "attempt", "event"}
@@ -99,16 +106,23 @@ def test_rows_of_linux_guests_detached_disks_and_history_are_read(name, releases
     check_rows(releases["c04dfc88"] / name, "vms", set(VMS), {"deleted", "vhd", SUMMARY})
 
 
-def test_rows_of_checkpoints_local_storage_and_placement_rules_are_read(releases):
-    store = releases["16d3948d"] / "labs/ws2022/coordinator/coordinator.sqlite"
+@pytest.mark.parametrize("release", SINCE_0_2)
+def test_rows_of_checkpoints_local_storage_and_placement_rules_are_read(release, releases):
+    store = releases[release] / "labs/ws2022/coordinator/coordinator.sqlite"
 
     check_rows(store, "ws2022", set(VMS_2022), {"disk", "vhd", "group"})
 
 
-def check_rows(path, cluster, vms, kinds):
+def test_rows_of_a_strict_lab_are_read(releases):
+    store = releases["f417ab1f"] / "labs/strict/coordinator/coordinator.sqlite"
+
+    check_rows(store, "strict", set(VMS_STRICT), {"disk", "vhd"}, COMMON_ROWS - {"attempt"})
+
+
+def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
     assert check_store(path).cluster == cluster
     rows = stored_rows(path)
-    assert {key.partition("/")[0] for key in rows} >= COMMON_ROWS | kinds
+    assert {key.partition("/")[0] for key in rows} >= common | kinds
 
     book = StoreCache()
     for key, value in rows.items():
@@ -166,6 +180,17 @@ def test_volume_has_only_the_disks_that_a_vm_has_started_with(releases):
     assert disks == {"/memo/saved/memory.vhd", *(f"/{folder}/disk1.vhd" for folder in folders)}
     assert any(files["/writer/disk1.vhd"][:-512])
     assert files["/memo/disk1.vhd"].startswith(MEMO_PROGRAM)
+
+
+def test_volume_keeps_two_files_whose_names_fold_alike(releases):
+    image = releases["f417ab1f"] / "labs/strict/san/luns/data1.img"
+
+    files = files_on_volume(image.read_bytes())
+
+    first, second = (files[name][:-512] for name in TWIN_FILES)
+    assert any(first)
+    assert any(second)
+    assert first != second
 
 
 def test_saved_guest_has_its_memory_and_device_state(releases):
@@ -256,8 +281,9 @@ def test_run_record_is_read_whole(files):
     assert_kept(leaves(before), leaves(now))
 
 
-def test_collected_cluster_is_imported_as_it_was(releases):
-    files = releases["16d3948d"]
+@pytest.mark.parametrize("release", SINCE_0_2)
+def test_collected_cluster_is_imported_as_it_was(release, releases):
+    files = releases[release]
     answers = json.loads((files / "ws2022-answers.json").read_text())
     before = yaml.safe_load(answers["topology import collected.json"]["yaml"])
 
@@ -269,8 +295,24 @@ def test_collected_cluster_is_imported_as_it_was(releases):
     assert_kept(leaves(before), leaves(yaml.safe_load(text)))
 
 
-def test_trace_is_read_whole(releases):
-    trace = load_trace(str(releases["16d3948d"] / "trace.json"))
+def test_imported_topology_keeps_its_condition(releases):
+    files = releases["f417ab1f"]
+
+    stored = load_topology(files / "degraded.yaml")
+    _, again, _ = import_cluster(load_collected(files / "degraded.json"), "degraded.json")
+
+    assert stored.strict
+    assert list(stored.condition.down) == ["HV4"]
+    assert list(stored.condition.paused) == ["HV3"]
+    assert stored.condition.witness_failed
+    assert list(stored.condition.failed_links["HV2"]) == ["csv"]
+    assert len(stored.not_carried_over) == 4
+    assert again.condition == stored.condition
+
+
+@pytest.mark.parametrize("release", SINCE_0_2)
+def test_trace_is_read_whole(release, releases):
+    trace = load_trace(str(releases[release] / "trace.json"))
 
     assert (trace.memory_bytes, trace.in_use.tolist()) == (2**20, [[0, 256]])
     assert list(trace.ends_us) == [500_000, 1_000_000, 1_500_000]

@@ -74,6 +74,14 @@ class Batch:
                 return answer
             assert time.monotonic() < deadline, (line, code, answer)
 
+    def finds(self, line):
+        """Run a command whose report must have a finding, and note the report's keys."""
+        code, answer = self.ask(line)
+        assert code == 1, (line, answer)
+        assert "error" not in answer, (line, answer)
+        self.note(_command_of(line), answer)
+        return answer
+
     def fails(self, line):
         """Run a command that must fail, and note its exit code and error code."""
         code, answer = self.ask(line)

@@ -33,6 +33,9 @@ LISTS_2022 = (
     "vhd list",
 )
 
+VMS_STRICT = ("child", "dynamic", "fixed", "street")
+TWIN_FILES = ("/Straße.vhd", "/Strasse.vhd")
+
 ETCD_LAB = f"""\
 name: etcd
 store: etcd
@@ -123,6 +126,41 @@ def describe_2022_lab(cli, folder):
     hvlab(folder, "shell", "-File", script, "--", "-Path", output)
     vms = (f"vm show {vm}" for vm in VMS_2022)
     return {line: cli.run(line) for line in (*LISTS_2022, *vms, "topology import collected.json")}
+
+
+def describe_strict_lab(cli):
+    """Add `TWIN_FILES` to the running lab. Return what commands then say about its VMs.
+
+    Only 0.3.0 can make them. It takes the move for a change of case and leaves the file as it is,
+    and the next start creates a blank disk under the new name.
+    """
+    run_all(
+        cli,
+        f"""
+        vhd create Volume1/Straße.vhd 1MiB
+        vm create street {LEDGER} --volume Volume1 --off
+        vm add-disk street --path Volume1/Straße.vhd
+        vm remove-disk street 1 --delete-file
+        vm start street
+        """,
+    )
+    wait_for_steps(cli, "street", 200)
+    run_all(
+        cli,
+        """
+        vm stop street
+        vm add-disk street 1MiB
+        vm remove-disk street 1
+        vhd move Volume1/Straße.vhd Volume1/Strasse.vhd
+        vm add-disk street --path Volume1/Strasse.vhd
+        vm remove-disk street 1 --delete-file
+        vm start street
+        """,
+    )
+    wait_for_steps(cli, "street", 20)
+    cli.run("vm stop street")
+    questions = ("vhd list", "checkpoint list dynamic", *(f"vm show {vm}" for vm in VMS_STRICT))
+    return {line: cli.run(line) for line in questions}
 
 
 def write_etcd_lab(cli, folder):

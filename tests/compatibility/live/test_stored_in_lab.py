@@ -14,8 +14,10 @@ from tests.compatibility.live.batch import batch, environment
 from tests.compatibility.live.samples import (
     LISTS_2022,
     NOTE,
+    TWIN_FILES,
     VMS,
     VMS_2022,
+    VMS_STRICT,
     hvlab,
     one_host,
     wait_for_books,
@@ -30,7 +32,14 @@ from tests.compatibility.live.tours import (
     up,
     wait_for_steps,
 )
-from tests.compatibility.pins import RELEASES, assert_kept, key_paths, leaves, unpack_files
+from tests.compatibility.pins import (
+    RELEASES,
+    SINCE_0_2,
+    assert_kept,
+    key_paths,
+    leaves,
+    unpack_files,
+)
 from tests.compatibility.test_stored import files_on_volume
 from tests.live.wires import needs_rights
 from tests.support.needs import needs_linux_guest
@@ -66,12 +75,14 @@ def test_exports_are_imported_and_the_saved_guest_resumes(release, tmp_path):
     assert resumed["vm"] == "saved1"  # a single event is printed without a list around it
 
 
-@pytest.mark.parametrize(("release", "name"), [("1530e174", "tree1"), ("16d3948d", "tree")])
+@pytest.mark.parametrize(
+    ("release", "name"), [("1530e174", "tree1"), *((release, "tree") for release in SINCE_0_2)]
+)
 def test_export_with_checkpoints_and_sparse_memory_is_imported_whole(release, name, tmp_path):
     export = unpack_files(tmp_path, "exports/", release=release) / "exports" / name
 
     with batch(tmp_path) as cli:
-        up(cli, tmp_path, WINDOWS_2022 if release == "16d3948d" else WITH_SAN)
+        up(cli, tmp_path, WINDOWS_2022 if release in SINCE_0_2 else WITH_SAN)
         cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
         cli.run(f"vm import {export} --volume Volume1")
         first, second = cli.run(f"checkpoint list {name}")["checkpoints"]
@@ -208,7 +219,7 @@ def _check_disks(cli, before, written, folder):
 
 
 @needs_rights
-@pytest.mark.parametrize("release", ["c04dfc88", "16d3948d"])
+@pytest.mark.parametrize("release", ["c04dfc88", *SINCE_0_2])
 def test_host_folder_starts_with_its_secrets_and_its_vm(release, tmp_path):
     site = unpack_files(tmp_path, "site", release=release) / "site"
     before = json.loads((tmp_path / "site-answers.json").read_text())
@@ -232,9 +243,10 @@ def test_host_folder_starts_with_its_secrets_and_its_vm(release, tmp_path):
     assert_kept(key_paths(before["hosts stop"]), key_paths(stopped))
 
 
-def test_2022_lab_keeps_its_checkpoints_local_storage_and_rules(tmp_path, failure_logs):
+@pytest.mark.parametrize("release", SINCE_0_2)
+def test_2022_lab_keeps_its_checkpoints_local_storage_and_rules(release, tmp_path, failure_logs):
     failure_logs.append(tmp_path)
-    home = unpack_files(tmp_path / "home", "labs/ws2022/", "ws2022-", release="16d3948d")
+    home = unpack_files(tmp_path / "home", "labs/ws2022/", "ws2022-", release=release)
     before = json.loads((home / "ws2022-answers.json").read_text())
 
     with batch(tmp_path) as cli:
@@ -255,11 +267,41 @@ def test_2022_lab_keeps_its_checkpoints_local_storage_and_rules(tmp_path, failur
         assert {vm["name"] for vm in cli.run("vm list")} == set(VMS_2022)
 
 
+def test_strict_lab_keeps_each_kind_of_disk(tmp_path, failure_logs):
+    failure_logs.append(tmp_path)
+    home = unpack_files(tmp_path / "home", "labs/strict/", "strict-", release="f417ab1f")
+    before = json.loads((home / "strict-answers.json").read_text())
+    image = home / "labs/strict/san/luns/data1.img"
+    unlisted, _ = TWIN_FILES
+    unlisted_bytes = files_on_volume(image.read_bytes())[unlisted]
+
+    with batch(tmp_path) as cli:
+        cli.run("up --name strict")
+        cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
+        assert cli.run("cluster list")["clusters"][0]["strict"]
+        disks = {disk["path"]: disk for disk in cli.run("vhd list")}
+        for disk in before["vhd list"]:
+            assert_kept(leaves(disk), leaves(disks[disk["path"]]))
+        checkpoints = "checkpoint list dynamic"
+        assert_kept(leaves(before[checkpoints]), leaves(cli.run(checkpoints)))
+        for name in VMS_STRICT:
+            _check_same_vm(before[f"vm show {name}"], cli.run(f"vm show {name}"))
+            cli.run(f"vm start {name}")
+            least = 20 if name == "street" else LEDGER_ENTRIES_MIN
+            assert wait_for_steps(cli, name)["steps"] >= least
+        cli.run("checkpoint apply dynamic first")
+        assert wait_for_steps(cli, "dynamic")["steps"] >= LEDGER_ENTRIES_MIN
+        cli.run("down --keep")
+
+    assert files_on_volume(image.read_bytes())[unlisted] == unlisted_bytes
+
+
 @needs_rights
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="needs the package etcd-server")
-def test_etcd_store_keeps_its_vms_history_and_tombstones(tmp_path, failure_logs):
+@pytest.mark.parametrize("release", SINCE_0_2)
+def test_etcd_store_keeps_its_vms_history_and_tombstones(release, tmp_path, failure_logs):
     failure_logs.append(tmp_path)
-    home = unpack_files(tmp_path / "home", "labs/etcd/", "etcd-", release="16d3948d")
+    home = unpack_files(tmp_path / "home", "labs/etcd/", "etcd-", release=release)
     before = json.loads((home / "etcd-answers.json").read_text())
 
     with batch(tmp_path, OWN_NETWORK) as cli:  # the members' data has their ports
@@ -272,9 +314,10 @@ def test_etcd_store_keeps_its_vms_history_and_tombstones(tmp_path, failure_logs)
         assert cli.run("vm show gone")["epoch"] > 1
 
 
-def test_interrupted_experiment_does_only_its_missing_runs(tmp_path):
+@pytest.mark.parametrize("release", SINCE_0_2)
+def test_interrupted_experiment_does_only_its_missing_runs(release, tmp_path):
     """The journal has a hash of the cases and the topology, which a new field must not change."""
-    folder = unpack_files(tmp_path, "experiment/", release="16d3948d") / "experiment"
+    folder = unpack_files(tmp_path, "experiment/", release=release) / "experiment"
     before = json.loads((folder / "sweep-results/experiment.json").read_text())
 
     results = json.loads(

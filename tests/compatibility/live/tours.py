@@ -48,6 +48,48 @@ nodes:
 quorum: {{witness: {{cloud: contoso}}}}
 san: {{networks: [csv], luns: [{{name: data1, size: 48MiB, use: volume}}]}}
 """
+STRICT = f"""\
+name: strict
+personality: 2022
+strict: true
+{NETWORKS}\
+nodes: {{node1: {{memory: 2GiB}}}}
+san: {{networks: [csv], luns: [{{name: data1, size: 48MiB, use: volume}}]}}
+"""
+DEGRADED_CLUSTER = {
+    "Format": "hvlab-cluster",
+    "Version": 1,
+    "Name": "degraded",
+    "ClusterFunctionalLevel": 11,
+    "QuorumType": "Majority",
+    "Witness": {"ResourceType": "File Share Witness", "State": "Failed"},
+    "Nodes": [
+        {"Name": name, "Id": number, "State": state, "Version": "10.0.20348"}
+        | {"MemoryCapacity": 8 * 2**30}
+        for number, (name, state) in enumerate(
+            {"HV1": "Up", "HV2": "Up", "HV3": "Paused", "HV4": "Down"}.items(), start=1
+        )
+    ],
+    "Networks": [
+        {
+            "Name": name,
+            "Subnet": subnet,
+            "Role": "ClusterAndClient",
+            "Nodes": ["HV1", "HV2", "HV3", "HV4"],
+            "FailedNodes": failed,
+        }
+        for name, subnet, failed in (("lan", "10.0.1.0/24", []), ("csv", "10.0.2.0/24", ["HV2"]))
+    ],
+    "Volumes": [{"Name": "Volume1", "Size": 2**30}],
+    "VMs": [
+        {"Name": name, "GroupName": name, "Node": node, "State": "Running", "Volume": "Volume1"}
+        | {"MemoryStartup": 5 * 2**30}
+        for name, node in (("sql", "HV1"), ("web", "HV2"))
+    ],
+    "Others": [{"Name": "files", "Type": "FileServer"}],
+}
+"""A collected cluster with every kind of `condition`, and too little memory for a failover."""
+
 SMALL = "--memory 1MiB --fill zero"
 LEDGER_GUEST = f"{SMALL} --workload ledger:rate=20/s"
 LEDGER_ENTRIES_MIN = 60
@@ -474,6 +516,57 @@ def _placement_rules(cli):
     )
 
 
+def imported(cli, folder):
+    """The import of a degraded cluster, and a what-if case that it fails. They need no lab."""
+    (folder / "degraded.json").write_text(json.dumps(DEGRADED_CLUSTER))
+    cli.run("topology import degraded.json --strict --output degraded.yaml")
+    cli.finds("whatif degraded.yaml --case fail-HV1 --case drain-HV1")
+
+
+def rehearsal(cli, folder):
+    """One case with one finding: the script ignores that its call has failed."""
+    (folder / "one.yaml").write_text(f"name: one\n{NETWORKS}nodes: {{node1: }}\n")
+    (folder / "pause.ps1").write_text("Suspend-ClusterNode node1\nexit 0\n")
+    case = "call-fails@Suspend-ClusterNode:1"
+    report = cli.finds(f"rehearse pause.ps1 --topology one.yaml --case {case} --jobs 1")
+    cli.seen.update(f"rehearse finds {finding['code']}" for finding in report["findings"])
+    cli.seen.update(f"rehearse has case {case['name']}" for case in report["cases"])
+    cli.seen.add(f"rehearse has verdict {report['verdict']}")
+
+
+def strict(cli, folder):
+    """Each kind of disk in a strict lab, and a script's calls and gaps. Leaves the lab running."""
+    up(cli, folder, STRICT)
+    cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
+    run_all(
+        cli,
+        f"""
+        vhd create Volume1/base.vhdx 4MiB --dynamic
+        vhd compact Volume1/base.vhdx
+        vm create fixed {LEDGER_GUEST} --disk 1MiB
+        vm create dynamic {LEDGER_GUEST} --disk 4MiB --dynamic-disks
+        vm create child {LEDGER_GUEST} --parent Volume1/base.vhdx
+        """,
+    )
+    (folder / "gap.ps1").write_text("$null = Get-VM fixed\nEnable-VMReplication fixed\n")
+    for options in ("--check", "-File"):
+        code, answer = cli.ask(f"shell {options} gap.ps1")
+        cli.note(f"shell {options}", answer)
+        cli.seen.add(f"shell {options} with a gap: exits with {code}")
+    cli.run("calls")
+    for name in ("fixed", "dynamic", "child"):
+        wait_for_steps(cli, name, LEDGER_ENTRIES_MIN)
+    run_all(
+        cli,
+        """
+        checkpoint create dynamic first --memory
+        vm save dynamic
+        vm stop fixed
+        vm stop child
+        """,
+    )
+
+
 def finish_windows_2022(cli):
     run_all(
         cli,
@@ -506,5 +599,8 @@ TOURS = {
     "without-san": (without_san, finish_without_san),
     "analysis": (analysis, lambda cli: None),
     "2022": (windows_2022, finish_windows_2022),
+    "imported": (imported, lambda cli: None),
+    "rehearsal": (rehearsal, lambda cli: None),
+    "strict": (strict, lambda cli: cli.run("down")),
 }
 """Each tour with its last steps. The stored files were copied between the two."""
