@@ -58,6 +58,7 @@ from coordinator.requests import Declined, Request
 from coordinator.resources import control, core_groups
 from coordinator.resources.control import SetResource
 from coordinator.storage.vm.moves import AbortMove, CancelStorageMove
+from coordinator.txn.dry_run import DryRun, DryRunPlan
 from coordinator.txn.operation import PLANS
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, RequestPlan
@@ -79,6 +80,8 @@ def plan_for(request: RequestId, body: Request) -> Plan:
     if isinstance(body, SetGroup | SetResource):
         body = replace(body, settings=hashable(body.settings))
     match body:
+        case DryRun(checked):
+            return DryRunPlan(request, plan_for(request, checked))
         case SetGroup(group, settings) if group in core_groups.NAMES:
             return core_groups.ConfigureCoreGroup(request, group, settings)
         case MoveGroup(group, node) if group in core_groups.NAMES:

@@ -19,6 +19,7 @@ from coordinator.status.lookup import vms_near
 from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.vm_table import CLUSTERED
 from coordinator.store.group_rows import KINDS
+from coordinator.txn.dry_run import DryRun
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, StartGroup
 from coordinator.vms.lifecycle import StartVm
@@ -84,6 +85,10 @@ class CoreClient:
                 return await self._backend.ask(request)
         except TimeoutError:
             return TIMED_OUT
+
+    async def dry_run(self, request: Request) -> Reply:
+        """Return the refusal that a request would get now, or else an empty object."""
+        return await self.ask(DryRun(request), HTTPStatus.OK)
 
     def check_running(self) -> Reply | None:
         """Return the error that Windows gives a client of a cluster that is not running."""

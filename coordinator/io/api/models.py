@@ -109,6 +109,12 @@ class StartBody(Body):
     )
 
 
+class DryRunQuery(Query):
+    dry_run: bool = Field(
+        False, description="true or false; true only checks that it is possible, and returns {}"
+    )
+
+
 class AllQuery(Query):
     all: bool = Field(False, description="true or false; true includes what is left out by default")
 

@@ -1,7 +1,7 @@
 """Routes and handlers for cluster networks."""
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.models import NewNameBody
+from coordinator.io.api.models import DryRunQuery, NewNameBody
 from coordinator.io.api.route import OK, Call, Reply, route
 from coordinator.networks.io.schemas import (
     MigrationNetworks,
@@ -63,11 +63,15 @@ class NetworkHandlers:
         "/migration-networks",
         MigrationNetworks,
         body=MigrationNetworksBody,
+        query=DryRunQuery,
     )
     async def set_migration_networks(self, call: Call) -> Reply:
         """Set the order and exclusions of migration networks."""
         body: MigrationNetworksBody = call.body
         order = tuple(NetworkName(name) for name in body.order)
         exclude = tuple(NetworkName(name) for name in body.exclude)
-        reply = await self._core.ask(SetMigrationNetworks(order, exclude, body.fallback), OK)
+        request = SetMigrationNetworks(order, exclude, body.fallback)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        reply = await self._core.ask(request, OK)
         return Reply(OK, self._core.snapshot.migration) if is_success(reply) else reply

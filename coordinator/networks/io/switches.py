@@ -1,6 +1,7 @@
 """Routes and handlers for virtual switches and ranges of MAC addresses."""
 
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.models import DryRunQuery
 from coordinator.io.api.route import CREATED, INVALID, NOT_FOUND, OK, Call, Reply, error, route
 from coordinator.networks.io.adapter_schemas import (
     NO_CHANGE,
@@ -97,12 +98,22 @@ class SwitchHandlers:
         )
         return await self._reply_with_switch(request, request.switch, status)
 
-    @route("PATCH", "/nodes/{node}/mac-range", MacRange, body=MacRangeBody, errors=(NOT_FOUND,))
+    @route(
+        "PATCH",
+        "/nodes/{node}/mac-range",
+        MacRange,
+        body=MacRangeBody,
+        query=DryRunQuery,
+        errors=(NOT_FOUND,),
+    )
     async def set_mac_range(self, call: Call) -> Reply:
         """Set the range from which a node assigns dynamic MAC addresses."""
         body: MacRangeBody = call.body
         node = NodeName(call.path_params["node"])
-        return await self._core.ask(SetMacRange(node, body.mac_minimum, body.mac_maximum), OK)
+        request = SetMacRange(node, body.mac_minimum, body.mac_maximum)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        return await self._core.ask(request, OK)
 
     @route("GET", "/switches", list[VirtualSwitch])
     async def switches(self, call: Call) -> Reply:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.models import DryRunQuery
 from coordinator.io.api.route import ACCEPTED, CREATED, OK, Call, Reply, route
 from coordinator.requests import Request
 from coordinator.status.io import from_status
@@ -130,11 +131,14 @@ class StorageHandlers:
         reply = await self._core.ask(AddSharedVolume(body.disk, body.force), CREATED)
         return self._volume_reply(reply.data["volume"], CREATED) if is_success(reply) else reply
 
-    @route("DELETE", "/volumes/{volume}", Named, ACCEPTED)
+    @route("DELETE", "/volumes/{volume}", Named, ACCEPTED, query=DryRunQuery)
     async def remove_volume(self, call: Call) -> Reply:
         """Return a shared volume to Available Storage."""
         volume = call.path_params["volume"]
-        reply = await self._core.ask(RemoveSharedVolume(volume), ACCEPTED)
+        request = RemoveSharedVolume(volume)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        reply = await self._core.ask(request, ACCEPTED)
         return Reply(ACCEPTED, {"disk": "", "volume": volume}) if is_success(reply) else reply
 
     @route("POST", "/volumes/{volume}/move", Volume, ACCEPTED, body=OwnerBody)

@@ -5,7 +5,7 @@ from typing import Literal
 from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient
-from coordinator.io.api.models import Body, Bytes, DiskSize, Name, NewKind, VhdPath
+from coordinator.io.api.models import Body, Bytes, DiskSize, DryRunQuery, Name, NewKind, VhdPath
 from coordinator.io.api.route import CREATED, INVALID, NOT_FOUND, OK, Call, Reply, error, route
 from coordinator.status.io.list_schemas import VhdsQuery
 from coordinator.status.io.listing import list_vhds
@@ -37,6 +37,10 @@ from protocol.names import NodeName, VhdKind
 
 class InspectVhdQuery(VhdQuery):
     check: bool = Field(False, description="true or false; true also verifies the whole chain")
+
+
+class DeleteVhdQuery(VhdQuery, DryRunQuery):
+    pass
 
 
 class VhdBody(Body):
@@ -194,7 +198,7 @@ class VhdHandlers:
         """List virtual disks."""
         return await list_vhds(self._core, call.query)
 
-    @route("POST", "/vhds", Vhd, CREATED, body=CreateVhdBody)
+    @route("POST", "/vhds", Vhd, CREATED, body=CreateVhdBody, query=DryRunQuery)
     async def create_vhd(self, call: Call) -> Reply:
         """Create a detached virtual disk."""
         body: CreateVhdBody = call.body
@@ -203,10 +207,14 @@ class VhdHandlers:
             return error(INVALID, "bad-request", message)
         kind = VhdKind(body.kind or "fixed")
         request = CreateVhd(body.path, body.size or 0, kind, body.parent or "")
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
         return await self._core.ask(request, CREATED)
 
-    @route("DELETE", "/vhds", VhdNamed, query=VhdQuery)
+    @route("DELETE", "/vhds", VhdNamed, query=DeleteVhdQuery)
     async def delete_vhd(self, call: Call) -> Reply:
         """Delete a detached virtual disk."""
-        query: VhdQuery = call.query
-        return await self._core.ask(DeleteVhd(query.path), OK)
+        request = DeleteVhd(call.query.path)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
+        return await self._core.ask(request, OK)

@@ -8,6 +8,7 @@ from dataclasses import replace
 from coordinator.drives.firmware import generation_problem
 from coordinator.drives.slots import first_dvd_slot
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.models import DryRunQuery
 from coordinator.io.api.route import (
     ACCEPTED,
     CREATED,
@@ -75,7 +76,7 @@ class VmHandlers:
         """Get a VM."""
         return vm_reply(self._core, call.path_params["vm"], OK)
 
-    @route("POST", "/vms", Vm, CREATED, body=CreateBody)
+    @route("POST", "/vms", Vm, CREATED, body=CreateBody, query=DryRunQuery)
     async def create_vm(self, call: Call) -> Reply:
         """Create a VM and, by default, start it."""
         body: CreateBody = call.body
@@ -100,6 +101,8 @@ class VmHandlers:
             folders = self._core.snapshot.state.config.node_folders
             if refusal := await asyncio.to_thread(_check_trace, request.spec, folders):
                 return refusal
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
         return with_vm(self._core, await self._core.ask(request, CREATED), body.name)
 
     async def _check_boot_files(self, kernel: str | None, initrd: str | None) -> Reply | None:
@@ -131,11 +134,13 @@ class VmHandlers:
             )
         return with_vm(self._core, await self._core.ask(request, OK), vm)
 
-    @route("POST", "/vms/{vm}/rename", Vm, body=RenameVmBody)
+    @route("POST", "/vms/{vm}/rename", Vm, body=RenameVmBody, query=DryRunQuery)
     async def rename_vm(self, call: Call) -> Reply:
         """Rename a VM and its group."""
         body: RenameVmBody = call.body
         request = RenameVm(VmName(call.path_params["vm"]), VmName(body.name))
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
         return with_vm(self._core, await self._core.ask(request, OK), body.name)
 
     @route("POST", "/vms/{vm}/move", Vm, body=MoveVmBody)
@@ -151,12 +156,15 @@ class VmHandlers:
         "/nodes/{node}/default-paths",
         DefaultPaths,
         body=DefaultPathsBody,
+        query=DryRunQuery,
         errors=(NOT_FOUND,),
     )
     async def set_default_paths(self, call: Call) -> Reply:
         """Set the folders that New-VM and New-VHD use on a node."""
         body: DefaultPathsBody = call.body
         request = SetDefaultPaths(NodeName(call.path_params["node"]), body.vm_path, body.vhd_path)
+        if call.query.dry_run:
+            return await self._core.dry_run(request)
         return await self._core.ask(request, OK)
 
     @route("POST", "/vms/{vm}/make-ha", HighAvailabilityReport)
