@@ -85,3 +85,57 @@ def test_compacted_disk_is_smaller_and_keeps_its_identity(ps):
         $after = Optimize-VHD C:\shrunk.vhdx -Mode Full -Passthru
         $after.FileSize -lt $size; $after.DiskIdentifier -eq $id""",
     ) == [True, True]
+
+
+STATE = """Get-VM | % { $_.Name, $_.Notes, @(Get-VMScsiController $_).Count, $_.HardDrives.Path }
+    [Hvlab.Api]::Lab.Get([Runtime.CompilerServices.FormattableStringFactory]::Create('/vhds')) |
+        % { "$($_['full_path'])" }
+    Get-VMHost | % { $_.NumaSpanningEnabled, $_.MacAddressMinimum, $_.VirtualMachinePath }
+    Get-ClusterResourceType 'Virtual Machine' | Get-ClusterParameter | % Value"""
+
+
+@pytest.fixture(scope="module")
+def with_vms(ps):
+    ps(r"""$null = New-VM first 4MB -NewVHDPath C:\first.vhdx -NewVHDSizeBytes 8MB
+        $null = New-VM second 4MB""")
+    return ps
+
+
+@pytest.mark.parametrize(
+    ("script", "code"),
+    [
+        (r"Convert-VHD C:\first.vhdx C:\copy.vhdx -DeleteSource", "vhd-attached"),
+        ("Set-VM first -Notes changed -NewVMName second", "vm-exists"),
+        ("Set-VM first -MemoryStartupBytes 1TB -NewVMName third", "too-large"),
+        ("Set-VMHost -NumaSpanningEnabled $false -MacAddressMinimum 00155DFFFFFF", "bad-mac"),
+        (r"Set-VMHost -NumaSpanningEnabled 0 -VirtualMachinePath C:\$('x' * 5000)", "bad-request"),
+        (r"New-VM third 4MB -NewVHDPath C:\first.vhdx -NewVHDSizeBytes 8MB", "file-exists"),
+        (r"New-VM first 4MB -NewVHDPath C:\first.vhdx -NewVHDSizeBytes 8MB", "vm-exists"),
+        (r"Add-VMHardDiskDrive second SCSI 3 -Path C:\first.vhdx", "vhd-attached"),
+        (
+            """Get-ClusterResourceType 'Virtual Machine' | Set-ClusterParameter -Multiple @{
+                MoveTypeThreshold = 1000; MigrationNetworkOrder = 'unknown' }""",
+            "unknown-network",
+        ),
+    ],
+)
+def test_cmdlet_with_one_refused_parameter_changes_nothing(with_vms, script, code):
+    before = with_vms(STATE)
+    assert error_of(with_vms, script)[0] == code
+    assert with_vms(STATE) == before
+
+
+def test_cmdlet_that_fails_half_way_says_what_it_has_changed(ps):
+    """Whether a VM can start again is known only when it is off."""
+    ps("New-VM halfway 4MB | Start-VM; $null = Suspend-ClusterNode node1")
+    try:
+        code, message = error_of(ps, "Restart-VM halfway -Force")
+        [in_job] = ps("""$null = Resume-ClusterNode node1; Start-VM halfway
+            $null = Suspend-ClusterNode node1
+            (Restart-VM halfway -Force -AsJob | Wait-Job).Error.Exception.Code""")
+    finally:
+        ps("$null = Resume-ClusterNode node1")
+    assert code == "partly-done"
+    assert "VM halfway was turned off" in message
+    assert "node1" in message
+    assert in_job == "partly-done"

@@ -86,6 +86,14 @@ public sealed class Api
     /// <summary>Post a question. It changes nothing, so it does not count as a write.</summary>
     public JsonNode Ask(FormattableString path, object body) => Retry("POST", Target(path), Serialize(body));
 
+    /// <summary>Throw the refusal that a write would get now, and change nothing. Its route must take `dry_run`.</summary>
+    public void Check(string method, FormattableString path, object body = null)
+    {
+        if (interceptor != null) return; // the cluster does not have the object
+        var target = Target(path);
+        Retry(method, $"{target}{(target.Contains('?') ? '&' : '?')}dry_run=true", body == null ? null : Serialize(body));
+    }
+
     /// <summary>Read without retries and with a short timeout, for work that the user did not ask for.</summary>
     internal JsonNode GetOnce(FormattableString path) => Http.Send(Server(Servers()), "GET", Target(path), null, headers, BackgroundTimeoutMs);
     internal IEnumerable<JsonNode> ListOnce(FormattableString path) => GetOnce(path).AsArray();

@@ -21,8 +21,8 @@ public abstract class HvlabCmdlet : PSCmdlet
         Call = new(MyInvocation.MyCommand.Name, MyInvocation.BoundParameters);
         ReportErrors(() => Call.Run(replyIsLost =>
         {
-            if (replyIsLost) Internals.DiscardOutput(this, Process);
-            else Process();
+            if (replyIsLost) Internals.DiscardOutput(this, () => Changes.Track(Process));
+            else Changes.Track(Process);
         }));
     }
 
@@ -33,8 +33,9 @@ public abstract class HvlabCmdlet : PSCmdlet
 
     protected void Try(Action action)
     {
-        if (Call is { IsRunning: false }) ReportErrors(() => Call.Reopen(action));
-        else ReportErrors(action);
+        void Tracked() => Changes.Track(action);
+        if (Call is { IsRunning: false }) ReportErrors(() => Call.Reopen(Tracked));
+        else ReportErrors(Tracked);
     }
 
     void ReportErrors(Action action)

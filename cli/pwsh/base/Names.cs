@@ -3,9 +3,15 @@ using System.Text;
 
 namespace Hvlab;
 
-/// <summary>Compares and selects names as the API does: without case, after Unicode normalisation.</summary>
+/// <summary>Compares and selects the names of objects: without case, after Unicode normalisation.</summary>
 public static class Names
 {
+    /// <summary>The pattern for "no name was given". Unlike a "*" that a script passes, it never means the object named *.</summary>
+    /// <remarks>It is a string of its own, which is recognised by reference.</remarks>
+    public static readonly string All = new('*', 1);
+
+    public static bool IsAll(string pattern) => ReferenceEquals(pattern, All);
+
     public static bool Same(string one, string other) =>
         one == null || other == null ? one == other : Fold(one) == Fold(other);
 
@@ -24,23 +30,37 @@ public static class Names
     public static List<T> Select<T>(IEnumerable<T> all, Func<T, string> nameOf, string pattern, string code, string kind)
     {
         var items = all.ToList();
-        var found = items.FindAll(one => nameOf(one) == pattern);
-        if (found.Count == 0) found = items.FindAll(one => Same(nameOf(one), pattern));
-        if (found.Count > 0) return found;
-        if (pattern != null && WildcardPattern.ContainsWildcardCharacters(pattern))
-        {
-            try
-            {
-                var wildcard = new WildcardPattern(pattern, WildcardOptions.IgnoreCase | WildcardOptions.CultureInvariant);
-                return items.FindAll(one => wildcard.IsMatch(nameOf(one)));
-            }
-            catch (WildcardPatternException)
-            {
-                // An unclosed bracket: it is a name, and there is no such name.
-            }
-        }
-        throw HvlabException.Unknown(code, kind, pattern, items.Select(nameOf));
+        if (IsAll(pattern)) return items;
+        var named = Named(items, nameOf, pattern);
+        var matching = Wildcard(pattern) is { } wildcard ? items.FindAll(one => wildcard.IsMatch(nameOf(one))) : null;
+        if (named.Count == 0) return matching ?? throw HvlabException.Unknown(code, kind, pattern, items.Select(nameOf));
+        if (pattern.AsSpan().ContainsAny('*', '?') && matching?.Except(named).Any() == true)
+            Unmodelled.Warn($"'{pattern}' is a name, so it selects only what has that name, and not all that it matches as a pattern.");
+        return named;
     }
+
+    /// <summary>The items with this name, which is never a pattern. The exact spelling has precedence.</summary>
+    public static List<T> Named<T>(List<T> items, Func<T, string> nameOf, string name) =>
+        items.FindAll(one => nameOf(one) == name) is { Count: > 0 } exact ? exact : items.FindAll(one => Same(nameOf(one), name));
+
+    /// <summary>The text as a pattern, or null if it has no wildcards or is malformed, as with an unclosed bracket.</summary>
+    public static WildcardPattern Wildcard(string text)
+    {
+        if (text == null || !WildcardPattern.ContainsWildcardCharacters(text)) return null;
+        var wildcard = new WildcardPattern(text, WildcardOptions.IgnoreCase | WildcardOptions.CultureInvariant);
+        try
+        {
+            wildcard.IsMatch("");
+            return wildcard;
+        }
+        catch (WildcardPatternException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Whether a name is the pattern, or matches it.</summary>
+    public static bool Matches(string name, string pattern) => Same(name, pattern) || Wildcard(pattern)?.IsMatch(name) == true;
 
     /// <summary>A GUID that depends only on these parts.</summary>
     public static Guid StableId(params string[] parts) =>

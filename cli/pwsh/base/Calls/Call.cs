@@ -106,7 +106,7 @@ sealed class Call
         if (command is null or HvlabCmdlet || NameOfCaller(command) is not { } name)
         {
             (command == null ? started.Value : (command as HvlabCmdlet)?.Call)?.NoteWrite(request);
-            return send();
+            return Changes.Send(request, body, send);
         }
         JsonNode response = null;
         var call = new Call(name, name[0] != '.' ? (command as PSCmdlet)?.MyInvocation.BoundParameters : JsonNode.Parse(body ?? "{}"));

@@ -13,7 +13,7 @@ public sealed class GetComputerInfoCommand : HvlabCmdlet
         """;
 
     [Parameter(Position = 0, ValueFromPipeline = true, HelpMessage = "Names of properties."), SupportsWildcards]
-    public string[] Property { get; set; } = ["*"];
+    public string[] Property { get; set; } = [Names.All];
 
     protected override void Process()
     {
@@ -69,7 +69,7 @@ public sealed class GetWindowsOptionalFeatureCommand : HvlabCmdlet
     public SwitchParameter Online { get; set; }
 
     [Parameter(HelpMessage = "The name of a feature."), SupportsWildcards]
-    public string FeatureName { get; set; } = "*";
+    public string FeatureName { get; set; } = Names.All;
 
     protected override void Process()
     {

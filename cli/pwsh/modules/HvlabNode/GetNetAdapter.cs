@@ -79,7 +79,7 @@ public sealed class NetAdapter
 public sealed class GetNetAdapterCommand : HvlabCmdlet
 {
     [Parameter(Position = 0, HelpMessage = "Names of adapters."), Alias("ifAlias", "InterfaceAlias"), SupportsWildcards]
-    public string[] Name { get; set; } = ["*"];
+    public string[] Name { get; set; } = [Names.All];
 
     [Parameter(HelpMessage = "Descriptions of adapters."), Alias("ifDesc"), SupportsWildcards]
     public string[] InterfaceDescription { get; set; }

@@ -27,7 +27,7 @@ public abstract class ServiceCommand : HvlabCmdlet
         {
             var machine = new Machine(Node.Resolve(computer));
             var services = machine.Services().Select(service => new ServiceController(machine, service)).ToList();
-            ForEach(DisplayName ?? Name ?? ["*"], pattern => ForEach(Select(services, pattern), action));
+            ForEach(DisplayName ?? Name ?? [Names.All], pattern => ForEach(Select(services, pattern), action));
         });
     }
 

@@ -18,7 +18,7 @@ public sealed class GetWindowsFeatureCommand : FeatureCommand
 {
     [Parameter(Position = 0, ValueFromPipeline = true, HelpMessage = "Names of features.")]
     [SupportsWildcards]
-    public string[] Name { get; set; } = ["*"];
+    public string[] Name { get; set; } = [Names.All];
 
     protected override void Process()
     {

@@ -118,16 +118,25 @@ public abstract class RemoveClusterBody : ScopedCmdlet
             }
             catch (HvlabException error) when (mayRetry && error.Code == "witness-remains")
             {
+                CheckVolumes();
                 Api.Put($"/quorum", new { mode = "NodeMajority" });
             }
             catch (HvlabException error) when (mayRetry && error.Code == "disks-remain")
             {
+                CheckVolumes();
                 ReleaseDisks();
             }
         }
         catch (HvlabException error) when (
             mayRetry && error.Code is "view-pending" or "cluster-busy" or "disk-busy" or "files-remain") { }
         return false;
+    }
+
+    /// <summary>A shared volume that still has files keeps the cluster, which must then keep its witness and disks.</summary>
+    void CheckVolumes()
+    {
+        foreach (var volume in Api.List($"/volumes"))
+            Api.Check("DELETE", $"/volumes/{volume.Str("name")}");
     }
 
     void ReleaseDisks()

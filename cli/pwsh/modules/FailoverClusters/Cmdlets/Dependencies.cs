@@ -15,7 +15,7 @@ public abstract class GetClusterResourceDependencyBody : ScopedCmdlet
             return;
         }
         Each(
-            Targets<ClusterResource>(Resource ?? ["*"], "resource"),
+            Targets<ClusterResource>(Resource ?? [Names.All], "resource"),
             pattern => Find(Connection.Resources, pattern).ForEach(Write));
     }
 

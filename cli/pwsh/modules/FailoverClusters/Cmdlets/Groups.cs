@@ -15,7 +15,7 @@ public abstract class GetClusterGroupBody : ScopedCmdlet
         else if (Input is ClusterNode node)
             WriteContained(groups, groups.FetchAll().FindAll(node.Owns), Name, Create);
         else
-            WriteMatching(groups, Targets<ClusterGroup>(Name ?? ["*"], "group"), Create);
+            WriteMatching(groups, Targets<ClusterGroup>(Name ?? [Names.All], "group"), Create);
     }
 
     static ClusterGroup Create(Connection connection, string name) => new(connection, name);

@@ -23,7 +23,7 @@ public abstract class GetClusterLogBody : ScopedCmdlet
 
     private protected override void Run()
     {
-        var patterns = ClusterNode.PlainNames(Node ?? Targets<ClusterNode>(["*"], "node"));
+        var patterns = ClusterNode.PlainNames(Node ?? Targets<ClusterNode>([Names.All], "node"));
         var members = Api.List($"/nodes").Select(row => row.Str("name")).ToList();
         var events = ReadEvents();
         Each(patterns, pattern =>

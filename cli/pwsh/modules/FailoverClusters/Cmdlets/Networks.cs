@@ -6,7 +6,7 @@ public abstract class GetClusterNetworkBody : ScopedCmdlet
 
     private protected override void Run() => WriteMatching(
         Connection.Networks,
-        Targets<ClusterNetwork>(Name ?? ["*"], "network"),
+        Targets<ClusterNetwork>(Name ?? [Names.All], "network"),
         (connection, name) => new ClusterNetwork(connection, name));
 }
 
@@ -19,8 +19,8 @@ public abstract class GetClusterNetworkInterfaceBody : ScopedCmdlet
     private protected override void Run()
     {
         var patterns = Input is ClusterNode or ClusterNetwork
-            ? Name ?? ["*"]
-            : Targets<ClusterNetworkInterface>(Name ?? ["*"], "network interface");
+            ? Name ?? [Names.All]
+            : Targets<ClusterNetworkInterface>(Name ?? [Names.All], "network interface");
         var nodes = Selected(Connection.Nodes, Input as ClusterNode, Node is null ? null : ClusterNode.PlainNames(Node));
         var networks = Selected(Connection.Networks, Input as ClusterNetwork, Network);
         var interfaces = (

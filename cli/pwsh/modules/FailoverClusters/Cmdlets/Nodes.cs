@@ -6,7 +6,7 @@ public abstract class GetClusterNodeBody : ScopedCmdlet
 
     private protected override void Run() => WriteMatching(
         Connection.Nodes,
-        ClusterNode.PlainNames(Targets<ClusterNode>(Name ?? ["*"], "node")),
+        ClusterNode.PlainNames(Targets<ClusterNode>(Name ?? [Names.All], "node")),
         ClusterNode.Named);
 }
 

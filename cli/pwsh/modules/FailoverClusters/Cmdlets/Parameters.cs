@@ -28,7 +28,7 @@ public abstract class GetClusterParameterBody : ParameterCmdlet
     private protected override void Run()
     {
         var all = PrivateProperties.Read(Subject);
-        Each(Name ?? ["*"], pattern =>
+        Each(Name ?? [Names.All], pattern =>
         {
             var found = Like(all, parameter => parameter.Name, pattern);
             if (found.Count == 0 && !HasWildcard(pattern))

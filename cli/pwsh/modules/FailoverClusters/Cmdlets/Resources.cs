@@ -18,7 +18,7 @@ public abstract class GetClusterResourceBody : ScopedCmdlet
                 _ => null,
             };
         if (contained is null)
-            WriteMatching(resources, Targets<ClusterResource>(Name ?? ["*"], "resource"), Create);
+            WriteMatching(resources, Targets<ClusterResource>(Name ?? [Names.All], "resource"), Create);
         else
             WriteContained(resources, [.. contained.Select(resources.Store)], Name, Create);
     }
@@ -33,7 +33,7 @@ public abstract class GetClusterResourceTypeBody : ScopedCmdlet
     private protected override void Run()
     {
         Connection.Identity = Connection.Quorate.Get($"/cluster");
-        Each(Targets<ClusterResourceType>(Name ?? ["*"], "resource type"), pattern =>
+        Each(Targets<ClusterResourceType>(Name ?? [Names.All], "resource type"), pattern =>
         {
             var names = HasWildcard(pattern) ? Like([.. ClusterResourceType.All(Connection)], name => name, pattern) : [pattern];
             names.ForEach(name => WriteObject(ClusterResourceType.Find(Connection, name)));

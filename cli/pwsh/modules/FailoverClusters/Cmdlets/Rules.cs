@@ -21,10 +21,15 @@ public abstract class RuleCmdlet : ScopedCmdlet
     private protected List<JsonNode> Select(string[] names)
     {
         var rows = Origin.Quorate.List($"/{Collection}").ToList();
+        if (Input is PSObject piped && piped.Properties["Name"]?.Value is string own)
+        {
+            return Names.Named(rows, row => row.Str("name"), own) is { Count: > 0 } found
+                ? found
+                : throw HvlabException.Unknown("unknown-rule", Noun, own, rows.Select(row => row.Str("name")));
+        }
         string[] patterns = Input switch
         {
             string name => [name],
-            PSObject piped when piped.Properties["Name"]?.Value is string name => [name],
             null or PowerShell.Cluster => names
                 ?? throw ClusterCmdletException.Usage($"Specify the {Noun} with -Name or in the pipeline."),
             _ => throw WrongInput($"the name of any {Noun}"),
@@ -73,7 +78,7 @@ public abstract class GetClusterAffinityRuleBody : RuleCmdlet
 {
     public string[] Name { get; set; }
 
-    private protected override void Run() => Select(Name ?? ["*"]).ForEach(Write);
+    private protected override void Run() => Select(Name ?? [Names.All]).ForEach(Write);
 }
 
 public abstract class NewClusterAffinityRuleBody : RuleCmdlet
@@ -118,7 +123,7 @@ public abstract class GetClusterGroupSetBody : RuleCmdlet
     public bool[] IsGlobal { get; set; }
 
     private protected override void Run() =>
-        Select(Name ?? ["*"]).FindAll(row => IsGlobal?.Contains(row.Bool("is_global")) ?? true).ForEach(Write);
+        Select(Name ?? [Names.All]).FindAll(row => IsGlobal?.Contains(row.Bool("is_global")) ?? true).ForEach(Write);
 }
 
 public abstract class GetClusterGroupSetDependencyBody : RuleCmdlet
@@ -134,8 +139,8 @@ public abstract class GetClusterGroupSetDependencyBody : RuleCmdlet
             name is null || row.Strings(key).Any(one => Names.Same(one, name));
         var ofGroup = DependentGroup is null
             ? null
-            : Select(["*"]).Find(row => Lists(row, "groups", DependentGroup)).Str("name") ?? "";
-        Select([Name ?? "*"])
+            : Select([Names.All]).Find(row => Lists(row, "groups", DependentGroup)).Str("name") ?? "";
+        Select([Name ?? Names.All])
             .FindAll(row => Lists(row, "groups", ContainedGroup) && Lists(row, "providers", Provider) && Lists(row, "providers", ofGroup))
             .ForEach(Write);
     }

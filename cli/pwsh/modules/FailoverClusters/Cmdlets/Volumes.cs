@@ -10,7 +10,7 @@ public abstract class GetClusterSharedVolumeBody : ScopedCmdlet
         if (Input is ClusterNode node)
             WriteContained(volumes, volumes.FetchAll().FindAll(node.Owns), Name, Create);
         else
-            WriteMatching(volumes, Targets<ClusterSharedVolume>(Name ?? ["*"], "shared volume"), Create);
+            WriteMatching(volumes, Targets<ClusterSharedVolume>(Name ?? [Names.All], "shared volume"), Create);
     }
 
     static ClusterSharedVolume Create(Connection connection, string disk) => new(connection, disk);
@@ -28,7 +28,7 @@ public abstract class GetClusterSharedVolumeStateBody : ScopedCmdlet
             .Select(Connection.Nodes.KeyOf)
             .ToHashSet();
         var all = Input is not ClusterNode && Node is null;
-        var names = Input is ClusterNode ? Name ?? ["*"] : Targets<ClusterSharedVolume>(Name ?? ["*"], "shared volume");
+        var names = Input is ClusterNode ? Name ?? [Names.All] : Targets<ClusterSharedVolume>(Name ?? [Names.All], "shared volume");
         Each(names, pattern => WriteObject(
             from volume in Find(Connection.Volumes, pattern)
             from access in volume.Rows("nodes")

@@ -66,7 +66,7 @@ sealed class Connection
         if (cluster is not null && cluster.AsSpan().ContainsAny('*', '?'))
         {
             cluster = Matching(cluster).FirstOrDefault()
-                ?? throw HvlabException.Unknown("unknown-cluster", "cluster", cluster, Matching("*"));
+                ?? throw HvlabException.Unknown("unknown-cluster", "cluster", cluster, Matching(Names.All));
         }
         var api = Api.For(cluster);
         Hvlab.Windows.SecondHop.CheckCluster(cluster);

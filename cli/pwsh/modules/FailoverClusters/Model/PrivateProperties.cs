@@ -92,11 +92,19 @@ static class PrivateProperties
             return null;
         }
         var connection = subject.Connection;
+        var networks = values.Keys.Any(ListsNetworks) ? NetworksBody(subject, values) : null;
         if (values.TryGetValue(Threshold, out var threshold))
+        {
+            if (networks is not null)
+                connection.Api.Check("PUT", $"/migration-networks", networks);
             connection.Api.Patch($"/cluster/properties", new Dictionary<string, object> { [Threshold] = threshold });
-        if (!values.Keys.Any(ListsNetworks))
-            return null;
-        var namesById = connection.Networks.FetchAll().ToDictionary(
+        }
+        return networks is null ? null : connection.Api.Put($"/migration-networks", networks).Str("warning");
+    }
+
+    static Dictionary<string, object> NetworksBody(ClusterObject subject, Dictionary<string, object> values)
+    {
+        var namesById = subject.Connection.Networks.FetchAll().ToDictionary(
             row => row.Str("guid"), row => row.Str("name"), StringComparer.OrdinalIgnoreCase);
         var body = Read(subject).Where(current => ListsNetworks(current.Name)).ToDictionary(
             current => NetworkLists[current.Name],
@@ -105,7 +113,7 @@ static class PrivateProperties
                 .Select(network => namesById.GetValueOrDefault(network, network))
                 .ToArray());
         body["fallback"] = true;
-        return connection.Api.Put($"/migration-networks", body).Str("warning");
+        return body;
     }
 
     static ClusterResource ResourceOf(ClusterObject subject) =>

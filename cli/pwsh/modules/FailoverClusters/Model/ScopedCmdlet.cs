@@ -77,7 +77,8 @@ public abstract class ScopedCmdlet : ClusterCmdlet
     {
         Each(patterns, pattern =>
         {
-            foreach (var row in Find(rows, pattern))
+            var isOfObject = Input is ClusterObject and not PowerShell.Cluster; // its name is no pattern
+            foreach (var row in isOfObject ? [rows.Fetch(pattern)] : Find(rows, pattern))
                 WriteObject(create(Connection, rows.KeyOf(row)));
         });
     }
@@ -89,7 +90,7 @@ public abstract class ScopedCmdlet : ClusterCmdlet
         string[] patterns,
         Func<Connection, string, ClusterObject> create)
     {
-        Each(patterns ?? ["*"], pattern =>
+        Each(patterns ?? [Names.All], pattern =>
         {
             var found = Like(contained, rows.KeyOf, pattern);
             if (found.Count == 0 && !HasWildcard(pattern))
@@ -115,20 +116,8 @@ public abstract class ScopedCmdlet : ClusterCmdlet
         ClusterCmdletException.Usage($"The input '{Input}' is not {expected}.");
 
     /// <summary>Whether text is a wildcard pattern. With an unclosed bracket it is only a name.</summary>
-    private protected static bool HasWildcard(string text)
-    {
-        if (!text.Contains('['))
-            return text.AsSpan().ContainsAny('*', '?');
-        try
-        {
-            new WildcardPattern(text).IsMatch("");
-            return true;
-        }
-        catch (WildcardPatternException)
-        {
-            return false;
-        }
-    }
+    private protected static bool HasWildcard(string text) =>
+        text.AsSpan().ContainsAny('*', '?', '[') && Names.Wildcard(text) is not null;
 
     /// <summary>Requests the rows that a pattern selects, or the row with a name.</summary>
     private protected static List<JsonNode> Find(RowCache rows, string pattern) =>

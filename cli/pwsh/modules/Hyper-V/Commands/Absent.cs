@@ -5,7 +5,7 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 
 public abstract class GetVMReplicationBody : ComputerCmdlet
 {
-    public string[] VMName { get; set; } = ["*"];
+    public string[] VMName { get; set; } = [Names.All];
     public VirtualMachine[] VM { get; set; }
 
     protected override void Process() => ForEachVM(VM, VMName, vm => WriteVerbose($"VM {vm.Name} is not replicated."));
@@ -34,7 +34,7 @@ public abstract class GetVMVideoBody : ComponentCmdlet
 
 public abstract class GetVMConnectAccessBody : ComputerCmdlet
 {
-    public string[] VMName { get; set; } = ["*"];
+    public string[] VMName { get; set; } = [Names.All];
     public Guid[] VMId { get; set; }
 
     protected override void Process()

@@ -19,14 +19,8 @@ static class Checkpoints
     }
 
     /// <summary>A name without wildcards must match a checkpoint. A name such as "a [1]" also matches itself.</summary>
-    public static List<VMSnapshot> Named(List<VMSnapshot> all, string name)
-    {
-        var found = all.FindAll(one => Names.Same(one.Name, name));
-        if (found.Count > 0 || name == null) return name == null ? all : found;
-        if (!WildcardPattern.ContainsWildcardCharacters(name)) throw HvlabException.Unknown("unknown-checkpoint", "checkpoint", name, all.Select(one => one.Name));
-        var pattern = WildcardPattern.Get(name, WildcardOptions.IgnoreCase);
-        return all.FindAll(one => pattern.IsMatch(one.Name));
-    }
+    public static List<VMSnapshot> Named(List<VMSnapshot> all, string name) =>
+        Names.Select(all, one => one.Name, name ?? Names.All, "unknown-checkpoint", "checkpoint");
 }
 
 public abstract class CheckpointVMBody : VMCmdlet

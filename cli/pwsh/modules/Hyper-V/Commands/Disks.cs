@@ -148,6 +148,7 @@ public abstract class ConvertVHDBody : VHDCmdlet
             var to = Paths.OfNewVhd(computer, DestinationPath);
             if (!DeleteSource && Paths.ExportedDisk(computer, typed) is { } exported) return exported.CopyTo(computer.Cluster, to, kind);
             var path = Paths.OfVhd(computer, typed, onlyReads: !DeleteSource);
+            if (DeleteSource) computer.Cluster.Check("DELETE", $"/vhds?path={path}");
             // Where checkpoints have files of their own, a disk's path no longer stands for its present state.
             var copy = computer.Cluster.Post($"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
             if (DeleteSource) computer.Cluster.Delete($"/vhds?path={path}");

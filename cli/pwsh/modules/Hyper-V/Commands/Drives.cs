@@ -90,13 +90,29 @@ public abstract class AddVMHardDiskDriveBody : HardDiskSettingsCmdlet
     {
         if (!ShouldChange(vm)) return;
         var body = Body(vm, Place);
-        if (Place is (PowerShell.ControllerType.SCSI, < 4 and var number, _) && number >= vm.Refresh().Long("scsi_controllers"))
-        {
-            vm.Change(more: new Dictionary<string, object> { ["scsi_controllers"] = number + 1 });
-            WarnOfGap($"VM {vm.Name} had no SCSI controller {number}, so hvlab added it. Windows needs Add-VMScsiController first.", GapKind.NotOnWindows);
-        }
-        vm.Api.Post($"/vms/{vm.CurrentName}/disks", body);
+        WithController(vm, () => vm.Api.Post($"/vms/{vm.CurrentName}/disks", body));
         if (Given("Passthru") is true) WriteObject(DriveBase.All(vm).OfType<HardDiskDrive>().LastOrDefault());
+    }
+
+    /// <summary>Add the SCSI controller if the VM lacks it, and remove it again if the disk is refused.</summary>
+    void WithController(VirtualMachine vm, Action attach)
+    {
+        var count = vm.Refresh().Long("scsi_controllers");
+        if (Place is not (PowerShell.ControllerType.SCSI, < 4 and int number, _) || number < count)
+        {
+            attach();
+            return;
+        }
+        void SetControllers(long wanted) => vm.Change(more: new Dictionary<string, object> { ["scsi_controllers"] = wanted });
+        var mark = Changes.Mark;
+        SetControllers(number + 1);
+        try { attach(); }
+        catch (HvlabException error) when (error.ExitCode != HvlabException.ExitInconclusive)
+        {
+            Changes.Undo(mark, () => SetControllers(count));
+            throw;
+        }
+        WarnOfGap($"VM {vm.Name} had no SCSI controller {number}, so hvlab added it. Windows needs Add-VMScsiController first.", GapKind.NotOnWindows);
     }
 }
 

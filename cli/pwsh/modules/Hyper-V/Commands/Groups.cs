@@ -2,7 +2,7 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 
 public abstract class GetVMGroupBody : ComputerCmdlet
 {
-    public string[] Name { get; set; } = ["*"];
+    public string[] Name { get; set; } = [Names.All];
     public Guid? Id { get; set; }
 
     internal static List<VMGroup> Named(Computer computer, string name, Guid? id) => id == null
@@ -86,7 +86,7 @@ public abstract class RemoveVMGroupMemberBody() : VMGroupMemberCmdlet(adds: fals
 
 public abstract class RenameVMGroupBody : ComputerCmdlet
 {
-    public string[] Name { get; set; } = ["*"];
+    public string[] Name { get; set; } = [Names.All];
     public Guid? Id { get; set; }
     public VMGroup[] VMGroup { get; set; }
     public string NewName { get; set; }
@@ -104,7 +104,7 @@ public abstract class RenameVMGroupBody : ComputerCmdlet
         if (!ShouldProcess(oldName, "Rename-VMGroup")) return;
         var records = PowerShell.VMGroup.Records(group.ComputerName);
         var renamed = group.Current with { Name = NewName };
-        if (Names.Same(oldName, NewName)) records.Put(NewName, renamed);
+        if (records.Find(NewName)?.Id == renamed.Id) records.Put(NewName, renamed);
         else
         {
             records.Add(NewName, renamed, "group-exists", "VM group");

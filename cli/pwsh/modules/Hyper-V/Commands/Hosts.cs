@@ -36,12 +36,16 @@ public abstract class SetVMHostBody : HostCmdlet
         var (vmPath, vhdPath) = (Checked(computer, VirtualMachinePath), Checked(computer, VirtualHardDiskPath));
         var settings = BoundSettings() ?? [];
         if (MaximumVirtualMachineMigrations is { } limit && !CheckLimit(computer.Cluster, limit)) settings.Remove(MigrationLimit);
+        var macRange = (MacAddressMinimum ?? MacAddressMaximum) == null ? null
+            : new { mac_minimum = MacAddressMinimum, mac_maximum = MacAddressMaximum };
+        var paths = (vmPath ?? vhdPath) == null ? null : new { vm_path = vmPath, vhd_path = vhdPath };
+        if (macRange != null) computer.Cluster.Check("PATCH", $"/nodes/{computer.Name}/mac-range", macRange);
+        if (paths != null) computer.Cluster.Check("PATCH", $"/nodes/{computer.Name}/default-paths", paths);
         if (settings.Count > 0) computer.Cluster.Patch($"/nodes/{computer.Name}/settings", settings);
         if (VirtualMachineMigrationPerformanceOption == VMMigrationPerformance.SMB)
             Unmodelled.Ignore(this, "-VirtualMachineMigrationPerformanceOption SMB is stored, but hvlab migrates over TCP, without compression.");
-        if ((MacAddressMinimum ?? MacAddressMaximum) != null)
-            computer.Cluster.Patch($"/nodes/{computer.Name}/mac-range", new { mac_minimum = MacAddressMinimum, mac_maximum = MacAddressMaximum });
-        if ((vmPath ?? vhdPath) != null) computer.Cluster.Patch($"/nodes/{computer.Name}/default-paths", new { vm_path = vmPath, vhd_path = vhdPath });
+        if (macRange != null) computer.Cluster.Patch($"/nodes/{computer.Name}/mac-range", macRange);
+        if (paths != null) computer.Cluster.Patch($"/nodes/{computer.Name}/default-paths", paths);
         PassThrough(new VMHost(computer));
     });
 

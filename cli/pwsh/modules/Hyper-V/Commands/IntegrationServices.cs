@@ -2,7 +2,7 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 
 public abstract class GetVMIntegrationServiceBody : ComponentCmdlet
 {
-    public string[] Name { get; set; } = ["*"];
+    public string[] Name { get; set; } = [Names.All];
 
     protected override void Process(VirtualMachine vm) => ForEach(Name, name => WriteObject(VMIntegrationComponent.Find(vm, name), true));
 }

@@ -4,7 +4,7 @@ public abstract class GetVMBody : ComputerCmdlet
 {
     readonly Dictionary<string, Dictionary<string, VirtualMachine>> vmsByCluster = [];
 
-    public string[] Name { get; set; } = ["*"];
+    public string[] Name { get; set; } = [Names.All];
     public Guid? Id { get; set; }
     public PSObject ClusterObject { get; set; }
 
@@ -79,7 +79,7 @@ public abstract class NewVMBody : ComputerCmdlet
         var takesLargerDefault = features.Contains("default_memory_1_gib") && !MyInvocation.BoundParameters.ContainsKey(nameof(MemoryStartupBytes));
         var memory = takesLargerDefault ? 1L << 30 : MemoryStartupBytes;
         var hasDvdDrive = BootDevice == PowerShell.BootDevice.CD || Generation == 1 && features.Contains("default_dvd_drive");
-        var vm = Inventory.Of(api).Update(operation.PostWhenFree(api, $"/vms", new
+        var newVM = new
         {
             name = Name, memory, node = computer.Name, start = false, ha = false, volume, local = volume == null,
             @switch = SwitchName is "" ? null : SwitchName, attach = VHDPath == null ? null : new[] { vhd },
@@ -87,20 +87,38 @@ public abstract class NewVMBody : ComputerCmdlet
             boot = BootFromDisk ? "disk" : null, memory_in_use = string.Equals(Guest, "Linux", StringComparison.OrdinalIgnoreCase) ? 0 : 2L << 20,
             version = VersionIn(operation, api), generation = Generation, secure_boot = Generation == 2, any_personality = true, iso = hasDvdDrive ? "" : null,
             checkpoint_type = features.Contains("default_production_checkpoints") ? "Production" : null,
-        }));
-        if (NewVHDPath != null)
+        };
+        var newVhd = NewVHDPath == null ? null : new { path = vhd, size = NewVHDSizeBytes, kind = "dynamic" };
+        if (newVhd != null)
         {
-            try { api.Post($"/vhds", new { path = vhd, size = NewVHDSizeBytes, kind = "dynamic" }); }
-            catch (HvlabException)
-            {
-                api.Delete($"/vms/{Name}"); // it has no disks and has never run
-                throw;
-            }
-            api.Post($"/vms/{Name}/disks", new { path = vhd });
+            operation.WhenFree(() => api.Check("POST", $"/vms", newVM));
+            operation.WhenFree(() => api.Check("POST", $"/vhds", newVhd));
         }
-        if (BootDevice is { } device) Generations.BootFrom(vm, device);
-        VMFolders.Place(operation, vm, folder, hasSubfolder: Path != null);
-        return vm;
+        var mark = Changes.Mark;
+        var vm = Inventory.Of(api).Update(operation.PostWhenFree(api, $"/vms", newVM));
+        var hasCreatedVhd = false;
+        try
+        {
+            if (newVhd != null)
+            {
+                api.Post($"/vhds", newVhd);
+                hasCreatedVhd = true;
+                api.Post($"/vms/{Name}/disks", new { path = vhd });
+            }
+            if (BootDevice is { } device) Generations.BootFrom(vm, device);
+            VMFolders.Place(operation, vm, folder, hasSubfolder: Path != null);
+            return vm;
+        }
+        catch (HvlabException error) when (error.ExitCode != HvlabException.ExitInconclusive)
+        {
+            // These steps cannot be checked before the VM exists. It has never run, and a disk that it was given stays.
+            Changes.Undo(mark, () =>
+            {
+                api.Delete($"/vms/{Name}?keep_disks={vhd != null}");
+                if (hasCreatedVhd) api.Delete($"/vhds?path={vhd}");
+            });
+            throw;
+        }
     }
 }
 

@@ -37,7 +37,7 @@ public abstract class MigrationNetworkCmdlet : ComputerCmdlet
 
 public abstract class GetVMMigrationNetworkBody : MigrationNetworkCmdlet
 {
-    public string[] Subnet { get; set; } = ["*"];
+    public string[] Subnet { get; set; } = [Names.All];
     public uint[] Priority { get; set; }
 
     protected override void Process() => ForEachNetwork(null, Subnet, network =>

@@ -36,9 +36,10 @@ static class Mounts
     public static JsonNode WithoutReadOnlyLock(Computer computer, string path, Func<JsonNode> change)
     {
         if (!readOnlyMounts.GetValueOrDefault(Key(computer, path))) return change();
+        var mark = Changes.Mark;
         SetLock(computer, path, on: false);
         try { return change(); }
-        finally { SetLock(computer, path, on: true); }
+        finally { if (Changes.Undo(mark, () => SetLock(computer, path, on: true)) is { } error) throw error; }
     }
 
     static JsonNode SetLock(Computer computer, string path, bool on) => computer.Cluster.Post($"/vhds/mount", new { path, node = computer.Name, on });

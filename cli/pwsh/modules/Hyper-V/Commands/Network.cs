@@ -6,7 +6,7 @@ public abstract class GetVMNetworkAdapterBody : ComputerCmdlet
     public VirtualMachine[] VM { get; set; }
     public SwitchParameter All { get; set; }
     public SwitchParameter ManagementOS { get; set; }
-    public string Name { get; set; } = "*";
+    public string Name { get; set; } = Names.All;
     public bool IsLegacy { get; set; }
     public string SwitchName { get; set; }
 
@@ -14,8 +14,8 @@ public abstract class GetVMNetworkAdapterBody : ComputerCmdlet
     {
         if (ManagementOS) ForEachComputer(computer => Write(Adapters.OfHost(computer, Name)));
         else if (All) ForEachComputer(computer => Write(Adapters.Select(
-            Adapters.OfHost(computer, "*").Concat(computer.VMs().SelectMany(vm => vm.NetworkAdapters)), Name)));
-        else ForEachVM(VM, VMName ?? ["*"], vm => Write(Adapters.Named(vm, Name)));
+            Adapters.OfHost(computer, Names.All).Concat(computer.VMs().SelectMany(vm => vm.NetworkAdapters)), Name)));
+        else ForEachVM(VM, VMName ?? [Names.All], vm => Write(Adapters.Named(vm, Name)));
     }
 
     void Write(List<VMNetworkAdapter> adapters) => ForEach(adapters.Where(IsWanted), WriteObject);
@@ -48,14 +48,14 @@ public abstract class AdapterCmdlet : ComputerCmdlet
     public VirtualMachine[] VM { get; set; }
     public VMNetworkAdapter[] VMNetworkAdapter { get; set; }
 
-    protected void ForEachAdapter(string name, Action<VMNetworkAdapter> action) => ForEachAdapter([name ?? "*"], action);
+    protected void ForEachAdapter(string name, Action<VMNetworkAdapter> action) => ForEachAdapter([name ?? Names.All], action);
 
     protected void ForEachAdapter(string[] names, Action<VMNetworkAdapter> action)
     {
         if (Given("ManagementOS") is true)
-            ForEachComputer(computer => ForEach(names ?? ["*"], name => ForEach(Adapters.OfHost(computer, name), action)));
+            ForEachComputer(computer => ForEach(names ?? [Names.All], name => ForEach(Adapters.OfHost(computer, name), action)));
         else if (VMNetworkAdapter != null) ForEach(VMNetworkAdapter, action);
-        else ForEachVM(VM, VMName, vm => ForEach((names ?? ["*"]).SelectMany(name => Adapters.Named(vm, name)).ToList(), action));
+        else ForEachVM(VM, VMName, vm => ForEach((names ?? [Names.All]).SelectMany(name => Adapters.Named(vm, name)).ToList(), action));
     }
 
     protected bool ShouldChange(VMNetworkAdapter adapter) => ShouldProcess(adapter.VMName ?? adapter.Name, MyInvocation.MyCommand.Name);
@@ -88,7 +88,7 @@ public abstract class AddVMNetworkAdapterBody : ComponentCmdlet
 
     void AddToHost(Computer computer)
     {
-        if (computer.Switches(SwitchName ?? "*") is not [var virtualSwitch])
+        if (computer.Switches(SwitchName ?? Names.All) is not [var virtualSwitch])
             throw new HvlabException("no-switch", $"an adapter of {computer.Name} needs one switch: name it with -SwitchName", ErrorCategory.InvalidArgument);
         var settings = BoundSettings() ?? [];
         settings.Remove("switch");

@@ -12,12 +12,23 @@ sealed record Operation(Action<Func<bool>> Wait, Action<string, int> Progress, A
         Warn(message);
     }
 
-    /// <summary>Post, and wait up to 15 s if earlier files are still being removed from the same place.</summary>
     public JsonNode PostWhenFree(Api api, FormattableString path, object body)
+    {
+        JsonNode response = null;
+        WhenFree(() => response = api.Post(path, body));
+        return response;
+    }
+
+    /// <summary>Make a request, and wait up to 15 s if earlier files are still being removed from the same place.</summary>
+    public void WhenFree(Action request)
     {
         for (var tries = 1; ; tries++)
         {
-            try { return api.Post(path, body); }
+            try
+            {
+                request();
+                return;
+            }
             catch (HvlabException error) when (error.Code == "files-remain" && tries <= 10)
             {
                 var until = Environment.TickCount64 + 275 * tries;
@@ -94,7 +105,8 @@ public sealed class VmJob : Job
     {
         try
         {
-            var result = work();
+            object result = null;
+            Changes.Track(() => result = work());
             if (isOutput) Output.Add(PSObject.AsPSObject(result));
             return JobState.Completed;
         }

@@ -3,7 +3,7 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 /// <summary>A cmdlet that reads a feature of adapters. By default it reads all adapters of the node.</summary>
 public abstract class GetPortFeatureCmdlet : AdapterCmdlet
 {
-    public override string[] VMName { get; set; } = ["*"];
+    public override string[] VMName { get; set; } = [Names.All];
     public string VMNetworkAdapterName { get; set; }
 
     protected abstract object Read(VMNetworkAdapter adapter);

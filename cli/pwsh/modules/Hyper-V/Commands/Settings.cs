@@ -24,9 +24,11 @@ public abstract class SetVMBody : VMCmdlet
             if (settings.Count == 0) settings = null;
         }
         if (StaticMemory) (settings ??= [])["dynamic_memory"] = false;
+        var rename = NewVMName != null && NewVMName != vm.CurrentName ? new { name = NewVMName } : null;
+        if (rename != null) vm.Api.Check("POST", $"/vms/{vm.CurrentName}/rename", rename);
         vm.Change(MemoryStartupBytes, ProcessorCount, notes: MyInvocation.BoundParameters.ContainsKey(nameof(Notes)) ? Notes ?? "" : null, more: settings);
         VMMemory.WarnOfLimits(this, vm, settings);
-        if (NewVMName != null && NewVMName != vm.CurrentName) vm.Api.Post($"/vms/{vm.CurrentName}/rename", new { name = NewVMName });
+        if (rename != null) vm.Api.Post($"/vms/{vm.CurrentName}/rename", rename);
         WarnOfProcessors(vm, ProcessorCount);
         PassThrough(vm);
     }

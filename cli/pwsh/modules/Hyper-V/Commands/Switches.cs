@@ -2,7 +2,7 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 
 public abstract class GetVMSwitchBody : ComputerCmdlet
 {
-    public string Name { get; set; } = "*";
+    public string Name { get; set; } = Names.All;
     public Guid[] Id { get; set; }
     public VMSwitchType[] SwitchType { get; set; }
 

@@ -54,12 +54,13 @@ public abstract class ExportVMBody : VMOperationCmdlet
         var name = vm.CurrentName;
         if (VMSnapshot.Of(vm).Count > 0)
             operation.WarnOfGap("Export-VM", $"VM {name} is running, so hvlab exports it without its checkpoints. Save or stop it to include them.");
+        var mark = Changes.Mark;
         var checkpoint = Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{name}/checkpoints", new { name = $"Export-VM {DateTime.Now:s}" }));
         try { Checkpoints.Follow(operation, vm, vm.Api.Post($"/vms/{name}/checkpoints/{checkpoint.Id}/export", new { folder })); }
         finally
         {
-            try { Checkpoints.Follow(operation, vm, vm.Api.Delete($"/vms/{name}/checkpoints/{checkpoint.Id}")); }
-            catch (HvlabException error) { operation.Warn($"VM {name} still has the checkpoint '{checkpoint.Name}': {error.Message}"); }
+            void Delete() => Checkpoints.Follow(operation, vm, vm.Api.Delete($"/vms/{name}/checkpoints/{checkpoint.Id}"));
+            if (Changes.Undo(mark, Delete) is { } error) operation.Warn($"VM {name} still has the checkpoint '{checkpoint.Name}': {error.Message}");
         }
     }
 }

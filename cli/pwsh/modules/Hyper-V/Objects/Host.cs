@@ -21,12 +21,14 @@ sealed record Computer(string Name, Api Api)
     /// <summary>The VMs of all nodes of its cluster.</summary>
     public List<VirtualMachine> ClusterVMs() => Api == null ? [] : Inventory.Of(Api).List();
 
+    public List<VirtualMachine> VMs() => VMs(Names.All);
+
     /// <summary>Its VMs that match a name or wildcard pattern.</summary>
-    public List<VirtualMachine> VMs(string pattern = "*")
+    public List<VirtualMachine> VMs(string pattern)
     {
         var all = ClusterVMs();
         var own = all.FindAll(vm => vm.ComputerName == Name && IsRegistered(vm));
-        if (!own.Exists(vm => Names.Same(vm.Name, pattern)) && all.Find(vm => Names.Same(vm.Name, pattern)) is { } other
+        if (!Names.IsAll(pattern) && !own.Exists(vm => Names.Same(vm.Name, pattern)) && all.Find(vm => Names.Same(vm.Name, pattern)) is { } other
             && RequireRegistered(other) is var elsewhere)
             throw new HvlabException("unknown-vm",
                 $"there is no VM '{pattern}' on {Name}: it is on {elsewhere.ComputerName}, so pass -ComputerName {elsewhere.ComputerName}",
@@ -41,8 +43,10 @@ sealed record Computer(string Name, Api Api)
         $"no node knows VM '{vm.Name}' while its configuration resource is {vm.Row.Str("configuration_state")}: start that resource, or the group",
         ErrorCategory.ObjectNotFound, vm.Name);
 
+    public List<VMSwitch> Switches() => Switches(Names.All);
+
     /// <summary>Its switches that match a name or wildcard pattern.</summary>
-    public List<VMSwitch> Switches(string pattern = "*") => Names.Select(
+    public List<VMSwitch> Switches(string pattern) => Names.Select(
         Cluster.RequiringQuorum.List($"/nodes/{Name}/switches").Select(row => new VMSwitch(this, row)), one => one.Name, pattern, "no-switch", "virtual switch");
 }
 

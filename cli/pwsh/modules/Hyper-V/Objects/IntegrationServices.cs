@@ -26,9 +26,8 @@ public sealed partial class VMIntegrationComponent : VMComponentObject
     /// <summary>The services that match a name. A name without wildcards must match one.</summary>
     internal static VMIntegrationComponent[] Find(VirtualMachine vm, string name)
     {
-        var pattern = new WildcardPattern(name, WildcardOptions.IgnoreCase);
-        var found = Services.Where(one => pattern.IsMatch(one.Name)).Select(one => new VMIntegrationComponent(vm, one)).ToArray();
-        if (found.Length > 0 || WildcardPattern.ContainsWildcardCharacters(name)) return found;
+        var found = Services.Where(one => Names.Matches(one.Name, name)).Select(one => new VMIntegrationComponent(vm, one)).ToArray();
+        if (found.Length > 0 || Names.Wildcard(name) != null) return found;
         var known = string.Join(", ", Services.Select(one => one.Name));
         throw new HvlabException("unknown-service", $"There is no integration service '{name}': choose one of {known}", ErrorCategory.ObjectNotFound, name);
     }

@@ -133,7 +133,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
         var other => Enum.Parse<VMHeartbeatStatus>(other),
     };
 
-    public VMIntegrationComponent[] VMIntegrationService => VMIntegrationComponent.Find(this, "*");
+    public VMIntegrationComponent[] VMIntegrationService => VMIntegrationComponent.Find(this, Names.All);
     public string IntegrationServicesState => Row.Str("guest_contact") is null or "NoContact" ? "" : "Up to date";
 
     (VMOperationalStatus Primary, VMOperationalStatus? Secondary, string Text) Condition => Row switch
