@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -21,6 +22,7 @@ from agent.vm.qemu.io.probe import (
 )
 from agent.vm.qemu.io.trial import try_qemu
 from cli.errors import CliError
+from cli.pwsh.command_line import ALLOW_VARIABLE
 from cli.pwsh.io.install import REMEDY, find_pwsh, is_tested
 from cli.pwsh.io.trial import try_cmdlet
 from hvlab._paths import child_environment
@@ -121,6 +123,16 @@ def check_powershell() -> Check:
     if not is_tested(version):
         detail += ", but hvlab is not tested with this version"
     return Check("pwsh", None, cost, REMEDY, detail)
+
+
+def check_wsl(kernel_release: str, environ: Mapping[str, str]) -> list[Check]:
+    """Under WSL, say which programs of the real Windows a script can run."""
+    if "microsoft" not in kernel_release.lower() and not environ.get("WSL_DISTRO_NAME"):
+        return []
+    detail = "hvlab runs under WSL; PowerShell scripts cannot start Windows' own programs"
+    if allowed := environ.get(ALLOW_VARIABLE):
+        detail += f", except those in {ALLOW_VARIABLE}: {allowed}"
+    return [Check("WSL", None, cost="", remedy="", detail=detail)]
 
 
 def check_vhdx() -> Check:
@@ -245,6 +257,7 @@ def check_machine() -> list[Check]:
             "install the Debian packages docker.io and docker-compose (Ubuntu: docker-compose-v2)",
         ),
         check_powershell(),
+        *check_wsl(os.uname().release, os.environ),
         *check_linux_guests(tracking_problem is None),
         check_linux_image(),
         check_vhdx(),

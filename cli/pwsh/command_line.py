@@ -2,6 +2,7 @@
 
 A command starts PowerShell or another program of the node, or is `echo`, `type`, `exit` or
 `hostname`. Programs of the lab's machine are not looked up: they would answer for that machine.
+Only those that the user names in HVLAB_ALLOW_PROGRAMS are.
 A line with operators or redirections becomes a POSIX shell script.
 """
 
@@ -16,6 +17,8 @@ SHELL = "/bin/sh"
 NESTING_MAX = 10
 REMEDY = "run it in PowerShell instead"
 LINE_CHARS_MAX = 32767
+ALLOW_VARIABLE = "HVLAB_ALLOW_PROGRAMS"
+"""The programs of a real Windows that scripts may run. base/Windows/WindowsPrograms.cs reads it."""
 
 _PWSH = '"$0/pwsh" -NoLogo -NoProfile -NonInteractive ${1:+-WorkingDirectory "$1"}'
 _OPEN_MODES = {"<": "Open", ">": "Create", ">>": "Append"}
@@ -147,11 +150,19 @@ class _Planner:
             return _failed("this node's cmd.exe is not interactive: pass /c and a command")
         if name in self.programs:
             return RunProgram(name, tuple(arguments))
+        if allowed := self._allowed_program(name):
+            is_path = first.startswith("/") and first.lower().endswith(f"/{allowed.lower()}")
+            return RunScript(shlex.join((first if is_path else allowed, *arguments)))
         failure = _failed(
             f"'{first[:200]}' is not recognized as an internal or external command: this node has "
             f"few of Windows' programs and commands; {REMEDY}"
         )
         return replace(failure, missing_program=first[:200])
+
+    def _allowed_program(self, name: str) -> str | None:
+        """Return the user's spelling of a program, whose `name` is in lower case and lacks .exe."""
+        allowed = map(str.strip, self.environment.get(ALLOW_VARIABLE, "").split(","))
+        return next((file for file in allowed if file.lower().removesuffix(".exe") == name), None)
 
     def _script(self, tree: cmd_syntax.Command | cmd_syntax.Chain) -> str:
         if isinstance(tree, cmd_syntax.Chain):

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from lab.doctor import check_powershell, check_vhdx
+from lab.doctor import check_powershell, check_vhdx, check_wsl
 from tests.support.needs import needs_program, skip_without_user_namespaces
 from tests.support.pwsh import needs_pwsh
 
@@ -34,6 +34,18 @@ def test_powershell_that_cannot_start_with_compiled_modules_is_reported(monkeypa
 
     monkeypatch.setenv("DOTNET_GCHeapHardLimit", "1")
     assert "trial cmdlet" in check_powershell().problem
+
+
+def test_wsl_is_reported_with_the_allowed_programs():
+    (check,) = check_wsl("6.6.87.2-microsoft-standard-WSL2", {"HVLAB_ALLOW_PROGRAMS": "clip.exe"})
+
+    assert "under WSL" in check.detail
+    assert "clip.exe" in check.detail
+
+
+def test_wsl_with_another_kernel_is_known_by_its_variable():
+    assert check_wsl("6.12.0", {"WSL_DISTRO_NAME": "Debian"})
+    assert not check_wsl("6.12.0", {})
 
 
 @needs_program("qemu-img", "qemu-utils")

@@ -36,6 +36,7 @@ from tests.live.winrm_clients import (
     wsman,
 )
 from tests.support.pwsh import needs_pwsh
+from tests.support.stub_windows import StubWindows
 
 pytestmark = [needs_pwsh, pytest.mark.slow]
 
@@ -83,6 +84,23 @@ def test_silenced_gaps_reach_the_labs_journal(lab, node2):
     assert b"unheard.exe" in program.std_err
     gaps = [(gap["name"], gap["line"], gap["node"]) for gap in journal.read()]
     assert gaps == [("Get-Unheard", 2, "node2"), ("unheard.exe", 1, "node2")]
+
+
+def test_program_of_a_real_windows_does_not_run(lab, node2, tmp_path):
+    windows = StubWindows(tmp_path)
+    program = windows.system32 / "sc.exe"
+    journal = JournalReader(lab.logs, "gaps")
+    journal.read()
+
+    with pywinrm(node2) as session:
+        session.run_ps(f"& '{program}' stop clussvc")
+        shell = session.protocol.open_shell(env_vars={"HVLAB_ALLOW_PROGRAMS": "sc.exe"})
+        command = session.protocol.run_command(shell, str(program))
+        session.protocol.get_command_output(shell, command)
+        session.protocol.close_shell(shell, close_session=False)
+
+    assert windows.take_runs() == []
+    assert [gap["name"] for gap in journal.read()] == ["sc.exe", str(program)]
 
 
 async def test_pywinrm_lists_nodes_and_migrates_a_vm(lab, node2):

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from aiohttp import web
 
+from cli.pwsh.command_line import ALLOW_VARIABLE
 from cli.pwsh.io.launch import prepare
 from lab.deploy.winrm import read_password
 from lab.errors import LabError
@@ -124,6 +125,7 @@ def _host(lab: LabRecord, node: str, pwsh: Path, *, is_strict: bool) -> Host:
         "NO_COLOR": "1",  # output goes to programs, so it must have no escape sequences
         "TERM": "dumb",
         "HVLAB_STRICT": "1" if is_strict else "0",
+        ALLOW_VARIABLE: os.environ.get(ALLOW_VARIABLE, ""),  # so that no client can set it
     }
     return Host(tuple(launch.argv()), environment, Path(programs), home, pending)
 

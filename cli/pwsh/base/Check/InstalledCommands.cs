@@ -23,6 +23,8 @@ sealed class InstalledCommands
         if (known.TryGetValue(name, out var command)) return command;
         var types = CommandTypes.Alias | CommandTypes.Function | CommandTypes.Cmdlet | CommandTypes.Application;
         command = commands.GetCommands(name, types, nameIsPattern: false).FirstOrDefault();
+        if (command == null && Windows.WindowsPrograms.StandInForCommand(name) is { } standIn)
+            command = commands.GetCommand(standIn, CommandTypes.Application);
         return known[name] = command is AliasInfo alias ? Find(alias.Definition) : command;
     }
 

@@ -52,7 +52,8 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
         if (ownCommands.Contains(name) && call.GetCommandName() == name) return [];
         if (name.EndsWith(".ps1", StringComparison.OrdinalIgnoreCase)) return [Unchecked(name, "it is another script, so check it by itself")];
         if (installed.Find(name) is not { } command) return [OfUnknownCommand(name)];
-        if (command is ApplicationInfo) return [CommandGaps.OfProgram(command) ?? OfProgram(name)];
+        if (command is ApplicationInfo)
+            return [CommandGaps.OfWindowsProgram(command) ?? CommandGaps.OfProgram(command) ?? OfProgram(name)];
         var arguments = new LiteralArguments(call);
         var gaps = Catalogue.Cmdlet(command.Name) is { } declaration ? CmdletCheck.Gaps(declaration, arguments) : OfOtherCmdlet(command, call, arguments);
         return gaps.Concat(arguments.UnreadSplats.Select(splat => Unchecked($"{command.Name} @{splat}", "the parameters are computed")));

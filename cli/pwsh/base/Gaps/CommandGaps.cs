@@ -42,6 +42,11 @@ public static class CommandGaps
             ? OfUnknownModule(name)
             : null;
 
+    internal static Gap OfWindowsProgram(CommandInfo command) => command is ApplicationInfo program
+        && Windows.WindowsPrograms.IsForbidden(program.Path) && Windows.WindowsPrograms.StandInFor(program.Path) == null
+            ? Windows.WindowsPrograms.Refusal(program.Path)
+            : null;
+
     internal static Gap OfProgram(CommandInfo command) => command is ApplicationInfo program
         && Path.GetDirectoryName(program.Path) is "/bin" or "/sbin" or "/usr/bin" or "/usr/sbin" && !PortablePrograms.Contains(program.Name)
             ? new(GapKind.NotOnWindows, program.Name, $"{program.Name} is a Linux program here. Windows has none of that name, or a different one.")

@@ -51,6 +51,7 @@ public static class Surround
     internal static void Install()
     {
         Boundary.Install();
+        ProcessStarts.Install();
         FileCalls.Filter = new DiskFiles();
         ReplaceManagementCmdlets();
         var core = typeof(PSObject).Assembly;
@@ -162,6 +163,7 @@ public sealed class RunspaceSetup : CmdletProvider
         Boundary.Install(session);
         session.InvokeCommand.PostCommandLookupAction += OnCommandFound;
         session.InvokeCommand.PostCommandLookupAction += Preamble.OnCommandFound;
+        ProcessStarts.Install(session);
         AbsentCommand.Install(session);
         ClusteringTools.Install(session);
         ClockCommands.Install(session);
