@@ -27,7 +27,8 @@ from coordinator.migration import fairness
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.quorum import majority
 from coordinator.storage.disks import fencing
-from coordinator.storage.vm import critical_error, moves, vhds
+from coordinator.storage.vm import critical_error, moves, usage, vhds
+from coordinator.storage.vm import files as vm_files
 from coordinator.store import interface as store
 from coordinator.store.interface import Indefinite
 from coordinator.store.rows import VIEW, VmRow
@@ -570,3 +571,14 @@ def forget_vm_versions() -> contextlib.AbstractContextManager[None]:
 def admit_a_node_without_a_probe() -> contextlib.AbstractContextManager[None]:
     """A node that reaches the coordinator joins, whether or not it reaches the members."""
     return instead(joining, "admissible", lambda _: lambda _state, waiting, _members: waiting)
+
+
+@contextlib.contextmanager
+def accept_any_disk_path() -> Iterator[None]:
+    """The coordinator reserves no path, and does not name the disks that a clean-up must keep."""
+    with (
+        instead(vhds, "_check_file_name", lambda _: lambda *_: None),
+        instead(vm_files, "check_not_reserved", lambda _: lambda *_: None),
+        instead(usage, "files_to_keep", lambda _: lambda *_: ()),
+    ):
+        yield

@@ -135,13 +135,14 @@ class ContentsListed:
 
 @dataclass(frozen=True, slots=True)
 class FolderRemoved:
-    """Result of `RemoveFolder`. If `reason` is set, part of the folder remains."""
+    """Result of `RemoveFolder`. If `reason` is set, some of the VM's files remain."""
 
     disk: DiskId
     epoch: Epoch
     vm: VmName
     vm_epoch: Epoch
     reason: str = ""
+    others: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,7 +253,7 @@ class ListContents:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFolder:
-    """Remove a deleted VM's folder. Results in `FolderRemoved`.
+    """Remove a deleted VM's files from its folder. Results in `FolderRemoved`.
 
     The folder stays if a VM of the same name has used it at an epoch after `vm_epoch`. The files
     in `keep` stay too. With `is_file`, `vm` is the path of a single file to remove.

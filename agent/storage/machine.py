@@ -354,8 +354,8 @@ class Storage:
                 return [reports.checked(disk, epoch, check, files, findings, reason)]
             case ContentsListed():
                 return [*reports.listed(event)]
-            case FolderRemoved(disk, epoch, vm, vm_epoch, reason):
-                return [reports.files_removed(disk, epoch, vm, vm_epoch, reason)]
+            case FolderRemoved(disk, epoch, vm, vm_epoch, reason, others):
+                return [reports.files_removed(disk, epoch, vm, vm_epoch, reason, others)]
             case VolumeStatusChanged(status):
                 if (
                     status.disk not in self._volume_epochs

@@ -11,8 +11,10 @@ from agent.storage.events import ContentsListed, DisksSeen
 from protocol import messages
 from protocol.disks import DiskId, DiskStatus, FenceTarget, RegistrationKey, VolumeStatus
 from protocol.messages import MoveReport, SaveReport, StorageReport, TransferReport
+from protocol.messages.storage import OTHER_FILES_MAX
 from protocol.messages.volume_listings import LISTED_MAX
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
+from protocol.vm_files import disk_extension
 
 Report = (
     StorageReport
@@ -92,9 +94,16 @@ def listed(event: ContentsListed) -> list[PendingReport]:
 
 
 def files_removed(
-    disk: DiskId, epoch: Epoch, vm: VmName, vm_epoch: Epoch, reason: str
+    disk: DiskId,
+    epoch: Epoch,
+    vm: VmName,
+    vm_epoch: Epoch,
+    reason: str,
+    others: tuple[str, ...] = (),
 ) -> PendingReport:
-    return PendingReport(messages.FilesRemoved, (disk, epoch, vm, vm_epoch, reason))
+    disks_first = sorted(others, key=lambda path: disk_extension(path) is None)
+    named = tuple(disks_first[:OTHER_FILES_MAX])
+    return PendingReport(messages.FilesRemoved, (disk, epoch, vm, vm_epoch, reason, named))
 
 
 def request_refused(vm: VmName, epoch: Epoch, operation: str) -> PendingReport:

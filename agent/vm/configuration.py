@@ -115,7 +115,7 @@ def is_provisioned(text: str | None, vm: VmName, spec: VmSpec) -> bool:
         raise Refused(f"The VM's configuration cannot be read: {error!r}.") from error
     if identity != (vm, spec.seed):
         raise Refused(
-            f"{configuration_path(vm)} on {spec.home} belongs to another VM; remove its folder or "
-            "choose another name."
+            f"{configuration_path(vm)} on {spec.home} belongs to another VM: choose another "
+            "name or volume for this one."
         )
     return True

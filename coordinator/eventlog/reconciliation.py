@@ -1,7 +1,12 @@
 """The events that report differences between the database and the volumes."""
 
+from collections.abc import Sequence
+from dataclasses import replace
+
 from coordinator.eventlog.entries import LogEntry
+from protocol.messages.storage import OTHER_FILES_MAX
 from protocol.names import VmName, VolumeName
+from protocol.naming import escape_controls
 
 MISSING_DISK_REMEDY = (
     "Add the volume that has the files (`csv add`), or give the VM other disks (`vm add-disk`, "
@@ -22,7 +27,7 @@ def vhd_found(path: str) -> LogEntry:
 
 
 def configuration_found(path: str) -> LogEntry:
-    return _difference(f"No VM has the configuration {path}. It is kept until `vhd delete`.")
+    return _difference(f"No VM has the configuration {path}. It is kept, and `vhd list` shows it.")
 
 
 def vhd_gone(path: str) -> LogEntry:
@@ -31,6 +36,17 @@ def vhd_gone(path: str) -> LogEntry:
 
 def removal_cancelled(volume: VolumeName, path: str) -> LogEntry:
     return _difference(f"{volume}/{path} is not removed, because it may hold newer data.")
+
+
+def with_kept_files(removal: LogEntry, paths: Sequence[str]) -> LogEntry:
+    """Add to the event of a clean-up the files that it left in the VM's folder."""
+    if not paths:
+        return removal
+    kept = ", ".join(map(escape_controls, paths))
+    more = ", and perhaps more" if len(paths) >= OTHER_FILES_MAX else ""
+    return replace(
+        removal, text=f"{removal.text} Other files in its folder were kept: {kept}{more}."
+    )
 
 
 def disks_missing(vm: VmName, reason: str) -> LogEntry:

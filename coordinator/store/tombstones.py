@@ -28,16 +28,20 @@ class DeletedRow(Record):
 
     Nodes reject its epochs up to `epoch`. `files` lists the disks from which its files must still
     be deleted. After a failed import, those are `only` the files and folders that it creates.
+    `disks` has the paths of its virtual disks on each of those disks. It is None before 0.4.0.
     """
 
     name: VmName
     epoch: Epoch
     files: Always[tuple[DiskId, ...]] = ()
     only: tuple[str, ...] = ()
+    disks: tuple[tuple[DiskId, str], ...] | None = None
 
     def __post_init__(self) -> None:
         if self.only and not self.files:  # the limit ends with the deletion that it applies to
             object.__setattr__(self, "only", ())
+        if not self.files:
+            object.__setattr__(self, "disks", None)
 
 
 @dataclass(frozen=True, slots=True)

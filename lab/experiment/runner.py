@@ -118,7 +118,7 @@ def _read(journal: IO[bytes], design: str) -> list[Run]:
     if entries and entries[0].get("design") != design:
         raise TopologyError(
             f"{journal.name} has runs of other cases, policy code or topology: choose another "
-            "folder with --output, or delete this one"
+            "folder with --output"
         )
     journal.truncate(len(whole))
     return entries

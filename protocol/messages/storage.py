@@ -26,6 +26,8 @@ from protocol.names import (
     VolumeName,
 )
 
+OTHER_FILES_MAX = 20
+
 
 @dataclass(frozen=True, slots=True)
 class UseDisks(Header):
@@ -97,7 +99,7 @@ class CheckVolume(Header):
 
 @dataclass(frozen=True, slots=True)
 class RemoveFiles(Header):
-    """To the owner: remove the folder `vm` of a deleted VM, except for the files in `keep`.
+    """To the owner: remove a deleted VM's files from the folder `vm`, except for those in `keep`.
 
     `vm_epoch` is the VM's last epoch. Files opened by a newer VM of the same name are not affected.
     With `is_file`, `vm` is the path of a single file to remove.
@@ -110,7 +112,7 @@ class RemoveFiles(Header):
     keep: tuple[str, ...] = field(default=(), metadata={"optional": True})
     is_file: bool = field(default=False, metadata={"optional": True})
     only: tuple[str, ...] = field(default=(), metadata={"optional": True})
-    """If not empty, nothing else is removed than these files and folders."""
+    """If not empty, nothing is removed but these files, and hvlab's own in these folders."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,6 +245,8 @@ class FilesRemoved(Header):
     vm: VmName
     vm_epoch: Epoch
     reason: str = ""
+    others: tuple[str, ...] = field(default=(), metadata={"optional": True})
+    """Up to `OTHER_FILES_MAX` files that are not the VM's and stay, besides those in `keep`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,9 +56,7 @@ class LunFile:
         try:
             descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         except FileExistsError:
-            raise BadLunFile(
-                f"{path} exists: remove it first if its data is no longer needed."
-            ) from None
+            raise BadLunFile(f"{path} exists, and may hold data: choose another path.") from None
         except OSError as error:
             raise BadLunFile(f"{path} cannot be created: {error.strerror}.") from None
         try:

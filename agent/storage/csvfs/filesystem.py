@@ -139,7 +139,7 @@ class Filesystem:
             raise WrongKind("cannot delete /, the root of the volume")
         self._refuse_if_open(path, node, allow_open)
         if self.metadata.children.get(node.id):
-            raise FolderNotEmpty(f"folder {path} is not empty: delete its contents first")
+            raise FolderNotEmpty(f"folder {path} is not empty, so it stays")
         self.committer.change(journal_records.Deleted(node.id))
 
     def rename(self, path: str, to: str, replace: bool = False) -> None:

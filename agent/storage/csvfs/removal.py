@@ -3,10 +3,11 @@
 import contextlib
 from collections.abc import Sequence
 
-from agent.storage.csvfs.filesystem import Filesystem
+from agent.storage.csvfs.filesystem import Entry, Filesystem
 from agent.storage.errors import NoSuchFile, WrongKind
 from protocol.names import Epoch, VmName
 from protocol.naming import has_file, same_file
+from protocol.own_files import final_path, is_own_file
 from protocol.vm_files import is_among
 
 
@@ -17,33 +18,51 @@ def remove_folder(
     vm_epoch: Epoch,
     keep: Sequence[str] = (),
     only: Sequence[str] = (),
-) -> None:
-    """Remove a folder recursively, including open files. A missing folder is not an error.
+) -> list[str]:
+    """Remove a VM's own files from its folder, even open ones, and the folders that are then empty.
+
+    Return the files that are not its own, other than those in `keep`. These paths, and those in
+    `only`, have no leading slash. If `only` names files and folders, all others stay.
 
     A folder is kept if a VM of the same name, in any spelling, has opened one of its files at an
     epoch after `vm_epoch`, because it then belongs to the newer VM. `BatchFull` means that removal
     is partly done: commit, then call again.
-
-    The files in `keep`, whose paths have no leading slash, stay with the folders that hold them.
-    If `only` names files and folders, everything else stays too.
     """
     try:
         entries = filesystem.list(path)
     except (NoSuchFile, WrongKind):
-        return
+        return []
     epochs = (
         epoch for entry in entries for name, epoch in entry.epochs.items() if same_file(name, vm)
     )
     if any(epoch > vm_epoch for epoch in epochs):
-        return
+        return []
+    others = []
     for entry in entries:
         inner = f"{path}/{entry.name}"
         if entry.is_folder:
-            remove_folder(filesystem, inner, vm, vm_epoch, keep, only)
-        elif not has_file(keep, inner.removeprefix("/")) and (not only or is_among(inner, only)):
+            others += remove_folder(filesystem, inner, vm, vm_epoch, keep, only)
+        elif has_file(keep, inner[1:]):
+            continue
+        elif _belongs_to(vm, inner[1:], entry, only):
             filesystem.delete(inner, allow_open=True)
-    if not ((keep or only) and filesystem.list(path)):
+        else:
+            others.append(inner[1:])
+    if not filesystem.list(path):
         filesystem.delete(path)
+    return others
+
+
+def _belongs_to(vm: VmName, path: str, entry: Entry, only: Sequence[str]) -> bool:
+    """Return whether a file is the VM's. Its place in the VM's folder is not enough."""
+    if entry.epochs and not has_file(entry.epochs, vm):  # only other VMs have opened it
+        return False
+    if is_own_file(path):
+        return not only or is_among(path, only)
+    if only:
+        return has_file(only, final_path(path))
+    # Earlier releases do not name the VM's disks.
+    return bool(entry.epochs) and all(same_file(name, vm) for name in entry.epochs)
 
 
 def remove_file(filesystem: Filesystem, path: str) -> None:

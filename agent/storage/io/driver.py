@@ -361,6 +361,7 @@ class StorageDriver:
 
     async def _remove_folder(self, action: events.RemoveFolder) -> None:
         owner_driver, reason = self._owned_disks.get(action.disk), ""
+        others: list[str] = []
         service = None if owner_driver is None else owner_driver.service
         if owner_driver is None or service is None or owner_driver.owner.epoch != action.epoch:
             reason = "The volume is not mounted on this node."
@@ -370,7 +371,7 @@ class StorageDriver:
                     await service.remove_file(f"/{action.vm}")
                 else:
                     path = f"/{action.vm}"
-                    await service.remove_folder(
+                    others = await service.remove_folder(
                         path, action.vm, action.vm_epoch, action.keep, action.only
                     )
             except (DiskError, VolumeError) as error:
@@ -382,6 +383,7 @@ class StorageDriver:
                 vm=action.vm,
                 vm_epoch=action.vm_epoch,
                 reason=reason,
+                others=tuple(others),
             )
         )
 

@@ -226,7 +226,7 @@ class VmStorage:
     async def delete_saved_state(self, vm: VmName, spec: VmSpec) -> None:
         """Delete a saved state that has been restored or discarded."""
         folder = self.folder_for(vm, spec)
-        await self.run_for(spec, folder.remove_folder(spec.home, state_folder(spec.folder_of(vm))))
+        await self.run_for(spec, folder.remove_state(spec.home, state_folder(spec.folder_of(vm))))
 
     def folder_for(self, vm: VmName, spec: VmSpec) -> VhdFolder:
         """Return the VM's storage: the shared volumes, or a local folder if it has no home

@@ -5,7 +5,6 @@ Its virtual disks are VHD files that other hypervisors can open.
 
 import asyncio
 import os
-import shutil
 import stat
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -18,6 +17,7 @@ from agent.storage.vhd.io.store import VhdStore
 from protocol.errors import Refused
 from protocol.io.text_file import read_text_file
 from protocol.names import Epoch, VmName, VolumeName
+from protocol.own_files import is_state_file
 from protocol.vm_files import VhdPath
 
 T = TypeVar("T")
@@ -141,6 +141,14 @@ class LocalFolder(VhdStore):
             os.close(fd)
         temporary.replace(full_path)
 
-    async def remove_folder(self, volume: VolumeName, path: str) -> None:
-        if self._resolve(path).exists():
-            await asyncio.to_thread(shutil.rmtree, self._resolve(path))
+    async def remove_state(self, volume: VolumeName, path: str) -> None:
+        if self._resolve(path).is_dir():
+            await asyncio.to_thread(_remove_state, self._resolve(path))
+
+
+def _remove_state(folder: Path) -> None:
+    for file in sorted(folder.iterdir()):
+        if is_state_file(file.name):
+            file.unlink()
+    if not any(folder.iterdir()):
+        folder.rmdir()

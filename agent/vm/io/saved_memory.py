@@ -63,7 +63,7 @@ async def write_memory(
     runs = await asyncio.to_thread(without_zeros, memory.array, in_use)
     table = b"" if dense else encode_runs(runs).ljust(_table_bytes(len(runs)), b"\0")
     size_bytes = memory.memory_bytes if dense else len(table) + runs.pages * PAGE_BYTES
-    await folder.remove_folder(spec.home, path)
+    await folder.remove_state(spec.home, path)
     await folder.make_vhd(spec.home, f"{path}/{MEMORY_FILE}", size_bytes)
     disk = await folder.open_vhd(spec.home, f"{path}/{MEMORY_FILE}", vm, epoch)
     try:

@@ -1,21 +1,27 @@
 """Builds a folder outside the lab beside its destination, and renames it into place.
 
 The staging folder is locked while it is in use. So a later export to the same place can tell the
-leftovers of a killed node from another node's work, and remove them.
+leftovers of a killed node from another node's work, and remove them. Only the files of an export
+are removed, and only from a folder that has the marker.
 """
 
 import asyncio
 import contextlib
 import fcntl
 import os
-import shutil
+import re
 import tempfile
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 from protocol.errors import Refused
+from protocol.own_files import is_own_file
 
 PREFIX = ".hvlab-export-"
+MARKER = ".unfinished"
+"""No VM's folder begins with a dot."""
+
+_EXPORTED_DISK = re.compile(r"[^/]+/disk[0-9]+\.vhdx?")
 
 
 @contextlib.asynccontextmanager
@@ -31,7 +37,7 @@ async def staged_folder(destination: Path) -> AsyncIterator[Path]:
             yield staging
             await asyncio.to_thread(_commit, staging / destination.name, destination)
         finally:
-            await asyncio.to_thread(shutil.rmtree, staging, ignore_errors=True)
+            await asyncio.to_thread(_remove, staging)
 
 
 def _begin(destination: Path, stack: contextlib.ExitStack) -> Path:
@@ -43,6 +49,7 @@ def _begin(destination: Path, stack: contextlib.ExitStack) -> Path:
     staging = Path(tempfile.mkdtemp(prefix=PREFIX, dir=destination.parent))
     with contextlib.suppress(OSError):  # on a file system without locks, leftovers stay
         stack.enter_context(_locked(staging))
+    (staging / MARKER).touch(0o600)
     (staging / destination.name).mkdir(0o700)
     return staging
 
@@ -64,9 +71,25 @@ def _check_free(destination: Path) -> None:
 def _remove_leftovers(parent: Path) -> None:
     for staging in parent.glob(f"{PREFIX}*"):
         with contextlib.suppress(OSError):
-            if any(staging.iterdir()):  # an empty folder may be about to be locked
+            if (staging / MARKER).exists():  # without it, the folder may be about to be locked
                 with _locked(staging):
-                    shutil.rmtree(staging)
+                    _remove(staging)
+
+
+def _remove(staging: Path) -> None:
+    """Remove the files of an export, and the folders that are then empty. Links stay."""
+    for folder, _, names in os.walk(staging, topdown=False):
+        for file in (Path(folder) / name for name in names):
+            if _is_exported(file.relative_to(staging).as_posix()):
+                with contextlib.suppress(OSError):
+                    file.unlink()
+        _remove_if_empty(Path(folder))
+
+
+def _is_exported(path: str) -> bool:
+    is_temporary = path.endswith(".new")  # of a JSON file
+    final = f"{path.removesuffix('.new')}.json" if is_temporary else path
+    return path == MARKER or is_own_file(final) or bool(_EXPORTED_DISK.fullmatch(path))
 
 
 def _remove_if_empty(folder: Path) -> None:

@@ -25,7 +25,7 @@ from coordinator.storage.disks.plans import MoveClusterDisk, MoveClusterDiskPlan
 from coordinator.storage.reconciliation.listings import VolumeListings
 from coordinator.storage.reconciliation.plan import ReconcileVolumes
 from coordinator.storage.vm import critical_error, dependents, group_disks, requirements
-from coordinator.storage.vm.cleanup import FileCleanup
+from coordinator.storage.vm.cleanup import FileCleanup, has_found_disks
 from coordinator.storage.volumes.events import VolumeEvents
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.group_rows import MACHINE
@@ -145,6 +145,8 @@ class DiskReconciler(Component):
         """React to a committed transaction that may affect disks."""
         if isinstance(plan, ReconcileVolumes):
             self._on_reconciled(plan)  # first, or `reconcile` would queue the plan again
+        if has_found_disks(plan):
+            self.relist()
         keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
         dependents.note_writes(self._context.state, keys)
         if self._context.state.cache.disks and any(map(self._affects_disks, keys)):

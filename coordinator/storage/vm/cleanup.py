@@ -20,6 +20,7 @@ from coordinator.txn.writer import Plan
 from protocol.disks import DiskId
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.naming import file_key
+from protocol.vm_files import disk_extension
 
 CONCURRENT_REMOVALS_MAX = 32
 """Maximum number of deleted VMs per disk whose files are being removed at once."""
@@ -79,6 +80,11 @@ class FileCleanup:
         if report.reason:
             return
         writer = self._context.writer
+        others = tuple(
+            path
+            for path in report.others
+            if not move_cleanup.is_marked(self._context.state, report.disk, path)
+        )
         writer.put(
             delete_cleanup.RecordFilesRemoved(
                 disk=report.disk,
@@ -86,18 +92,29 @@ class FileCleanup:
                 vm_epoch=report.vm_epoch,
                 owner=agent.incarnation,
                 epoch=report.epoch,
+                others=others,
             )
         )
         orphans = self._context.state.cache.orphaned_files.get(f"{report.disk}/{report.vm}")
         if orphans is not None and orphans.epoch == report.vm_epoch:
-            writer.put(move_cleanup.RecordOrphansRemoved(orphans, agent.incarnation, report.epoch))
+            writer.put(
+                move_cleanup.RecordOrphansRemoved(orphans, agent.incarnation, report.epoch, others)
+            )
+
+
+def has_found_disks(plan: Plan) -> bool:
+    """Return whether a committed plan ends a clean-up that left disks which no list has."""
+    return isinstance(
+        plan, delete_cleanup.RecordFilesRemoved | move_cleanup.RecordOrphansRemoved
+    ) and any(map(disk_extension, plan.others))
 
 
 def _pending_removals(state: CoreState) -> Iterator[tuple[OrphanedFilesRow, Plan]]:
     """Yield each file or folder to remove, with the plan that cancels its removal."""
     for disk in map(DiskId, sorted(state.cache.deleted_index.by_disk.keys())):
         for deleted in delete_cleanup.deleted_vms_on(state, disk)[:CONCURRENT_REMOVALS_MAX]:
-            files = OrphanedFilesRow(disk, deleted.name, deleted.epoch, only=deleted.only)
+            only = delete_cleanup.paths_to_remove(deleted, disk)
+            files = OrphanedFilesRow(disk, deleted.name, deleted.epoch, only=only)
             yield files, delete_cleanup.KeepSharedFolder(disk, deleted.name)
     for orphans in state.cache.orphaned_files.values():
         if orphans.gone_at is None:

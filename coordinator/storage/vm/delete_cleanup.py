@@ -9,10 +9,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator.eventlog import entries
+from coordinator.eventlog.reconciliation import with_kept_files
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.states import is_owned_at
-from coordinator.storage.vm import move_cleanup, namesakes
+from coordinator.storage.vm import move_cleanup, namesakes, usage
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.rows import VmRow
 from coordinator.store.tombstones import DeletedRow, deleted_key
@@ -39,13 +40,27 @@ def removal_puts(
     `only` limits what is removed from the VM's folder.
     """
     folder = namesakes.tombstone(state, vm.folder, disks_of(state, vm.spec))
-    tombstones = [replace(folder, only=only)]
+    disks = tuple(
+        (row.id, disk.path)
+        for disk in vm.spec.disks
+        if usage.is_inside(disk.path, vm.folder)
+        and (row := queries.volume_row(state, disk.volume)) is not None
+    )
+    tombstones = [replace(folder, only=only, disks=(*(folder.disks or ()), *disks))]
     if vm.name != vm.folder:
         tombstones.append(namesakes.tombstone(state, vm.name))
     return [
         *((deleted_key(row.name), row.data()) for row in tombstones),
         *move_cleanup.outside_file_puts(state, vm.folder, vm.epoch, vm.spec),
     ]
+
+
+def paths_to_remove(deleted: DeletedRow, disk: DiskId) -> tuple[str, ...]:
+    """Return a deleted VM's files on a disk, or nothing if its row does not name them."""
+    if deleted.only or deleted.disks is None:
+        return deleted.only
+    paths = [path for on_disk, path in deleted.disks if on_disk == disk]
+    return move_cleanup.with_fixed_paths(deleted.name, paths)
 
 
 def deleted_vms_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
@@ -93,6 +108,8 @@ class RecordFilesRemoved(InternalPlan):
     vm_epoch: Epoch
     owner: Incarnation
     epoch: Epoch
+    others: tuple[str, ...] = ()
+    """The files in the folder that the owner has kept, because they are not the VM's."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         deleted, row = core_state.cache.deleted.get(self.vm), queries.row_of(core_state, self.disk)
@@ -103,7 +120,7 @@ class RecordFilesRemoved(InternalPlan):
         remaining = replace(
             deleted, files=tuple(disk for disk in deleted.files if disk != self.disk)
         )
-        log_entry = entries.files_removed(self.vm, row.volume)
+        log_entry = with_kept_files(entries.files_removed(self.vm, row.volume), self.others)
         return WriteSet(puts=((deleted_key(self.vm), remaining.data()),), log_entries=(log_entry,))
 
 

@@ -13,6 +13,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmDisk, VmName, VmSpec
 from protocol.naming import NOT_IN_FILE_NAMES, file_key, is_file_name
+from protocol.own_files import is_own_file
 from protocol.vm_files import VHD_BYTES_MAX, initial_bytes, is_vhdx, local_node
 
 SECTOR_BYTES = 512
@@ -44,7 +45,7 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
 def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
     """Return a refusal if a virtual disk has an invalid path or size, or its path is taken."""
     for disk in spec.disks:
-        if refusal := check_path(disk.path) or check_size(disk):
+        if refusal := check_path(disk.path) or check_not_reserved(disk.path) or check_size(disk):
             return refusal
         row = queries.volume_row(state, disk.volume)
         if row is not None and (refusal := check_path_free(state, row, disk.path, vm)):
@@ -64,6 +65,17 @@ def check_path(path: str) -> Declined | None:
     message = (
         f"Invalid path {path[:80]!r} (5950): use a relative path such as sql01/disk1.vhd, whose "
         f"names have none of {NOT_IN_FILE_NAMES} and no space at either end."
+    )
+    return Declined(422, "bad-path", message)
+
+
+def check_not_reserved(path: str) -> Declined | None:
+    """Decline a disk that would be taken for a configuration, a saved state or a checkpoint."""
+    if not is_own_file(path):
+        return None
+    message = (
+        f"Invalid virtual disk path {path!r}: it is reserved for the configuration, the saved "
+        "state or the checkpoints of a VM. Choose another name."
     )
     return Declined(422, "bad-path", message)
 

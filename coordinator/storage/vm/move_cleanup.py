@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator.eventlog import entries
+from coordinator.eventlog.reconciliation import with_kept_files
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.states import is_owned_at
@@ -44,8 +45,11 @@ def orphan_puts(state: CoreState, folder: VmName, epoch: Epoch, spec: VmSpec) ->
 
 def own_paths(folder: VmName, spec: VmSpec, volume: VolumeName) -> tuple[str, ...]:
     """Return the files and folders that hvlab itself puts into a VM's folder on one volume."""
+    return with_fixed_paths(folder, [disk.path for disk in spec.disks if disk.volume == volume])
+
+
+def with_fixed_paths(folder: VmName, disks: list[str]) -> tuple[str, ...]:
     fixed = configuration_path(folder), state_folder(folder), checkpoints_folder(folder)
-    disks = (disk.path for disk in spec.disks if disk.volume == volume)
     return (*(path.removeprefix("/") for path in fixed), *disks)
 
 
@@ -67,8 +71,8 @@ def file_put(
 
 
 def folder_put(disk: DiskId, folder: VmName, epoch: Epoch) -> tuple[str, dict[str, Any]]:
-    """Return the write that has a folder removed, except for the virtual disks that it holds."""
-    return _put(OrphanedFilesRow(disk, folder, epoch))
+    """Return the write that has a VM's files removed, except for its virtual disks."""
+    return _put(OrphanedFilesRow(disk, folder, epoch, only=with_fixed_paths(folder, [])))
 
 
 def is_marked(state: CoreState, disk: DiskId, subject: str) -> bool:
@@ -113,6 +117,8 @@ class RecordOrphansRemoved(InternalPlan):
     orphans: OrphanedFilesRow
     owner: Incarnation
     epoch: Epoch
+    others: tuple[str, ...] = ()
+    """The files in the folder that the owner has kept, because they are not the VM's."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         orphans, row = self.orphans, queries.row_of(core_state, self.orphans.disk)
@@ -129,6 +135,7 @@ class RecordOrphansRemoved(InternalPlan):
             log_entry = entries.vhd_changed(path, "removed from its volume")
         else:
             log_entry = entries.moved_files_removed(orphans.vm, row.volume)
+            log_entry = with_kept_files(log_entry, self.others)
         return WriteSet(
             puts=((orphaned_files_key(orphans.disk, orphans.subject), removed.data()),),
             log_entries=(log_entry,),

@@ -74,7 +74,7 @@ def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | 
         if vhd := usage.find_vhd(state, row, configuration_path(folder)[1:]):
             message = (
                 f"The folder {folder} on {volume} is that of another VM, or an older copy of this "
-                f"one: choose another volume, or remove it with `vhd delete {volume}/{vhd.path}`."
+                f"one ({volume}/{vhd.path}): choose another volume."
             )
             return Declined(409, "file-exists", message)
         for earlier in tombstones(state, folder):
@@ -110,4 +110,9 @@ def tombstone(state: CoreState, name: VmName, files: tuple[DiskId, ...] = ()) ->
     """Return the tombstone for a name or folder that a VM gives up. Pending removals are kept."""
     earlier = state.cache.deleted.get(name)
     pending = () if earlier is None else earlier.files
-    return DeletedRow(name, highest_epoch(state, name), tuple(dict.fromkeys((*pending, *files))))
+    return DeletedRow(
+        name,
+        highest_epoch(state, name),
+        files=tuple(dict.fromkeys((*pending, *files))),
+        disks=None if earlier is None else earlier.disks,
+    )

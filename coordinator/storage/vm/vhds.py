@@ -188,7 +188,7 @@ def _check_file_name(state: CoreState, path: str, allows_suffix: bool) -> Declin
     elif has_file(folders[1:2], "saved"):
         problem = "the folder `saved` is reserved for saved states"
     else:
-        return None
+        return files.check_not_reserved(path)
     return Declined(422, "bad-path", f"Invalid virtual disk path {path!r}: {problem}.")
 
 

@@ -94,6 +94,7 @@ class San:
     cannot_fence: str = ""
     """Why the target removes no key."""
 
+    other_files: tuple[str, ...] = ()
     cannot_remove: str = ""
     """Why no owner removes files."""
 
@@ -158,7 +159,7 @@ class San:
                 reason = self.cannot_remove if mine else "it is not the owner"
                 if not reason:
                     self.removed.append((agent.incarnation, disk, vm, vm_epoch))
-                agent.send(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason))
+                agent.send(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason, self.other_files))
             case ListVolume(disk=disk, listing=listing) if disk not in self.unlisted:
                 lun = self.luns[disk]
                 contents = ContentsListed(disk, listing, lun.folders, lun.vhds, lun.holders)

@@ -486,3 +486,25 @@ def test_disk_that_a_later_vm_of_the_same_name_left_behind_is_listed_and_not_wri
 
     assert cluster.orders(messages.StartVm) == []
     assert cluster.detached == {f"Volume1/{DISK}"}
+
+
+def test_disk_that_a_clean_up_has_kept_is_logged_and_listed():
+    cluster = Cluster()
+    cluster.ask(StopVm(SQL))
+    cluster.san.other_files = ("sql01/saved/data.vhd", "sql01/notes.txt")
+    cluster.one.folders, cluster.one.vhds = [], [ListedVhd("sql01/saved/data.vhd", MIB)]
+
+    cluster.ask(DeleteVm(SQL))
+
+    assert DISK in cluster.orders(messages.RemoveFiles)[-1].only
+    assert cluster.detached == {"Volume1/sql01/saved/data.vhd"}
+    events = [row.value for row in cluster.world.store.range("event/")]
+    assert "sql01/notes.txt" in next(event["text"] for event in events if event["id"] == 9074)
+
+
+@pytest.mark.parametrize("path", ["web/Saved/memory.vhd", "web/checkpoints/1/memory.vhd"])
+def test_new_vm_cannot_have_a_disk_in_the_place_of_saved_memory(path):
+    spec = on_volume()
+    spec = replace(spec, disks=(replace(spec.disks[0], path=path),))
+
+    assert Cluster().world.ask(CreateVm("other", spec, A, False)).code == "bad-path"

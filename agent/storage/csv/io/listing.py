@@ -8,19 +8,21 @@ from typing import Any
 
 from agent.storage.csv.io.mount import Mount
 from agent.storage.csv.io.volumes import TEXT_BYTES_MAX
+from agent.storage.csvfs.extents import written_ranges
 from agent.storage.csvfs.filesystem import Entry, Filesystem
 from agent.storage.errors import BadParent, Damaged, MediumError, VolumeError
 from agent.storage.vhd.footer import FOOTER_BYTES, VhdFooter, parse_footer
 from agent.storage.vhd.io.files import read_bytes
-from agent.storage.vhd.io.layer import read_sparse_headers
+from agent.storage.vhd.io.layer import find_footer, read_sparse_headers
 from agent.storage.vhd.locators import resolve_locator
 from protocol.checkpoints.files import is_checkpoint_file, tree_path
 from protocol.messages import ListedFolder, ListedVhd
 from protocol.messages.volume_listings import HeaderState
 from protocol.names import Epoch, VhdKind, VmName, VolumeName
-from protocol.naming import file_key, same_file
+from protocol.naming import file_key, has_suffix, same_file
+from protocol.own_files import is_own_file
 from protocol.schema import INT_MAX, NUMBER_MAX
-from protocol.vm_files import VhdPath, configuration_path, metadata_path, state_folder
+from protocol.vm_files import VhdPath, configuration_path, metadata_path
 
 PARENT_CHARS_MAX = 1024
 
@@ -47,7 +49,7 @@ async def list_volume(mount: Mount) -> tuple[tuple[ListedFolder, ...], tuple[Lis
                 if not described.checkpoints and file_key(tree_path(folder)) in keys:
                     described = replace(described, checkpoints=UNREADABLE_REVISION)
                 folders.append(described)
-        elif _is_vhd(path, folder, entry):
+        elif _is_vhd(path, entry):
             opened = tuple((VmName(vm), Epoch(epoch)) for vm, epoch in entry.epochs.items())
             listed = ListedVhd(path[1:], entry.size_bytes - FOOTER_BYTES, opened)
             vhds.append(await _describe_vhd(_File(mount, path, entry.size_bytes), listed))
@@ -62,12 +64,10 @@ def _walk(filesystem: Filesystem, folder: str) -> Iterator[tuple[str, Entry]]:
             yield f"{folder}/{entry.name}", entry
 
 
-def _is_vhd(path: str, folder: VmName, entry: Entry) -> bool:
+def _is_vhd(path: str, entry: Entry) -> bool:
     """Return whether a file is a virtual disk: neither saved state nor an unfinished text file."""
-    is_saved_state = same_file(path.rpartition("/")[0], state_folder(folder)) or (
-        is_checkpoint_file(path) and not path.lower().endswith(".avhd")
-    )
-    return entry.size_bytes > FOOTER_BYTES and not is_saved_state and not path.endswith(".new")
+    is_internal = (is_own_file(path) or is_checkpoint_file(path)) and not has_suffix(path, ".avhd")
+    return entry.size_bytes > FOOTER_BYTES and not is_internal and not path.endswith(".new")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,18 +83,18 @@ class _File:
         into[:] = content.ljust(len(into), b"\0")
 
     async def allocated(self) -> list[range]:
-        return [range(self.size_bytes)]
+        extents = await self.mount.change(lambda filesystem: filesystem.extents(self.path))
+        return written_ranges(extents, self.size_bytes)
 
 
 async def _describe_vhd(file: _File, listed: ListedVhd) -> ListedVhd:
-    """Add what the headers of a dynamic or differencing disk say."""
+    """Add what the disk's footer and headers say."""
     try:
-        # A file that is growing has only the copy of its footer for a moment.
-        footer = await _read_footer(file, listed.size_bytes) or await _read_footer(file, 0)
+        footer = await _read_footer(file)
         if footer is None:
             return replace(listed, header=HeaderState.NONE)
         if footer.kind is VhdKind.FIXED:
-            return listed
+            return replace(listed, size_bytes=footer.size_bytes)
         listed = replace(
             listed, size_bytes=footer.size_bytes, kind=footer.kind, file_bytes=file.size_bytes
         )
@@ -112,11 +112,17 @@ async def _describe_vhd(file: _File, listed: ListedVhd) -> ListedVhd:
     return listed
 
 
-async def _read_footer(file: _File, offset: int) -> VhdFooter | None:
-    try:
-        return parse_footer(await read_bytes(file, offset, FOOTER_BYTES))
-    except Damaged:
-        return None
+async def _read_footer(file: _File) -> VhdFooter | None:
+    """Return the footer as opening the file finds it, also after an interrupted resize."""
+    with contextlib.suppress(Damaged):
+        at, footer = await find_footer(file)
+        if footer.kind is not VhdKind.FIXED or footer.size_bytes == at:
+            return footer
+    # A file that is growing has only the copy of its footer for a moment.
+    with contextlib.suppress(Damaged):
+        footer = parse_footer(await read_bytes(file, 0, FOOTER_BYTES))
+        return None if footer.kind is VhdKind.FIXED else footer
+    return None
 
 
 async def _describe_folder(

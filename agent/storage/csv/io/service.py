@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import TypeVar
 
 from agent.storage.csv.io.framing import allocate_buffer
 from agent.storage.csv.io.mount import Mount
@@ -24,6 +25,8 @@ from protocol import messages
 from protocol.messages import VolumeAnswer, VolumeRequest
 from protocol.messages.volumes import ENTRIES_MAX, EXTENTS_MAX, PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, Incarnation, VmName
+
+T = TypeVar("T")
 
 Reply = tuple[VolumeAnswer, memoryview | None]
 
@@ -142,35 +145,30 @@ class VolumeService:
         vm_epoch: Epoch,
         keep: Sequence[str] = (),
         only: Sequence[str] = (),
-    ) -> None:
-        """Remove a deleted VM's folder, including open files, except for those in `keep`.
+    ) -> list[str]:
+        """Remove a deleted VM's files, including open ones, and return the others in its folder.
 
         Their blocks stay in quarantine until the grant is returned or its holder is fenced.
         """
-        await self._remove(lambda fs: remove_folder(fs, path, vm, vm_epoch, keep, only))
+        return await self._remove(lambda fs: remove_folder(fs, path, vm, vm_epoch, keep, only))
 
     async def remove_file(self, path: str) -> None:
         """Remove a virtual disk that no VM has, like `remove_folder`."""
         await self._remove(lambda fs: remove_file(fs, path))
 
-    async def _remove(self, removal: Callable[[Filesystem], None]) -> None:
+    async def _remove(self, removal: Callable[[Filesystem], T]) -> T:
+        """Run a removal, which may need several journal records."""
         self.in_flight += 1
         try:
-            while not await self._remove_batch(removal):
-                pass
+            while True:
+                try:
+                    return await self.mount.change(removal)
+                except BatchFull:
+                    await self.mount.change(lambda fs: None)
         finally:
             self.in_flight -= 1
             if not self.in_flight:
                 self.idle.set()
-
-    async def _remove_batch(self, removal: Callable[[Filesystem], None]) -> bool:
-        """Remove as much as fits in one journal record. Return whether removal is complete."""
-        try:
-            await self.mount.change(removal)
-        except BatchFull:
-            await self.mount.change(lambda fs: None)
-            return False
-        return True
 
     async def _serve_namespace(self, request: VolumeRequest) -> Reply:
         """Serve a request that creates, deletes, renames, grows or lists files."""

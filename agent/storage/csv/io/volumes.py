@@ -13,7 +13,15 @@ from functools import partial
 from typing import Any
 
 from agent.storage.csv.io.client import ClientDriver
-from agent.storage.errors import BadRange, FileExists, FileInUse, NoSuchFile, StaleEpoch, WrongKind
+from agent.storage.errors import (
+    BadRange,
+    FileExists,
+    FileInUse,
+    FolderNotEmpty,
+    NoSuchFile,
+    StaleEpoch,
+    WrongKind,
+)
 from agent.storage.vhd.io.files import NO_EPOCH, NO_VM, run_all
 from agent.storage.vhd.io.store import VhdStore
 from protocol import messages
@@ -21,6 +29,7 @@ from protocol.errors import NotReady
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, VmName, VolumeName
 from protocol.naming import file_key, same_file
+from protocol.own_files import is_state_file
 
 SECTOR_BYTES = 512
 TEXT_BYTES_MAX = 1024 * 1024
@@ -238,20 +247,17 @@ class Volumes(VhdStore):
         except NoSuchFile:
             return False
 
-    async def remove_folder(self, volume: VolumeName, path: str) -> None:
-        """Remove a folder recursively. A missing folder is not an error."""
-        path = absolute_path(path)
+    async def remove_state(self, volume: VolumeName, path: str) -> None:
+        driver, path = self._driver(volume), absolute_path(path)
         try:
             entries = await self.entries(volume, path)
         except (NoSuchFile, WrongKind):
             return
         for entry in entries:
-            inner = f"{path.rstrip('/')}/{entry.name}"
-            if entry.is_folder:
-                await self.remove_folder(volume, inner)
-            else:
-                await self._delete_if_present(self._driver(volume), inner)
-        await self._delete_if_present(self._driver(volume), path)
+            if not entry.is_folder and is_state_file(entry.name):
+                await self._delete_if_present(driver, f"{path}/{entry.name}")
+        with contextlib.suppress(FolderNotEmpty):
+            await self._delete_if_present(driver, path)
 
     async def _delete_if_present(self, driver: ClientDriver, path: str) -> None:
         await driver.wait_until_closed()

@@ -123,6 +123,11 @@ class Drive:
                 entries.append(Entry(child.name, is_folder, size_bytes, info.st_ino, epochs))
         return entries
 
+    def extents(self, path: str) -> tuple[Extent, ...]:
+        with self._find(path).open("rb") as file:
+            size_bytes = os.fstat(file.fileno()).st_size
+            return tuple(_extents(file.fileno(), blocks_for(size_bytes)))
+
     def locations(self) -> Sequence[Names]:
         """Return the drive's top, and every folder that holds the folder of a VM."""
         below = (Path(path) / name for path, names, _ in os.walk(self._root) for name in names)

@@ -110,13 +110,14 @@ class LocalStorage:
 
     async def _remove(self, action: events.RemoveFolder) -> None:
         host, path, reason = self.host(action.disk), f"/{action.vm}", ""
+        others: list[str] = []
         try:
             if host is None:
                 reason = f"{action.disk} is not on this node."
             elif action.is_file:
                 await host.service.remove_file(path)
             else:
-                await host.service.remove_folder(
+                others = await host.service.remove_folder(
                     path, action.vm, action.vm_epoch, action.keep, action.only
                 )
         except (DiskError, VolumeError) as error:
@@ -128,6 +129,7 @@ class LocalStorage:
                 vm=action.vm,
                 vm_epoch=action.vm_epoch,
                 reason=reason,
+                others=tuple(others),
             )
         )
 

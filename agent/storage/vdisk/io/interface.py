@@ -48,8 +48,8 @@ class VhdFolder(FileStore, Protocol):
         """Replace the file's content atomically."""
         ...
 
-    async def remove_folder(self, volume: VolumeName, path: str) -> None:
-        """Remove a folder and its files. A missing folder is not an error."""
+    async def remove_state(self, volume: VolumeName, path: str) -> None:
+        """Remove the saved memory in a state folder, if any, and the folder if it is then empty."""
         ...
 
 

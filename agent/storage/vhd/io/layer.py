@@ -386,17 +386,27 @@ class SparseLayer(Layer):
         entries = count_entries(size_bytes, block_bytes)
         table = BlockTable(entries, block_bytes, self._table.to_bytes())
         header = Header(self.file.size_bytes + HEADER_BYTES, entries, block_bytes)
-        await self._append_header(self._resized(size_bytes), header, table.to_bytes())
-        self._table = table
+        await self._append_header(self._resized(size_bytes), header, table)
 
-    async def _append_header(self, footer: VhdFooter, header: Header, table: bytes = b"") -> None:
+    async def _append_header(
+        self, footer: VhdFooter, header: Header, table: BlockTable | None = None
+    ) -> None:
         at = self.file.size_bytes
-        content = header.to_bytes(at) + table
+        content = header.to_bytes(at) + (b"" if table is None else table.to_bytes())
         self._free_at = self._reserved_to = at + len(content) + FOOTER_BYTES
         await self._extend(at + len(content))
         await self._put(at, content)
-        await self._write_footer(replace(footer, header_at=at))
+        footer = replace(footer, header_at=at)
+        try:
+            await self._put(0, footer.to_bytes())
+        except BaseException:
+            self.is_stamped = False  # it may have arrived, so the next write restores the old copy
+            raise
+        # The new header is in effect. Even if the next write fails, blocks must go into its table.
+        self.footer = footer
         self._header = header
+        self._table = self._table if table is None else table
+        await self._write_last_sector()
 
 
 def count_entries(size_bytes: int, block_bytes: int) -> int:
@@ -466,7 +476,7 @@ async def load_layer(file: RawFile, where: VhdPath) -> Layer:
 
 async def read_headers(file: Readable) -> tuple[VhdFooter, Header | None, list[range]]:
     """Return the footer, the header, and the places of the footer and the other structures."""
-    end, footer = await _find_footer(file)
+    end, footer = await find_footer(file)
     if footer.kind is VhdKind.FIXED:
         if footer.size_bytes != end:
             raise Damaged(f"it has {end} bytes, but its footer says {footer.size_bytes}")
@@ -498,7 +508,7 @@ async def _read_part(file: Readable, part: range) -> bytes:
     return (await read_bytes(file, part.start, round_up(len(part))))[: len(part)]
 
 
-async def _find_footer(file: Readable) -> tuple[int, VhdFooter]:
+async def find_footer(file: Readable) -> tuple[int, VhdFooter]:
     """Return the footer and its offset. Zeros follow it if a crash interrupted a growth."""
     if file.size_bytes <= FOOTER_BYTES or file.size_bytes % SECTOR_BYTES:
         raise Damaged(f"with {file.size_bytes} bytes it is too short, or truncated")

@@ -102,13 +102,13 @@ class CheckpointFiles:
         """Replace the state folder `to`. This takes no space, and can be repeated after a kill."""
         store, volume = self.store, self.volume
         if await store.exists(volume, f"{source}/{MEMORY_FILE}"):
-            await store.remove_folder(volume, to)
+            await store.remove_state(volume, to)
             await store.rename(volume, f"{source}/{MEMORY_FILE}", f"{to}/{MEMORY_FILE}")
         await store.rename(volume, f"{source}/{METADATA_FILE}", f"{to}/{METADATA_FILE}")
 
     async def remove_memory(self, checkpoints: Iterable[int]) -> None:
         for id in checkpoints:
-            await self.store.remove_folder(self.volume, memory_folder(self.folder, id))
+            await self.store.remove_state(self.volume, memory_folder(self.folder, id))
 
     async def copy_memory(
         self,
@@ -123,7 +123,7 @@ class CheckpointFiles:
         metadata = parse_metadata(text, self.folder)
         if text is None or not isinstance(metadata, dict):
             raise Refused(f"{self.volume}{source}/{METADATA_FILE} is damaged.")
-        await target.store.remove_folder(target.volume, to)
+        await target.store.remove_state(target.volume, to)
         old, new = f"{source}/{MEMORY_FILE}", f"{to}/{MEMORY_FILE}"
         async with contextlib.AsyncExitStack() as stack:
             memory = await self.store.open_vhd(self.volume, old, self.folder, epoch, False)

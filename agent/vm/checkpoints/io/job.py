@@ -22,14 +22,12 @@ from protocol.checkpoints.tree import Layer, Tree, layer_name
 from protocol.errors import ClusterError, Refused
 from protocol.messages.checkpoints import RunCheckpointJob
 from protocol.names import VhdKind
+from protocol.own_files import RESERVATION_FILE
 from protocol.units import format_size
 from protocol.vm_files import configuration_path, state_folder
 
 RETRY_INTERVAL_S = 0.5
 ERRORS = (ClusterError, OSError)
-
-RESERVATION_FILE = "reserved.new"
-"""Takes up the space that a later step needs. Listings leave out names that end like this."""
 
 
 class MergeInterrupted(Exception):
@@ -282,7 +280,7 @@ class CheckpointJob:
             if is_current and await files.memory_epoch(self._staging) is not None:
                 await files.move_memory(self._staging, saved)
             elif epoch < tree.applied_epoch or (is_current and epoch != tree.applied_epoch):
-                await files.store.remove_folder(files.volume, saved)
+                await files.store.remove_state(files.volume, saved)
         if is_current and self._job.subject.spec.saved is not None:
             self._is_saved = await files.memory_epoch(saved) == tree.applied_epoch
             if not self._is_saved:  # agents up to 0.2.0 commit before they copy the memory

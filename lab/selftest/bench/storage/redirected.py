@@ -118,7 +118,7 @@ class Client:
 
     async def open_new_disk(self) -> Chain:
         """Create and open a new, unwritten virtual disk."""
-        await self.volumes.remove_folder(VOLUME, "/vm1")
+        await self.volumes.remove_file(VOLUME, VHD)
         await self.volumes.make_vhd(VOLUME, VHD, VHD_BYTES)
         return await self.volumes.open_vhd(VOLUME, VHD, VM, Epoch(1))
 

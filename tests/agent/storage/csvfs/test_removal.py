@@ -17,6 +17,7 @@ def test_remove_folder_is_recursive_and_leaves_siblings() -> None:
         filesystem.make_folder(folder)
     for file in ("/sql01/data.vhd", "/sql01/old/data.vhd", "/sql010/data.vhd"):
         filesystem.create(file, 4096)
+        filesystem.close(filesystem.open(file, "n1", True, VM, 1).grant)
 
     remove_folder(filesystem, "/sql01", VM, Epoch(1))
     remove_folder(filesystem, "/sql01", VM, Epoch(1))
@@ -59,17 +60,18 @@ def test_removal_continues_after_full_batch_is_committed() -> None:
     filesystem = owned(image, 1)
     filesystem.make_folder("/sql01")
     filesystem.create("/other")
-    for number in range(20):
-        filesystem.create(f"/sql01/{number:02}.vhd")
+    disks = [f"sql01/{number:02}.vhd" for number in range(20)]
+    for disk in disks:
+        filesystem.create(f"/{disk}")
     for length in (200, 1):
         with pytest.raises(BatchFull):
             fill_the_record(filesystem, length)
 
     with pytest.raises(BatchFull):
-        remove_folder(filesystem, "/sql01", VM, Epoch(1))
+        remove_folder(filesystem, "/sql01", VM, Epoch(1), only=disks)
     assert 0 < len(filesystem.list("/sql01")) < 20
     carry_out(image, filesystem.commit())
-    remove_folder(filesystem, "/sql01", VM, Epoch(1))
+    remove_folder(filesystem, "/sql01", VM, Epoch(1), only=disks)
     carry_out(image, filesystem.commit())
     assert not owned(image, 2).exists("/sql01")
 
@@ -88,6 +90,7 @@ def test_kept_files_stay_with_their_folders_until_they_are_removed_singly() -> N
         filesystem.make_folder(folder)
     for file in ("/sql01/os.vhd", "/sql01/disks/Data.vhd", "/sql01/saved/memory.vhd"):
         filesystem.create(file, 4096)
+        filesystem.close(filesystem.open(file, "n1", True, VM, 1).grant)
 
     remove_folder(filesystem, "/sql01", VM, Epoch(1), keep=("SQL01/disks/data.vhd",))
     assert [entry.name for entry in filesystem.list("/sql01")] == ["disks"]
@@ -96,3 +99,19 @@ def test_kept_files_stay_with_their_folders_until_they_are_removed_singly() -> N
     for _ in range(2):
         remove_file(filesystem, "/sql01/disks/data.vhd")
     assert not filesystem.list("/sql01/disks")
+
+
+@pytest.mark.parametrize("only", [(), ("sql01/saved", "sql01/checkpoints")])
+def test_unknown_files_stay_and_are_returned(only):
+    filesystem = owned(formatted(), 1)
+    for folder in ("", "/saved", "/checkpoints", "/checkpoints/1"):
+        filesystem.make_folder(f"/sql01{folder}")
+    own = ["saved/memory.vhd", "checkpoints/1-0.avhd", "checkpoints/1/state.json.0a1b.new"]
+    others = ["checkpoints/1/a.vhd", "checkpoints/b.vhd", "memory.vhd", "saved/c.vhd"]
+    for name in (*own, *others):
+        filesystem.create(f"/sql01/{name}")
+
+    remaining = remove_folder(filesystem, "/sql01", VM, Epoch(1), only=only)
+
+    assert sorted(remaining) == [f"sql01/{name}" for name in others]
+    assert [name for name in (*own, *others) if filesystem.exists(f"/sql01/{name}")] == others

@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.vm.io.staging import PREFIX, staged_folder
+from agent.vm.io.staging import MARKER, PREFIX, staged_folder
 from protocol.errors import Refused
 
 
@@ -12,7 +12,7 @@ def names(folder):
 
 async def export(destination, meanwhile=lambda: None):
     async with staged_folder(destination) as staging:
-        (staging / destination.name / "disk").write_text("data")
+        (staging / destination.name / "disk1.vhd").write_text("data")
         assert not destination.exists()
         meanwhile()
 
@@ -32,9 +32,30 @@ async def test_folder_that_appears_meanwhile_is_kept(tmp_path):
 
 
 async def test_leftover_of_a_killed_node_is_removed_but_not_a_running_export(tmp_path):
-    (tmp_path / f"{PREFIX}killed/web").mkdir(parents=True)
+    (tmp_path / f"{PREFIX}killed/web/saved").mkdir(parents=True)
+    for name in (MARKER, "web/disk1.vhdx", "web/web.new", "web/saved/memory.vhd"):
+        (tmp_path / f"{PREFIX}killed" / name).touch()
 
     async with staged_folder(tmp_path / "sql"):
         await export(tmp_path / "web")
 
-    assert names(tmp_path) == ["sql", "web", "web/disk"]
+    assert names(tmp_path) == ["sql", "web", "web/disk1.vhd"]
+
+
+async def test_finished_export_in_a_folder_named_like_a_leftover_is_kept(tmp_path):
+    await export(tmp_path / f"{PREFIX}old/web")
+
+    await export(tmp_path / "web")
+
+    assert (tmp_path / f"{PREFIX}old/web/disk1.vhd").read_text() == "data"
+
+
+async def test_other_file_in_a_leftover_is_kept(tmp_path):
+    leftover = tmp_path / f"{PREFIX}killed"
+    (leftover / "web").mkdir(parents=True)
+    for name in (MARKER, "web/disk1.vhd", "web/rescued.vhd"):
+        (leftover / name).touch()
+
+    await export(tmp_path / "web")
+
+    assert names(leftover) == ["web", "web/rescued.vhd"]

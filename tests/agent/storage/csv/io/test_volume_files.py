@@ -55,8 +55,8 @@ async def test_text_file_is_replaced_whole_and_path_traversal_is_refused(
     assert await b.volumes.read_text(VOLUME, "/vm2.json") is None
     with pytest.raises(VolumeError):
         await b.volumes.write_text(VOLUME, "/../etc/passwd", "no")
-    await b.volumes.remove_folder(VOLUME, "/vm1")
-    assert await b.volumes.entries(VOLUME, "/") == ()
+    await b.volumes.remove_file(VOLUME, "/vm1/vm1.json")
+    assert await b.volumes.entries(VOLUME, "/vm1") == ()
 
 
 async def test_text_file_that_cannot_be_replaced_leaves_no_temporary_file(cluster):

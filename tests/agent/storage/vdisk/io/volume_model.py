@@ -57,7 +57,7 @@ class ModelVolume:
     async def write_text(self, volume: VolumeName, path: str, text: str) -> None:
         self.texts[path] = text
 
-    async def remove_folder(self, volume: VolumeName, path: str) -> None:
+    async def remove_state(self, volume: VolumeName, path: str) -> None:
         for files in (self.disks, self.texts):
             for name in [name for name in files if name.startswith(f"{path}/")]:
                 del files[name]

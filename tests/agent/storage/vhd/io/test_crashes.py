@@ -6,7 +6,10 @@ import random
 
 import pytest
 
+from agent.storage.csv.io.listing import list_volume
 from agent.storage.errors import Damaged, PathLost, VolumeFull
+from agent.storage.local.io.drive import Drive
+from agent.storage.local.io.mount import LocalMount
 from agent.storage.vhd.io.chain import Chain, open_chain
 from agent.storage.vhd.io.files import read_bytes
 from agent.storage.vhd.io.layer import SparseLayer
@@ -242,6 +245,57 @@ async def test_interrupted_resize_keeps_the_data_and_can_be_repeated(kind, size)
         assert (await content_of(crashed, BASE))[:SIZE] == expected
         await resize_vhd(crashed, BASE, size)
         assert await content_of(crashed, BASE) == expected.ljust(size, b"\0")
+
+
+async def listed_size(store, folder):
+    """Return the size that a listing gives for the disk, from a copy of its file on a drive."""
+    (folder / "disk.vhd").write_bytes(store.files[BASE].to_bytes())
+    _, (listed,) = await list_volume(LocalMount(Drive(folder), asyncio.Lock()))
+    return listed.size_bytes
+
+
+@pytest.mark.parametrize(
+    ("kind", "sizes"),
+    [
+        (VhdKind.FIXED, (SIZE, SIZE + SECTOR)),
+        (VhdKind.FIXED, (SIZE, 200 * BLOCK)),
+        (VhdKind.DYNAMIC, (SIZE, 200 * BLOCK)),
+        (VhdKind.DYNAMIC, (200 * BLOCK, SIZE)),
+    ],
+)
+async def test_interrupted_resize_is_listed_with_the_size_that_it_opens_with(kind, sizes, tmp_path):
+    store, dice = MemoryStore(), random.Random(1)
+    await make_chain(store, dice, [BASE], kind)
+    await resize_vhd(store, BASE, sizes[0])
+    crashes, seen = record_crashes(store, dice), set()
+    await resize_vhd(store, BASE, sizes[1])
+
+    for crashed in crashes:
+        opened_bytes = len(await content_of(crashed, BASE))
+        assert await listed_size(crashed, tmp_path) == opened_bytes
+        seen.add(opened_bytes)
+    assert seen == set(sizes)
+
+
+@pytest.mark.parametrize("failing", range(1, 10))
+async def test_writes_after_a_failed_resize_of_an_open_disk_are_kept(failing):
+    store = MemoryStore()
+    await make(store, BASE, VhdKind.DYNAMIC)
+
+    def fail_once():
+        if store.changes == failing:
+            raise PathLost("the path is lost")
+
+    async with await open_chain(store, BASE) as disk:
+        await disk.write(BLOCK, [memoryview(b"y" * SECTOR)], True)
+        failing += store.changes
+        store.on_change = fail_once
+        with contextlib.suppress(PathLost):
+            await disk.resize(200 * BLOCK)
+        store.on_change = lambda: None
+        await disk.write(0, [memoryview(b"x" * SECTOR)], True)
+
+    assert (await content_of(store, BASE))[:SECTOR] == b"x" * SECTOR
 
 
 @pytest.mark.parametrize("kind", BASES)

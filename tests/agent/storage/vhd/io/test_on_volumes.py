@@ -199,6 +199,16 @@ async def test_listing_has_kind_virtual_size_file_size_and_parent(cluster):
     )
 
 
+async def test_fixed_disk_that_grew_without_a_new_footer_is_listed_with_its_old_size(cluster):
+    volumes = cluster.nodes["b"].volumes
+    await volumes.make_vhd(VOLUME, "fixed.vhd", MIB)
+    file = await volumes.open_file(VOLUME, "fixed.vhd", "", 0, True)
+    await file.grow(4 * MIB + 512)
+    await file.close()
+
+    assert (await list_volume(mount_of(cluster)))[1] == (ListedVhd("fixed.vhd", MIB),)
+
+
 async def test_merge_without_room_leaves_both_files_as_they_were(cluster, client):
     volumes = client.volumes
     await volumes.make_vhd(VOLUME, BASE.path, 8 * MIB, VhdKind.DYNAMIC)

@@ -54,7 +54,7 @@ class Store(MemoryStore):
         else:
             await super().rename(volume, path, to, replaces)
 
-    async def remove_folder(self, volume, path):
+    async def remove_state(self, volume, path):
         for files in (self.files, self.texts):
             for where in [file for file in files if file.path.startswith(f"{path}/")]:
                 del files[where]
@@ -113,7 +113,7 @@ class Machine:
         self.epoch += 1
         tops = await self.files.tops(SPEC)
         self.chains = [await self.store.open_vhd(VOLUME, top.path, VM, self.epoch) for top in tops]
-        await self.store.remove_folder(VOLUME, "/a/saved")
+        await self.store.remove_state(VOLUME, "/a/saved")
 
     async def stop(self):
         for chain in self.chains or ():

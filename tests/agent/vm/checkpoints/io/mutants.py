@@ -41,7 +41,7 @@ def keep_the_saved_state_through_an_apply():
 def remove_the_saved_state_before_the_commit():
     def mutate(stage):
         async def mutated(self, new):
-            await self._files.store.remove_folder(self._files.volume, "/a/saved")
+            await self._files.store.remove_state(self._files.volume, "/a/saved")
             await stage(self, new)
 
         return mutated

@@ -147,7 +147,7 @@ async def test_lost_tree_is_not_read_as_empty_unless_the_vm_was_deleted(vm):
 
 async def test_apply_that_was_committed_without_its_memory_is_no_success(vm):
     order = await vm.run(JobKind.APPLY, "one")
-    await vm.store.remove_folder(VOLUME, "/a/saved")
+    await vm.store.remove_state(VOLUME, "/a/saved")
 
     result = await vm.job(replace(order, attempt=2)).run()
 
