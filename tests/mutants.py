@@ -19,7 +19,7 @@ from agent.migration.source_states import AwaitingDecision
 from agent.storage.events import AttachVolume
 from agent.vm import registry
 from agent.witness import voter as witness
-from coordinator.groups import isolation, processors, releases
+from coordinator.groups import isolation, migration_slots, processors, releases
 from coordinator.groups.rules import affinity, start_order
 from coordinator.membership import joining, upgrades, views
 from coordinator.migration import attempts as coordinator_attempts
@@ -249,9 +249,7 @@ def commit_without_comparing_the_view() -> contextlib.AbstractContextManager[Non
 
 def admit_two_migrations() -> contextlib.AbstractContextManager[None]:
     """The limit on concurrent migrations per node is ignored."""
-    from coordinator.migration import options
-
-    return instead(options, "slots_per_node", lambda _: lambda cache, node: 99)
+    return instead(migration_slots, "slots_per_node", lambda _: lambda cache, node: 99)
 
 
 def move_offline_in_parallel() -> contextlib.AbstractContextManager[None]:

@@ -6,8 +6,8 @@ memory is given out twice. A row is written only when its assignment changes.
 
 from dataclasses import dataclass, replace
 
+from coordinator.groups.capacity import free_bytes
 from coordinator.groups.dynamic_memory import Claim, share
-from coordinator.groups.placement import free_bytes
 from coordinator.store.changes import ChangeCursor
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.component import Component

@@ -10,25 +10,23 @@ from typing import Any
 
 from coordinator import properties
 from coordinator.connectivity.capabilities import Capability
-from coordinator.drives import isos
 from coordinator.eventlog import entries
 from coordinator.eventlog import placement as rule_entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.eventlog.isolation import wait_ended
-from coordinator.groups import capabilities, holding, isolation, processors, releases, waits
-from coordinator.groups.placement import (
-    NO_GROUP,
-    Candidates,
-    accepts_groups,
-    affinity_conflict,
-    best_node,
-    eligible_nodes,
-    free_bytes,
-    without_anti_affinity,
+from coordinator.groups import (
+    holding,
+    isolation,
+    placement_rules,
+    processors,
+    waits,
 )
+from coordinator.groups.capacity import free_bytes
+from coordinator.groups.placement import Candidates, Rejection, advice, describe
+from coordinator.groups.placement_rules import Arrival, nodes_cleaning_up
 from coordinator.groups.rules import affinity, preemption, start_order
 from coordinator.groups.starts import was_starting
-from coordinator.networks import mac_addresses, switches
+from coordinator.networks import mac_addresses
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import moves, requirements
 from coordinator.storage.vm.memory import memory_fate
@@ -44,6 +42,11 @@ from protocol.units import format_size
 Puts = list[tuple[str, dict[str, Any]]]
 
 NO_AUTO_START = "its Priority is 0 (no auto start)"
+
+_WAITING_STATUSES: dict[placement_rules.Check, Waiting] = {
+    placement_rules.keeps_anti_affinity: Waiting.AFFINITY,
+    placement_rules.has_memory: Waiting.MEMORY,
+}
 
 
 def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
@@ -98,88 +101,57 @@ def group_puts(state: CoreState, group: GroupRow) -> Puts:
     return [(group_key(group.name), group.data())]
 
 
-def unplaced_reason(state: CoreState, vm: VmRow) -> str:
-    """Explain why `choose_node` found no node."""
-    return _obstacle(state, vm) or _memory_reason(state, vm)
+def explain_unplaced(state: CoreState, vm: VmRow) -> tuple[str, Rejection | None]:
+    """Explain why `choose_node` found no node.
 
-
-def _memory_reason(state: CoreState, vm: VmRow) -> str:
-    where = " and is one of its possible owners" * _has_owner_list(state, vm)
-    return f"no node that is Up{where} has {format_size(vm.counted_bytes)} of memory free for it"
-
-
-def _has_owner_list(state: CoreState, vm: VmRow) -> bool:
-    return not all(map(state.cache.group(vm.name).is_possible_owner, state.cache.nodes))
-
-
-def _obstacle(state: CoreState, vm: VmRow) -> str:
-    """Return any cause but memory for which no node can start the VM."""
+    Also return the main obstacle, unless the cause lies with the whole cluster.
+    """
     if state.awaits_quorum:
-        return waits.NO_QUORUM
-    if explanation := requirements.start_blocker(state, vm.spec):
-        return explanation
+        return waits.NO_QUORUM, None
+    if blocker := requirements.start_blocker(state, vm.spec):
+        return blocker, None
     if nodes_cleaning_up(state, vm.name):
-        return waits.CLEANING_UP
-    if explanation := releases.blocker(state, vm):
-        return explanation
-    if explanation := isos.start_blocker(state, vm, requirements.pinned_node(state, vm)):
-        return explanation
+        return waits.CLEANING_UP, None
+    candidates = Candidates(state, vm, Arrival.START)
     if (node := requirements.pinned_node(state, vm)) is not None:
+        (cause,) = candidates.explain([node])
         subject = "it" if vm.spec.saved is None else "its saved state"
-        cause = f"{subject} is not on shared storage" if vm.clustered else "it is not clustered"
-        return f"{cause}, so only node {node} can run it, and that node is currently unable to"
-    if refusal := processors.check_saved(state, vm):
-        return refusal.message.rstrip(".")
-    if explanation := capabilities.missing_linux_reason(state, vm.spec):
-        return explanation
-    if explanation := switches.unconnectable_reason(state, vm.spec):
-        return explanation
-    if vm.spec.volumes and not any(
-        requirements.has_access(state, n, vm.spec) for n in state.cache.nodes
-    ):
-        among = " among its possible owners" if _has_owner_list(state, vm) else ""
-        return f"no node{among} can reach {', '.join(vm.spec.volumes)}, where it has files"
-    if any(map(state.lacks_lease, state.agents)) and not any(
-        accepts_groups(state, node) for node in state.cache.nodes
-    ):
-        return "no node is Up and has a lease"
+        why = f"{subject} is not on shared storage" if vm.clustered else "it is not clustered"
+        return (
+            f"{why}, so only node {node} can run it, and that node {cause.obstacle.reason}",
+            cause,
+        )
     if waits.are_nodes_joining(state):
-        return waits.NODES_JOINING
-    return affinity_conflict(state, vm)
-
-
-def nodes_cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
-    """Return the nodes on which a migration of `vm` has not been cleaned up yet."""
-    return {
-        node
-        for attempt in state.cache.unclosed.values()
-        if attempt.vm == vm
-        for node in (attempt.source, attempt.target)
-        if node is not None
-    }
-
-
-def excluded_nodes(state: CoreState, vm: VmRow) -> set[NodeName]:
-    """Return the nodes on which the VM must not start, whether or not it is still stored as off."""
-    return nodes_cleaning_up(state, vm.name) | affinity.barred_nodes(state.cache, vm.name).keys()
+        return waits.NODES_JOINING, None
+    rejections = candidates.explain()
+    cause = rejections[0]
+    if cause.rule.check is placement_rules.keeps_anti_affinity:
+        return candidates.need.barred_nodes[cause.node], cause
+    checks = {rejection.rule.check for rejection in rejections} - {placement_rules.is_in_service}
+    if checks == {placement_rules.has_memory}:
+        # The usual case has one sentence, which stays the same while nodes go down and join.
+        size = format_size(vm.counted_bytes)
+        return f"no node that is Up has {size} of memory free for it", cause
+    return describe(rejections), cause
 
 
 def choose_node(
     state: CoreState, vm: VmRow, stays: bool = False, soon: bool = False
 ) -> NodeName | None:
-    """Choose a node to start the VM on, excluding nodes that are still cleaning it up.
+    """Choose a node to start the VM on.
 
-    The target of a move comes first. With `stays`, the last owner is next, unless the group has
-    preferred owners. With `soon`, the node may still be reconnecting to the VM's volumes.
+    The target of a move comes first, whatever the soft rules say. With `stays`, the last owner is
+    next, unless the group has preferred owners. With `soon`, the node may still be reconnecting to
+    the VM's volumes.
     """
-    group, cleaning = state.cache.group(vm.name), excluded_nodes(state, vm)
-    size = vm.counted_bytes
-    if group.move_to is not None or (stays and not group.preferred):
-        wanted = group.move_to or vm.owner
-        rules = group if group.move_to is None else without_anti_affinity(group)
-        if wanted in Candidates(state, size, rules, cleaning, vm.owner, soon):
-            return wanted
-    return best_node(state, size, cleaning, vm.owner, group, soon)
+    group = state.cache.group(vm.name)
+    candidates = Candidates(state, vm, Arrival.START, soon=soon)
+    if group.move_to is not None:
+        if candidates.accepts(group.move_to):
+            return group.move_to
+    elif stays and not group.preferred and candidates.is_among_best(vm.owner):
+        return vm.owner
+    return candidates.best_node()
 
 
 def awaits_best_node(state: CoreState, vm: VmRow, stays: bool) -> bool:
@@ -210,15 +182,8 @@ def _is_confirming_links(state: CoreState, node: NodeName) -> bool:
 
 def _move_obstacle(state: CoreState, vm: VmRow, node: NodeName) -> str:
     """Explain why `node`, the target of the VM's move, cannot take it."""
-    if node not in state.cache.nodes or not accepts_groups(state, node):
-        return "that node is not Up"
-    if not requirements.has_access(state, node, vm.spec):
-        return "that node cannot reach the VM's volumes"
-    if reason := affinity.barred_nodes(state.cache, vm.name).get(node):
-        return reason
-    if free_bytes(state, node) < vm.counted_bytes:
-        return f"that node does not have {format_size(vm.counted_bytes)} of memory free"
-    return "that node is no longer eligible to run the VM"
+    rejections = Candidates(state, vm, Arrival.START).explain([node])
+    return f"that node {rejections[0].obstacle.reason}"
 
 
 def placement_reason(state: CoreState, vm: VmRow, node: NodeName, stays: bool = False) -> str:
@@ -279,10 +244,8 @@ def preferred_owner_wait(state: CoreState, vm: VmRow) -> str:
     group = state.cache.group(vm.name)
     if state.wall >= group.waits_until or not group.preferred:
         return ""
-    eligible = eligible_nodes(
-        state, vm.counted_bytes, group, nodes_cleaning_up(state, vm.name), vm.owner
-    )
-    if set(eligible) & set(group.preferred):
+    candidates = Candidates(state, vm, Arrival.START)
+    if set(candidates.among(candidates.nodes())) & set(group.preferred):
         return ""
     return (
         f"after the cold start it is waiting for a preferred owner ({', '.join(group.preferred)})"
@@ -341,24 +304,25 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     if awaits_best_node(state, vm, stays):
         return vm, [], []
     if (node := choose_node(state, vm, stays)) is not None:
-        row, detail = assign_owner(state, vm, node), placement_reason(state, vm, node, stays)
+        row = assign_owner(state, vm, node)
+        detail = placement_reason(state, vm, node, stays)
         log_entry = entries.group_coming_online(vm.name, node, row.epoch, f"{remark}{detail}")
         return row, group_puts(state, mark_placed(state, group)), [log_entry]
     if requirements.may_start(state, vm.spec) and any(
         requirements.is_reconnecting(state, node, vm.spec) for node in state.cache.nodes
     ):
         return vm, [], []  # who must give way, or what is lacking, is known in a moment
-    if plan := preemption.choose(state, vm, excluded_nodes(state, vm)):
+    if plan := preemption.choose(state, vm):
         return _preempt(state, vm, plan)
     if vm.waiting_status is Waiting.TURN and free_bytes(state, vm.owner) < 0:
         vm = replace(vm, reservation=Reservation.RELEASED)  # so that its victims can return
-    if reason := _obstacle(state, vm):
-        is_conflict = reason == affinity_conflict(state, vm)
-        return _wait(state, vm, reason, Waiting.AFFINITY if is_conflict else None)
-    reason = _memory_reason(state, vm)
-    if vm.reservation is Reservation.PREEMPTED:
+    reason, cause = explain_unplaced(state, vm)
+    status = None if cause is None else _WAITING_STATUSES.get(cause.rule.check)
+    if vm.reservation is Reservation.PREEMPTED and status is Waiting.MEMORY:
         reason = f"it was pre-empted by a group of higher priority, and {reason}"
-    return _wait(state, vm, reason, Waiting.MEMORY)
+    if cause and status is None and cause.rule.check is not placement_rules.is_in_service:
+        reason = f"{reason}. {advice(cause.obstacle).removesuffix('.')}"
+    return _wait(state, vm, reason, status)
 
 
 def _wait(
@@ -369,7 +333,8 @@ def _wait(
     is_planned: bool = False,
 ) -> Placed:
     """Record why the VM is not placed, and log it if that is news."""
-    is_preempted, puts = vm.reservation is Reservation.PREEMPTED, []
+    is_preempted = vm.reservation is Reservation.PREEMPTED
+    puts = []
     if is_preempted:  # its stop was no move
         puts = group_puts(state, replace(state.cache.group(vm.name), move_to=None))
     reason, log_entry = waits.explain(state, vm, reason, is_planned or is_preempted)
@@ -395,7 +360,8 @@ def _preempt(state: CoreState, vm: VmRow, plan: preemption.Preemption) -> Placed
 
 def _placement_needs(state: CoreState, vm: VmRow) -> Hashable:
     """Return all that `PlaceVm` reads of a VM, so that VMs with equal needs share its outcome."""
-    group, rules = state.cache.groups.get(vm.name), None
+    group = state.cache.groups.get(vm.name)
+    rules = None
     if group is not None:
         if group.names("AntiAffinityClassNames") or affinity.rules_of(state.cache, group):
             return vm.name
@@ -440,7 +406,8 @@ class FailOver(InternalPlan):
         return WriteSet(read_set=read_set, puts=tuple(puts), log_entries=tuple(log_entries))
 
     def _restart_elsewhere(self, state: CoreState, vm: VmRow) -> Placed:
-        group, cold = state.cache.group(vm.name), is_cold_start(state)
+        group = state.cache.group(vm.name)
+        cold = is_cold_start(state)
         if holding.may_not_start(state, vm):
             return vm, [], []
         if not group.number("Priority"):
@@ -462,8 +429,7 @@ def _idle_owner(state: CoreState, vm: VmRow) -> NodeName:
     """Choose an owner for a VM that stays off, so that its volumes need not be online yet."""
     if requirements.pinned_node(state, vm) is not None:
         return vm.owner
-    rules = replace(state.cache.group(vm.name), name=NO_GROUP.name)
-    return best_node(state, vm.counted_bytes, already_on=vm.owner, group=rules) or vm.owner
+    return Candidates(state, vm, Arrival.STRANDED).best_node() or vm.owner
 
 
 def release_vm(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[LogEntry]]:

@@ -1,94 +1,32 @@
-"""VM placement: filter the nodes, then pick the one with the fewest groups, as 2008 R2 does."""
+"""VM placement: apply the placement rules, then pick the node with the fewest groups.
 
-from collections.abc import Callable, Iterable, Iterator, Set
+That is the choice of Windows Server 2008 R2. Refusals and explanations come from the same rules.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from dataclasses import replace
 from itertools import chain
+from typing import NamedTuple
 
-from coordinator import properties
-from coordinator.groups import capabilities, processors, releases
+from coordinator.groups import capacity, placement_rules
+from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
+from coordinator.groups.placement_rules import MOVES, Arrival, Check, Need, Obstacle, Rule
 from coordinator.groups.rules import affinity
-from coordinator.storage.vm import requirements
+from coordinator.preconditions import unknown_node
+from coordinator.requests import Declined
+from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
-from protocol.names import NodeName, NodeState, VmName
+from protocol.error_codes import ErrorCode
+from protocol.names import NodeName, VmName
 from protocol.naming import name_key
-from protocol.units import MIB
 
 NO_GROUP = GroupRow(VmName(""))
-"""Stand-in group for a VM that does not exist yet: no preferred owners and no classes."""
+"""A group without owners, classes or rules."""
 
-
-def node_memory_bytes(state: CoreState, node: NodeName) -> int:
-    agent = state.agents.by_node(node)
-    if agent is not None:
-        return agent.hello.memory_bytes
-    row = state.cache.nodes.get(node)
-    return 0 if row is None else row.memory_bytes
-
-
-def reserved_bytes(state: CoreState) -> dict[NodeName, int]:
-    """Return the memory that migrations, including orphaned ones, reserve on non-owner nodes."""
-    cache = state.cache
-    taken: dict[NodeName, int] = {}
-    for attempt in cache.unclosed.values():
-        vm = cache.vms.get(attempt.vm)
-        for node in (attempt.source, attempt.target):
-            if vm is not None and node is not None and node != vm.owner:
-                taken[node] = taken.get(node, 0) + vm.counted_bytes
-    for agent in state.agents:
-        for orphan in agent.orphans.values():
-            vm = cache.vms.get(orphan.vm)
-            if vm is not None and vm.owner != agent.node and orphan.attempt not in cache.unclosed:
-                taken[agent.node] = taken.get(agent.node, 0) + vm.counted_bytes
-    return taken
-
-
-def offline_vms_hold_memory(state: CoreState) -> bool:
-    """Return whether a VM that is off has its memory set aside. On Windows it takes none."""
-    return bool(properties.number(state.cache, "OfflineVmsHoldMemory"))
-
-
-def takes_memory(state: CoreState, vm: VmRow) -> bool:
-    return not vm.is_off or offline_vms_hold_memory(state)
-
-
-def held_bytes(state: CoreState, vm: VmRow) -> int:
-    """Return the memory that the VM keeps from others on its owner."""
-    return vm.held_bytes if takes_memory(state, vm) else 0
-
-
-def needed_bytes(state: CoreState, vm: VmRow) -> int:
-    """Return the memory that another node needs to take the VM as it is, on or off."""
-    return vm.counted_bytes if takes_memory(state, vm) else 0
-
-
-def _unowned_bytes(state: CoreState, node: NodeName) -> int:
-    """Return the node's memory without the host's reserve and without what its VMs hold."""
-    owned, row = state.cache.ownership.owned_by(node), state.cache.nodes.get(node)
-    taken = owned.memory_bytes
-    if owned.off_bytes and not offline_vms_hold_memory(state):
-        taken -= owned.off_bytes
-    if row is not None and row.settings:
-        taken += int(dict(row.settings).get("memory_reserve_mb") or 0) * MIB
-    return node_memory_bytes(state, node) - taken
-
-
-def free_bytes(state: CoreState, node: NodeName) -> int:
-    return _unowned_bytes(state, node) - reserved_bytes(state).get(node, 0)
-
-
-def accepts_groups(state: CoreState, node: NodeName) -> bool:
-    """Return whether the node is Up and connected, has a lease, and may own VMs."""
-    agent, row = state.agents.by_node(node), state.cache.nodes.get(node)
-    return (
-        agent is not None
-        and agent.welcomed
-        and (row is None or not row.stopped)
-        and state.node_state(node) is NodeState.UP
-        and state.may_own(node, agent.incarnation)
-        and not (state.awaits_quorum or state.lacks_lease(agent))
-    )
+NAMED_NODES_MAX = 8
+"""How many nodes a message lists for one reason."""
 
 
 def node_list(state: CoreState, group: GroupRow) -> list[NodeName]:
@@ -99,16 +37,20 @@ def node_list(state: CoreState, group: GroupRow) -> list[NodeName]:
     return preferred + others
 
 
+class Rejection(NamedTuple):
+    """A rule that a node breaks."""
+
+    node: NodeName
+    rule: Rule
+    obstacle: Obstacle
+
+
 class Candidates:
-    """The nodes that can take a VM: possible owners that accept groups and have enough memory.
+    """The nodes that can take a VM for one kind of arrival, and what keeps it off the others.
 
-    A VM with files on shared volumes needs a node that reaches them, and cannot be placed while
-    fencing is pending. A VM that is not highly available can run only on its current node. On
-    `already_on`, the VM's own memory counts as free. With `soon`, nodes that are reconnecting to
-    its volumes are included.
-
-    Hard anti-affinity excludes nodes for a VM that is to run. The soft affinity of `group` leaves
-    those that break the fewest rules.
+    With `soon`, brief obstacles do not count. `ignoring` leaves out the rules that the caller's
+    question is not about. `group` and `memory_bytes` replace the VM's own. `kept_slots` and `disk`
+    are explained in `Need`.
 
     Nodes are checked on demand, because the first choice is usually eligible.
     """
@@ -116,26 +58,87 @@ class Candidates:
     def __init__(
         self,
         state: CoreState,
-        memory_bytes: int,
-        group: GroupRow = NO_GROUP,
-        avoid: Set[NodeName] = frozenset(),
-        already_on: NodeName | None = None,
+        vm: VmRow,
+        arrival: Arrival,
+        *,
         soon: bool = False,
+        ignoring: Collection[Check] = (),
+        group: GroupRow | None = None,
+        memory_bytes: int | None = None,
+        kept_slots: Mapping[NodeName, int] = NO_RESERVED_SLOTS,
+        disk: DiskRow | None = None,
     ) -> None:
-        self._state, self._memory_bytes, self._group = state, memory_bytes, group
-        self._avoid, self._already_on, self._soon = avoid, already_on, soon
-        self._reserved = reserved_bytes(state)
-        self._vm = state.cache.vms.get(group.name)
-        self._stays_on = None if self._vm is None else requirements.pinned_node(state, self._vm)
-        self._classes = group.names("AntiAffinityClassNames")
-        self._preferences = affinity.Preferences(state.cache, group)
-        is_off = self._vm is None or self._vm.is_off
-        self._barred = {} if is_off else affinity.barred_nodes(state.cache, group.name)
+        will_run = arrival is Arrival.START or not vm.is_off
+        self.need = Need(
+            state=state,
+            vm=vm,
+            group=group or state.cache.group(vm.name),
+            arrival=arrival,
+            memory_bytes=_size(state, vm, arrival) if memory_bytes is None else memory_bytes,
+            reserved_bytes=capacity.reserved_bytes(state),
+            barred_nodes=affinity.barred_nodes(state.cache, vm.name) if will_run else {},
+            kept_slots=kept_slots,
+            disk=disk,
+        )
+        self._soon = soon
+        self._rules = [
+            rule
+            for rule in placement_rules.RULES
+            if arrival not in rule.skips and rule.check not in ignoring
+        ]
+        self._counts_memory = placement_rules.has_memory not in ignoring
+        self._preferences = affinity.Preferences(state.cache, self.need.group)
+
+    # ---- One node
+
+    def rejections(self, node: NodeName) -> Iterator[Rejection]:
+        """Yield the rules that the node breaks, in the order of the list."""
+        for rule in self._rules:
+            obstacle = rule.check(self.need, node)
+            if obstacle is None or (self._soon and obstacle.is_brief):
+                continue
+            yield Rejection(node, rule, obstacle)
+            if obstacle.hides_others:
+                return
+
+    def accepts(self, node: NodeName) -> bool:
+        if self._counts_memory and self.need.lacking_bytes(node) > 0:
+            return False  # the last rule first: in a full cluster, this saves trying the others
+        return next(self.rejections(node), None) is None
+
+    def check(self, node: NodeName) -> Declined | None:
+        """Return the refusal of a request that names the node, or None."""
+        if node not in self.need.state.cache.nodes:
+            return unknown_node(self.need.state, node)
+        rejection = next(self.rejections(node), None)
+        return None if rejection is None else self._with_alternatives(rejection)
+
+    def refusals(self, node: NodeName) -> list[Declined]:
+        """Return a refusal for each rule that the node breaks."""
+        return list(map(self._with_alternatives, self.rejections(node)))
+
+    def _with_alternatives(self, rejection: Rejection) -> Declined:
+        refusal = rejection.obstacle.refusal
+        others = list(filter(self.accepts, self.nodes())) if rejection.rule.suggests_nodes else []
+        if not others:
+            return refusal
+        choices = " or ".join(sorted(others)[:NAMED_NODES_MAX])
+        message = f"{refusal.message.removesuffix('.')}, or choose {choices}."
+        return replace(refusal, message=message)
+
+    # ---- Choosing
+
+    def nodes(self) -> list[NodeName]:
+        """Return the nodes to choose from, in node list order."""
+        nodes = node_list(self.need.state, self.need.group)
+        if self.need.arrival in MOVES and self.need.vm.owner in nodes:
+            nodes.remove(self.need.vm.owner)
+        return nodes
 
     def among(self, nodes: Iterable[NodeName]) -> Iterator[NodeName]:
-        """Yield the eligible nodes in the order of `nodes`, which must list all alternatives."""
+        """Yield the accepted nodes that break the fewest soft rules, in the order of `nodes`."""
         penalties = {}
-        for node in filter(self._fits, nodes):
+        for node in filter(self.accepts, nodes):
             penalties[node] = self.penalty(node)
             if not penalties[node]:
                 yield node
@@ -145,112 +148,137 @@ class Candidates:
     def penalty(self, node: NodeName) -> int:
         """Return 2 for each soft rule that `node` breaks, and 1 if followers would not fit."""
         broken = len(self._preferences.broken_on(node))
-        broken += _has_affinity_conflict(self._state, node, self._group.name, self._classes)
+        broken += _shares_a_class(self.need.state, node, self.need.group)
         following_bytes = self._preferences.following_bytes(node)
-        return 2 * broken + (following_bytes > 0 and self.lacking_bytes(node) + following_bytes > 0)
+        lacks_room = following_bytes > 0 and self.need.lacking_bytes(node) + following_bytes > 0
+        return 2 * broken + lacks_room
 
-    def __contains__(self, node: NodeName) -> bool:
-        nodes = self._state.cache.nodes
+    def is_among_best(self, node: NodeName) -> bool:
+        """Return whether the node is accepted, and no node, even the owner, has less penalty."""
+        nodes = self.need.state.cache.nodes
         return node in nodes and next(self.among(chain([node], nodes)), None) == node
 
-    def _fits(self, node: NodeName) -> bool:
-        return self.lacking_bytes(node) <= 0 and self.can_run(node)
+    def best_node(self, allows: Callable[[NodeName], bool] | None = None) -> NodeName | None:
+        """Return the first eligible preferred owner, else the eligible node with the fewest groups.
 
-    def lacking_bytes(self, node: NodeName) -> int:
-        """Return how much more memory the node would need, or less than 1 if it has enough."""
-        state, vm = self._state, self._vm
-        free = _unowned_bytes(state, node) - self._reserved.get(node, 0)
-        if node == self._already_on:
-            free += self._memory_bytes if vm is None else held_bytes(state, vm)
-        return self._memory_bytes - free
+        Ties are broken by node list order. `allows` is a further condition, checked on demand.
+        """
+        ownership = self.need.state.cache.ownership
+        preferred = set(self.need.group.preferred)
+        owner = self.need.vm.owner
 
-    def can_run(self, node: NodeName) -> bool:
-        """Return whether the node would be eligible if it had enough memory."""
-        return node not in self._barred and self.is_able(node)
+        def rank(node: NodeName) -> int:
+            if node in preferred:
+                return -2
+            return len(ownership.owned_by(node).groups) - (node == owner)
 
-    def is_able(self, node: NodeName) -> bool:
-        """Return whether only memory or affinity can keep the VM off the node."""
-        state, vm = self._state, self._vm
-        if node in self._avoid or self._stays_on not in (None, node):
-            return False
-        return (
-            self._group.is_possible_owner(node)
-            and accepts_groups(state, node)
-            and (vm is None or requirements.may_run(state, node, vm.spec, self._soon))
-            and (vm is None or processors.fits(state, node, vm))
-            and (vm is None or releases.runs(state, node, vm.settings))
-            and (vm is None or not capabilities.linux_problem(state, node, vm.spec))
-            and (vm is None or not capabilities.is_too_old(state, node, vm.spec))
-        )
+        return next(self.among(filter(allows, sorted(self.nodes(), key=rank))), None)
+
+    def next_node(self) -> NodeName | None:
+        """Return the failover target: the next eligible node after the owner, wrapping around."""
+        nodes = node_list(self.need.state, self.need.group)
+        if self.need.vm.owner in nodes:
+            at = nodes.index(self.need.vm.owner)
+            nodes = nodes[at + 1 :] + nodes[:at]
+        return next(self.among(nodes), None)
+
+    def choose(self, node: NodeName | None) -> NodeName | Declined:
+        """Answer a request: the node that it names or else the best one, or the refusal."""
+        if node is not None:
+            return self.check(node) or node
+        return self.best_node() or self.refusal()
+
+    # ---- Explaining
+
+    def explain(self, nodes: Iterable[NodeName] | None = None) -> list[Rejection]:
+        """Return the main obstacle of each node that has any. The first is the cause to report.
+
+        An obstacle that all nodes in service share is their main one, since nothing else helps
+        while it lasts. The nodes that come closest to taking the VM are listed first.
+        """
+        by_node = [
+            list(self.rejections(node)) for node in (self.nodes() if nodes is None else nodes)
+        ]
+        shared = _shared_checks(by_node)
+        ranked = [self._main_rejection(rejections, shared) for rejections in by_node if rejections]
+        ranked.sort(key=lambda pair: pair[0])
+        return [rejection for _, rejection in ranked]
+
+    def _main_rejection(
+        self, rejections: list[Rejection], shared: Set[Check]
+    ) -> tuple[tuple[int, int], Rejection]:
+        """Return how far a node is from taking the VM, and its main obstacle.
+
+        Closest is a node that only has to be waited for, then one that only settings exclude, and
+        then the one that passes the most rules.
+        """
+        lasting = [rejection for rejection in rejections if not rejection.obstacle.is_brief]
+        if not lasting:
+            return (0, len(rejections)), rejections[-1]
+        main = lasting[0]
+        if main.rule.check is not placement_rules.is_in_service:
+            main = next((other for other in lasting if other.rule.check in shared), main)
+        position = self._rules.index(main.rule)
+        if all(rejection.rule.is_setting for rejection in lasting):
+            return (1, position), main
+        return (2, -position), main
+
+    def refusal(self) -> Declined:
+        """Return the refusal of a request for which `best_node` found no node."""
+        name = self.need.vm.name
+        rejections = self.explain()
+        if not rejections:
+            message = f"The cluster has no other node that could take VM {name}: add a node."
+            return Declined(ErrorCode.NO_OTHER_OWNER, message)
+        cause = rejections[0].obstacle
+        if cause.is_brief:
+            return cause.refusal
+        other = "other " if self.need.arrival in MOVES else ""
+        message = f"No {other}node can take VM {name}: {describe(rejections)}. {advice(cause)}"
+        return replace(cause.refusal, message=message)
 
 
-def eligible_nodes(
-    state: CoreState,
-    memory_bytes: int,
-    group: GroupRow = NO_GROUP,
-    avoid: Set[NodeName] = frozenset(),
-    already_on: NodeName | None = None,
-    soon: bool = False,
-) -> list[NodeName]:
-    """Return all `Candidates`, in node list order."""
-    candidates = Candidates(state, memory_bytes, group, avoid, already_on, soon)
-    return list(candidates.among(node_list(state, group)))
+def _shared_checks(by_node: list[list[Rejection]]) -> set[Check]:
+    """Return the rules that every node in service breaks, other than briefly."""
+    broken = [
+        {rejection.rule.check for rejection in rejections if not rejection.obstacle.is_brief}
+        for rejections in by_node
+    ]
+    in_service = [checks for checks in broken if placement_rules.is_in_service not in checks]
+    return set.intersection(*in_service) if in_service else set()
 
 
-def without_anti_affinity(group: GroupRow) -> GroupRow:
-    """Return `group` as an explicit move sees it: soft affinity guides only automatic placement."""
-    kept = tuple(pair for pair in group.settings if pair[0] != "AntiAffinityClassNames")
-    return replace(group, settings=kept, rules=())
+def describe(rejections: Iterable[Rejection]) -> str:
+    """Return a clause such as "each of b and c is Paused; node d is not a possible owner"."""
+    by_reason: dict[str, list[NodeName]] = {}
+    for rejection in rejections:
+        by_reason.setdefault(rejection.obstacle.reason, []).append(rejection.node)
+    return "; ".join(f"{_subject(nodes)} {reason}" for reason, nodes in by_reason.items())
 
 
-def _has_affinity_conflict(
-    state: CoreState, node: NodeName, group: VmName, classes: tuple[str, ...]
-) -> bool:
-    """Return whether `node` has another group in one of the anti-affinity classes."""
+def advice(obstacle: Obstacle) -> str:
+    """Return the obstacle's remedy as a sentence."""
+    return f"{obstacle.remedy[0].upper()}{obstacle.remedy[1:]}."
+
+
+def _subject(nodes: list[NodeName]) -> str:
+    if len(nodes) == 1:
+        return f"node {nodes[0]}"
+    names: list[str] = list(nodes)
+    if len(names) > NAMED_NODES_MAX:
+        names[NAMED_NODES_MAX - 1 :] = [f"{len(names) - NAMED_NODES_MAX + 1} more nodes"]
+    return f"each of {', '.join(names[:-1])} and {names[-1]}"
+
+
+def _size(state: CoreState, vm: VmRow, arrival: Arrival) -> int:
+    """Return the memory that the VM takes on its new node."""
+    if arrival in (Arrival.NEW, Arrival.AT_REST):
+        return capacity.needed_bytes(state, vm)
+    return vm.spec.memory_bytes if arrival is Arrival.COLD else vm.counted_bytes
+
+
+def _shares_a_class(state: CoreState, node: NodeName, group: GroupRow) -> bool:
+    """Return whether `node` has another group in one of the group's anti-affinity classes."""
     known = state.cache.ownership.owned_by(node).classes
-    return any(known.get(name_key(name), frozenset()) - {group} for name in classes)
-
-
-def affinity_conflict(state: CoreState, vm: VmRow, avoid: Set[NodeName] = frozenset()) -> str:
-    """Return what hard rule keeps the VM off a node that could take it, or an empty string."""
-    barred = affinity.barred_nodes(state.cache, vm.name)
-    if not barred:
-        return ""
-    candidates = Candidates(state, vm.counted_bytes, state.cache.group(vm.name), avoid, vm.owner)
-    able = filter(candidates.is_able, sorted(barred.keys() & state.cache.nodes.keys()))
-    return next((barred[node] for node in able if candidates.lacking_bytes(node) <= 0), "")
-
-
-def best_node(
-    state: CoreState,
-    memory_bytes: int,
-    avoid: Set[NodeName] = frozenset(),
-    already_on: NodeName | None = None,
-    group: GroupRow = NO_GROUP,
-    soon: bool = False,
-    allows: Callable[[NodeName], bool] | None = None,
-) -> NodeName | None:
-    """Return the first eligible preferred owner, else the eligible node with the fewest groups.
-
-    Ties are broken by node list order. `allows` is a further condition, checked on demand.
-    """
-    ownership, preferred = state.cache.ownership, set(group.preferred)
-
-    def rank(node: NodeName) -> int:
-        if node in preferred:
-            return -2
-        return len(ownership.owned_by(node).groups) - (node == already_on)
-
-    candidates = Candidates(state, memory_bytes, group, avoid, already_on, soon)
-    ranked = sorted(node_list(state, group), key=rank)
-    return next(candidates.among(filter(allows, ranked)), None)
-
-
-def next_node(
-    state: CoreState, memory_bytes: int, group: GroupRow, failed_on: NodeName, avoid: Set[NodeName]
-) -> NodeName | None:
-    """Return the failover target: the next eligible node in the node list, wrapping around."""
-    names = node_list(state, group)
-    at = names.index(failed_on) + 1 if failed_on in names else 0
-    candidates = Candidates(state, memory_bytes, group, avoid | {failed_on})
-    return next(candidates.among((*names[at:], *names[:at])), None)
+    classes = group.names("AntiAffinityClassNames")
+    return any(known.get(name_key(name), frozenset()) - {group.name} for name in classes)

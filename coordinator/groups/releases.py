@@ -6,10 +6,9 @@ A host runs only the VM versions of its own release. No VM is newer than the fun
 from dataclasses import replace
 
 from coordinator.requests import Declined
-from coordinator.storage.vm.requirements import pinned_node
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
-from protocol.names import NodeName, NodeState, VmName
+from protocol.names import NodeName, VmName
 from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
 from protocol.windows.personalities import Feature, Personality
 
@@ -54,58 +53,35 @@ def runs(state: CoreState, node: NodeName, settings: StoredSettings) -> bool:
     return version_of(state, settings) in release_of(state, node).release.vm_versions
 
 
-def lacking(state: CoreState, settings: StoredSettings) -> set[NodeName]:
-    """Return the members that lack the VM's version."""
-    return {node for node in state.cache.nodes if not runs(state, node, settings)}
+def describe_host(state: CoreState, node: NodeName) -> str:
+    """Return the words that follow the name of a node, to say which versions it runs."""
+    release = release_of(state, node).release
+    return f"runs Windows Server {release.title}, which supports {release.vm_version_range}"
 
 
 def _mismatch(state: CoreState, node: NodeName, settings: StoredSettings) -> str:
-    release = release_of(state, node).release
-    return (
-        f"its configuration version is {version_of(state, settings)}, but node {node} runs Windows "
-        f"Server {release.title}, which supports {release.vm_version_range}"
-    )
+    version = version_of(state, settings)
+    return f"its configuration version is {version}, but node {node} {describe_host(state, node)}"
 
 
-def _reason(state: CoreState, node: NodeName, vm: VmRow) -> str:
-    remedy = f"turn it off and update its version with hvlab vm upgrade {vm.name}"
-    return f"{_mismatch(state, node, vm.settings)}; {remedy}"
+def remedy(vm: VmName) -> str:
+    return f"turn it off and update its version with hvlab vm upgrade {vm}"
 
 
 def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
     """Decline if `node` lacks the VM's version."""
     if runs(state, node, vm.settings):
         return None
-    return Declined(409, VM_VERSION, f"VM {vm.name} cannot run there: {_reason(state, node, vm)}.")
-
-
-def blocker(state: CoreState, vm: VmRow, exclude: NodeName | None = None) -> str:
-    """Return a reason if all the VM's possible owners that are Up lack its version."""
-    if not (unfit := lacking(state, vm.settings)):
-        return ""
-    group, pinned = state.cache.group(vm.name), pinned_node(state, vm)
-    nodes = {
-        node
-        for node in state.cache.nodes.keys() - {exclude}
-        if state.node_state(node) is NodeState.UP
-        and group.is_possible_owner(node)
-        and pinned in (None, node)
-    }
-    return _reason(state, min(nodes), vm) if nodes and nodes <= unfit else ""
-
-
-def check_anywhere(state: CoreState, vm: VmRow, exclude: NodeName | None = None) -> Declined | None:
-    reason = blocker(state, vm, exclude)
-    return (
-        Declined(409, VM_VERSION, f"VM {vm.name} cannot be placed: {reason}.") if reason else None
-    )
+    cause = _mismatch(state, node, vm.settings)
+    return Declined(409, VM_VERSION, f"VM {vm.name} cannot run there: {cause}; {remedy(vm.name)}.")
 
 
 def check_new(
     state: CoreState, vm: VmName, node: NodeName | None, settings: StoredSettings
 ) -> Declined | None:
     """Decline a new or imported VM whose version the functional level or its node lacks."""
-    level, version = state.cache.personality.release, version_of(state, settings)
+    level = state.cache.personality.release
+    version = version_of(state, settings)
     nodes = {node} if node else set(state.cache.nodes)
     if version not in level.vm_versions:
         cause = (
@@ -113,7 +89,7 @@ def check_new(
             f"{level.functional_level} (Windows Server {level.title}) supports "
             f"{level.vm_version_range}"
         )
-    elif nodes <= lacking(state, settings):
+    elif nodes <= state.cache.nodes.keys() and not any(runs(state, n, settings) for n in nodes):
         cause = _mismatch(state, min(nodes), settings)
     else:
         return None

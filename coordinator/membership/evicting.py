@@ -5,7 +5,9 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions, properties
 from coordinator.eventlog import entries
-from coordinator.groups.placement import best_node, needed_bytes
+from coordinator.groups.capacity import needed_bytes
+from coordinator.groups.placement import NO_GROUP, Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.membership.views import OPERATOR_EVICTED
 from coordinator.quorum import assignment
 from coordinator.requests import Declined, Request
@@ -117,7 +119,9 @@ def _reassign_vms(state: CoreState, node: NodeName, vms: list[VmRow]) -> list[Vm
 
     def reassign(vm: VmRow) -> VmRow:
         spec = replace(vm.spec, saved=None) if _is_saved_on(vm, node) else vm.spec
-        owner = best_node(state, needed_bytes(state, vm), avoid={node}) or others[0]
+        size = needed_bytes(state, vm)
+        candidates = Candidates(state, vm, Arrival.STRANDED, group=NO_GROUP, memory_bytes=size)
+        owner = candidates.best_node(lambda other: other != node) or others[0]
         return replace(vm, spec=spec, owner=vm.owner if vm.live else owner)
 
     return list(map(reassign, vms))

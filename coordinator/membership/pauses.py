@@ -5,8 +5,10 @@ from dataclasses import dataclass, field, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
+from coordinator.groups.capacity import check_accepts_vms
 from coordinator.groups.ownership import group_puts
-from coordinator.groups.placement import best_node, eligible_nodes, needed_bytes
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.requests import Declined, Request
 from coordinator.resources import core_groups
 from coordinator.storage.vm import requirements
@@ -15,7 +17,6 @@ from coordinator.store.rows import Drain, NodeRow, VmPhase, VmRow, node_key, vm_
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from coordinator.vms import vm_checks
 from coordinator.vms.saving import offline_row
 from protocol.names import NodeName, NodeState, VmName
 
@@ -75,11 +76,7 @@ class PauseNodePlan(Operation[PauseNode]):
         if self.body.target == self.body.node:
             message = f"Node {self.body.node} cannot be drained to itself: choose another target."
             return Declined(409, "same-node", message)
-        return (
-            None
-            if self.body.target is None
-            else vm_checks.check_accepts_vms(state, self.body.target)
-        )
+        return None if self.body.target is None else check_accepts_vms(state, self.body.target)
 
     def _new_drain(self, state: CoreState, row: NodeRow) -> Drain:
         """Record what the node owns, and what an earlier drain of this pause has moved."""
@@ -199,9 +196,9 @@ def _move_next_idle_group(
     for vm in _groups_on(state, node):
         if vm.live or preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
             continue
-        group, size = state.cache.group(vm.name), needed_bytes(state, vm)
-        fits = target is not None and target in eligible_nodes(state, size, group, soon=True)
-        other = target if fits else best_node(state, size, {node}, None, group, soon=True)
+        candidates = Candidates(state, vm, Arrival.AT_REST, soon=True)
+        fits = target is not None and candidates.is_among_best(target)
+        other = target if fits else candidates.best_node()
         if other is not None:
             return WriteSet(
                 puts=((vm_key(vm.name), replace(vm, owner=other).data()),),

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
+from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
 from coordinator.groups.ownership import abort_attempt, group_puts, mark_placed
 from coordinator.migration import admission, options, queue, with_storage
 from coordinator.migration.migrate_request import MigrateVm
@@ -147,7 +148,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
         return QUEUE_PRIORITIES.get(state.priority_of(self.body.vm), Priority.LOW)
 
     def _admit(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
-        reserved = admission.NO_RESERVED_SLOTS
+        reserved = NO_RESERVED_SLOTS
         if (priority := self.body.priority or self._implied_priority(state)) is not None:
             if refusal := self._check_not_queued(state):
                 return refusal

@@ -1,25 +1,24 @@
 """Compare-VM: the refusals that a move or an import would meet now. Nothing is changed.
 
-They come from the checks of the real requests. Those stop at the first refusal, so the checks of
-the node itself are also run one by one.
+They come from the checks of the real requests. Those stop at the first refusal, so all the
+placement rules that the node breaks are listed after it.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from coordinator.events import RequestId
-from coordinator.groups import capabilities, processors
-from coordinator.groups.placement import free_bytes
+from coordinator.groups import placement_rules, processors
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.migration import admission, with_storage
-from coordinator.networks import switches
 from coordinator.requests import Declined
-from coordinator.storage.vm import moves, requirements
+from coordinator.storage.vm import moves
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.vms.reconfigure import MoveStoppedVm, MoveStoppedVmPlan
 from coordinator.vms.transfers import ImportVm, ImportVmPlan
-from coordinator.vms.vm_checks import check_accepts_vms, insufficient_memory
 from protocol.names import NodeName
 from protocol.vm_files import node_of
 
@@ -34,24 +33,30 @@ def of_move(state: CoreState, vm: VmRow, target: NodeName, storage: str = "") ->
         return _refusals(_move_checks(state, vm, target))
     moving = moves.begin(state, vm, storage, target)
     if isinstance(moving, Declined):
-        return _refusals([moving, *_node_checks(state, vm, target)])
-    arriving, is_local = with_storage.as_arriving(moving), node_of(storage) is not None
+        return _refusals([moving, *_broken_rules(state, vm, target, placement_rules.ON_FILES)])
+    arriving = with_storage.as_arriving(moving)
     if vm.is_off:
-        release = None if is_local else requirements.check_may_migrate(state, arriving, target)
-        return _refusals([release, *_node_checks(state, arriving, target)])
-    release = moves.check_shared_nothing(state) if is_local else None
+        # Its files are not on their new volumes yet.
+        ignoring = {placement_rules.has_usable_volumes}
+        return _refusals(_broken_rules(state, arriving, target, ignoring))
+    release = moves.check_shared_nothing(state) if node_of(storage) is not None else None
     return _refusals([release, *_move_checks(state, arriving, target)])
 
 
 def _move_checks(state: CoreState, vm: VmRow, target: NodeName) -> Iterator[object]:
     if vm.is_off:
-        result = MoveStoppedVmPlan(_NO_REQUEST, MoveStoppedVm(vm.name, target)).prepare(state)
-        if isinstance(result, Declined):
-            yield from (result, *_node_checks(state, vm, target))
+        yield MoveStoppedVmPlan(_NO_REQUEST, MoveStoppedVm(vm.name, target)).prepare(state)
     else:
         yield admission.migration_target(state, vm.name, target, row=vm)
-        yield from admission.target_checks(state, vm, target)
-        yield switches.check(state, target, vm.name, vm.spec)
+    yield from _broken_rules(state, vm, target)
+
+
+def _broken_rules(
+    state: CoreState, vm: VmRow, target: NodeName, ignoring: Collection[placement_rules.Check] = ()
+) -> list[Declined]:
+    arrival = Arrival.AT_REST if vm.is_off else Arrival.LIVE
+    soon = vm.is_off and vm.clustered  # as for the move of a group
+    return Candidates(state, vm, arrival, soon=soon, ignoring=ignoring).refusals(target)
 
 
 def of_import(state: CoreState, request: ImportVm, node: NodeName) -> tuple[VmRow, list[Declined]]:
@@ -67,18 +72,8 @@ def of_import(state: CoreState, request: ImportVm, node: NodeName) -> tuple[VmRo
         saved_state = processors.check(state, node, planned) if planned.spec.saved else None
         return replace(planned, transfer=None), _refusals([saved_state])
     planned = VmRow(create.vm, create.spec, node, clustered=False, settings=create.settings)
-    without_discs = replace(planned, spec=replace(planned.spec, dvds=()))
-    return planned, _refusals([result, *_node_checks(state, without_discs, node)])
-
-
-def _node_checks(state: CoreState, vm: VmRow, node: NodeName) -> Iterator[Declined | None]:
-    yield check_accepts_vms(state, node)
-    yield capabilities.check(state, node, vm.name, vm.spec)
-    yield switches.check(state, node, vm.name, vm.spec)
-    if vm.live or vm.spec.saved:
-        yield processors.check(state, node, vm)
-    if free_bytes(state, node) < vm.counted_bytes:
-        yield insufficient_memory(state, node, vm.counted_bytes)
+    candidates = Candidates(state, planned, Arrival.NEW, ignoring=placement_rules.ON_FILES)
+    return planned, _refusals([result, *candidates.refusals(node)])
 
 
 def _refusals(results: Iterable[object]) -> list[Declined]:

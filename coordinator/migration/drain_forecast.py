@@ -7,17 +7,17 @@ they run in parallel, one per slot, each for its predicted time.
 
 import heapq
 
-from coordinator.groups import capabilities, processors
-from coordinator.groups.placement import affinity_conflict, best_node
-from coordinator.groups.rules import affinity
+from coordinator.groups.migration_slots import check_enabled
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.migration.move_types import move_type
 from coordinator.migration.predictions import forecast_data
-from coordinator.storage.vm import files, requirements
+from coordinator.requests import Declined
+from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.messages import Figure, Forecast, WritesForecast
 from protocol.names import NodeName, VmName
-from protocol.units import format_size
 
 FIELDS = ("likely", "least", "most", "limit")
 
@@ -45,19 +45,10 @@ class DrainForecast:
         if (chosen := move_type(state, vm)) is not None:
             self._not_live[vm.name] = chosen.value
             return None
-        avoid = files.nodes_without_access(state, vm.spec) | processors.incompatible_nodes(
-            state, vm.spec
-        )
-        avoid |= {self.node}
-        group = state.cache.group(vm.name)
-        target = best_node(state, vm.counted_bytes, avoid, None, group)
-        if target is None:
-            why = capabilities.check_anywhere(state, vm.name, vm.spec, self.node)
-            why = why or processors.check_anywhere(state, vm)
-            if why is None and (reason := affinity_conflict(state, vm, avoid)):
-                why = affinity.refusal(vm.name, reason)
-            message = f"No node that is Up has {format_size(vm.counted_bytes)} of free memory."
-            self.mark_unmovable(vm.name, why.message if why else message)
+        candidates = Candidates(state, vm, Arrival.LIVE, soon=True)
+        target = check_enabled(state, self.node) or candidates.choose(None)
+        if isinstance(target, Declined):
+            self.mark_unmovable(vm.name, target.message)
             return None
         self._order.append(vm.name)
         self._targets[vm.name] = target

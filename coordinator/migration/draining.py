@@ -4,6 +4,7 @@ from collections.abc import Mapping, Set
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
+from coordinator.groups.migration_slots import blocking_attempt
 from coordinator.membership.pauses import (
     OBSTACLES_MAX,
     EndDrain,
@@ -155,7 +156,7 @@ def next_to_move(
     incarnation = None if held is None else held.incarnation_of(row.name)
     if incarnation is not None and queries.has_pending_handover(state, incarnation):
         return None
-    if admission.blocking_attempt(state, row.name) is not None:
+    if blocking_attempt(state, row.name) is not None:
         return None
     candidates = [
         vm

@@ -9,8 +9,9 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.groups import capabilities, processors
-from coordinator.groups.placement import best_node
+from coordinator.groups import migration_slots, placement_rules
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.membership.pauses import remaining_vms
 from coordinator.migration import admission, options
 from coordinator.migration.drain_forecast import DrainForecast
@@ -32,7 +33,6 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from coordinator.vms import vm_checks
 from protocol.messages import PathEstimate, SampleWrites, Window, WritesForecast
 from protocol.migration_options import MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId, NodeName, VmName
@@ -176,7 +176,8 @@ class Estimator:
 
     def begin(self, plan: EstimatePlan) -> None:
         """Start an estimate that has passed its checks."""
-        state, body = self.context.state, plan.body
+        state = self.context.state
+        body = plan.body
         if isinstance(body, EstimateDrain):
             self._begin_drain(plan.request, body)
             return
@@ -188,17 +189,15 @@ class Estimator:
             *_involved_nodes(vm, target),
         )
         policies = (body.policy,) if body.policy else ()
-        path, consumer = (
-            self._estimate_path(vm, target, migration_options),
-            ForOperator(plan.request, target),
-        )
+        path = self._estimate_path(vm, target, migration_options)
+        consumer = ForOperator(plan.request, target)
         longest_s = body.window_s or _default_window_s(vm, path, migration_options)
         if not self._request_sample(consumer, vm, path, policies, migration_options, longest_s):
             self.context.answer(plan.request, preconditions.source_unreachable(vm))
 
     def _begin_drain(self, request: RequestId, body: EstimateDrain) -> None:
         state = self.context.state
-        forecast = DrainForecast(body.node, options.slots_per_node(state.cache, body.node))
+        forecast = DrainForecast(body.node, migration_slots.slots_per_node(state.cache, body.node))
         consumer = ForDrain(request, forecast)
         for name in remaining_vms(state, body.node):
             vm = state.cache.vms[name]
@@ -208,10 +207,8 @@ class Estimator:
             migration_options = options.apply_node_limits(
                 state, options.defaults(state.cache, name), *_involved_nodes(vm, target)
             )
-            path, policies = (
-                self._estimate_path(vm, target, migration_options),
-                (state.config.policy,),
-            )
+            path = self._estimate_path(vm, target, migration_options)
+            policies = (state.config.policy,)
             if self._request_sample(
                 consumer, vm, path, policies, migration_options, DRAIN_WINDOW_S
             ):
@@ -225,7 +222,8 @@ class Estimator:
         self, vm: VmRow, target: NodeName | None, migration_options: MigrationOptions
     ) -> PathEstimate:
         state = self.context.state
-        memory_bytes, is_linux = expected_memory_bytes(vm.spec), vm.spec.guest is not None
+        memory_bytes = expected_memory_bytes(vm.spec)
+        is_linux = vm.spec.guest is not None
         path = estimate_path(
             state, vm.owner, target, memory_bytes, migration_options, is_linux=is_linux
         )
@@ -337,14 +335,12 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
 
 
 def check_target(state: CoreState, vm: VmRow, target: NodeName) -> Declined | None:
-    if target not in state.cache.nodes:
-        return preconditions.unknown_node(state, target)
+    """Decline a target that the migration itself would refuse, unless it is only busy."""
     if target == vm.owner:
         return admission.same_node_error(vm)
-    refusal = vm_checks.check_accepts_vms(state, target)
-    if refusal is None and vm.spec.guest is not None:
-        refusal = capabilities.check(state, target, vm.name, vm.spec)
-    return refusal or processors.check(state, target, vm)
+    # A VM with local files can migrate together with them, which an estimate cannot specify.
+    ignoring = placement_rules.ON_FILES if requirements.is_local(state, vm.spec) else ()
+    return Candidates(state, vm, Arrival.LIVE, soon=True, ignoring=ignoring).check(target)
 
 
 def check_drain(state: CoreState, node: NodeName) -> Declined | None:
@@ -357,10 +353,10 @@ def check_drain(state: CoreState, node: NodeName) -> Declined | None:
 
 
 def default_target(state: CoreState, vm: VmRow) -> NodeName | None:
-    """Return the target that placement would choose, or None if no node has room."""
-    group = state.cache.group(vm.name)
-    avoid = processors.incompatible_nodes(state, vm.spec) | {vm.owner}
-    return best_node(state, vm.counted_bytes, avoid, None, group)
+    """Return the target that placement would choose, or None if no node can take the VM."""
+    if requirements.check_may_leave(state, vm):
+        return None
+    return Candidates(state, vm, Arrival.LIVE, soon=True).best_node()
 
 
 def _involved_nodes(vm: VmRow, target: NodeName | None) -> tuple[NodeName, ...]:

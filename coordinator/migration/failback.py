@@ -6,13 +6,14 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
-from coordinator.groups import processors
 from coordinator.groups.ownership import group_puts, mark_placed
-from coordinator.groups.placement import Candidates, free_bytes, needed_bytes
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.migration import admission
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Declined
+from coordinator.storage.vm import requirements
 from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VmRow, vm_key
@@ -56,16 +57,17 @@ def failback_target(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> 
         return None
     preferred = group.preferred
     rank = preferred.index(vm.owner) if vm.owner in preferred else len(preferred)
-    for node in preferred[:rank]:
-        agent = state.agents.by_node(node)
-        if (
-            agent is not None
-            and agent.incarnation not in group.passed
-            and (not vm.live or processors.is_compatible(vm.spec.processor, agent.hello.processor))
-            and node in Candidates(state, needed_bytes(state, vm), group)
-        ):
-            return node
-    return None
+    returned = [
+        node
+        for node in preferred[:rank]
+        if (agent := state.agents.by_node(node)) and agent.incarnation not in group.passed
+    ]
+    if not returned or not requirements.may_start(state, vm.spec):
+        return None
+    arrival = Arrival.LIVE if vm.live else Arrival.AT_REST
+    # A running VM waits for a preferred owner that is busy, rather than go to the next one.
+    candidates = Candidates(state, vm, arrival, soon=vm.live, group=group)
+    return next(filter(candidates.is_among_best, returned), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +84,7 @@ class FailBackOffline(InternalPlan):
             return None
         if preconditions.check_no_transfer(vm) or preconditions.check_no_storage_move(vm):
             return None
-        if free_bytes(core_state, self.node) < needed_bytes(core_state, vm):
+        if not Candidates(core_state, vm, Arrival.AT_REST).accepts(self.node):
             return None
         row = replace(vm, owner=self.node)
         group = mark_placed(core_state, core_state.cache.group(vm.name))

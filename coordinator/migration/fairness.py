@@ -8,12 +8,15 @@ from dataclasses import dataclass, field
 
 from coordinator import properties
 from coordinator.eventlog import placement as entries
+from coordinator.groups.capacity import accepts_groups, node_memory_bytes
 from coordinator.groups.ownership import is_cold_start
-from coordinator.groups.placement import Candidates, accepts_groups, best_node, node_memory_bytes
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.migration import admission
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Declined
+from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext, LogEvents
@@ -53,9 +56,9 @@ def _target(state: CoreState, vm: VmRow, roomy: Set[NodeName]) -> NodeName | Non
     group = state.cache.group(vm.name)
     if vm.owner in group.preferred:
         roomy = set() if group.number("AutoFailbackType") else roomy & set(group.preferred)
-    if not roomy:
+    if not roomy or not requirements.may_start(state, vm.spec):
         return None
-    candidates = Candidates(state, vm.counted_bytes, group)
+    candidates = Candidates(state, vm, Arrival.LIVE)
 
     def allows(node: NodeName) -> bool:
         return (
@@ -64,7 +67,7 @@ def _target(state: CoreState, vm: VmRow, roomy: Set[NodeName]) -> NodeName | Non
             and not isinstance(admission.migration_target(state, vm.name, node), Declined)
         )
 
-    return best_node(state, vm.counted_bytes, {vm.owner}, group=group, allows=allows)
+    return candidates.best_node(allows)
 
 
 def next_move(

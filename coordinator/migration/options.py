@@ -10,11 +10,11 @@ from dataclasses import replace
 from typing import Any
 
 from coordinator import properties
+from coordinator.groups import migration_slots
 from coordinator.store.cache import StoreCache
 from coordinator.txn.state import CoreState
 from protocol.migration_options import RATE_BYTES_PER_S_MIN, Compress, MigrationOptions
 from protocol.names import NetworkName, NodeName, VmName
-from protocol.windows.personalities import Feature
 
 
 def defaults(cache: StoreCache, vm: VmName | None = None) -> MigrationOptions:
@@ -53,14 +53,6 @@ def with_overrides(
     return replace(defaults(cache, vm), **dict(overrides))
 
 
-def slots_per_node(cache: StoreCache, node: NodeName) -> int:
-    """Return how many concurrent migrations `node` may take part in."""
-    own: int | None = _own_setting(cache, node, "migrations_max")
-    if own is None or cache.supports(Feature.CLUSTER_MIGRATION_LIMIT):
-        return properties.number(cache, "MigrationsPerNode")
-    return own
-
-
 def apply_node_limits(
     state: CoreState, options: MigrationOptions, *nodes: NodeName
 ) -> MigrationOptions:
@@ -83,7 +75,7 @@ def slot_share(state: CoreState, limit_bytes_per_s: int, *nodes: NodeName) -> in
     """Return one slot's share of a limit, on the node with the most slots; 0 for no limit."""
     if not limit_bytes_per_s:
         return 0
-    slots = max(slots_per_node(state.cache, node) for node in nodes)
+    slots = max(migration_slots.slots_per_node(state.cache, node) for node in nodes)
     return max(RATE_BYTES_PER_S_MIN, limit_bytes_per_s // slots)
 
 

@@ -7,9 +7,10 @@ from typing import get_args
 
 from coordinator.actions import PublishProgress
 from coordinator.connectivity.agents import Agent
+from coordinator.groups import migration_slots
 from coordinator.groups.ownership import FailOver
 from coordinator.membership.views import CommitView
-from coordinator.migration import machine, options, orphans
+from coordinator.migration import machine, orphans
 from coordinator.migration.attempts import (
     Abort,
     Close,
@@ -437,7 +438,7 @@ class Orchestrator(Component):
             source,
             state.config.token(cluster, row.id),
             Verify(row.verify),
-            options.slots_per_node(state.cache, target.node),
+            migration_slots.slots_per_node(state.cache, target.node),
             self._certificate(source) if row.travel.encrypted else b"",
             is_paused=vm.paused,
         )
@@ -465,7 +466,7 @@ class Orchestrator(Component):
             row.policy,
             row.travel,
             row.rates,
-            options.slots_per_node(state.cache, source.node),
+            migration_slots.slots_per_node(state.cache, source.node),
             self._certificate(target) if row.travel.encrypted else b"",
         )
         self._context.send(source, message)

@@ -4,12 +4,13 @@ from dataclasses import dataclass
 
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups.health import Limits
-from coordinator.groups.placement import best_node
-from coordinator.migration import admission
+from coordinator.groups.migration_slots import check_enabled, check_slot
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.networks import links
-from coordinator.storage.vm.requirements import check_source
+from coordinator.storage.vm.requirements import check_source, may_start
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmPhase, VmRow
 from coordinator.txn.component import Component
@@ -69,14 +70,6 @@ def _next_check(state: CoreState, vm: VmRow) -> float:
 
 def _target(state: CoreState, vm: VmRow) -> NodeName | None:
     """Return the best node that has all of the VM's protected networks and can take it now."""
-    source = vm.owner
-    if check_source(state, vm) or admission.check_enabled(state, source):
+    if check_source(state, vm) or check_enabled(state, vm.owner) or check_slot(state, vm.owner):
         return None
-    if admission.check_slot(state, source):
-        return None
-
-    def allows(node: NodeName) -> bool:
-        return admission.check_target(state, vm, node) is None
-
-    group = state.cache.group(vm.name)
-    return best_node(state, vm.counted_bytes, {source}, None, group, allows=allows)
+    return Candidates(state, vm, Arrival.LIVE).best_node() if may_start(state, vm.spec) else None

@@ -1,12 +1,14 @@
 """Reunites the groups of a SameNode or SameFaultDomain rule: they follow the latest arrival."""
 
-from coordinator.groups.placement import best_node
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.rules import affinity
 from coordinator.migration import admission
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.failback import RETRY_DELAY_S
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Declined
+from coordinator.storage.vm.requirements import may_start
 from coordinator.store.rows import VmPhase, VmRow
 from coordinator.store.rule_rows import AffinityRule
 from coordinator.txn.component import Component
@@ -50,10 +52,9 @@ class Regrouping(Component):
         wanted = set(affinity.domain(state.cache, rule, latest.owner))
         for vm in vms:
             tried = vm.name, *self._arrivals[latest.name]
-            if vm.owner in wanted or tried in self._retry_at:
+            if vm.owner in wanted or tried in self._retry_at or not may_start(state, vm.spec):
                 continue
-            others, group = state.cache.nodes.keys() - wanted, state.cache.group(vm.name)
-            node = best_node(state, vm.counted_bytes, others, group=group)
+            node = Candidates(state, vm, Arrival.LIVE, soon=True).best_node(wanted.__contains__)
             if node and not isinstance(admission.migration_target(state, vm.name, node), Declined):
                 self._retry_at[tried] = state.now + RETRY_DELAY_S
                 because = f"the affinity rule {rule.name} keeps it with {latest.name}"

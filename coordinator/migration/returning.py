@@ -4,7 +4,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.groups.placement import Candidates, needed_bytes
+from coordinator.groups.capacity import check_accepts_vms
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.membership.pauses import FailbackMode
 from coordinator.migration import admission
 from coordinator.migration.attempts import MigrateVmPlan
@@ -17,7 +19,6 @@ from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from coordinator.vms import vm_checks
 from protocol.names import NodeName, NodeState, Verify, VmName
 
 PATIENCE_S = 10.0
@@ -106,7 +107,7 @@ class ResumeFailback(Component):
                 self._tried.pop(name, None)
                 self._refused_since.pop(name, None)
                 self._drained = {key: vms for key, vms in self._drained.items() if key[0] != name}
-            elif vm_checks.check_accepts_vms(state, name) is None:
+            elif check_accepts_vms(state, name) is None:
                 self._advance(row, row.drain)
 
     def _advance(self, row: NodeRow, drain: Drain) -> None:
@@ -138,6 +139,6 @@ class ResumeFailback(Component):
             if not isinstance(checked, Declined) or checked.code.clears_by_itself:
                 refused.pop(vm.name, None)
                 return True
-        elif node in Candidates(state, needed_bytes(state, vm), state.cache.group(vm.name)):
+        elif Candidates(state, vm, Arrival.AT_REST).is_among_best(node):
             writer.put(FailBackOffline(vm.name, node, f"node {node} was resumed with failback"))
         return state.now - refused.setdefault(vm.name, state.now) < PATIENCE_S

@@ -9,6 +9,7 @@ other.
 from collections.abc import Mapping
 from dataclasses import replace
 
+from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
 from coordinator.migration import admission
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Declined
@@ -63,7 +64,7 @@ def move_of(state: CoreState, row: QueuedRow) -> StorageMove | None:
 
 
 def admit(
-    state: CoreState, row: QueuedRow, kept: Mapping[NodeName, int] = admission.NO_RESERVED_SLOTS
+    state: CoreState, row: QueuedRow, kept: Mapping[NodeName, int] = NO_RESERVED_SLOTS
 ) -> tuple[VmRow, NodeName] | Declined:
     """Run the admission checks for a queued attempt, with or without storage."""
     if (move := move_of(state, row)) is None:

@@ -34,7 +34,8 @@ def missing(state: CoreState, node: NodeName, spec: VmSpec) -> list[str]:
     return [name for name in needed if name_key(name) not in present]
 
 
-def _other_obstacle(state: CoreState, node: NodeName, spec: VmSpec) -> str:
+def adapter_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
+    """Return why `node` cannot connect the adapters even with their switches, or ""."""
     agent = None if spec.adapters is None else state.agents.by_node(node)
     if agent is not None and not agent.supports(Capability.ADAPTERS):
         return "its agent supports only one plain adapter, and must be upgraded"
@@ -43,70 +44,22 @@ def _other_obstacle(state: CoreState, node: NodeName, spec: VmSpec) -> str:
     return ""
 
 
-def can_connect(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
-    """Return whether `node` has all that the VM's adapters need."""
-    return not (missing(state, node, spec) or _other_obstacle(state, node, spec))
-
-
-def unsuitable_nodes(state: CoreState, spec: VmSpec) -> set[NodeName]:
-    return {node for node in state.cache.nodes if not can_connect(state, node, spec)}
-
-
 def quoted(names: list[str] | tuple[str, ...]) -> str:
     return " and ".join(map(repr, names))
 
 
 def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Declined | None:
     """Decline if `node` cannot connect the VM's adapters."""
-    if not (names := missing(state, node, spec)):
-        obstacle = _other_obstacle(state, node, spec)
-        message = f"Node {node} cannot connect the network adapters of VM {vm}: {obstacle}."
-        return Declined(409, "no-adapter", message) if obstacle else None
-    alternatives = sorted(set(state.cache.nodes) - unsuitable_nodes(state, spec))
-    choose = (
-        f"choose {' or '.join(alternatives)}"
-        if alternatives
-        else "use another switch, since no other node has this one either"
-        if len(switches_of(spec)) == 1
-        else "disconnect the adapter"
-    )
-    message = (
-        f"Node {node} has no virtual switch {quoted(names)}, which VM {vm} uses (21502): create a "
-        f"switch with that name there, or {choose}."
-    )
-    return Declined(409, "no-switch", message)
-
-
-def unconnectable_reason(state: CoreState, spec: VmSpec, exclude: NodeName | None = None) -> str:
-    """Return a reason if no node except `exclude` can connect the VM, or an empty string."""
-    nodes = sorted(set(state.cache.nodes) - {exclude})
-    if any(can_connect(state, node, spec) for node in nodes):
-        return ""
-    other = "other " if exclude else ""
-    for node in nodes:
-        if not missing(state, node, spec):
-            obstacle = _other_obstacle(state, node, spec)
-            return f"no {other}node can connect its network adapters. On {node}, {obstacle}"
-    needed = switches_of(spec)
-    nowhere = [name for name in needed if all(name in missing(state, n, spec) for n in nodes)]
-    if nowhere:
-        return f"no {other}node has a virtual switch {quoted(nowhere)}, which it uses"
-    return f"no {other}node has all of its virtual switches, {quoted(needed)}" if needed else ""
-
-
-def check_anywhere(
-    state: CoreState, vm: VmName, spec: VmSpec, exclude: NodeName | None = None
-) -> Declined | None:
-    """Decline if no node except `exclude` can connect the VM."""
-    if not (reason := unconnectable_reason(state, spec, exclude)):
-        return None
-    if any(not missing(state, node, spec) for node in set(state.cache.nodes) - {exclude}):
-        return Declined(409, "no-adapter", f"VM {vm} cannot be placed: {reason}.")
-    message = (
-        f"VM {vm} cannot be placed: {reason} (21502). Create a switch with that name on another "
-        "node."
-    )
-    return Declined(409, "no-switch", message)
+    if names := missing(state, node, spec):
+        message = (
+            f"Node {node} has no virtual switch {quoted(names)}, which VM {vm} uses (21502): "
+            "create a switch with that name there."
+        )
+        return Declined(409, "no-switch", message)
+    if problem := adapter_problem(state, node, spec):
+        message = f"Node {node} cannot connect the network adapters of VM {vm}: {problem}."
+        return Declined(409, "no-adapter", message)
+    return None
 
 
 def spec_for_node(state: CoreState, node: NodeName, spec: VmSpec) -> VmSpec:

@@ -11,8 +11,10 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import capabilities, processors
+from coordinator.groups import placement_rules
 from coordinator.groups.ownership import group_puts
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.requests import Declined, Request
 from coordinator.resources import core_groups
 from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
@@ -37,7 +39,7 @@ from coordinator.vms.saving import (
 )
 from coordinator.vms.stops import fail_idle_configuration
 from protocol.disks import DiskRole
-from protocol.names import NodeName, ResourceState, VmName
+from protocol.names import ResourceState, VmName
 
 WITNESS_STAYS_ONLINE = Declined(
     409,
@@ -254,18 +256,16 @@ def configuration_warnings(state: CoreState, vm: VmRow) -> list[str]:
         return [f"VM {vm.name} cannot start: {blocker}."]
     group = state.cache.group(vm.name)
     nodes = sorted(a.node for a in queries.members(state) if group.is_possible_owner(a.node))
-    return [warning for node in nodes for warning in _obstacles(state, vm, node)]
-
-
-def _obstacles(state: CoreState, vm: VmRow, node: NodeName) -> list[str]:
-    refusals = [capabilities.check(state, node, vm.name, vm.spec)]
-    if vm.live or vm.spec.saved is not None:
-        refusals.append(processors.check(state, node, vm))
-    obstacles = [refusal.message for refusal in refusals if refusal is not None]
-    if not requirements.has_access(state, node, vm.spec):
-        volumes = ", ".join(vm.spec.volumes)
-        obstacles.append(f"Node {node} cannot reach {volumes}, where VM {vm.name} has files.")
-    return obstacles
+    not_configuration = {
+        placement_rules.is_in_service,
+        placement_rules.has_cleaned_up,
+        placement_rules.keeps_anti_affinity,
+        placement_rules.has_memory,
+    }
+    arrival = Arrival.QUICK if vm.live else Arrival.AT_REST
+    candidates = Candidates(state, vm, arrival, ignoring=not_configuration)
+    rejections = (rejection for node in nodes for rejection in candidates.rejections(node))
+    return [rejection.obstacle.refusal.message for rejection in rejections]
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from coordinator import preconditions
 from coordinator.config import Network
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups.placement import accepts_groups
+from coordinator.groups.capacity import accepts_groups, check_accepts_vms
 from coordinator.networks.networks import current_networks
 from coordinator.networks.vm_addresses import client_network
 from coordinator.requests import Declined
@@ -24,7 +24,6 @@ from coordinator.store.group_properties import GROUP, Text, validate_settings
 from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from coordinator.vms import vm_checks
 from protocol.disks import DiskRole
 from protocol.names import NodeName, View, WitnessKind
 from protocol.naming import same_name
@@ -156,7 +155,7 @@ class MoveCoreGroup(RequestPlan):
         if node == owner and not disks:
             message = f"Group {self.group} is already on node {node}: choose another node."
             return Declined(409, "same-node", message)
-        if refusal := vm_checks.check_accepts_vms(core_state, node):
+        if refusal := check_accepts_vms(core_state, node):
             return refusal
         moved = with_changes(cluster, self.group, owner=node)
         writes = [changes(core_state, moved, "an operator moved it")]

@@ -3,10 +3,10 @@
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups.placement import free_bytes, node_memory_bytes
+from coordinator.groups.capacity import free_bytes, node_memory_bytes
+from coordinator.groups.migration_slots import slots_per_node
 from coordinator.groups.releases import release_of
 from coordinator.membership import joining, shutdown
-from coordinator.migration.options import slots_per_node
 from coordinator.networks.mac_addresses import mac_range
 from coordinator.quorum import service
 from coordinator.status import flags

@@ -12,7 +12,7 @@ from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.live_changes import SpecChange
-from protocol.names import VmName, VmSpec
+from protocol.names import NodeName, VmName, VmSpec
 from protocol.naming import same_name
 from protocol.vm_settings import adapter_list
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS, adapters_of, with_adapters
@@ -121,13 +121,26 @@ def check_change(state: CoreState, vm: VmRow, spec: VmSpec) -> Declined | None:
     node = vm.owner if vm.live else requirements.pinned_node(state, vm)
     for name in adapter_list.switches_of(spec):
         only = replace(vm.spec, switch=name, adapters=None, mac=adapter_list.NO_MAC)
-        if name not in known and (
-            refusal := switches.check_anywhere(state, vm.name, only)
-            if node is None
-            else switches.check(state, node, vm.name, only)
-        ):
+        if name not in known and (refusal := _check_new_switch(state, vm.name, only, node)):
             return refusal
     return None
+
+
+def _check_new_switch(
+    state: CoreState, vm: VmName, spec: VmSpec, node: NodeName | None
+) -> Declined | None:
+    """Decline the one switch of `spec` if `node` cannot connect it, or without one if none can."""
+    if node is not None:
+        return switches.check(state, node, vm, spec)
+    hosts = [host for host in sorted(state.cache.nodes) if not switches.missing(state, host, spec)]
+    if not hosts:
+        message = (
+            f"VM {vm} cannot be connected: no node has a virtual switch {spec.switch!r} (21502). "
+            "Create a switch with that name first."
+        )
+        return Declined(409, "no-switch", message)
+    refusals = [switches.check(state, host, vm, spec) for host in hosts]
+    return refusals[0] if all(refusals) else None
 
 
 def _describe(changes: Changes) -> str:

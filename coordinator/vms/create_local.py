@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from dataclasses import replace
 
+from coordinator.groups.capacity import check_accepts_vms
 from coordinator.requests import Declined
 from coordinator.storage.vm import local_files
 from coordinator.storage.vm.moves import moved_spec
@@ -29,7 +30,7 @@ def place(state: CoreState, body: CreateVm, attached: Collection[VmDisk]) -> Cre
     chosen = node or (row and row.owner) or vm_checks.node_for_new_vm(state, body)
     if isinstance(chosen, Declined):
         return chosen
-    if refusal := vm_checks.check_accepts_vms(state, chosen, body.clustered):
+    if refusal := check_accepts_vms(state, chosen, body.clustered):
         return refusal
     if row or not spec.home:
         spec = moved_spec(spec, row.volume if row else local_files.default_home(state, chosen))

@@ -2,8 +2,6 @@
 
 from dataclasses import replace
 
-from coordinator.groups import capabilities, releases
-from coordinator.groups.placement import best_node, free_bytes, offline_vms_hold_memory
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.plans import disk_busy, not_available_storage
@@ -12,7 +10,6 @@ from coordinator.storage.vm.files import check_files
 from coordinator.storage.volumes.plans import check_can_hold_volume, content_of, new_label
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
-from coordinator.vms import vm_checks
 from coordinator.vms.create_request import CreateVm
 from protocol.disks import DiskContent, DiskRole
 from protocol.names import NodeName, VmSpec, VolumeName
@@ -68,33 +65,3 @@ def assign_to_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
         redirected=False,
         move_to=None,
     )
-
-
-def choose_node(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | Declined:
-    """Return the requested node or one chosen by placement. It must be able to reach the disk."""
-    size = body.spec.memory_bytes if body.start or offline_vms_hold_memory(state) else 0
-    reachable = {node for _, _, node in queries.candidates(state, row)}
-    if body.node is None:
-        excluded = (set(state.cache.nodes) - reachable) | capabilities.unsuitable_nodes(
-            state, body.spec
-        )
-        excluded |= releases.lacking(state, body.settings)
-        refusal = capabilities.check_anywhere(state, body.vm, body.spec)
-        return (
-            best_node(state, size, excluded)
-            or refusal
-            or vm_checks.no_node_with_memory(state, size)
-        )
-    if refusal := vm_checks.check_accepts_vms(state, body.node):
-        return refusal
-    if refusal := capabilities.check(state, body.node, body.vm, body.spec):
-        return refusal
-    if body.node not in reachable:
-        message = (
-            f"Node {body.node} cannot reach {row.name}, which VM {body.vm} needs: choose another "
-            "node, or check its storage paths."
-        )
-        return Declined(409, "disk-not-reached", message)
-    if free_bytes(state, body.node) < size:
-        return vm_checks.insufficient_memory(state, body.node, size)
-    return body.node

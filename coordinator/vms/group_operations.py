@@ -6,20 +6,11 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator import preconditions
-from coordinator.drives import isos
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import capabilities, processors, releases
-from coordinator.groups.ownership import nodes_cleaning_up
-from coordinator.groups.placement import (
-    affinity_conflict,
-    best_node,
-    eligible_nodes,
-    needed_bytes,
-    without_anti_affinity,
-)
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.restarting import reset_restarts
-from coordinator.groups.rules import affinity
 from coordinator.preconditions import require_feature
 from coordinator.requests import Declined, Request
 from coordinator.storage.disks import queries
@@ -293,7 +284,8 @@ class MoveGroupPlan(Operation[MoveGroup]):
         if vm.live:
             is_saved = saves_on_stop(vm, group)
             detail = "it is saved here and resumed there" if is_saved else COLD_MOVE
-            row, group = vm, replace(group, move_to=node if vm.on else None)
+            row = vm
+            group = replace(group, move_to=node if vm.on else None)
         else:
             detail = "it was not running"
             row = replace(vm, owner=node, waiting="")
@@ -325,56 +317,17 @@ class MoveGroupPlan(Operation[MoveGroup]):
             return Declined(409, "vm-pending", message)
         if self.body.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
-        avoid = nodes_cleaning_up(state, vm.name) | {vm.owner}
-        is_saved = vm.live and saves_on_stop(vm, group)
-        size = vm.spec.memory_bytes if vm.live and not is_saved else needed_bytes(state, vm)
-        if is_saved:
-            avoid |= processors.incompatible_nodes(state, vm.spec)
-        if self.body.node is None:
-            if reason := capabilities.missing_linux_reason(state, vm.spec, vm.owner):
-                return Declined(409, "no-linux", f"Group {vm.name} cannot move: {reason}.")
-            if refusal := releases.check_anywhere(state, vm, vm.owner):
-                return refusal
-            if refusal := isos.check_anywhere(state, vm.name, vm.spec, vm.owner):
-                return refusal
-            if node := best_node(state, size, avoid, None, group, soon=True):
-                return node
-            if not vm.is_off and (reason := affinity_conflict(state, vm, avoid)):
-                return affinity.refusal(vm.name, reason)
-            return vm_checks.no_node_with_memory(state, size)
-        if self.body.node not in state.cache.nodes:
-            return preconditions.unknown_node(state, self.body.node)
         if self.body.node == vm.owner:
             message = f"Group {vm.name} is already on node {vm.owner}: choose another node."
             return Declined(409, "same-node", message)
-        if refusal := vm_checks.check_accepts_vms(state, self.body.node):
-            return refusal
-        if refusal := capabilities.check(state, self.body.node, vm.name, vm.spec):
-            return refusal
-        if refusal := affinity.check(state.cache, vm, self.body.node):
-            return refusal
-        resumes = is_saved or vm.spec.saved is not None
-        if resumes and (refusal := processors.check(state, self.body.node, vm)):
-            return refusal
-        if not group.is_possible_owner(self.body.node):
-            message = (
-                f"Node {self.body.node} is not a possible owner of the resources of {vm.name}."
-            )
-            return Declined(409, "not-possible-owner", message)
-        if not requirements.may_run(state, self.body.node, vm.spec, soon=True):
-            cause = requirements.start_blocker(state, vm.spec) or (
-                f"node {self.body.node} cannot reach {', '.join(vm.spec.volumes)}, where it has "
-                "files"
-            )
-            message = f"Group {vm.name} cannot move now: {cause}. See hvlab csv show."
-            return Declined(409, "volume-offline", message)
-        rules = without_anti_affinity(group)
-        if self.body.node not in eligible_nodes(state, size, rules, avoid, soon=True):
-            return vm_checks.insufficient_memory(state, self.body.node, size)
-        return self.body.node
+        arrival = Arrival.AT_REST
+        if vm.live:
+            arrival = Arrival.QUICK if saves_on_stop(vm, group) else Arrival.COLD
+        return Candidates(state, vm, arrival, soon=True).choose(self.body.node)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        vm, group = state.cache.vms[self.body.group], state.cache.group(self.body.group)
+        vm = state.cache.vms[self.body.group]
+        group = state.cache.group(vm.name)
         detail = "cold" if vm.live else "at rest"
         detail = "saved" if vm.live and saves_on_stop(vm, group) else detail
         return {

@@ -4,20 +4,21 @@ from dataclasses import dataclass, replace
 from typing import Protocol, TypeVar
 
 from coordinator import preconditions
-from coordinator.drives import firmware, isos
+from coordinator.drives import firmware
 from coordinator.eventlog import entries
 from coordinator.eventlog import placement as rule_entries
-from coordinator.groups import capabilities, dynamic_memory, processors, releases
+from coordinator.groups import dynamic_memory, placement_rules, releases
+from coordinator.groups.capacity import takes_memory
 from coordinator.groups.ownership import (
     Puts,
     assign_owner,
     choose_node,
-    excluded_nodes,
+    explain_unplaced,
     group_puts,
     mark_placed,
-    unplaced_reason,
 )
-from coordinator.groups.placement import affinity_conflict, free_bytes, held_bytes, takes_memory
+from coordinator.groups.placement import Candidates, advice
+from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.restarting import reset_failures
 from coordinator.groups.rules import affinity, preemption, start_order
 from coordinator.networks import mac_addresses
@@ -50,7 +51,6 @@ from protocol.names import (
     DiskFile,
     Epoch,
     NodeName,
-    NodeState,
     ResourceState,
     VmDisk,
     VmName,
@@ -260,7 +260,7 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
         disk = create_on_disk.resolve_disk(state, body)
         if isinstance(disk, Declined):
             return disk
-        node = create_on_disk.choose_node(state, body, disk)
+        node = vm_checks.node_for_new_vm(state, body, disk)
         if isinstance(node, Declined):
             return node
         spec = create_on_disk.spec_on_disk(body.spec, disk)
@@ -309,7 +309,8 @@ class DeleteVmPlan(Operation[DeleteVm]):
             return Declined(409, "vm-saved", message)
         if refusal := preconditions.check_no_disk_job(core_state, vm):
             return refusal
-        held, keeps_files = vm.checkpoints, self.body.keep_disks or not vm.spec.home
+        held = vm.checkpoints
+        keeps_files = self.body.keep_disks or not vm.spec.home
         if held.job is not None or (keeps_files and (held.is_stale or not held.tree.is_empty)):
             message = f"The checkpoints of VM {vm.name} are not merged yet: delete them, and wait."
             return Declined(409, HAS_CHECKPOINTS, message)
@@ -345,7 +346,8 @@ def _wanted_on(state: CoreState, vm: VmRow) -> tuple[VmRow, GroupRow]:
 def _start_providers(state: CoreState, vm: VmRow) -> WriteSet | None:
     """Return a part of a start that turns on the groups on which the VM depends."""
     puts: Puts = []
-    log_entries, reason = [], f"it is being started for {vm.name}, which depends on it"
+    log_entries = []
+    reason = f"it is being started for {vm.name}, which depends on it"
     for provider in start_order.stopped_providers(state.cache, vm):
         is_blocked = preconditions.check_no_transfer(provider) or requirements.check_disks_writable(
             state, provider
@@ -363,19 +365,22 @@ class StartVm(Request):
     vm: VmName
 
 
-def _no_node_to_start(state: CoreState, vm: VmRow, pinned: NodeName | None) -> Declined:
-    storage_blocked = vm.spec.volumes and (
-        requirements.start_blocker(state, vm.spec)
-        or not any(requirements.has_access(state, node, vm.spec) for node in state.cache.nodes)
-    )
-    is_paused = pinned in state.cache.nodes and state.node_state(pinned) is NodeState.PAUSED
-    remedy = f"Resume node {pinned}" if is_paused else "Free up resources or add a node"
-    return Declined(
-        409,
-        "volume-offline" if storage_blocked else "no-memory",
-        f"VM {vm.name} cannot start: {unplaced_reason(state, vm)}. {remedy}.",
-        is_lab_limit=is_paused and not (vm.clustered or storage_blocked),
-    )
+def _refuse_start(state: CoreState, vm: VmRow) -> WriteSet | Declined:
+    """Refuse to start a VM that no node can take. An anti-affinity conflict is also logged."""
+    candidates = Candidates(state, vm, Arrival.START)
+    reason, cause = explain_unplaced(state, vm)
+    cause = cause or candidates.explain()[0]
+    if cause.rule.check is placement_rules.keeps_anti_affinity:
+        conflict = candidates.need.barred_nodes[cause.node]
+        log_entry = rule_entries.affinity_conflict(vm.name, conflict)
+        return WriteSet(log_entries=(log_entry,), answer=cause.obstacle.refusal)
+    # The cmdlets wait for this code to pass, as after a start of the cluster, when no node is Up.
+    is_reached = any(requirements.has_access(state, node, vm.spec) for node in state.cache.nodes)
+    if not (is_reached and requirements.may_start(state, vm.spec)):
+        message = f"VM {vm.name} cannot start: {reason}. See hvlab csv show."
+        return Declined(409, "volume-offline", message)
+    message = f"VM {vm.name} cannot start: {reason}. {advice(cause.obstacle)}"
+    return replace(cause.obstacle.refusal, message=message)
 
 
 class StartVmPlan(VmStatePlan[StartVm]):
@@ -404,42 +409,16 @@ class StartVmPlan(VmStatePlan[StartVm]):
                 puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
                 log_entries=(entries.group_waiting(vm.name, reason),),
             )
-        excluded = excluded_nodes(core_state, vm)
-        busy = vm.owner in excluded or affinity.Preferences(core_state.cache, group).broken_on(
-            vm.owner
-        )
-        stays = not busy and vm_checks.check_accepts_vms(core_state, vm.owner) is None
-        owner_fits = (
-            stays
-            and free_bytes(core_state, vm.owner) >= vm.counted_bytes - held_bytes(core_state, vm)
-            and group.is_possible_owner(vm.owner)
-        )
-        owner_fits = owner_fits and requirements.may_run(core_state, vm.owner, vm.spec)
-        owner_fits = owner_fits and processors.fits(core_state, vm.owner, vm)
-        owner_fits = owner_fits and releases.runs(core_state, vm.owner, vm.settings)
-        owner_fits = owner_fits and not capabilities.linux_problem(core_state, vm.owner, vm.spec)
-        owner_fits = owner_fits and not capabilities.is_too_old(core_state, vm.owner, vm.spec)
-        node = vm.owner if owner_fits else choose_node(core_state, wanted)
+        breaks_rules = affinity.Preferences(core_state.cache, group).broken_on(vm.owner)
+        stays = not breaks_rules and Candidates(core_state, wanted, Arrival.START).accepts(vm.owner)
+        node = vm.owner if stays else choose_node(core_state, wanted)
         if node is None and (
-            choose_node(core_state, wanted, soon=True)
-            or preemption.choose(core_state, wanted, excluded)
+            choose_node(core_state, wanted, soon=True) or preemption.choose(core_state, wanted)
         ):
             # The reconciler places it, once a node has reached its volume or has made room.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
-        if node is None and (reason := affinity_conflict(core_state, vm)):
-            log_entry = rule_entries.affinity_conflict(vm.name, reason)
-            return WriteSet(log_entries=(log_entry,), answer=affinity.refusal(vm.name, reason))
-        if node is None and (refusal := processors.check_saved(core_state, vm)):
-            return refusal
-        if node is None and (refusal := releases.check_anywhere(core_state, vm)):
-            return refusal
-        pinned = requirements.pinned_node(core_state, vm)
-        if node is None and (reason := isos.start_blocker(core_state, vm, pinned)):
-            return Declined(409, "no-iso", f"VM {vm.name} cannot start: {reason}.")
-        if node is None and (reason := capabilities.missing_linux_reason(core_state, vm.spec)):
-            return Declined(409, "no-linux", f"VM {vm.name} cannot start: {reason}.")
         if node is None:
-            return _no_node_to_start(core_state, vm, pinned)
+            return _refuse_start(core_state, wanted)
         row = assign_owner(core_state, wanted, node)
         log_entry = entries.group_coming_online(vm.name, node, row.epoch)
         puts = (

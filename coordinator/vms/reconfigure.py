@@ -7,11 +7,13 @@ from typing import Any
 from coordinator import hot_plug, preconditions
 from coordinator.drives import firmware
 from coordinator.eventlog import entries
-from coordinator.groups import capabilities, dynamic_memory, processors, releases
-from coordinator.groups.placement import free_bytes, needed_bytes, takes_memory
+from coordinator.groups import dynamic_memory, releases
+from coordinator.groups.capacity import free_bytes, takes_memory
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.networks.vm_addresses import NEEDS_ADDRESS
 from coordinator.requests import Declined, Request
-from coordinator.storage.vm import critical_error, files, namesakes, requirements
+from coordinator.storage.vm import critical_error, namesakes
 from coordinator.store.group_rows import group_key
 from coordinator.store.rows import VIEW, HotPlug, VmRow, node_key, vm_key
 from coordinator.store.tombstones import deleted_key
@@ -257,17 +259,8 @@ class MoveStoppedVmPlan(Operation[MoveStoppedVm]):
         if self.body.node == vm.owner:
             message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
             return Declined(409, "same-node", message)
-        refusal = (
-            requirements.check_may_migrate(core_state, vm, self.body.node)
-            or vm_checks.check_accepts_vms(core_state, self.body.node)
-            or capabilities.check(core_state, self.body.node, vm.name, vm.spec)
-            or files.check_node_access(core_state, self.body.node, vm.spec)
-            or (processors.check(core_state, self.body.node, vm) if vm.spec.saved else None)
-        )
-        if refusal is not None:
+        if refusal := Candidates(core_state, vm, Arrival.AT_REST).check(self.body.node):
             return refusal
-        if free_bytes(core_state, self.body.node) < needed_bytes(core_state, vm):
-            return vm_checks.insufficient_memory(core_state, self.body.node, vm.counted_bytes)
         return WriteSet(
             read_set=(VIEW,),
             puts=((vm_key(vm.name), replace(vm, owner=self.body.node).data()),),

@@ -6,11 +6,12 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import processors
-from coordinator.groups.placement import free_bytes
+from coordinator.groups import placement_rules, processors
+from coordinator.groups.placement import Candidates, describe
+from coordinator.groups.placement_rules import Arrival
 from coordinator.networks import switches
 from coordinator.requests import Declined, Request
-from coordinator.storage.vm import files, group_disks, requirements
+from coordinator.storage.vm import group_disks, requirements
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
@@ -65,8 +66,27 @@ def report(state: CoreState, vm: VmRow) -> dict[str, Any]:
     """Return the findings on whether the VM can fail over and migrate to the other nodes."""
     others = set(state.cache.nodes) - {vm.owner}
     absent = {node for node in others if state.agents.by_node(node) is None}
-    present, spec = others - absent, vm.spec
-    volumes, size = ", ".join(spec.volumes), format_size(spec.memory_bytes)
+    spec = vm.spec
+    # A pause is no property of the VM, and a saved state on its node gets a warning of its own.
+    ignoring = {placement_rules.is_in_service, placement_rules.may_leave_its_node}
+    candidates = Candidates(
+        state,
+        _as_started(state, vm),
+        Arrival.QUICK,
+        ignoring=ignoring,
+        memory_bytes=spec.memory_bytes,
+    )
+    unreported = [
+        rejection for node in sorted(others - absent) for rejection in candidates.rejections(node)
+    ]
+
+    def take_failing(check: placement_rules.Check) -> set[NodeName]:
+        failing = {rejection.node for rejection in unreported if rejection.rule.check is check}
+        unreported[:] = [rejection for rejection in unreported if rejection.rule.check is not check]
+        return failing
+
+    volumes = ", ".join(spec.volumes)
+    size = format_size(spec.memory_bytes)
     switch_names = switches.quoted(switches_of(spec))
     checks = [
         _check("Role", f"Group {vm.name} was created with its two resources on node {vm.owner}."),
@@ -83,7 +103,7 @@ def report(state: CoreState, vm: VmRow) -> dict[str, Any]:
             f"Its files are on {volumes}, which the other nodes can reach."
             if volumes
             else "The cluster has no shared volumes, so the VM has no files to reach.",
-            present & files.nodes_without_access(state, spec),
+            take_failing(placement_rules.reaches_its_files),
             f"It cannot run on nodes that do not reach {volumes}",
         ),
         _check(
@@ -91,22 +111,25 @@ def report(state: CoreState, vm: VmRow) -> dict[str, Any]:
             f"The other nodes have the virtual switch {switch_names}."
             if switch_names
             else "It is connected to no virtual switch.",
-            present & switches.unsuitable_nodes(state, spec),
+            take_failing(placement_rules.connects_its_adapters),
             f"It cannot run on nodes without the virtual switch {switch_names}",
         ),
         _check(
             "Processor",
             "The other nodes offer the processor features that it uses.",
-            present & processors.incompatible_nodes(state, _as_started(state, vm).spec),
+            take_failing(placement_rules.has_its_processor_features),
             "It can fail over but not migrate to nodes with other processor features",
         ),
         _check(
             "Memory",
             f"The other nodes have {size} of memory free.",
-            {node for node in present if free_bytes(state, node) < spec.memory_bytes},
+            take_failing(placement_rules.has_memory),
             f"It cannot run on nodes without {size} of memory free",
         ),
     ]
+    if unreported:
+        text = f"It cannot move to every node: {describe(unreported)}."
+        checks.append(_warning("Placement", text))
     if spec.saved is not None and spec.saved.node:
         text = f"Its saved state is on node {spec.saved.node}, so it must resume there first."
         checks.append(_warning("Saved state", text))

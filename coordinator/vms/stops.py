@@ -10,12 +10,11 @@ from coordinator.groups.ownership import (
     assign_owner,
     group_puts,
     mark_placed,
-    nodes_cleaning_up,
     release_vm,
 )
-from coordinator.groups.placement import free_bytes, next_node
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.restarting import Remedy, decide_remedy, reset_restarts
-from coordinator.groups.rules import affinity
 from coordinator.storage.vm import requirements
 from coordinator.storage.vm.memory import memory_fate
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
@@ -104,8 +103,7 @@ class RecordStopped(InternalPlan):
         if self.part == MACHINE and not self.has_run:
             failure = replace(failure, related=(entries.start_failed(vm.name, vm.owner, name),))
         log_entries = [failure]
-        cleaning, size = nodes_cleaning_up(state, vm.name), vm.counted_bytes
-        other = next_node(state, size, group, vm.owner, cleaning)
+        other = Candidates(state, vm, Arrival.START, group=group).next_node()
         # No node is eligible while a volume recovers, which must not leave the group failed.
         rows = requirements.rows_for(state, vm.spec)
         has_other = other is not None or any(
@@ -128,7 +126,7 @@ class RecordStopped(InternalPlan):
                 # A separate transaction assigns it, after this one has recorded that it is not
                 # live.
                 return vm, group_puts(state, replace(verdict.group, move_to=other)), log_entries
-            case Remedy.RESTART if vm.owner in cleaning or not _may_restart(state, vm):
+            case Remedy.RESTART if not _may_restart(state, vm):
                 return vm, group_puts(state, verdict.group), log_entries
             case Remedy.RESTART:
                 row = assign_owner(state, vm, vm.owner)
@@ -148,8 +146,7 @@ def fail_idle_configuration(state: CoreState, vm: VmRow, reason: str) -> WriteSe
     log_entries = [entries.resource_failed(vm.name, vm.owner, vm.epoch, reason, name)]
     other = None
     if requirements.check_may_leave(state, vm) is None:
-        cleaning = nodes_cleaning_up(state, vm.name)
-        other = next_node(state, vm.counted_bytes, group, vm.owner, cleaning)
+        other = Candidates(state, vm, Arrival.AT_REST, memory_bytes=vm.counted_bytes).next_node()
     nodes = len(state.cache.nodes)
     verdict = decide_remedy(group, CONFIGURATION, other is not None, nodes, state.wall)
     if verdict.remedy is Remedy.STAY_FAILED:
@@ -163,26 +160,9 @@ def fail_idle_configuration(state: CoreState, vm: VmRow, reason: str) -> WriteSe
 
 
 def _may_restart(state: CoreState, vm: VmRow) -> bool:
-    """Return whether the VM may restart in place. Its node may be paused, but not stopping."""
-    node, agent = state.cache.nodes.get(vm.owner), state.agents.by_node(vm.owner)
-    return (
-        node is not None
-        and not node.stopped
-        and not holding.may_not_start(state, vm)
-        and agent is not None
-        and agent.welcomed
-        and state.may_own(vm.owner, agent.incarnation)
-        and state.cache.group(vm.name).is_possible_owner(vm.owner)
-        and requirements.may_run(state, vm.owner, vm.spec)
-        and vm.owner not in affinity.barred_nodes(state.cache, vm.name)
-        and _has_startup_memory(state, vm)
-    )
-
-
-def _has_startup_memory(state: CoreState, vm: VmRow) -> bool:
-    """Return whether the node can give a VM that had shrunk its startup memory again."""
-    lacking = vm.counted_bytes - state.cache.vms[vm.name].counted_bytes
-    return lacking <= 0 or lacking <= free_bytes(state, vm.owner)
+    if holding.may_not_start(state, vm):
+        return False
+    return Candidates(state, vm, Arrival.RESTART).accepts(vm.owner)
 
 
 @dataclass(frozen=True, slots=True)

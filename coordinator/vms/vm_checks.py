@@ -1,21 +1,13 @@
-"""Checks of a new VM's name and specification, and of whether a node can receive a VM."""
-
-from dataclasses import replace
+"""Checks of a new VM's name and specification, and the choice of its node."""
 
 from coordinator.connectivity.capabilities import Capability
-from coordinator.drives import isos
-from coordinator.groups import capabilities, releases
-from coordinator.groups.placement import (
-    accepts_groups,
-    best_node,
-    free_bytes,
-    node_memory_bytes,
-    offline_vms_hold_memory,
-)
-from coordinator.networks import switches
-from coordinator.preconditions import unknown_node
+from coordinator.groups.capacity import node_memory_bytes
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.requests import Declined
-from coordinator.storage.vm import files, requirements
+from coordinator.storage.vm import requirements
+from coordinator.store.disk_rows import DiskRow
+from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
 from protocol.names import (
@@ -23,7 +15,6 @@ from protocol.names import (
     PAGE_BYTES,
     LinuxGuest,
     NodeName,
-    NodeState,
     VmName,
     VmSpec,
 )
@@ -36,7 +27,7 @@ from protocol.naming import (
     same_name,
     spellings,
 )
-from protocol.units import exact_size, format_size
+from protocol.units import exact_size
 from protocol.vm_settings.adapter_list import check_adapters
 from protocol.vm_settings.table import (
     GENERATED_SPEC_SETTINGS,
@@ -205,72 +196,22 @@ def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
     return None
 
 
-def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
-    """Return the requested node or one chosen by placement, or a refusal."""
-    size = body.spec.memory_bytes if body.start or offline_vms_hold_memory(state) else 0
-    if not body.start:  # its ISOs can still be ejected or copied
-        body = replace(body, spec=replace(body.spec, dvds=()))
-    if body.node is None:
-
-        def allows(node: NodeName) -> bool:
-            return (
-                switches.can_connect(state, node, body.spec)
-                and not capabilities.linux_problem(state, node, body.spec)
-                and not isos.problem(state, node, body.spec)
-                and releases.runs(state, node, body.settings)
-                and not capabilities.is_too_old(state, node, body.spec)
-                and requirements.has_access(state, node, body.spec)
-            )
-
-        return (
-            best_node(state, size, allows=allows)
-            or capabilities.check_anywhere(state, body.vm, body.spec)
-            or no_node_with_memory(state, size)
-        )
-    if refusal := check_accepts_vms(state, body.node, body.clustered) or releases.check_new(
-        state, body.vm, body.node, body.settings
-    ):
-        return refusal
-    if refusal := capabilities.check(state, body.node, body.vm, body.spec):
-        return refusal
-    if body.start and (refusal := files.check_node_access(state, body.node, body.spec)):
-        return refusal
-    return (
-        body.node
-        if free_bytes(state, body.node) >= size
-        else insufficient_memory(state, body.node, size)
+def node_for_new_vm(
+    state: CoreState, body: CreateVm, disk: DiskRow | None = None
+) -> NodeName | Declined:
+    """Return the requested node or one chosen by placement. `disk` is the VM's dedicated disk."""
+    vm = VmRow(
+        body.vm,
+        body.spec,
+        owner=NodeName(""),
+        on=body.start,
+        clustered=body.clustered,
+        settings=body.settings,
     )
-
-
-def check_accepts_vms(
-    core_state: CoreState, node: NodeName, clustered: bool = True
-) -> Declined | None:
-    """Return why `node` cannot accept a VM now, or None. Windows' pause holds only for groups."""
-    if node not in core_state.cache.nodes:
-        return unknown_node(core_state, node)
-    state = core_state.node_state(node)
-    if state is not NodeState.UP:
-        remedy = "resume it first" if state is NodeState.PAUSED else "wait until it is Up"
-        message = f"Node {node} is {state.value} and accepts no VMs: {remedy}, or choose another."
-        windows_allows = state is NodeState.PAUSED and not clustered
-        return Declined(409, f"node-{state.value.lower()}", message, is_lab_limit=windows_allows)
-    if not accepts_groups(core_state, node):
-        message = f"Node {node} is not connected to the coordinator: wait, or choose another."
-        return Declined(409, "node-unreachable", message)
-    return None
-
-
-def insufficient_memory(state: CoreState, node: NodeName, size: int) -> Declined:
-    free = max(0, free_bytes(state, node))
-    message = (
-        f"Node {node} has {format_size(free)} of memory free, but {format_size(size)} is needed: "
-        "choose another node or free up memory."
-    )
-    return Declined(409, "no-memory", message)
-
-
-def no_node_with_memory(state: CoreState, size: int) -> Declined:
-    message = (
-        f"No node that is Up has {format_size(size)} of memory free: free up memory or add a node."
-    )
-    return Declined(409, "no-memory", message)
+    candidates = Candidates(state, vm, Arrival.NEW, disk=disk)
+    if body.node is None and not body.start:
+        # It needs its volumes only when it starts, but is best off on a node that reaches them.
+        node = candidates.best_node(lambda node: requirements.has_access(state, node, body.spec))
+        if node is not None:
+            return node
+    return candidates.choose(body.node)

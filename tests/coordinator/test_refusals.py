@@ -112,3 +112,4 @@ def test_a_target_without_memory_or_down_or_paused_is_refused() -> None:
     none = world.ask(MigrateVm(SQL, None, "", Verify.OFF))
     assert isinstance(none, Declined)
     assert none.code == "no-memory"
+    assert "node b has less than 64 MiB of memory free; node c is not Up" in none.message

@@ -9,7 +9,6 @@ from coordinator import properties
 from coordinator.requests import Declined
 from coordinator.store.cache import StoreCache
 from coordinator.store.group_rows import GroupRow
-from coordinator.store.rows import VmRow
 from coordinator.store.rule_rows import AffinityRule
 from protocol.names import Decision, NodeName, VmName
 from protocol.naming import name_key
@@ -68,12 +67,6 @@ def barred_nodes(cache: StoreCache, vm: VmName) -> dict[NodeName, str]:
 def refusal(vm: VmName, reason: str) -> Declined:
     message = f"Group {vm} has an anti-affinity conflict: {reason}. Move that group, or add a node."
     return Declined(409, CONFLICT, message)
-
-
-def check(cache: StoreCache, vm: VmRow, node: NodeName) -> Declined | None:
-    """Decline if the VM is to run, and a hard rule forbids that on `node`."""
-    reason = barred_nodes(cache, vm.name).get(node) if not vm.is_off else None
-    return None if reason is None else refusal(vm.name, reason)
 
 
 class Preferences:

@@ -5,14 +5,16 @@ aside there. A victim that runs is stopped as for a move, by its OfflineAction. 
 until its node has confirmed that, so the group starts only when the memory is really free.
 """
 
-from collections.abc import Set
 from dataclasses import dataclass
 from functools import partial
 from itertools import takewhile
 from typing import NamedTuple
 
 from coordinator import preconditions, properties
-from coordinator.groups.placement import Candidates, held_bytes, node_list
+from coordinator.groups import placement_rules
+from coordinator.groups.capacity import held_bytes
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.store.rows import VmRow
 from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.txn.state import CoreState
@@ -81,21 +83,22 @@ def _victims(holders: list[Holder], lacking_bytes: int) -> tuple[Holder, ...] | 
     return tuple(taken) if lacking_bytes <= 0 else None
 
 
-def choose(state: CoreState, vm: VmRow, avoid: Set[NodeName]) -> Preemption | None:
+def choose(state: CoreState, vm: VmRow) -> Preemption | None:
     """Return the cheapest way to make room for a VM that fits nowhere, if there is one."""
     cache = state.cache
     if not cache.supports(Feature.PREEMPTION):
         return None
-    group, limit, options = cache.group(vm.name), priority_limit(state, vm), []
-    candidates = Candidates(state, vm.counted_bytes, group, avoid, vm.owner)
-    nodes = sorted(node_list(state, group), key=lambda node: node != vm.owner)
+    limit = priority_limit(state, vm)
+    candidates = Candidates(state, vm, Arrival.START, ignoring={placement_rules.has_memory})
+    nodes = sorted(candidates.nodes(), key=lambda node: node != vm.owner)
+    options = []
     for node in nodes:
         freeing_bytes, holders = state.memoized(
             f"holders of {node}", (cache, cache.changes.version), partial(_holders, state, node)
         )
         below = takewhile(lambda holder: holder.priority < limit, holders)
         lower = [holder for holder in below if holder.vm.name != vm.name]
-        victims = _victims(lower, candidates.lacking_bytes(node) - freeing_bytes)
-        if victims is not None and candidates.can_run(node):
+        victims = _victims(lower, candidates.need.lacking_bytes(node) - freeing_bytes)
+        if victims is not None and candidates.accepts(node):
             options.append(Preemption(node, victims))
     return min(options, key=lambda option: option.cost, default=None)

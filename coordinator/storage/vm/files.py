@@ -151,13 +151,6 @@ def check_start(state: CoreState, spec: VmSpec) -> Declined | None:
     return None
 
 
-def nodes_without_access(state: CoreState, spec: VmSpec) -> set[NodeName]:
-    """Return the nodes that cannot access all of the VM's volumes."""
-    if not spec.volumes:
-        return set()
-    return {node for node in state.cache.nodes if not requirements.has_access(state, node, spec)}
-
-
 def check_node_access(state: CoreState, node: NodeName, spec: VmSpec) -> Declined | None:
     """Return a refusal if `node` cannot access the VM's files."""
     if not spec.volumes or requirements.has_access(state, node, spec):

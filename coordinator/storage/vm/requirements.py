@@ -5,9 +5,7 @@ from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
 from coordinator.connectivity.capabilities import Capability
-from coordinator.drives import isos
 from coordinator.eventlog.reconciliation import MISSING_DISK_REMEDY
-from coordinator.networks import switches
 from coordinator.preconditions import (
     check_no_disk_job,
     check_no_storage_move,
@@ -271,18 +269,6 @@ def is_recovering(state: CoreState, row: DiskRow) -> bool:
     """Return whether a shared volume awaits a fence or an owner, or did so a moment ago."""
     unavailable_at = state.disk_unavailable_at.get(row.id, -math.inf)
     return queries.is_csv(row) and state.now < unavailable_at + RECONNECT_WAIT_S
-
-
-def may_run(state: CoreState, node: NodeName, spec: VmSpec, soon: bool = False) -> bool:
-    """Return whether storage, the virtual switch and ISOs allow the VM to start on `node` now.
-
-    With `soon`, a node that is reconnecting to the VM's volumes counts too.
-    """
-    if not switches.can_connect(state, node, spec) or isos.problem(state, node, spec):
-        return False
-    if soon and is_reconnecting(state, node, spec):
-        return may_start(state, spec)
-    return not spec.volumes or (may_start(state, spec) and has_access(state, node, spec))
 
 
 def check_source(state: CoreState, vm: VmRow) -> Declined | None:

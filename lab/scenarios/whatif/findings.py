@@ -6,9 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from coordinator.groups import isolation
+from coordinator.groups import isolation, placement_rules
+from coordinator.groups.migration_slots import check_enabled
 from coordinator.groups.placement import Candidates
-from coordinator.migration.admission import check_enabled, check_target
+from coordinator.groups.placement_rules import Arrival
 from coordinator.networks import switches
 from coordinator.networks.networks import migration_order, migration_setting
 from coordinator.networks.vm_addresses import client_network
@@ -36,9 +37,12 @@ QUORUM_REMEDIES = {
     Kind.WITNESS: remedies.ONE_WITNESS,
     Kind.SAN: remedies.ONE_WITNESS,
 }
-PLAIN_CAUSES = {
-    "other-processor": "The other nodes' processors lack features that it uses.",
-    "no-iso": "The other nodes cannot open its ISO {iso}.",
+PLAIN_CAUSES: dict[placement_rules.Check, str] = {
+    placement_rules.has_memory: "No node that may run it has {size} free.",
+    placement_rules.has_its_processor_features: (
+        "The other nodes' processors lack features that it uses."
+    ),
+    placement_rules.opens_its_isos: "The other nodes cannot open its ISO {iso}.",
 }
 """In place of the cluster's own messages, which name hvlab's commands and this machine's paths."""
 
@@ -128,11 +132,13 @@ class SettledCluster:
     # ---- VMs that do not run, or do not move
 
     def _why_down(self, vm: str) -> Finding:
-        state, row = self._state, self._row(vm)
+        state = self._state
+        row = self._row(vm)
         if finding := self._failed_storage(row):
             return finding
         if row.owner in self._nodes and not self._reach(row, row.owner):
             return Finding("no-storage", vm, "It stops: its node cannot reach its volumes.")
+        code: str
         if refusal := requirements.check_may_leave(state, row):
             code, cause = refusal.code, f"It stays down: it can run only on {row.owner}."
         elif not row.on and not state.cache.group(row.name).number("Priority"):
@@ -146,11 +152,7 @@ class SettledCluster:
         return Finding(code, vm, cause, Level.WARNING if is_accepted else Level.FAIL)
 
     def _obstacle(self, row: VmRow) -> Declined | None:
-        """Return the refusal of the node that comes closest to taking the VM; None if one would.
-
-        Memory is checked last, so a node that lacks only that is closest.
-        """
-        state, group = self._state, self._state.cache.group(row.name)
+        """Return the refusal of the node that comes closest to taking the VM; None if one would."""
         if any(disk.local for disk in self.topology.vms[row.name].disks):
             return Declined(409, "local-disk", "It has a disk on its node's own drive.")
         others = [node for node in self._nodes if node != row.owner or not row.live]
@@ -159,25 +161,22 @@ class SettledCluster:
             return Declined(409, "no-other-node", "No other node is in service.")
         if not any(self._reach(row, node) for node in others):
             return Declined(409, "no-storage", "No other node reaches its volumes.")
-        size = memory.gib(row.counted_bytes)
-        no_memory = Declined(409, "no-memory", f"No node that may run it has {size} free.")
-        candidates = Candidates(state, row.counted_bytes, group, already_on=row.owner)
-        if not row.live and (able := list(filter(candidates.can_run, others))):
-            return no_memory if all(candidates.lacking_bytes(node) > 0 for node in able) else None
-        nodes = [node for node in others if node != row.owner]
-        nodes = list(filter(group.is_possible_owner, nodes))
-        if not nodes:
-            return Declined(409, "not-possible-owner", "No other node in service may own it.")
-        refusals = [refusal for node in nodes if (refusal := check_target(state, row, node))]
-        if len(refusals) < len(nodes):
+        arrival = Arrival.LIVE if row.live else Arrival.AT_REST if row.is_off else Arrival.START
+        rejections = Candidates(self._state, row, arrival, soon=True).explain(others)
+        if len(rejections) < len(others):
             return None
-        counts = Counter(declined.code for declined in refusals)
-        if counts[no_memory.code]:
-            return no_memory
-        commonest = max(refusals, key=lambda declined: counts[declined.code])
+        check = rejections[0].rule.check
+        if check is placement_rules.has_usable_volumes:
+            return None  # the cause is not the nodes, and the VM's own reason names it
+        refusal = rejections[0].obstacle.refusal
+        if check is placement_rules.reaches_its_files:
+            return Declined(409, "no-storage", "No node that may run it reaches its volumes.")
         iso = PurePosixPath(self.topology.vms[row.name].iso or "").name
-        cause = PLAIN_CAUSES.get(commonest.code, "").format(iso=iso)
-        return replace(commonest, message=cause or commonest.message)
+        cause = PLAIN_CAUSES.get(check, "").format(iso=iso, size=memory.gib(row.counted_bytes))
+        is_everywhere = all(rejection.rule.check is check for rejection in rejections)
+        if check is placement_rules.is_a_possible_owner and is_everywhere:
+            cause = "No other node in service may own it."
+        return replace(refusal, message=cause or refusal.message)
 
     def _left_behind(self) -> Iterator[Finding]:
         """Yield the VMs that a drain has left on its node."""

@@ -1,6 +1,6 @@
 """What placement counts as each node's load."""
 
-from coordinator.groups.placement import reserved_bytes
+from coordinator.groups.capacity import reserved_bytes
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName
 

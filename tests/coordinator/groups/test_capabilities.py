@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from coordinator.groups.capabilities import may_use_released_agent
-from coordinator.groups.ownership import assign_owner, choose_node, unplaced_reason
+from coordinator.groups.ownership import assign_owner, choose_node, explain_unplaced
 from coordinator.migration import admission
 from coordinator.store.rows import vm_key
 from coordinator.store.serialization import read_spec, spec_data
@@ -63,7 +63,7 @@ def test_refusals_say_what_is_missing():
     ):
         assert (refusal.status, refusal.code) == (409, "no-linux")
         assert NO_QEMU in refusal.message
-    assert NO_QEMU in unplaced_reason(nowhere.state, nowhere.row())
+    assert NO_QEMU in explain_unplaced(nowhere.state, nowhere.row())[0]
 
 
 @pytest.mark.parametrize(

@@ -70,8 +70,17 @@ def no_life_may_own() -> list[PlanHarness]:
     return [restarted, entering, leaving, unwelcomed, paused]
 
 
-@pytest.mark.parametrize("index", range(5))
-def test_no_plan_places_vm_on_ineligible_incarnation(index: int) -> None:
+@pytest.mark.parametrize(
+    ("index", "code", "reason"),
+    [
+        (0, "node-joining", "no node is Up yet"),
+        (1, "node-joining", "no node is Up yet"),
+        (2, "node-unreachable", "is not connected"),
+        (3, "node-down", "is not Up"),
+        (4, "node-paused", "is Paused"),
+    ],
+)
+def test_no_plan_places_vm_on_ineligible_incarnation(index: int, code: str, reason: str) -> None:
     def harness() -> PlanHarness:
         return no_life_may_own()[index]
 
@@ -79,11 +88,11 @@ def test_no_plan_places_vm_on_ineligible_incarnation(index: int) -> None:
     waits.vm(live=False, owner_incarnation=None)
     row = rows_of(waits.write_set_of(PlaceVm(SQL)))["vm/sql01"]
     assert (row["live"], row["owner_incarnation"], row["epoch"]) == (False, None, 1)
-    assert ("no node is Up yet" if index < 2 else "memory free") in row["waiting"]
+    assert reason in row["waiting"]
 
     off = harness()
     off.vm(on=False, live=False)
-    assert off.declined(StartVmPlan(ASKER, StartVm(SQL))).code == "no-memory"
+    assert off.declined(StartVmPlan(ASKER, StartVm(SQL))).code == code
     for node in (None, A, B, C):
         refused = off.declined(CreateVmPlan(ASKER, CreateVm(VmName("new"), spec(), node, True)))
         assert refused.status == 409

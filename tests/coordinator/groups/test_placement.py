@@ -4,22 +4,16 @@ from typing import Any
 import hypothesis.strategies as st
 from hypothesis import given
 
-from coordinator.groups.placement import (
-    accepts_groups,
-    best_node,
-    eligible_nodes,
-    free_bytes,
-    next_node,
-    node_list,
-    node_memory_bytes,
-)
+from coordinator.groups.capacity import accepts_groups, free_bytes, node_memory_bytes
+from coordinator.groups.placement import NO_GROUP, Candidates, node_list
+from coordinator.groups.placement_rules import Arrival
 from coordinator.membership.pauses import PauseNode
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.store.group_rows import GroupRow, ResourceRow, Settings, group_key
-from coordinator.store.rows import vm_key
+from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, Verify, VmName
-from tests.coordinator.builders import MIB
+from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.groups.node_load import groups_owned, owned_bytes
 from tests.coordinator.plan_harness import PlanHarness
@@ -29,6 +23,12 @@ A, B, C = map(NodeName, "abc")
 
 def core_state(world: World) -> CoreState:
     return world.core._context.state
+
+
+def best_node(state, size, avoid=(), group=NO_GROUP):
+    """Return the node for a new VM of this size."""
+    vm = VmRow(group.name, spec(size), NodeName(""), on=True)
+    return Candidates(state, vm, Arrival.NEW, group=group).best_node(lambda node: node not in avoid)
 
 
 def test_the_node_with_the_fewest_groups_is_chosen_and_ties_go_by_name() -> None:
@@ -56,7 +56,7 @@ def test_vm_memory_is_not_counted_twice_on_its_current_node() -> None:
 
     assert free_bytes(state, A) == 0
     assert best_node(state, 64 * MIB, avoid={B, C}) is None
-    assert best_node(state, 64 * MIB, avoid={B, C}, already_on=A) == A
+    assert Candidates(state, state.cache.vms["sql01"], Arrival.START).accepts(A)
 
 
 def test_a_migration_under_way_takes_memory_on_both_nodes() -> None:
@@ -143,9 +143,13 @@ def test_a_node_that_is_being_stopped_accepts_no_groups() -> None:
 
 def test_failover_picks_next_node_in_list_and_wraps_around() -> None:
     harness = PlanHarness()
-    chosen = [next_node(harness.state, MIB, group(), node, set()) for node in (A, B, C)]
-    assert chosen == [B, C, A]
-    assert next_node(harness.state, MIB, group(), A, {B, C}) is None
+    for owner, expected in zip("abc", "bca", strict=True):
+        vm = harness.vm(owner=owner)
+        assert Candidates(harness.state, vm, Arrival.START).next_node() == expected
+    assert (
+        Candidates(harness.state, vm, Arrival.START, group=group(possible=("c",))).next_node()
+        is None
+    )
 
 
 # ---- against the obvious slow way
@@ -213,7 +217,6 @@ def test_placement_matches_reference_implementation(
     row = group("new", possible, PreferredOwners=preferred, AntiAffinityClassNames=classes)
 
     assert best_node(harness.state, size * MIB, group=row) == slow_best(harness, row, size * MIB)
-    assert set(eligible_nodes(harness.state, size * MIB, row)) <= set(harness.state.cache.nodes)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcd"), st.booleans()), max_size=30))

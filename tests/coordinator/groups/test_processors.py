@@ -70,7 +70,7 @@ def test_compatibility_requires_same_vendor_and_all_guest_features(
 def test_migration_refusal_names_missing_features_and_node() -> None:
     assert refused(harness_of(NEW, OLD, NEW), B) == (
         "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node b lacks (21502):"
-        " choose c, or turn it off and make it compatible."
+        " turn it off and make it compatible, or choose c."
     )
 
 
@@ -99,7 +99,8 @@ def test_refusal_blames_cpu_not_memory_when_no_node_is_compatible() -> None:
     harness = harness_of(NEW, OLD, OTHER)
     message = refused(harness, None)
 
-    assert message.startswith("No other connected node has all the processor features that VM")
+    assert "node b lacks the processor features popcnt" in message
+    assert "node c has a processor from AMD" in message
     forecast = DrainForecast(A, 1)
     assert forecast.place(harness.state, harness.row()) is None
     assert forecast.data()["stay"] == [{"vm": SQL, "reason": message}]

@@ -98,7 +98,8 @@ def test_vm_never_moves_to_a_host_without_its_version():
     for request in (migration("b"), migration(None), MoveGroup("old", "b"), MoveGroup("old", None)):
         answer = refusal(world, request)
         assert answer.code == "vm-version"
-        assert "5.0, but node b runs Windows Server 2022" in answer.message
+        assert "runs Windows Server 2022" in answer.message
+        assert "5.0" in answer.message
 
     world.die("a")
     world.after(60)

@@ -4,12 +4,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from coordinator.groups.migration_slots import blocking_attempt
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.membership.pauses import PauseNode
 from coordinator.migration import admission
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Declined
-from coordinator.vms import vm_checks
 from coordinator.vms.host_settings import SetHostSettings
 from protocol.names import Decision, NodeName, Verify, VmName
 from protocol.windows.personalities import Personality
@@ -113,21 +115,22 @@ def test_a_decided_attempt_keeps_its_nodes_busy_until_both_ends_have_cleaned_up(
     harness.vm()
     harness.vm(WEB, owner="c")
     harness.aborted()
-    assert admission.blocking_attempt(harness.state, B) is not None
+    assert blocking_attempt(harness.state, B) is not None
 
     harness.aborted(ended_at=100.0)
-    assert admission.blocking_attempt(harness.state, B) is None
+    assert blocking_attempt(harness.state, B) is None
     assert not isinstance(admission.migration_target(harness.state, WEB, B), Declined)
 
 
-def test_refusal_without_eligible_target_names_memory_needed() -> None:
+def test_refusal_without_eligible_target_names_the_obstacle() -> None:
     harness = PlanHarness("ab")
     harness.vm()
     paused(harness)
 
     refusal = admission.migration_target(harness.state, SQL, None)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "64 MiB" in refusal.message) == ("no-memory", True)
+    assert refusal.code == "node-paused"
+    assert "node b is Paused" in refusal.message
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcdef")), max_size=12))
@@ -157,10 +160,9 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
     harness.attempt()
     harness.vm(WEB, owner="c")
 
+    candidates = Candidates(harness.state, harness.row(WEB), Arrival.LIVE, soon=True)
     for node in (A, B):
-        refusal = vm_checks.insufficient_memory(harness.state, node, 64 * MIB)
-        assert "36 MiB" in refusal.message
-    assert admission.check_target(harness.state, harness.row(WEB), A) is not None
+        assert "36 MiB" in candidates.check(node).message
 
 
 # ---- policies

@@ -46,7 +46,7 @@ def test_a_failed_drain_names_the_vm_and_the_cause_and_can_be_repeated():
     accepted(world, PauseNode("a", True), 5)
 
     assert status(world) == "Failed"
-    assert "stays: No other node is a possible owner" in world.node("a")["drain_reason"]
+    assert "stays: each of b and c is not a possible owner" in world.node("a")["drain_reason"]
     pin(world, "stays")
     accepted(world, PauseNode("a", True))
     assert (status(world), world.node("a")["drain_reason"]) == ("Completed", "")

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.groups.migration_slots import slots_per_node
 from coordinator.membership.pauses import PauseNode
 from coordinator.migration import options
 from coordinator.migration.migrate_request import MigrateVm
@@ -57,7 +58,7 @@ def test_stored_cluster_keeps_one_uncompressed_migration():
     cache = harness.state.cache
     harness.put(CLUSTER, replace(cache.cluster, personality=Personality.R2012).data())
 
-    assert (options.slots_per_node(cache, "a"), options.defaults(cache).compress.value) == (
+    assert (slots_per_node(cache, "a"), options.defaults(cache).compress.value) == (
         1,
         "off",
     )

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
+from coordinator.groups.migration_slots import slots_per_node
 from coordinator.migration import options
 from coordinator.migration.attempts import MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
@@ -45,7 +46,7 @@ def test_unconfigured_cluster_uses_default_migration_options() -> None:
     harness = PlanHarness()
 
     assert options.defaults(harness.state.cache) == DEFAULT_MIGRATION_OPTIONS
-    assert options.slots_per_node(harness.state.cache, A) == 1
+    assert slots_per_node(harness.state.cache, A) == 1
 
 
 def test_cluster_properties_set_default_migration_options() -> None:

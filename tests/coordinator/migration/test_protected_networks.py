@@ -126,7 +126,7 @@ def test_migration_to_a_node_without_the_link_is_refused():
     accepted(world, PauseNode("a", True), 10)
 
     assert (codes, 21145 in world.events()) == (["switch-disconnected"] * 2, True)
-    assert "has no link on node b" in world.node("a")["drain_reason"]
+    assert "node b has no link" in world.node("a")["drain_reason"]
 
 
 def test_drain_logs_one_failure_for_a_vm_that_no_node_can_take():

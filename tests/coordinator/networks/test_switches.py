@@ -2,7 +2,7 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups.ownership import choose_node, unplaced_reason
+from coordinator.groups.ownership import choose_node, explain_unplaced
 from coordinator.migration import admission
 from coordinator.networks import switches
 from coordinator.requests import Declined
@@ -41,7 +41,7 @@ def test_migration_to_node_without_switch_is_refused_with_alternatives(
     assert (refusal.status, refusal.code) == (409, "no-switch")
     assert refusal.message == (
         "Node c has no virtual switch 'external', which VM sql01 uses (21502): "
-        "create a switch with that name there, or choose a or b."
+        "create a switch with that name there, or choose b."
     )
 
 
@@ -60,7 +60,7 @@ def test_refusal_blames_switch_not_memory_when_no_other_node_has_it(
 
     assert isinstance(refusal, Declined)
     assert refusal.code == "no-switch"
-    assert "no other node has a virtual switch 'external'" in refusal.message
+    assert "each of b and c has no virtual switch 'external'" in refusal.message
 
 
 def test_failover_skips_nodes_without_the_switch(harness: PlanHarness) -> None:
@@ -70,9 +70,8 @@ def test_failover_skips_nodes_without_the_switch(harness: PlanHarness) -> None:
     lose(harness, "b")
     vm = harness.state.cache.vms[SQL]
     assert choose_node(harness.state, vm) is None
-    assert unplaced_reason(harness.state, vm) == (
-        "no node has a virtual switch 'external', which it uses"
-    )
+    reason, _ = explain_unplaced(harness.state, vm)
+    assert reason == "each of b and c has no virtual switch 'external'; node a is not Up"
 
 
 def test_new_vm_is_placed_only_on_nodes_with_its_switch(harness: PlanHarness) -> None:
@@ -89,11 +88,11 @@ def test_new_vm_is_placed_only_on_nodes_with_its_switch(harness: PlanHarness) ->
     )
     assert isinstance(refusal, Declined)
     assert refusal.message == (
-        "VM web01 cannot be placed: no node has a virtual switch 'none', which it uses (21502). "
-        "Create a switch with that name on another node."
+        "No node can take VM web01: each of a, b and c has no virtual switch 'none'. "
+        "Create a switch with that name."
     )
 
 
 def test_vm_without_switch_can_run_on_any_node(harness: PlanHarness) -> None:
-    assert switches.unsuitable_nodes(harness.state, spec()) == set()
-    assert switches.check(harness.state, C, SQL, spec()) is None
+    for node in (A, B, C):
+        assert switches.check(harness.state, node, SQL, spec()) is None

@@ -2,7 +2,7 @@ import json
 from dataclasses import replace
 from typing import Any, get_args
 
-from coordinator.groups.placement import free_bytes
+from coordinator.groups.capacity import free_bytes
 from coordinator.leadership.leading import Phase
 from coordinator.migration import machine
 from coordinator.migration.attempts import Measurements

@@ -64,8 +64,7 @@ def test_local_vm_stays_down_until_its_node_returns() -> None:
     row = world.row("vm/sql01")
     assert (row["owner"], row["live"]) == ("a", False)
     assert row["waiting"] == (
-        "it is not on shared storage, so only node a can run it,"
-        " and that node is currently unable to"
+        "it is not on shared storage, so only node a can run it, and that node is not Up"
     )
     world["a"].restart()
     world.make_all_reachable()

@@ -206,10 +206,8 @@ def test_restore_requires_cpu_features_of_saved_guest() -> None:
     refusal = harness.declined(StartVmPlan(ASKER, StartVm(SQL)))
 
     assert refusal.code == "other-processor"
-    assert refusal.message == (
-        "VM sql01 uses popcnt, rdtscp, sse4_2, which the processor of node a lacks (21502):"
-        " discard its saved state and cold-start it."
-    )
+    assert "a and b lacks the processor features popcnt, rdtscp, sse4_2" in refusal.message
+    assert "Discard its saved state" in refusal.message
     with_processors(harness, b=NEW)
     harness.write(StartVmPlan(ASKER, StartVm(SQL)))
     assert (harness.row().owner, harness.row().spec.processor) == (B, NEW)

@@ -3,7 +3,7 @@ from random import Random
 
 import pytest
 
-from coordinator.groups.placement import free_bytes
+from coordinator.groups.capacity import free_bytes
 from coordinator.groups.rules.plans import SetRule
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.properties import SetProperties

@@ -6,7 +6,10 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
+from coordinator.groups import placement_rules
 from coordinator.groups.ownership import PlaceVm
+from coordinator.groups.placement import Candidates
+from coordinator.groups.placement_rules import Arrival
 from coordinator.storage.vm import requirements
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.rows import VmRow, vm_key
@@ -56,11 +59,17 @@ def reports(
     harness.agent(name).storage = DiskReport(LAB, Term(3), incarnation_of(name), (seen,), (volume,))
 
 
+def may_run(state, node, vm_spec):
+    vm = VmRow(VmName("sql01"), vm_spec, NodeName("c"))
+    ignoring = {placement_rules.may_leave_its_node}
+    return Candidates(state, vm, Arrival.START, ignoring=ignoring).accepts(node)
+
+
 def test_vm_without_volume_files_has_no_storage_requirements() -> None:
     harness = staged(state=DiskState.OFFLINE)
 
     assert requirements.start_blocker(harness.state, spec()) == ""
-    assert requirements.may_run(harness.state, A, spec())
+    assert may_run(harness.state, A, spec())
 
 
 @pytest.mark.parametrize(
@@ -83,7 +92,7 @@ def test_start_blocker_names_the_cause(fields: dict[str, Any], fragment: str) ->
     harness = staged(**fields)
 
     assert fragment in requirements.start_blocker(harness.state, STORED)
-    assert not requirements.may_run(harness.state, A, STORED)
+    assert not may_run(harness.state, A, STORED)
 
 
 @pytest.mark.parametrize("access", list(VolumeAccess))
@@ -92,8 +101,8 @@ def test_vm_may_run_only_with_direct_or_redirected_access(access: VolumeAccess) 
     reports(harness, "b", access)
 
     usable = access in (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
-    assert requirements.may_run(harness.state, B, STORED) is usable
-    assert requirements.may_run(harness.state, A, STORED)
+    assert may_run(harness.state, B, STORED) is usable
+    assert may_run(harness.state, A, STORED)
 
 
 def test_stale_epoch_or_read_only_volume_does_not_allow_running() -> None:
@@ -101,8 +110,8 @@ def test_stale_epoch_or_read_only_volume_does_not_allow_running() -> None:
     reports(harness, "a", VolumeAccess.DIRECT, epoch=2)
     reports(harness, "b", VolumeAccess.DIRECT, is_read_only=True)
 
-    assert not requirements.may_run(harness.state, A, STORED)
-    assert not requirements.may_run(harness.state, B, STORED)
+    assert not may_run(harness.state, A, STORED)
+    assert not may_run(harness.state, B, STORED)
 
 
 def test_direct_access_requires_recorded_registration() -> None:
