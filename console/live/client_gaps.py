@@ -5,14 +5,19 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from console.live.markup import Data
+from protocol.event_ids import EventId
 
 LIVE, QUICK, FAILOVER = "Live migration", "Quick migration", "Failover"
 OTHER = "Other interruption"
 NOTICEABLE_S = 0.5
 """A wait without a known cause is listed from this length."""
 
-FAILED, ONLINE, GOING_OFFLINE, MOVING = 1069, 1201, 1203, 1641
-SAVED, NOT_SAVED, RESTORED = 9034, 9035, 9036
+STOP_EVENTS = (
+    EventId.RESOURCE_FAILED,
+    EventId.GROUP_GOING_OFFLINE,
+    EventId.GROUP_MOVING,
+    EventId.SAVE_COMPLETED,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,16 +92,17 @@ def _stops(events: Iterable[Data]) -> Iterator[Interruption]:
     """Yield each period from a move, stop or failure until the VM was online again."""
     stop, ids = None, set[int]()
     for event in events:
-        is_cause = event["id"] in (FAILED, GOING_OFFLINE, MOVING, SAVED)
-        if stop is None and is_cause and event.get("attempt") is None:
+        if stop is None and event["id"] in STOP_EVENTS and event.get("attempt") is None:
             stop, ids = Interruption("", event["at"], source=event["node"] or ""), set()
         if stop is not None:
             ids.add(event["id"])
-            if event["id"] == ONLINE:
+            if event["id"] == EventId.GROUP_ONLINE:
                 stop = replace(stop, ended_at=event["at"], target=event["node"])
-                yield replace(stop, kind=_kind(stop, ids), is_memory_lost=RESTORED not in ids)
+                is_memory_lost = EventId.SAVED_STATE_RESTORED not in ids
+                yield replace(stop, kind=_kind(stop, ids), is_memory_lost=is_memory_lost)
                 stop = None
-            elif event["id"] == NOT_SAVED and not event.get("memory"):  # the VM keeps running
+            elif event["id"] == EventId.SAVE_FAILED and not event.get("memory"):
+                # The VM keeps running.
                 yield replace(stop, kind="Failed save", ended_at=event["at"])
                 stop = None
     if stop is not None:
@@ -104,11 +110,11 @@ def _stops(events: Iterable[Data]) -> Iterator[Interruption]:
 
 
 def _kind(stop: Interruption, ids: set[int]) -> str:
-    if FAILED in ids:
+    if EventId.RESOURCE_FAILED in ids:
         return "Restart after a failure" if stop.source == stop.target else FAILOVER
-    if MOVING in ids:
-        return QUICK if SAVED in ids else "Move"
-    return "Saved" if SAVED in ids else "Stopped"
+    if EventId.GROUP_MOVING in ids:
+        return QUICK if EventId.SAVE_COMPLETED in ids else "Move"
+    return "Saved" if EventId.SAVE_COMPLETED in ids else "Stopped"
 
 
 def _span(samples: Sequence[Sample], start: float, end: float | None) -> range:

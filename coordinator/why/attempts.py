@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 
 from coordinator.why.blackouts import explain_blackout
-from coordinator.why.causes import Answer, Cause, Record, as_sentence
+from coordinator.why.causes import Answer, Cause, Record, as_sentence, to_evidence
 from coordinator.why.durations import explain_duration
-from coordinator.why.event_ids import to_evidence
 
 PROBLEM_LEVELS = ("warning", "error", "critical")
 OUTCOME_PHRASES = {

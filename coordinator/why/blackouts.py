@@ -2,9 +2,17 @@
 
 from collections.abc import Sequence
 
-from coordinator.why.causes import Answer, Cause, Evidence, Record, as_sentence, rank_causes
-from coordinator.why.event_ids import LEADER_ELECTED, to_evidence
+from coordinator.why.causes import (
+    Answer,
+    Cause,
+    Evidence,
+    Record,
+    as_sentence,
+    rank_causes,
+    to_evidence,
+)
 from coordinator.why.rounds import Rounds, split_rounds, wire_rate
+from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES
 from protocol.units import format_duration, format_rate, format_size
 
@@ -34,7 +42,7 @@ def explain_blackout(record: Record, log: Sequence[Record]) -> Answer | None:
             causes.append(_last_pages(record, rounds, seconds))
             continue
         elections = (
-            tuple(to_evidence(event) for event in log if event["id"] == LEADER_ELECTED)
+            tuple(to_evidence(event) for event in log if event["id"] == EventId.LEADER_ELECTED)
             if part == "commit"
             else ()
         )

@@ -4,6 +4,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from protocol.event_ids import EventId
+
+MEMBERSHIP_EVENTS = (EventId.NODE_JOINED, EventId.NODE_REMOVED)
+
 Record = Mapping[str, Any]
 """An attempt, a VM or an event, as the HTTP API returns it."""
 
@@ -75,3 +79,7 @@ def rank_causes(
 def as_sentence(text: str) -> str:
     """Turn a recorded reason, which may be a fragment, into a full sentence."""
     return f"{text[:1].upper()}{text[1:].removesuffix('.')}."
+
+
+def to_evidence(event: Record) -> Evidence:
+    return Evidence(event["text"], event["at"], event["id"])

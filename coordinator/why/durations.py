@@ -3,8 +3,15 @@
 from collections.abc import Iterator, Sequence
 
 from coordinator.migration.predictions import TOLERANCE
-from coordinator.why import event_ids
-from coordinator.why.causes import Answer, Cause, Evidence, Record, as_sentence, rank_causes
+from coordinator.why.causes import (
+    Answer,
+    Cause,
+    Evidence,
+    Record,
+    as_sentence,
+    rank_causes,
+    to_evidence,
+)
 from coordinator.why.rounds import (
     Rounds,
     dirty_rate,
@@ -17,11 +24,16 @@ from coordinator.why.rounds import (
     split_rounds,
     wire_rate,
 )
+from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_duration, format_rate, format_size, plural
 
-DECISION_EVENTS = (event_ids.MIGRATED, event_ids.NOT_MIGRATED, event_ids.CANCELLED)
+DECISION_EVENTS = (
+    EventId.MIGRATION_COMMITTED,
+    EventId.MIGRATION_FAILED,
+    EventId.MIGRATION_CANCELLED,
+)
 AFTER_DECISION = ("resume", "announce")
 PACING_POLICY = "clark"
 """The policy that paces its sending to the guest's dirty rate."""
@@ -55,7 +67,7 @@ def explain_duration(
 
 def _setup_causes(record: Record, log: Sequence[Record]) -> Iterator[Cause]:
     steps, target = record["steps"], record["target"]
-    waits = tuple(event_ids.to_evidence(event) for event in log if event["id"] == event_ids.QUEUED)
+    waits = tuple(to_evidence(event) for event in log if event["id"] == EventId.MIGRATION_QUEUED)
     yield Cause("queue", "It waited in the queue.", record["queued_s"], waits)
     reserved_s = steps.get(Step.CONNECT.value, 0.0)
     yield Cause("reserve", f"{target} reserved memory for the VM.", reserved_s)

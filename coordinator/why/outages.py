@@ -3,38 +3,45 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from coordinator.why import event_ids
-from coordinator.why.causes import Answer, Cause, Evidence, Record, rank_causes
-from coordinator.why.event_ids import to_evidence
+from coordinator.why.causes import (
+    MEMBERSHIP_EVENTS,
+    Answer,
+    Cause,
+    Evidence,
+    Record,
+    rank_causes,
+    to_evidence,
+)
+from protocol.event_ids import EventId
 from protocol.units import format_duration
 
 UNASSIGNED = ("failed", "It had failed and was not yet assigned to a node.")
 STAGES = {
-    event_ids.FAILED: UNASSIGNED,
-    event_ids.FAILS_OVER: UNASSIGNED,
-    event_ids.RETRIED: UNASSIGNED,
-    event_ids.STAYS_FAILED: (
+    EventId.RESOURCE_FAILED: UNASSIGNED,
+    EventId.GROUP_FAILING_OVER: UNASSIGNED,
+    EventId.GROUP_RETRIED: UNASSIGNED,
+    EventId.GROUP_FAILED: (
         "stayed-failed",
         "It exceeded its failure limit and was left in the failed state.",
     ),
-    event_ids.NOT_PLACED: ("no-place", "No node could host it."),
-    event_ids.WAITING: ("no-place", "It was waiting for a node, a volume or other groups."),
-    event_ids.UNMONITORED: (
+    EventId.GROUP_NOT_PLACED: ("no-place", "No node could host it."),
+    EventId.GROUP_WAITING: ("no-place", "It was waiting for a node, a volume or other groups."),
+    EventId.VM_UNMONITORED: (
         "unmonitored",
         "It waited for the isolated node {node}, for up to its resiliency period.",
     ),
-    event_ids.STOPPING: ("stopping", "It was being stopped."),
-    event_ids.OFFLINE: ("off", "It was off until a start was requested."),
-    event_ids.MOVING: ("moving", "It was moving to another node."),
-    event_ids.STARTING: ("starting", "{node} started it."),
+    EventId.GROUP_GOING_OFFLINE: ("stopping", "It was being stopped."),
+    EventId.GROUP_OFFLINE: ("off", "It was off until a start was requested."),
+    EventId.GROUP_MOVING: ("moving", "It was moving to another node."),
+    EventId.GROUP_COMING_ONLINE: ("starting", "{node} started it."),
 }
 """The cause to which the time after each event is attributed."""
 
 OUTAGE_START_EVENTS = (
-    event_ids.FAILED,
-    event_ids.UNMONITORED,
-    event_ids.STOPPING,
-    event_ids.OFFLINE,
+    EventId.RESOURCE_FAILED,
+    EventId.VM_UNMONITORED,
+    EventId.GROUP_GOING_OFFLINE,
+    EventId.GROUP_OFFLINE,
 )
 
 
@@ -57,7 +64,7 @@ def last_outage(events: Sequence[Record]) -> Outage | None:
     """Return the latest outage in one group's events (oldest first), or None if there is none."""
     outage, current = None, list[Record]()
     for event in events:
-        if event["id"] == event_ids.ONLINE and current:
+        if event["id"] == EventId.GROUP_ONLINE and current:
             outage, current = Outage(tuple(current), event["at"]), []
         elif event["id"] in (STAGES if current else OUTAGE_START_EVENTS):
             current.append(event)
@@ -92,7 +99,7 @@ def _lease_wait_cause(lost: Record, log: Sequence[Record]) -> Cause:
     removed = [
         to_evidence(event)
         for event in log
-        if event["id"] == event_ids.REMOVED
+        if event["id"] == EventId.NODE_REMOVED
         and event["node"] == node
         and since <= event["at"] <= lost["at"]
     ]
@@ -114,10 +121,10 @@ def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
         event["id"]
         for event in log
         if event["node"] == first["node"]
-        and event["id"] in event_ids.MEMBERSHIP
+        and event["id"] in MEMBERSHIP_EVENTS
         and event["at"] <= first["at"]
     ]
-    if first["id"] == event_ids.FAILED and membership[-1:] == [event_ids.REMOVED]:
+    if first["id"] == EventId.RESOURCE_FAILED and membership[-1:] == [EventId.NODE_REMOVED]:
         return (
             "The last contact with its node was not recorded, so the outage may have been longer.",
         )

@@ -2,25 +2,25 @@
 
 from collections.abc import Sequence
 
-from coordinator.why.causes import Answer, Cause, Record, as_sentence
-from coordinator.why.event_ids import (
-    CREATED,
-    CREATED_WITHOUT_ROLE,
-    FAILED,
-    FAILS_OVER,
-    MIGRATED,
-    MOVING,
-    NOT_PLACED,
-    PREEMPTED,
-    STARTING,
-    WAITING,
-    to_evidence,
-)
+from coordinator.why.causes import Answer, Cause, Record, as_sentence, to_evidence
+from protocol.event_ids import EventId
 
-PLACEMENT_EVENTS = (CREATED, CREATED_WITHOUT_ROLE, STARTING, MIGRATED)
+PLACEMENT_EVENTS = (
+    EventId.GROUP_CREATED,
+    EventId.VM_CREATED,
+    EventId.GROUP_COMING_ONLINE,
+    EventId.MIGRATION_COMMITTED,
+)
 """Group events that name the group's new owner."""
 
-RELOCATION_EVENTS = (FAILED, FAILS_OVER, MOVING, NOT_PLACED, WAITING, PREEMPTED)
+RELOCATION_EVENTS = (
+    EventId.RESOURCE_FAILED,
+    EventId.GROUP_FAILING_OVER,
+    EventId.GROUP_MOVING,
+    EventId.GROUP_NOT_PLACED,
+    EventId.GROUP_WAITING,
+    EventId.GROUP_PREEMPTED,
+)
 """Events that explain a start on another node."""
 
 
@@ -28,7 +28,11 @@ def explain_placement(vm: Record, attempts: Sequence[Record], log: Sequence[Reco
     """Explain how the VM came to its node. `log` has its group's events, oldest first."""
     where, placing_event = f"It is on {vm['node']}.", None
     for event in reversed(log):
-        if event["id"] == MOVING and event["attempt"] is None and placing_event is None:
+        if (
+            event["id"] == EventId.GROUP_MOVING
+            and event["attempt"] is None
+            and placing_event is None
+        ):
             message = "It was moved there while it was not running."
             return Answer(
                 "place", where, (Cause("moved", message, evidence=(to_evidence(event),)),)
@@ -41,7 +45,7 @@ def explain_placement(vm: Record, attempts: Sequence[Record], log: Sequence[Reco
         return Answer("place", where, (), unrecorded=("No event records how it got there.",))
     cause = (
         _migration_cause(placing_event, attempts)
-        if placing_event["id"] == MIGRATED
+        if placing_event["id"] == EventId.MIGRATION_COMMITTED
         else _start_cause(placing_event, log)
     )
     return Answer("place", where, (cause,))
@@ -58,7 +62,7 @@ def _migration_cause(event: Record, attempts: Sequence[Record]) -> Cause:
 
 def _start_cause(event: Record, log: Sequence[Record]) -> Cause:
     """Return the cause for a VM that was created on its node, or restarted there."""
-    if event["id"] in (CREATED, CREATED_WITHOUT_ROLE):
+    if event["id"] in (EventId.GROUP_CREATED, EventId.VM_CREATED):
         return Cause(
             "created", "It was created there and has not moved.", evidence=(to_evidence(event),)
         )
@@ -71,9 +75,9 @@ def _start_cause(event: Record, log: Sequence[Record]) -> Cause:
         elif earlier["id"] in RELOCATION_EVENTS:
             preceding.append(earlier)
     code, message = "failover", "It failed on another node and was restarted there."
-    if any(entry["id"] == MOVING for entry in preceding):
+    if any(entry["id"] == EventId.GROUP_MOVING for entry in preceding):
         code, message = "moved", "It was taken offline on another node and brought online there."
-    if any(entry["id"] == PREEMPTED for entry in preceding):
+    if any(entry["id"] == EventId.GROUP_PREEMPTED for entry in preceding):
         code, message = "preempted", "It was pre-empted on another node and started there."
     return Cause(code, message, evidence=tuple(map(to_evidence, (*preceding, event))))
 

@@ -6,12 +6,12 @@ from itertools import pairwise
 from typing import Any
 
 from lab.net.clients.clients import LoadResult
+from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES
 from protocol.units import format_ms, format_rate, plural
 
 Row = Mapping[str, Any]
 
-COMING_ONLINE_EVENT = 1200
 MID_COPY = ("S5", "S6")
 STALL_MAX_S = 3.0
 """Guests report their step count with every heartbeat, so a running guest never seems stalled this
@@ -45,7 +45,11 @@ def evaluate(claims: Iterable[tuple[bool, str]], success: str) -> Check:
 
 def restarts(events: Iterable[Row], vm: str) -> list[Row]:
     """Return the events that report a start of `vm`."""
-    return [event for event in events if event["id"] == COMING_ONLINE_EVENT and event["vm"] == vm]
+    return [
+        event
+        for event in events
+        if event["id"] == EventId.GROUP_COMING_ONLINE and event["vm"] == vm
+    ]
 
 
 def check_created(vm: Row, later: Row) -> Check:

@@ -19,14 +19,13 @@ from lab.net.fabric.layout import Fabric
 from lab.polling import until
 from lab.process.procfs import cpu_times
 from lab.topology.topology import Topology
+from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import exact_size
 
 NODES = ("node1", "node2")
 VM = "bench"
 HEADROOM_BYTES = 256 << 20
-COMMITTED = 20418
-"""The event id of a migration's commit."""
 
 CREATE_TIMEOUT_S, MIGRATION_TIMEOUT_S = 120.0, 60.0
 POLL_INTERVAL_S = 0.1
@@ -264,7 +263,7 @@ async def time_to_resume_s(cluster: Cluster, record: dict[str, Any]) -> float:
     pull_s = 0.0
     if Step.PULL.value in record["steps"]:
         pull_s = record["rounds"][-1]["seconds"]
-    for event in await cluster.api.get("/log", id=str(COMMITTED), limit=10):
+    for event in await cluster.api.get("/log", id=str(EventId.MIGRATION_COMMITTED), limit=10):
         if event["attempt"] == record["attempt"]:
             resume_s = record["blackout"].get("resume", 0.0)
             return float(event["at"] - record["asked_at"] + resume_s + pull_s)

@@ -6,25 +6,23 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from urllib.parse import unquote
 
-from coordinator.why.event_ids import FAILED, MIGRATED, OFFLINE, ONLINE, REMOVED, STOPPING
 from hvlab.calls import Call
 from lab.rehearsal.plan import Case, Fault, was_restarted
-from lab.rehearsal.run import (
-    ISOLATED,
-    PAUSING,
-    QUORUM_LOST,
-    RECONNECTED,
-    SAVED,
-    TRANSFER,
-    TRANSFER_FAILED,
-    Place,
-    Run,
-    is_about,
-)
+from lab.rehearsal.run import Place, Run, is_about
 from lab.rehearsal.snapshot import Item, Row
+from protocol.event_ids import EventId
 
 NAMED_MAX = 5
 """A consequence names this many differences, and counts the others."""
+
+NODE_LOST_EVENTS = (EventId.NODE_REMOVED, EventId.NODE_ISOLATED)
+VM_STOPPED_EVENTS = (
+    EventId.RESOURCE_FAILED,
+    EventId.GROUP_GOING_OFFLINE,
+    EventId.GROUP_OFFLINE,
+    EventId.SAVE_COMPLETED,
+    EventId.VM_PAUSED,
+)
 
 
 class Code(enum.StrEnum):
@@ -62,15 +60,15 @@ def find_disturbance(run: Run) -> str:
     """
     for event in run.set_up_events:
         node = run.before.nodes.get(event["node"])
-        if event["id"] in (REMOVED, ISOLATED) and node is not None and node.is_up:
+        if event["id"] in NODE_LOST_EVENTS and node is not None and node.is_up:
             return f"{event['node']} missed its heartbeats"
     taken_down = {
         name
         for name, node in run.before.nodes.items()
         if not node.is_up or name in run.killed or run.was_stopped_by_script(name)
     }
-    for event in run.events_of(REMOVED, ISOLATED, RECONNECTED, QUORUM_LOST):
-        if event["id"] == QUORUM_LOST:  # from here on, healthy nodes drop out too
+    for event in run.events_of(*NODE_LOST_EVENTS, EventId.CONTACT_REGAINED, EventId.QUORUM_LOST):
+        if event["id"] == EventId.QUORUM_LOST:  # from here on, healthy nodes drop out too
             return "" if taken_down else "quorum was lost although all nodes ran"
         if event["node"] in run.before.nodes.keys() - taken_down:
             return f"{event['node']} missed its heartbeats"
@@ -123,10 +121,11 @@ class _Comparison:
         self.victims = run.killed | ({case.node} if is_at_start else set())
         """The nodes that the fault has made unusable. A script may rightly leave them alone."""
 
+        failures = run.events_of(EventId.RESOURCE_FAILED)
         self.displaced = {
             *(name for name, vm in run.before.vms.items() if vm != clean.before.vms.get(name)),
             *(name for node in run.killed for name in run.before.vms_on(node)),
-            *(event["vm"] for event in run.events_of(FAILED) if event["node"] in run.killed),
+            *(event["vm"] for event in failures if event["node"] in run.killed),
         }
         """The VMs that the fault has stopped or moved."""
 
@@ -141,19 +140,19 @@ class _Comparison:
 
     def outages(self) -> Iterator[Harm]:
         run, planned = self.run, _interruptions(self.clean)
-        if not self.clean.events_of(QUORUM_LOST):
-            for event in run.events_of(QUORUM_LOST)[:1]:
+        if not self.clean.events_of(EventId.QUORUM_LOST):
+            for event in run.events_of(EventId.QUORUM_LOST)[:1]:
                 if self._script_took_vote(event):
                     yield run.cause_of(event), "quorum was lost"
                 return  # what happens to the VMs follows from that
-        saved = {event["vm"] for event in run.events_of(SAVED)}
+        saved = {event["vm"] for event in run.events_of(EventId.SAVE_COMPLETED)}
         for vm, event in _interruptions(run).items():
             if vm in planned:
                 if self._is_left_down(vm):
                     yield run.cause_of(event), f"{vm} was left {run.after.vms[vm].power.lower()}"
             # A script that stops whatever runs on a node also stops what the fault has put there.
             elif not (planned and vm in self.displaced):
-                stopped = "paused" if event["id"] == PAUSING else "turned off"
+                stopped = "paused" if event["id"] == EventId.VM_PAUSED else "turned off"
                 how = "saved" if vm in saved else stopped
                 yield run.cause_of(event), f"{vm} was {how} on {event['node']}"
 
@@ -161,7 +160,7 @@ class _Comparison:
         """Return whether the script stopped a node when it could have known better."""
         if not any(map(self.run.was_stopped_by_script, self.run.before.nodes)):
             return False
-        noticed = self.run.events_of(REMOVED, ISOLATED)
+        noticed = self.run.events_of(*NODE_LOST_EVENTS)
         cause = self.run.cause_of(loss)
         return not self.run.killed or any(
             event["node"] in self.run.killed and cause is not None and event["at"] < cause.at
@@ -230,7 +229,7 @@ class _Comparison:
             if self.victims and remaining and not self.failed:
                 continue  # with a node less, a balancer rightly decides otherwise
             moved = (clean.before.vms_on(node) - remaining) & clean.after.vms.keys()
-            arrivals = run.events_of(MIGRATED, ONLINE)
+            arrivals = run.events_of(EventId.MIGRATION_COMMITTED, EventId.GROUP_ONLINE)
             travelled = {event["vm"] for event in arrivals if event["node"] != node}
             stayed = run.after.vms_on(node)
             if remaining or not moved or not clean.after.nodes[node].is_paused:
@@ -320,7 +319,7 @@ class _Comparison:
 def _interruptions(run: Run) -> dict[str, Row]:
     """Return the running VMs that the script has stopped, each with the first event of that."""
     first: dict[str, Row] = {}
-    for event in run.events_of(FAILED, STOPPING, OFFLINE, SAVED, PAUSING):
+    for event in run.events_of(*VM_STOPPED_EVENTS):
         vm = run.before.vms.get(event["vm"])
         if vm is not None and vm.is_running:
             first.setdefault(event["vm"], event)
@@ -328,7 +327,11 @@ def _interruptions(run: Run) -> dict[str, Row]:
         name: event
         for name, event in first.items()
         if event["node"] not in run.killed
-        and (event["id"] != FAILED or not run.killed or run.was_stopped_by_script(event["node"]))
+        and (
+            event["id"] != EventId.RESOURCE_FAILED
+            or not run.killed
+            or run.was_stopped_by_script(event["node"])
+        )
         and not (run.killed and _is_beside_script(run, event))
     }
 
@@ -341,8 +344,11 @@ def _is_beside_script(run: Run, event: Row) -> bool:
 
 
 def _exported(run: Run) -> set[str]:
-    outcomes = {event["vm"]: event["id"] for event in run.events_of(TRANSFER, TRANSFER_FAILED)}
-    return {vm for vm in run.before.vms if outcomes.get(vm) == TRANSFER}
+    outcomes = {
+        event["vm"]: event["id"]
+        for event in run.events_of(EventId.TRANSFER_PROGRESSED, EventId.TRANSFER_FAILED)
+    }
+    return {vm for vm in run.before.vms if outcomes.get(vm) == EventId.TRANSFER_PROGRESSED}
 
 
 def _reverted(run: Run) -> set[str]:

@@ -3,28 +3,28 @@
 import itertools
 from collections.abc import Iterator, Mapping
 
-from coordinator.why import event_ids
 from lab.rehearsal.report import describe_place, printable, summary
 from lab.rehearsal.results import Evidence, Results
-from lab.rehearsal.run import LEFT, PAUSING, SAVED, Place, Run
+from lab.rehearsal.run import Place, Run
 from lab.rehearsal.subject import Subject
 from lab.report.page import Machine, Section, Table, render_page
 from lab.report.templating import render
 from lab.scenarios.report import CAPTION
 from lab.scenarios.time_line import BROKEN, DONE, Bar, Lane, render_lanes
+from protocol.event_ids import EventId
 
 GOOD, BAD = "#3b7d5b", "#b03a2e"
 CONTEXT_LINES = 15
 """How much of the script is shown on each side of a finding. The clean run shows all of it."""
 
-NODE_PAUSED, NODE_RESUMED = 9020, 9021
+MEMBERSHIP_EVENTS = (EventId.NODE_JOINED, EventId.NODE_REMOVED, EventId.NODE_LEFT)
+VM_RUNNING_EVENTS = (EventId.GROUP_ONLINE, EventId.MIGRATION_COMMITTED, EventId.VM_RESUMED)
 VM_STATES = {
-    event_ids.FAILED: "failed",
-    event_ids.OFFLINE: "off",
-    SAVED: "saved",
-    PAUSING: "paused",
+    EventId.RESOURCE_FAILED: "failed",
+    EventId.GROUP_OFFLINE: "off",
+    EventId.SAVE_COMPLETED: "saved",
+    EventId.VM_PAUSED: "paused",
 }
-VM_RESUMING = 9216
 
 
 def as_html(results: Results, machine: Machine, command: str) -> str:
@@ -110,11 +110,11 @@ def _node_states(run: Run, name: str) -> States:
 
     states = {run.began_at: state()}
     for event in run.events:
-        if event["node"] == name and event["id"] in (NODE_PAUSED, NODE_RESUMED):
-            is_paused = event["id"] == NODE_PAUSED
+        if event["node"] == name and event["id"] in (EventId.NODE_PAUSED, EventId.NODE_RESUMED):
+            is_paused = event["id"] == EventId.NODE_PAUSED
             states[event["at"]] = state()
-        elif event["node"] == name and event["id"] in (event_ids.JOINED, event_ids.REMOVED, LEFT):
-            is_up = event["id"] == event_ids.JOINED
+        elif event["node"] == name and event["id"] in MEMBERSHIP_EVENTS:
+            is_up = event["id"] == EventId.NODE_JOINED
             states[event["at"]] = state()
     return states
 
@@ -122,7 +122,7 @@ def _node_states(run: Run, name: str) -> States:
 def _vm_states(run: Run, name: str) -> States:
     vm = run.before.vms[name]
     states = {run.began_at: (f"on {vm.node}", GOOD) if vm.is_running else (vm.power.lower(), DONE)}
-    for event in run.events_of(event_ids.ONLINE, event_ids.MIGRATED, VM_RESUMING, *VM_STATES):
+    for event in run.events_of(*VM_RUNNING_EVENTS, *VM_STATES):
         if event["vm"] == name:
             stopped = VM_STATES.get(event["id"])
             states[event["at"]] = (stopped, BAD) if stopped else (f"on {event['node']}", GOOD)

@@ -5,9 +5,9 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from coordinator.why.event_ids import MIGRATED
 from hvlab.calls import Call
-from lab.rehearsal.run import MIGRATING, Run, is_about
+from lab.rehearsal.run import Run, is_about
+from protocol.event_ids import EventId
 
 
 class Fault(enum.StrEnum):
@@ -93,8 +93,9 @@ def _cases_at(clean: Run, call: Call, nth: int) -> Iterator[Case]:
         yield Case(fault=fault, call=call, nth=nth)
     for node in _restarted_by(call):
         yield Case(fault=Fault.STAYS_DOWN, call=call, nth=nth, node=node)
-    targets = {event["attempt"]: event["node"] for event in clean.events_of(MIGRATED)}
-    for number, event in enumerate(clean.events_of(MIGRATING), start=1):
+    commits = clean.events_of(EventId.MIGRATION_COMMITTED)
+    targets = {event["attempt"]: event["node"] for event in commits}
+    for number, event in enumerate(clean.events_of(EventId.MIGRATION_STARTED), start=1):
         if clean.cause_of(event) is call:
             yield Case(fault=Fault.MIGRATION_FAILS, call=call, nth=nth)
             yield Case(
@@ -117,7 +118,7 @@ def _restarted_by(call: Call) -> list[str]:
 def _cases_at_start(clean: Run, *, every_node: bool) -> Iterator[Case]:
     """Take away a node that the script relies on, preferably one that it does not work on."""
     named = {node for node in clean.before.nodes for call in clean.changes if is_about(call, node)}
-    targets = {event["node"] for event in clean.events_of(MIGRATED)}
+    targets = {event["node"] for event in clean.events_of(EventId.MIGRATION_COMMITTED)}
     running = [name for name, node in clean.before.nodes.items() if node.is_up]
     nodes = sorted(reversed(running), key=lambda node: (node in named, node not in targets))
     own_node = clean.calls[0].node if clean.calls else ""

@@ -8,10 +8,6 @@ from hvlab.gaps import Gap
 from lab.rehearsal.snapshot import Row, Snapshot
 from protocol.naming import same_name
 
-QUORUM_LOST, RECONNECTED, ISOLATED, LEFT = 1177, 1592, 1673, 9024
-SAVED, PAUSING, TRANSFER, TRANSFER_FAILED, MIGRATING = 9034, 9215, 9038, 9039, 20413
-"""The event ids that `coordinator.why.event_ids` does not name."""
-
 
 def is_about(call: Call, *names: str | None) -> bool:
     """Return whether a call has asked to change one of these VMs or nodes."""

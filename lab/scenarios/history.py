@@ -11,12 +11,14 @@ from typing import Any
 from lab.scenarios.aliases import LINK_CUTS, NAMED_CUTS, spellings, standard_form
 from lab.scenarios.conditions import Observation
 from lab.scenarios.lab_state import LabState
+from protocol.event_ids import EventId
 
-JOINED, REMOVED, LEFT, EVICTED = 1062, 1135, 9024, 1011
-COMMITTED = 20418
-"""Event ids."""
-
-MEMBERSHIP: Mapping[int, bool] = {JOINED: True, REMOVED: False, LEFT: False, EVICTED: False}
+MEMBERSHIP: Mapping[int, bool] = {
+    EventId.NODE_JOINED: True,
+    EventId.NODE_REMOVED: False,
+    EventId.NODE_LEFT: False,
+    EventId.NODE_EVICTED: False,
+}
 """For each membership event, whether the node is a member afterwards."""
 
 Event = Mapping[str, Any]
@@ -155,7 +157,11 @@ def compute_metrics(history: History) -> dict[str, float]:
 
 def find_interruptions(history: History) -> Iterator[Interruption]:
     """Yield the interruption between each two consecutive spans of a VM."""
-    moved = {(event["vm"], event["epoch"]) for event in history.events if event["id"] == COMMITTED}
+    moved = {
+        (event["vm"], event["epoch"])
+        for event in history.events
+        if event["id"] == EventId.MIGRATION_COMMITTED
+    }
     for before, after in itertools.pairwise(history.spans):
         if before.vm == after.vm:
             is_restart = before.copy != after.copy and (after.vm, after.epoch) not in moved
@@ -167,10 +173,12 @@ def find_false_downs(history: History) -> Iterator[Event]:
     joined: dict[str, float] = {}
     for event in history.events:
         node, at_s = event["node"], event["at"]
-        if event["id"] == JOINED:
+        if event["id"] == EventId.NODE_JOINED:
             joined[node] = at_s
-        elif event["id"] == REMOVED and not _had_fault(history, node, joined.get(node, 0.0), at_s):
-            yield event
+        elif event["id"] == EventId.NODE_REMOVED:
+            joined_s = joined.get(node, 0.0)
+            if not _had_fault(history, node, joined_s, at_s):
+                yield event
 
 
 def _had_fault(history: History, node: str, since_s: float, until_s: float) -> bool:

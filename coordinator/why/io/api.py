@@ -12,11 +12,11 @@ from coordinator.io.api.route import OK, Call, Reply, route
 from coordinator.migration.io.api import is_number
 from coordinator.migration.io.attempt_query import AttemptFilter, AttemptQuery
 from coordinator.why.attempts import explain_attempt
-from coordinator.why.causes import Answer, Cause
-from coordinator.why.event_ids import MEMBERSHIP, MIGRATED
+from coordinator.why.causes import MEMBERSHIP_EVENTS, Answer, Cause
 from coordinator.why.io.schemas import Why
 from coordinator.why.networks import explain_network
 from coordinator.why.vms import explain_vm
+from protocol.event_ids import EventId
 from protocol.names import VmName
 
 EVENTS_MAX = 1000
@@ -59,10 +59,10 @@ class WhyHandlers:
         # Only the leader receives guest reports from the nodes.
         node = snapshot.node(vm["node"]) if snapshot.leads else None
         log = await self._stream.select(None, EVENTS_MAX, LogFilter(group=name))
-        moved = [event["attempt"] for event in log if event["id"] == MIGRATED]
+        moved = [event["attempt"] for event in log if event["id"] == EventId.MIGRATION_COMMITTED]
         record = await self._attempts.get(moved[-1]) if moved else None
         if log:
-            membership_filter = LogFilter(since=log[0]["at"], ids=MEMBERSHIP)
+            membership_filter = LogFilter(since=log[0]["at"], ids=MEMBERSHIP_EVENTS)
             log += await self._stream.select(None, EVENTS_MAX, membership_filter)
             log.sort(key=lambda event: event["index"])
         message, answers = explain_vm(vm, node, [record] if record else [], log, time.time())

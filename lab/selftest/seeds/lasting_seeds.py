@@ -25,6 +25,7 @@ from lab.simulation.faults.catalog import LAB_FAULTS, NODE_FAULTS, Cut, Fault, p
 from lab.simulation.invariants.stability import check_stability
 from lab.simulation.invariants.status import check_status
 from lab.simulation.operators import Operators
+from protocol.event_ids import EventId
 from protocol.names import (
     PAGE_BYTES,
     Fill,
@@ -72,7 +73,6 @@ UNITS_PER_NODE, USED_UNITS_PER_NODE = 5, 4
 """A VM takes one or two units. With a unit to spare for each node, all fit after the healing."""
 
 UNIT_BYTES = MEMORY_BYTES // UNITS_PER_NODE // PAGE_BYTES * PAGE_BYTES
-PREEMPTED_EVENT, OVERLOADED_EVENT = 1251, 1808
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,8 +129,8 @@ class LastingRun(SeedRun[LastingStats]):
         events = collections.Counter(row.value["id"] for row in rows if row.value)
         return LastingStats(
             held_s=self._held_s,
-            preemptions=events[PREEMPTED_EVENT],
-            balanced_nodes=events[OVERLOADED_EVENT],
+            preemptions=events[EventId.GROUP_PREEMPTED],
+            balanced_nodes=events[EventId.NODE_OVERLOADED],
         )
 
     def inconclusive_reason(self) -> str:

@@ -30,6 +30,7 @@ from lab.selftest.storage_chaos.evidence import Findings, LedgerEntry, Ownership
 from lab.selftest.storage_chaos.monitor import LedgerMonitor
 from lab.topology.topology import Topology, parse_topology
 from protocol.disks import key_prefix
+from protocol.event_ids import EventId
 from protocol.names import ClusterId, Incarnation
 from protocol.units import plural
 from san.io.write_log import is_truncated, keeping_write_log, read_write_log
@@ -40,7 +41,6 @@ GUESTS = 4
 ENTRY_BYTES = 4096
 WORKLOAD = f"ledger:rate=48KiB/s,entry={ENTRY_BYTES}"
 RECOVERY_TIMEOUT_S = 90.0
-ONLINE_EVENT, PENDING_EVENT = 9063, 9062
 FINDINGS_SHOWN = 20
 
 
@@ -256,7 +256,10 @@ class StorageChaos:
         while events := await self.cluster.api.get("/log", after=after, limit=1000):
             after = events[-1]["index"]
             for event in events:
-                if event["id"] not in (ONLINE_EVENT, PENDING_EVENT) or event["epoch"] is None:
+                if (
+                    event["id"] not in (EventId.DISK_ONLINE, EventId.DISK_PENDING)
+                    or event["epoch"] is None
+                ):
                     continue
                 disk = next((ids[name] for name in ids if name and name in event["text"]), None)
                 incarnation = self.monitor.incarnation_at(event["node"], event["at"])

@@ -55,7 +55,7 @@ def record(**fields: Any) -> Row:
 
 
 def coming_online(name: str = "sql01", **fields: Any) -> Row:
-    return {"id": checks.COMING_ONLINE_EVENT, "vm": name, "node": "node1", "epoch": 3, **fields}
+    return {"id": 1200, "vm": name, "node": "node1", "epoch": 3, **fields}
 
 
 def moved() -> list[Row]:

@@ -36,6 +36,7 @@ from lab.selftest.bench.cluster.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
+from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
 from protocol.units import plural
@@ -48,7 +49,6 @@ VM_BYTES = 1 << 20
 GUEST = "uniform:rate=64KiB/s"
 """Enough work to show that the guest runs, but too little to load the machine."""
 
-NODE_REMOVED = 1135
 TIMEOUT_S = 120.0
 NAN = float("nan")
 
@@ -241,7 +241,7 @@ async def _wait_for_commit(cluster: Cluster, known: int, node: str) -> float:
 
     async def check() -> float | None:
         for event in await cluster.api.get("/log", after=known, limit=1000):
-            if event["id"] == NODE_REMOVED and event["node"] == node:
+            if event["id"] == EventId.NODE_REMOVED and event["node"] == node:
                 return float(event["at"]) - time.time() + boottime()
         return None
 

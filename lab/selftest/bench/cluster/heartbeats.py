@@ -25,6 +25,7 @@ from lab.experiment.stats import percentile
 from lab.home import Home
 from lab.report.page import Table
 from lab.selftest.bench.benchmark import Options, PartResult
+from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 
@@ -33,7 +34,6 @@ DELAY_S = 0.25
 THRESHOLD = 3
 GAP_MAX_DELAYS = 1.5
 NODES = ("node1", "node2", "node3")
-NODE_REMOVED, QUORUM_LOST = 1135, 1177
 FILL_TIMEOUT_S = MIGRATION_TIMEOUT_S = 300.0
 
 PRODUCT = (sys.executable, "-m", "agent")
@@ -150,7 +150,7 @@ def heartbeat_stats(
 ) -> HeartbeatStats:
     """Compute the statistics for an interval from the heartbeat logs and cluster events."""
     began_s, ended_s = between_s
-    downs = [event["text"] for event in events if event["id"] == NODE_REMOVED]
+    downs = [event["text"] for event in events if event["id"] == EventId.NODE_REMOVED]
     gaps = sorted(read_gaps(logs, began_s, ended_s))
     silent = sum(gap > DELAY_S * THRESHOLD for gap in gaps)
     if silent:
@@ -165,7 +165,7 @@ def heartbeat_stats(
         percentile(gaps, load.share),
         gaps[-1],
         tuple(downs),
-        sum(event["id"] == QUORUM_LOST for event in events),
+        sum(event["id"] == EventId.QUORUM_LOST for event in events),
     )
 
 

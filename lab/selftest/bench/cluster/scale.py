@@ -24,6 +24,7 @@ from lab.selftest.bench.cluster.synthetic import SyntheticNode, run_synthetic_ag
 from lab.topology.topology import Topology, parse_topology
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret
+from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.names import NetworkName, NodeName
 from protocol.units import plural
@@ -32,7 +33,6 @@ DELAY_S, THRESHOLD = 1.0, 5
 """The Windows defaults for SameSubnetDelay and SameSubnetThreshold."""
 
 CPU_MAX = 0.25
-NODE_REMOVED, QUORUM_LOST = 1135, 1177
 SYNTHETIC_HOST = 101
 """The last octet of the first synthetic node. Real nodes are numbered from 1."""
 
@@ -229,8 +229,8 @@ async def measure_idle(size: Size, folder: Path, note: Callable[[str], None]) ->
             tuple(shares),
             tuple(seconds / took_s for seconds in used),
             await _online(cluster),
-            tuple(event["text"] for event in events if event["id"] == NODE_REMOVED),
-            sum(event["id"] == QUORUM_LOST for event in events),
+            tuple(event["text"] for event in events if event["id"] == EventId.NODE_REMOVED),
+            sum(event["id"] == EventId.QUORUM_LOST for event in events),
             pss_bytes(coordinator),
         )
 
