@@ -62,6 +62,18 @@ def metadata_path(folder: VmName) -> str:
     return f"{state_folder(folder)}/{METADATA_FILE}"
 
 
+def hardware_digest(spec: VmSpec) -> int:
+    """Return a digest of the settings that must be as they were when a guest was saved.
+
+    It is stored with saved states, so its input cannot change.
+    """
+    parts = [spec.pages, spec.booted_pages, spec.usable_pages]
+    if spec.has_device_state:
+        adapters = 1 if spec.adapters is None else len(spec.adapters)
+        parts += [spec.booted_processors, len(spec.disks), len(spec.dvds), adapters]
+    return zlib.crc32(f"{spec.workload.name} {parts}".encode())
+
+
 # ---- Local storage. The location `hv1:/VMs` is C:\VMs on node hv1, and `hv1:` is its C:\. It takes
 # the place of both a volume's name and a disk's id, neither of which has a colon.
 

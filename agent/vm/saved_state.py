@@ -8,6 +8,7 @@ from protocol.errors import Refused
 from protocol.formats import SAVED_STATE_FORMAT, check_format
 from protocol.json_text import parse_json
 from protocol.names import Epoch, VmName, VmSpec
+from protocol.vm_files import hardware_digest
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +26,8 @@ class SavedLayout:
 def format_metadata(spec: VmSpec, epoch: Epoch, digest: bytes, runs: int | None = None) -> str:
     version, layout = (1, {}) if runs is None else (SAVED_STATE_FORMAT, {"runs": runs})
     data = {"format": version, "epoch": epoch, "seed": spec.seed, "digest": digest.hex()}
-    return json.dumps({**data, "memory_bytes": spec.memory_bytes, **layout}, indent=1)
+    settings = {"memory_bytes": spec.memory_bytes, "hardware": hardware_digest(spec)}
+    return json.dumps({**data, **settings, **layout}, indent=1)
 
 
 def parse_metadata(text: str | None, vm: VmName) -> Any:
@@ -48,13 +50,20 @@ def expected_layout(text: str | None, vm: VmName, spec: VmSpec) -> SavedLayout:
     assert spec.saved is not None, vm
     data = parse_metadata(text, vm)
     try:
-        identity = data["epoch"], data["seed"], data["memory_bytes"]
+        identity = data["epoch"], data["seed"]
+        memory_bytes = data["memory_bytes"]
         digest = bytes.fromhex(data["digest"])
         runs = None if data.get("format", 1) == 1 else data["runs"]
         if runs is not None and (type(runs) is not int or not 0 <= runs <= spec.pages):
             raise ValueError(f"{runs!r} runs")
     except (ValueError, KeyError, TypeError) as error:
         raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
-    if identity != (spec.saved.epoch, spec.seed, spec.memory_bytes):
-        raise Refused(f"The saved state on disk is not from the last save of {vm}.")
+    remedy = "`hvlab vm discard-state` lets the VM boot from its disks."
+    if identity != (spec.saved.epoch, spec.seed):
+        raise Refused(f"The saved state on disk is not from the last save of {vm}. {remedy}")
+    if memory_bytes != spec.memory_bytes:
+        raise Refused(
+            f"The saved state of {vm} has {memory_bytes} bytes of memory, but the VM now has "
+            f"{spec.memory_bytes}. {remedy}"
+        )
     return SavedLayout(digest, runs)

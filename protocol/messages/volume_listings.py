@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from protocol.disks import DiskId
 from protocol.messages.header import Header
 from protocol.names import Epoch, Incarnation, VhdKind, VmName, VmSpec
+from protocol.vm_files import hardware_digest
 
 LISTED_MAX = 256
 """Maximum number of folders, and of virtual disks, in one part of a listing."""
@@ -29,6 +30,7 @@ class ListedFolder:
     - `has_saved_state`: whether it holds a complete saved state.
     - `saved_epoch`: the epoch of that save; None if there is none or its metadata is unreadable.
     - `checkpoints`: the revision of its tree of checkpoints, or 0.
+    - `saved_bytes`, `saved_hardware`: the memory size and `hardware_digest` of that save, or 0.
     """
 
     name: VmName
@@ -38,6 +40,13 @@ class ListedFolder:
     saved_epoch: Epoch | None = None
     import_id: int = 0
     checkpoints: int = field(default=0, metadata={"optional": True})
+    saved_bytes: int = field(default=0, metadata={"optional": True})
+    saved_hardware: int = field(default=0, metadata={"optional": True})
+
+    def can_resume(self, spec: VmSpec) -> bool:
+        """Return whether the saved state fits these settings, as far as the listing tells."""
+        has_same_size = self.saved_bytes in (0, spec.memory_bytes)
+        return has_same_size and self.saved_hardware in (0, hardware_digest(spec))
 
     def belongs_to(self, spec: VmSpec) -> bool:
         return (self.seed, self.import_id) == (spec.seed, spec.import_id)

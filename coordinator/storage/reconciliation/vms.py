@@ -27,6 +27,11 @@ from protocol.vm_files import (
     node_of,
 )
 
+SAVED_WITH_OTHER_SETTINGS = (
+    "it was saved with another memory size or other hardware than it has now, so its next start "
+    "is a cold start"
+)
+
 
 def changes(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
     """Yield a change for each VM whose row differs from the volumes."""
@@ -215,6 +220,9 @@ class _Correction:
             return saved
         # At the epoch in the row, the save of a VM that is off has been discarded.
         if saved_epoch is not None and saved_epoch >= max(used, vm.epoch + (not vm.on)):
+            if folder is not None and not folder.can_resume(vm.spec):
+                self._report(SAVED_WITH_OTHER_SETTINGS)
+                return None
             self._report(f"it was saved at epoch {saved_epoch}")
             return SavedState(saved_epoch)
         if saved is not None:
@@ -223,14 +231,17 @@ class _Correction:
 
     def _saved_state_on_node(self, vm: VmRow) -> SavedState | None:
         """Like `_saved_state`, for a VM without a folder. It may have been saved on any node."""
-        saved, saved_states = vm.spec.saved, []
+        saved, saved_states = vm.spec.saved, dict[SavedState, ListedFolder]()
         for volume, (_, contents) in self._volumes.items():
             folder, node = contents.folder(vm.folder), node_of(volume)
             is_state = folders_of(volume) == [SAVED_STATES]
             if is_state and node and folder and folder.seed == vm.spec.seed:
-                saved_states.append(SavedState(folder.epoch, node))
+                saved_states[SavedState(folder.epoch, node)] = folder
         newest = max(saved_states, key=lambda candidate: candidate.epoch, default=None)
         if newest is not None and newest != saved and newest.epoch >= vm.epoch + (not vm.on):
+            if not saved_states[newest].can_resume(vm.spec):
+                self._report(SAVED_WITH_OTHER_SETTINGS)
+                return None
             self._report(f"it was saved on node {newest.node} at epoch {newest.epoch}")
             return newest
         is_listed = saved is not None and location(saved.node, [SAVED_STATES]) in self._volumes

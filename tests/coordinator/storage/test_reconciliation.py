@@ -19,7 +19,8 @@ from coordinator.vms.saving import SaveVm
 from coordinator.vms.transfers import ExportVm, ImportVm
 from protocol import messages
 from protocol.messages import ListedFolder, ListedVhd
-from protocol.names import DiskFile, SavedState
+from protocol.names import DiskFile, SavedState, Workload
+from protocol.vm_files import hardware_digest
 from tests.coordinator.driver import another
 from tests.coordinator.storage.clusters import SQL, A, on_volume, shared
 
@@ -508,3 +509,30 @@ def test_new_vm_cannot_have_a_disk_in_the_place_of_saved_memory(path):
     spec = replace(spec, disks=(replace(spec.disks[0], path=path),))
 
     assert Cluster().world.ask(CreateVm("other", spec, A, False)).code == "bad-path"
+
+
+@pytest.mark.parametrize(
+    ("changes", "has_digest", "saved"),
+    [
+        ({}, True, SavedState(3)),
+        ({}, False, SavedState(3)),
+        ({"memory_bytes": 512 * MIB}, False, None),
+        ({"booted_bytes": 4096}, True, None),
+        ({"workload": Workload("other")}, True, None),
+    ],
+)
+def test_newer_saved_state_is_used_only_if_it_fits_the_settings(changes, has_digest, saved):
+    cluster = Cluster()
+    cluster.ask(StopVm(SQL))
+    cluster.put(cluster.one, epoch=3, saved=3)
+    saved_with = replace(cluster.vm.spec, **changes)
+    digest = hardware_digest(saved_with) if has_digest else 0
+    cluster.one.folders = [
+        replace(folder, saved_bytes=saved_with.memory_bytes, saved_hardware=digest)
+        for folder in cluster.one.folders
+    ]
+
+    cluster.new_leader()
+
+    assert cluster.vm.spec.saved == saved
+    assert ("cold start" in cluster.differences()[0]) == (saved is None)

@@ -139,7 +139,14 @@ async def _describe_folder(
         None if saved is None else Epoch(saved),
         _number(configuration, "import_id", INT_MAX) or 0,
         _number(await _read_json(mount, tree_path(folder)), "revision", INT_MAX) or 0,
+        *saved_settings(state),
     )
+
+
+def saved_settings(metadata: Any) -> tuple[int, int]:
+    """Return the memory size and the hardware digest of a saved state; 0 for what it lacks."""
+    memory_bytes = _number(metadata, "memory_bytes", INT_MAX) or 0
+    return memory_bytes, _number(metadata, "hardware", INT_MAX) or 0
 
 
 async def _read_json(mount: Mount, path: str) -> Any:

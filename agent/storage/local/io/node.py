@@ -13,7 +13,7 @@ from agent.storage import events
 from agent.storage.csv import client_events
 from agent.storage.csv.client_events import ClientEvent, Placement
 from agent.storage.csv.io.client import ClientDriver
-from agent.storage.csv.io.listing import list_volume
+from agent.storage.csv.io.listing import list_volume, saved_settings
 from agent.storage.csv.io.owner_link import OwnerLink, RemoteLink
 from agent.storage.csv.io.volumes import TEXT_BYTES_MAX
 from agent.storage.errors import DiskError, NoSuchFile, VolumeError
@@ -210,4 +210,6 @@ async def _saved_state(states: LocalMount, name: str) -> ListedFolder | None:
         seed, epoch = int(data["seed"]), Epoch(int(data["epoch"]))
     except (VolumeError, ValueError, KeyError, TypeError):
         return None
-    return ListedFolder(VmName(f"{SAVED_STATES}/{name}"), seed, epoch, True, epoch)
+    saved_bytes, saved_hardware = saved_settings(data)
+    listed = ListedFolder(VmName(f"{SAVED_STATES}/{name}"), seed, epoch, True, epoch)
+    return replace(listed, saved_bytes=saved_bytes, saved_hardware=saved_hardware)
