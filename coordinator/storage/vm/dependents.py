@@ -287,8 +287,8 @@ def _unreadable_header(state: CoreState, parent: VmDisk) -> str:
         is_other_size = disk.kind is VhdKind.DIFFERENCING and disk.size_bytes != parent.size_bytes
         if not is_other_size and _may_have_child_on(parent.volume, disk.volume):
             return (
-                f"The header of {_name(disk)} cannot be read: repair the file and restart the "
-                "coordinator, or delete it (`vhd delete`)"
+                f"The header of {_name(disk)} cannot be read: repair or restore the file, and "
+                "restart the coordinator"
             )
     return ""
 
