@@ -9,6 +9,7 @@ NAME_CHARS_MAX = 64
 LONGER_NAMES = {
     **dict.fromkeys(("vms", "groups", "affinity-rules", "group-sets"), VM_NAME_CHARS_MAX),
     "resources": len("Virtual Machine Configuration ") + VM_NAME_CHARS_MAX,
+    "jobs": NAME_CHARS_MAX + VM_NAME_CHARS_MAX,  # an id may end in a VM's name
 }
 """The collections in which names may be longer, with their limits."""
 

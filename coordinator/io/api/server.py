@@ -39,6 +39,7 @@ WHOLE_BODY_BYTES_MAX = 256 * 1024
 LONGER_NAMES = {
     **dict.fromkeys(("vm", "group", "rule"), VM_NAME_CHARS_MAX),
     "resource": len("Virtual Machine Configuration ") + VM_NAME_CHARS_MAX,
+    "job": NAME_CHARS_MAX + VM_NAME_CHARS_MAX,  # an id may end in a VM's name
 }
 """The path parameters that may be longer than other names, with their limits."""
 

@@ -6,6 +6,7 @@ from coordinator.eventlog import checkpoints as entries
 from coordinator.eventlog import reconciliation
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups.ownership import Puts, group_puts
+from coordinator.networks import mac_addresses
 from coordinator.storage.vm import vhds
 from coordinator.storage.vm.moves import with_created_disks
 from coordinator.store.checkpoint_rows import Checkpoints, EndedJob, Worker
@@ -120,6 +121,8 @@ class RecordJobEnded(InternalPlan):
         later = configuration.later_disks(vm.spec, job.subject)
         puts = [put for disk in later for put in vhds.detach_puts(state, vm, disk)]
         spec = configuration.applied_spec(vm.spec, job.subject)
+        # An imported copy's checkpoints have the addresses of its original.
+        spec = mac_addresses.without_taken(state, vm.name, spec)
         if self.report.is_saved and vm.epoch == worker.epoch:
             node = NodeName("") if spec.home else worker.node
             spec = replace(spec, saved=SavedState(vm.epoch, node))

@@ -7,6 +7,7 @@ import pytest
 from coordinator.storage.vm.moves import MoveVmStorage
 from coordinator.storage.vm.vhds import AddVmDisk, RemoveVmDisk
 from coordinator.store.rows import VmRow
+from coordinator.vms.adapters import RemoveAdapter
 from coordinator.vms.checkpoints.endings import RETRY_S
 from coordinator.vms.checkpoints.plans import ApplyCheckpoint, CreateCheckpoint, DeleteCheckpoints
 from coordinator.vms.create_request import CreateVm
@@ -81,6 +82,17 @@ def test_apply_restores_the_configuration_and_detaches_a_later_disk(cluster):
     assert cluster.vm.spec.mac == before.spec.mac != ""
     assert cluster.vm.settings == replace(before.settings, notes="kept")
     assert (cluster.vm.on, cluster.detached) == (False, {"Volume1/sql01/disk2.vhd"})
+
+
+def test_apply_gives_up_a_dynamic_mac_address_that_another_vm_has_taken(cluster):
+    mac = cluster.vm.spec.mac
+    cluster.ask(StopVm(SQL))
+    cluster.ask(RemoveAdapter(SQL, "1"))
+    cluster.ask(CreateVm("other", replace(spec(), mac=mac), None, False))
+
+    cluster.finish(ApplyCheckpoint(SQL, "one"))
+
+    assert cluster.vm.spec.mac == ""
 
 
 def test_disk_that_checkpoints_depend_on_is_never_detached(cluster):
