@@ -267,7 +267,8 @@ class VmDisk:
     """A virtual disk of `size_bytes` (as the guest sees it), stored at `path` on `volume`.
 
     `serial` is nonzero for a disk that was attached later, and differs for each attachment. It
-    tells a new disk, whose file must be created, from an earlier one at the same path.
+    tells a new disk from an earlier one at the same path, so it also changes when a job replaces
+    the file.
     """
 
     volume: VolumeName
@@ -284,6 +285,9 @@ class VmDisk:
 
     None: the slot follows from the disk's place among the VM's disks.
     """
+
+    must_exist: bool = field(default=False, compare=False, metadata={"optional": True})
+    """In an order to a node: the file has been created, so a missing one is an error."""
 
     @property
     def parent(self) -> "VmDisk | None":
@@ -374,6 +378,8 @@ class VmSpec:
     - `booted_processors`: how many a Linux guest got at its last boot. Its device state needs them.
     - `booted_bytes`: the memory with which the guest booted, if that has been resized since; else
       0. A synthetic guest lays its data out when it boots, and keeps to those pages.
+    - `nodes_without_children`: in an order to a node, which cannot read every place itself. If it
+      is not empty, neither these nodes' drives nor any volume holds a child of the disks.
     """
 
     memory_bytes: int
@@ -398,6 +404,9 @@ class VmSpec:
     has_layers: bool = field(default=False, metadata=STATE)
     booted_processors: int = field(default=1, metadata=SETTING)
     booted_bytes: int = field(default=0, metadata=SETTING)
+    nodes_without_children: tuple[NodeName, ...] = field(
+        default=(), compare=False, metadata={"optional": True}
+    )
 
     def folder_of(self, vm: VmName) -> VmName:
         """Return the name of the VM's folder. Volumes also record its epochs under this name."""

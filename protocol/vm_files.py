@@ -1,5 +1,6 @@
 """The layout of a VM's folder, on a volume, on a node and in an export."""
 
+import hashlib
 import re
 import zlib
 from collections.abc import Sequence
@@ -19,6 +20,8 @@ ANY_VHDX = "*.vhdx"
 
 MEMORY_FILE, METADATA_FILE = "memory.vhd", "state.json"
 """The files of a state folder."""
+
+_CHILD_RECORD = re.compile(r"(.+):[0-9a-f]{12}\.child")
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +75,25 @@ def hardware_digest(spec: VmSpec) -> int:
         adapters = 1 if spec.adapters is None else len(spec.adapters)
         parts += [spec.booted_processors, len(spec.disks), len(spec.dvds), adapters]
     return zlib.crc32(f"{spec.workload.name} {parts}".encode())
+
+
+def child_record_path(parent: str, child: str) -> str:
+    """Return the path of the file, beside a disk, which records that `child` depends on it.
+
+    No disk can have such a path, because of its colon.
+    """
+    digest = hashlib.sha256(file_key(child).encode()).hexdigest()
+    return f"{parent}:{digest[:12]}.child"
+
+
+def recorded_parent(path: str) -> str | None:
+    """Return the disk to which a file belongs if that is a record of a child, and else None."""
+    match = _CHILD_RECORD.fullmatch(path)
+    return match[1] if match else None
+
+
+def is_child_record_of(path: str, parent: str) -> bool:
+    return file_key(recorded_parent(path) or "") == file_key(parent)
 
 
 # ---- Local storage. The location `hv1:/VMs` is C:\VMs on node hv1, and `hv1:` is its C:\. It takes

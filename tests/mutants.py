@@ -27,7 +27,7 @@ from coordinator.migration import fairness
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.quorum import majority
 from coordinator.storage.disks import fencing
-from coordinator.storage.vm import critical_error, moves, usage, vhds
+from coordinator.storage.vm import critical_error, dependents, moves, usage, vhds
 from coordinator.storage.vm import files as vm_files
 from coordinator.store import interface as store
 from coordinator.store.interface import Indefinite
@@ -42,6 +42,7 @@ from lab.simulation import migration as simmigration
 from lab.simulation import vms as simvms
 from protocol.messages import Decided
 from protocol.names import Decision, Hold, VoteConfig
+from protocol.naming import same_name
 from san import logical_unit
 
 
@@ -580,3 +581,27 @@ def accept_any_disk_path() -> Iterator[None]:
         instead(usage, "files_to_keep", lambda _: lambda *_: ()),
     ):
         yield
+
+
+@contextlib.contextmanager
+def ignore_dependents() -> Iterator[None]:
+    """The coordinator lets a file be written, whatever depends on it."""
+    with (
+        instead(dependents, "check_changeable", lambda _: lambda *_, **__: None),
+        instead(dependents, "write_blocker", lambda _: lambda *_: ""),
+    ):
+        yield
+
+
+def take_any_move_for_a_change_of_case() -> contextlib.AbstractContextManager[None]:
+    """The coordinator finds the source at a move's destination, and so changes only the row."""
+
+    def make(find_vhd: Any) -> Any:
+        def find(state: Any, row: Any, path: str, other_than: str = "") -> Any:
+            listed = usage.vhds_on(state, row)
+            namesakes = (vhd for vhd in listed if same_name(vhd.path, path))
+            return find_vhd(state, row, path, other_than) or next(namesakes, None)
+
+        return find
+
+    return instead(usage, "find_vhd", make)

@@ -16,6 +16,8 @@ VolumeError               definite    the volume refused the operation and is un
 ├── BatchFull                         commit the pending changes, then retry
 ├── BadName, NoSuchFile, FileExists, WrongKind, FolderNotEmpty, BadRange
 ├── FileInUse                         another holder has the file open
+│   └── HasChildren                   differencing disks depend on the file
+├── WrongDisk                         the file is not the disk that the VM had
 ├── NoSuchGrant                       the grant was returned or fenced
 ├── StaleEpoch                        the VM has reopened the file at a newer epoch
 ├── BadParent                         a differencing disk cannot use its parent
@@ -107,6 +109,14 @@ class BadRange(VolumeError):
 
 class FileInUse(VolumeError):
     """Another holder has the file open; the message names it."""
+
+
+class HasChildren(FileInUse):
+    """A differencing disk depends on the file, or may; the message names it."""
+
+
+class WrongDisk(VolumeError):
+    """The file has another identity than the disk that the VM had at its path."""
 
 
 class NoSuchGrant(VolumeError):

@@ -2,18 +2,35 @@
 
 import dataclasses
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.json_text import parse_json
 from protocol.names import Epoch, VhdKind, VmDisk, VmName, VmSpec
+from protocol.naming import file_key
 from protocol.records import named_data
 from protocol.vm_files import configuration_path, is_vhdx
 from protocol.workload import format_workload
 
+Identities = Mapping[str, str]
+"""The UUIDs in the footers of a VM's disks, by `identity_key`."""
 
-def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:
+
+def identity_key(disk: VmDisk) -> str:
+    """Return what names one attachment of a disk, on any volume and at any size."""
+    return f"{disk.serial}:{file_key(disk.path)}"
+
+
+def read_identities(text: str | None) -> Identities:
+    """Return what a configuration has recorded. Those of releases before 0.4.0 have nothing."""
+    identities = parse_json(text).get("identities") if text else None
+    return identities if isinstance(identities, dict) else {}
+
+
+def format_configuration(
+    vm: VmName, spec: VmSpec, epoch: Epoch | None = None, identities: Identities | None = None
+) -> str:
     """Serialise the configuration.
 
     Pass `epoch` only for the node's copy: elsewhere it goes stale.
@@ -30,6 +47,9 @@ def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -
         **_guest(spec),
         **({"import_id": spec.import_id} if spec.import_id else {}),
     }
+    keys = map(identity_key, spec.disks)
+    if identities and (own := {key: identities[key] for key in keys if key in identities}):
+        content["identities"] = own
     return json.dumps(content, indent=1)
 
 
@@ -38,9 +58,9 @@ def _guest(spec: VmSpec) -> dict[str, object]:
 
 
 def disks_to_create(text: str | None, spec: VmSpec) -> list[VmDisk]:
-    """Return the disks of `spec` that the configuration `text` does not list yet."""
+    """Return the disks of `spec` that have no file yet, by the order and the configuration."""
     listed = [entry[1:] for entry in parse_json(text).get("disks", ())] if text else []
-    return [disk for disk in spec.disks if disk.entry[1:] not in listed]
+    return [disk for disk in spec.disks if not (disk.must_exist or disk.entry[1:] in listed)]
 
 
 def export_disk_path(vm: VmName, number: int) -> str:

@@ -6,6 +6,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.connectivity.capabilities import Capability
 from coordinator.jobs.job import FileJob, JobSummary
 from coordinator.requests import Declined
+from coordinator.storage.vm import expectations
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
@@ -55,7 +56,7 @@ class CheckpointJob(FileJob):
             *context.header(agent),
             vm=vm.name,
             epoch=worker.epoch,
-            spec=vm.spec,
+            spec=expectations.for_vm(context.state, agent, vm.spec),
             job=self.job,
             attempt=worker.attempt,
             is_live=worker.is_live,

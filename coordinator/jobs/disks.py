@@ -7,7 +7,7 @@ from coordinator.connectivity.capabilities import Capability
 from coordinator.jobs.job import FileJob, JobSummary, must_not_start
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.vm import jobs, requirements
+from coordinator.storage.vm import expectations, jobs, requirements
 from coordinator.store.vhd_rows import DiskJobRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
@@ -58,7 +58,7 @@ class DiskJob(FileJob):
         order = RunDiskJob(
             *context.header(agent),
             job=self.row.number,
-            steps=self.row.steps,
+            steps=expectations.for_job(context.state, agent, self.row.steps),
             is_inherited=must_not_start(context.state, agent, self.row.number),
             is_cancelled=self.row.is_cancelled and agent.supports(Capability.CANCEL_JOBS),
         )

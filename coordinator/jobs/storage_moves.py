@@ -8,7 +8,7 @@ from coordinator.jobs.job import FileJob, JobSummary, must_not_start
 from coordinator.networks.networks import migration_networks
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import moves
+from coordinator.storage.vm import expectations, moves
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
@@ -82,7 +82,7 @@ class MoveJob(FileJob):
                 vm=vm.name,
                 epoch=move.epoch,
                 transfer=move.transfer,
-                spec=vm.spec,
+                spec=expectations.for_vm(state, agent, vm.spec),
                 folder="",
                 is_import=False,
                 target=move.spec,

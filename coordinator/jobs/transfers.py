@@ -11,6 +11,7 @@ from coordinator.groups import releases
 from coordinator.jobs import storage_moves, targets
 from coordinator.jobs.job import FileJob, JobSummary, Kind, must_not_start
 from coordinator.requests import Declined
+from coordinator.storage.vm import expectations
 from coordinator.store.rows import VmRow
 from coordinator.store.transfer_rows import Transfer
 from coordinator.txn.context import CoreContext
@@ -66,7 +67,7 @@ class TransferJob(FileJob):
             vm=vm.name,
             epoch=vm.epoch,
             transfer=transfer.number,
-            spec=vm.spec,
+            spec=expectations.for_vm(state, agent, vm.spec),
             folder=transfer.folder,
             is_import=transfer.inwards,
             settings=tuple((name, json.dumps(value).encode()) for name, value in settings.items()),

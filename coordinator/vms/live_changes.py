@@ -15,6 +15,7 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.networks.switches import spec_for_node
 from coordinator.requests import Accepted, Declined, Unknown
+from coordinator.storage.vm import expectations
 from coordinator.storage.vm.moves import with_created_disks
 from coordinator.store.rows import HotPlug, Rollback, VmRow, vm_key
 from coordinator.txn.component import Component, Subscriptions
@@ -118,12 +119,13 @@ def send_if_outdated(context: CoreContext, row: VmRow, agent: Agent) -> bool:
         return False
     if agent.revisions.get(row.name) == (row.epoch, row.revision) and not awaits_hot_plug(row):
         return False
+    spec = spec_for_node(context.state, agent.node, row.spec)
     order = ReconfigureVm(
         *context.header(agent),
         vm=row.name,
         epoch=row.epoch,
         revision=row.revision,
-        spec=spec_for_node(context.state, agent.node, row.spec),
+        spec=expectations.for_vm(context.state, agent, spec),
         is_hot_plug=awaits_hot_plug(row),
         old_name=row.old_name,
     )

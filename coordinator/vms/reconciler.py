@@ -11,7 +11,7 @@ from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.starts import StartLimiter, is_starting
 from coordinator.networks.switches import spec_for_node
-from coordinator.storage.vm import group_disks
+from coordinator.storage.vm import expectations, group_disks
 from coordinator.storage.vm.memory import saves_on_stop, shutdown_timeout_s
 from coordinator.storage.vm.moves import AbortMove
 from coordinator.store.group_rows import MACHINE
@@ -241,7 +241,7 @@ class VmReconciler(Component):
     def _start(self, agent: Agent, row: VmRow) -> None:
         state = self._context.state
         agent.start_requests[row.name] = (row.epoch, state.now)
-        spec = spec_for_node(state, agent.node, row.spec)
+        spec = expectations.for_vm(state, agent, spec_for_node(state, agent.node, row.spec))
         kept_epoch = row.kept_epoch if isolation.awaits_resume(agent, row) else Epoch(0)
         self._context.send(
             agent,

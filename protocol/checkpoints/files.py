@@ -20,6 +20,7 @@ RESCUE_REMEDY = (
 )
 
 FOLDER = "checkpoints"
+TREE_FILE = "tree.json"
 _LAYER_NAME = re.compile(r"[0-9]{1,19}-[0-9]{1,3}\.avhd")
 _FILE = re.compile(
     rf"[^/]/{FOLDER}/(tree\.json|{_LAYER_NAME.pattern}|[0-9]+/(memory\.vhd|state\.json))$", re.I
@@ -35,7 +36,7 @@ def checkpoints_folder(folder: str) -> str:
 
 
 def tree_path(folder: str) -> str:
-    return f"{checkpoints_folder(folder)}/tree.json"
+    return f"{checkpoints_folder(folder)}/{TREE_FILE}"
 
 
 def layer_path(folder: str, name: str) -> str:

@@ -4,7 +4,7 @@ import enum
 from dataclasses import dataclass, field
 
 from protocol.messages.header import Header
-from protocol.names import VhdKind, VmDisk
+from protocol.names import NodeName, VhdKind, VmDisk
 
 CANCELLED = "an operator cancelled it"
 
@@ -60,6 +60,11 @@ class VhdStep:
 
     file: str = field(default="", metadata={"optional": True})
     """For `CREATE`, the absolute path on the node of a VHD or VHDX with the new disk's content."""
+
+    nodes_without_children: tuple[NodeName, ...] = field(
+        default=(), compare=False, metadata={"optional": True}
+    )
+    """As in `VmSpec`, for the files that the job changes."""
 
     @property
     def written(self) -> tuple[VmDisk, ...]:

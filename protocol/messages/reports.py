@@ -25,8 +25,8 @@ from protocol.names import (
 )
 from protocol.processors import DEFAULT_PROCESSOR, Processor
 
-PROTOCOL_REVISION = 1
-"""Raised once in each release whose agents gain a capability. Release 0.3.0 has revision 1."""
+PROTOCOL_REVISION = 2
+"""Raised once in each release whose agents gain a capability. 0.3.0 has 1, and 0.4.0 has 2."""
 
 
 @dataclass(frozen=True, slots=True)

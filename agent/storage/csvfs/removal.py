@@ -8,7 +8,7 @@ from agent.storage.errors import NoSuchFile, WrongKind
 from protocol.names import Epoch, VmName
 from protocol.naming import has_file, same_file
 from protocol.own_files import final_path, is_own_file
-from protocol.vm_files import is_among
+from protocol.vm_files import is_among, recorded_parent
 
 
 def remove_folder(
@@ -42,12 +42,13 @@ def remove_folder(
         inner = f"{path}/{entry.name}"
         if entry.is_folder:
             others += remove_folder(filesystem, inner, vm, vm_epoch, keep, only)
-        elif has_file(keep, inner[1:]):
+        elif has_file(keep, inner[1:]) or recorded_parent(final_path(inner)):
             continue
         elif _belongs_to(vm, inner[1:], entry, only):
             filesystem.delete(inner, allow_open=True)
         else:
             others.append(inner[1:])
+    _remove_orphaned_records(filesystem, path)
     if not filesystem.list(path):
         filesystem.delete(path)
     return others
@@ -69,3 +70,14 @@ def remove_file(filesystem: Filesystem, path: str) -> None:
     """Remove a file, even if it is open. A missing file is not an error."""
     with contextlib.suppress(NoSuchFile, WrongKind):
         filesystem.delete(path, allow_open=True)
+    with contextlib.suppress(NoSuchFile, WrongKind):
+        _remove_orphaned_records(filesystem, path.rpartition("/")[0])
+
+
+def _remove_orphaned_records(filesystem: Filesystem, folder: str) -> None:
+    """Remove the records of children whose parent is no longer in the folder."""
+    names = [entry.name for entry in filesystem.list(folder or "/") if not entry.is_folder]
+    for name in names:
+        parent = recorded_parent(final_path(name))
+        if parent is not None and not has_file(names, parent):
+            filesystem.delete(f"{folder}/{name}", allow_open=True)

@@ -26,8 +26,9 @@ from agent.storage.vdisk.io.server import (
 )
 from agent.storage.vhd.io.chain import Chain
 from agent.vm.io.disk_jobs import path_of
-from agent.vm.io.files import OpenDisks, VmStorage
+from agent.vm.io.files import VmStorage
 from agent.vm.io.storage_move import StorageMover
+from agent.vm.io.vm_disks import OpenDisks
 from agent.vm.io.worker_handle import VmWorker
 from protocol.errors import ClusterError, NotReady, Refused
 from protocol.names import Epoch, VmDisk, VmName, VmSpec

@@ -96,6 +96,7 @@ class DiskJob:
     async def _run_step(self, step: VhdStep) -> VhdFacts | None:
         store, disk, where = self._store, step.disk, path_of(step.disk)
         self._check_wanted()
+        await self._check_no_children(step)
         match step.action:
             case VhdAction.CREATE | VhdAction.COPY:
                 await self._create(step)
@@ -112,7 +113,7 @@ class DiskJob:
                     temporary_path=step.temporary_path(self.order.job),
                 )
             case VhdAction.DELETE:
-                await store.remove_file(disk.volume, disk.path)
+                await operations.remove_vhd(store, where)
             case VhdAction.RESERVE:
                 await store.remove_file(disk.volume, disk.path)
                 if disk.size_bytes:
@@ -139,6 +140,24 @@ class DiskJob:
                     parent=str(info.parent or ""),
                 )
         return None
+
+    async def _check_no_children(self, step: VhdStep) -> None:
+        """Refuse a step that would change or take away a parent. A missing one can be put back."""
+        match step.action:
+            case VhdAction.RESIZE | VhdAction.DELETE | VhdAction.MOVE_FILE:
+                changed = step.written
+            case VhdAction.COPY_FILE if step.replaces:
+                changed = step.written
+            case VhdAction.MERGE:
+                changed = step.disk.chain[1:2]
+            case _:
+                return
+        merged = path_of(step.disk) if step.action is VhdAction.MERGE else None
+        for disk in changed:
+            if await self._store.exists(disk.volume, disk.path):
+                await self._store.check_no_children(
+                    path_of(disk), merged, step.nodes_without_children
+                )
 
     async def _merge(self, disk: VmDisk) -> None:
         def on_progress(done: int, total: int) -> None:

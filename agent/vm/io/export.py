@@ -29,9 +29,10 @@ from agent.vm.export_events import (
 )
 from agent.vm.io import vhdx
 from agent.vm.io.disk_jobs import DiskJob, open_outside
-from agent.vm.io.files import OpenDisks, VmStorage
+from agent.vm.io.files import VmStorage
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.staging import staged_folder
+from agent.vm.io.vm_disks import OpenDisks
 from agent.vm.saved_state import parse_metadata
 from protocol.checkpoints.files import memory_folder, tree_path
 from protocol.checkpoints.tree import NO_TREE, Checkpoint
@@ -165,7 +166,7 @@ class CopyJob:
             new = await storage.create_and_open(order.vm, order.epoch, target)
             stack.push_async_callback(storage.close, new)
             await storage.run(self._move_files(old.disks, new.disks, target))
-        await storage.write_configuration(order.vm, target)
+        await storage.write_configuration(order.vm, target, new.identities)
 
     async def _move_files(
         self, old: Sequence[VirtualDisk], new: Sequence[VirtualDisk], target: VmSpec
@@ -242,8 +243,8 @@ class CopyJob:
         finally:
             if opened is not None:
                 await self._storage.close(opened)
-        if spec.home:
-            await self._storage.write_configuration(order.vm, spec)
+        if spec.home and opened is not None:
+            await self._storage.write_configuration(order.vm, spec, opened.identities)
 
     async def _check_formats(self, export_folder: LocalFolder, manifest: Path) -> None:
         """Refuse an export of a newer format before any file is created."""
@@ -305,7 +306,12 @@ class CopyJob:
         frozen = [files.top(tree, disk, layers) for disk in order.spec.disks if tree.layers]
         self.tree = tree if checkpoint is None else NO_TREE
         return await self._storage.open(
-            order.vm, order.epoch, order.spec, boot=checkpoint is None, frozen=frozen
+            order.vm,
+            order.epoch,
+            order.spec,
+            boot=checkpoint is None,
+            frozen=frozen,
+            keeps_content=True,
         )
 
     async def _copy_checkpoints(

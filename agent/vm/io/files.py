@@ -11,20 +11,19 @@ folder; these back the group's "Virtual Machine Configuration" resource.
 
 import contextlib
 import os
-from collections.abc import Coroutine, Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Coroutine, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
 from agent.storage.errors import FileExists
 from agent.storage.vdisk.io.interface import DiskThread, VhdFolder, VirtualDisk
 from agent.vm.checkpoints.io.copies import copy_frozen
-from agent.vm.checkpoints.io.files import DAMAGE, CheckpointFiles, with_remedy
-from agent.vm.configuration import disks_to_create, format_configuration, is_provisioned
-from agent.vm.io.disk_image import copy_image
-from agent.vm.io.disk_jobs import create_disk
+from agent.vm.checkpoints.io.files import CheckpointFiles
+from agent.vm.configuration import Identities, format_configuration
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
+from agent.vm.io.vm_disks import OpenDisks, VmDisks, update_configuration
 from protocol.checkpoints.files import tree_path
 from protocol.checkpoints.tree import NO_TREE, Tree
 from protocol.errors import Refused
@@ -33,19 +32,6 @@ from protocol.vm_files import VhdPath, configuration_path, registration_name, st
 from protocol.workload import check_workload_disks
 
 T = TypeVar("T")
-
-
-@dataclass(frozen=True, slots=True)
-class OpenDisks:
-    """A VM's disks, opened at `epoch`, in the order of its spec."""
-
-    epoch: Epoch
-    disks: tuple[VirtualDisk, ...] = ()
-
-    async def close(self) -> None:
-        """Close all disks. Must run on the disk thread's event loop."""
-        for disk in self.disks:
-            await disk.close()
 
 
 class VmStorage:
@@ -74,12 +60,20 @@ class VmStorage:
     # ---- disks
 
     async def open(
-        self, vm: VmName, epoch: Epoch, spec: VmSpec, *, boot: bool, frozen: Sequence[VhdPath] = ()
+        self,
+        vm: VmName,
+        epoch: Epoch,
+        spec: VmSpec,
+        *,
+        boot: bool,
+        frozen: Sequence[VhdPath] = (),
+        keeps_content: bool = False,
     ) -> OpenDisks:
         """Open all disks at `epoch`, or none. Raises ClusterError or OSError.
 
         With `boot`, the files of a new VM and of newly added disks are created first. `frozen` has
-        a file for each disk, to open read-only in place of the one that the guest writes.
+        a file for each disk, to open read-only in place of the one that the guest writes. With
+        `keeps_content` nothing will be written, so a disk may be the parent of others.
         """
         if problem := check_workload_disks(
             spec.workload, tuple(disk.size_bytes for disk in spec.disks)
@@ -92,76 +86,20 @@ class VmStorage:
                 f"{vm} needs volume {spec.volumes[0]}, but this node has no shared storage: start "
                 "its agent with the portals of a SAN."
             )
-        return await self.thread.run(self._open(self._volumes, vm, epoch, spec, boot, frozen))
-
-    async def _open(
-        self,
-        volumes: VhdFolder,
-        vm: VmName,
-        epoch: Epoch,
-        spec: VmSpec,
-        boot: bool,
-        frozen: Sequence[VhdPath] = (),
-    ) -> OpenDisks:
-        opened: list[VirtualDisk] = []
-        folder = spec.folder_of(vm)
-        tops = frozen or await CheckpointFiles(volumes, spec.home, folder).tops(spec)
+        files = VmDisks(self._volumes, vm, epoch, spec, frozen, keeps_content)
         if boot:
-            await self._provision(volumes, vm, epoch, spec)
-        try:
-            for disk, top in zip(spec.disks, tops, strict=True):
-                path = disk.path if top == VhdPath(disk.volume, disk.path) else top.path
-                opened.append(await volumes.open_vhd(top.volume, path, folder, epoch, not frozen))
-                if opened[-1].size_bytes != disk.size_bytes:
-                    raise Refused(
-                        f"{disk.path} on {disk.volume} has {opened[-1].size_bytes} bytes, but "
-                        f"{vm} expects a disk of {disk.size_bytes}."
-                    )
-        except BaseException as error:
-            await OpenDisks(epoch, tuple(opened)).close()
-            if spec.has_layers and isinstance(error, DAMAGE):
-                raise type(error)(with_remedy(error)) from error
-            raise
-        return OpenDisks(epoch, tuple(opened))
-
-    async def _provision(self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
-        """Create the disks that the configuration does not list, then bring it up to date.
-
-        A listed disk that has disappeared is not recreated.
-        """
-        text = await _read_configuration(volumes, vm, spec)
-        new_disks = disks_to_create(text, spec)
-        await _create_disks(volumes, new_disks)
-        if spec.guest and spec.guest.disk_image and text is None and new_disks:
-            first = new_disks[0]
-            disk = await volumes.open_vhd(first.volume, first.path, spec.folder_of(vm), epoch)
-            try:
-                await copy_image(spec.guest.disk_image, disk)
-            finally:
-                await disk.close()
-        if spec.home and text != format_configuration(spec.folder_of(vm), spec):
-            await _write_configuration(volumes, vm, spec)
+            return await self.thread.run(files.boot())
+        if spec.saved is not None:
+            return await self.thread.run(files.resume())
+        # The guest has had the files open all along, and a migration's blackout must be short.
+        return await self.thread.run(files.open())
 
     async def open_added(self, vm: VmName, epoch: Epoch, spec: VmSpec, disk: VmDisk) -> VirtualDisk:
         """Open a disk of `spec` that is new to a running VM, and create its file if need be.
 
         Raises like `open`, and then leaves no new file.
         """
-        return await self.run(self._open_added(self.volumes, vm, epoch, spec, disk))
-
-    async def _open_added(
-        self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec, disk: VmDisk
-    ) -> VirtualDisk:
-        await _read_configuration(volumes, vm, spec)  # refuses the folder of another VM
-        async with contextlib.AsyncExitStack() as rollback:
-            if not await volumes.exists(disk.volume, disk.path):
-                rollback.push_async_callback(volumes.remove_file, disk.volume, disk.path)
-            await create_disk(volumes, disk)
-            opened = await self._open(volumes, vm, epoch, replace(spec, disks=(disk,)), boot=False)
-            rollback.push_async_callback(opened.close)
-            await _write_configuration(volumes, vm, spec)
-            rollback.pop_all()
-        return opened.disks[0]
+        return await self.run(VmDisks(self.volumes, vm, epoch, spec).add(disk))
 
     async def check_paths_free(self, vm: VmName, spec: VmSpec) -> None:
         """Raise `FileExists` if the location in `spec` has a file where the VM needs one."""
@@ -176,13 +114,8 @@ class VmStorage:
         """
         if self.thread is None or self._volumes is None:
             raise Refused(f"{vm} cannot be moved: this node has no shared storage.")
-        return await self.thread.run(self._create_and_open(self._volumes, vm, epoch, spec, copied))
-
-    async def _create_and_open(
-        self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec, copied: Tree
-    ) -> OpenDisks:
-        await _create_disks(volumes, (d for d in spec.disks if not copied.has_layers(d.path)))
-        return await self._open(volumes, vm, epoch, replace(spec, has_layers=False), boot=False)
+        files = VmDisks(self._volumes, vm, epoch, replace(spec, has_layers=False))
+        return await self.thread.run(files.create(copied))
 
     async def copy_frozen(self, vm: VmName, epoch: Epoch, old: VmSpec, new: VmSpec) -> Tree:
         """Copy a running VM's checkpoints and the disks below them, and return their tree."""
@@ -195,10 +128,15 @@ class VmStorage:
 
         return await self.run(copy()) if old.home else NO_TREE
 
-    async def write_configuration(self, vm: VmName, spec: VmSpec) -> None:
-        """Write the VM's configuration to the location in `spec`, once its disks are complete."""
+    async def write_configuration(
+        self, vm: VmName, spec: VmSpec, identities: Identities | None = None
+    ) -> None:
+        """Write the VM's configuration to the location in `spec`, once its disks are complete.
+
+        `identities` are those of files that the configuration does not know yet.
+        """
         assert self._volumes is not None, "requires shared storage"
-        await self.run(_write_configuration(self._volumes, vm, spec))
+        await self.run(update_configuration(self._volumes, vm, spec, identities or {}))
 
     async def close(self, opened: OpenDisks) -> None:
         if opened.disks:
@@ -272,13 +210,6 @@ class VmStorage:
         return self._folder / registration_name(vm)
 
 
-async def _read_configuration(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> str | None:
-    """Return the VM's configuration, if it has one. Raises `Refused` if it is another VM's."""
-    folder = spec.folder_of(vm)
-    text = await volumes.read_text(spec.home, configuration_path(folder)) if spec.home else None
-    return text if is_provisioned(text, folder, spec) else None
-
-
 async def _check_paths_free(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
     paths, folder = [(disk.volume, disk.path) for disk in spec.disks], spec.folder_of(vm)
     paths += [(spec.home, configuration_path(folder)), (spec.home, tree_path(folder))]
@@ -287,14 +218,3 @@ async def _check_paths_free(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> Non
             raise FileExists(
                 f"{volume}/{path.lstrip('/')} already exists, and is not this VM's to overwrite."
             )
-
-
-async def _create_disks(volumes: VhdFolder, disks: Iterable[VmDisk]) -> None:
-    for disk in disks:
-        await create_disk(volumes, disk)
-
-
-async def _write_configuration(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
-    folder = spec.folder_of(vm)
-    text = format_configuration(folder, spec)
-    await volumes.write_text(spec.home, configuration_path(folder), text)

@@ -8,7 +8,8 @@ from agent.actions import MirrorStorage
 from agent.events import Event, MirrorFailed, MirrorProgressed, MirrorSynced
 from agent.storage.vdisk.io.interface import VirtualDisk
 from agent.storage.vdisk.io.mirror import MirroredDisk
-from agent.vm.io.files import OpenDisks, VmStorage
+from agent.vm.io.files import VmStorage
+from agent.vm.io.vm_disks import OpenDisks
 from protocol.checkpoints.tree import NO_TREE
 from protocol.errors import ClusterError
 from protocol.names import VmSpec
@@ -70,7 +71,7 @@ class StorageMover:
             self._is_mirrored = True
             await self._storage.run(self._copy(new_disks))
             if order.spec.home:
-                await self._storage.write_configuration(order.vm, order.spec)
+                await self._storage.write_configuration(order.vm, order.spec, new_disks.identities)
         except TimeoutError:
             self._report_error(_not_opened_reason())
         except (ClusterError, OSError) as error:

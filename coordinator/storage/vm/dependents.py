@@ -156,6 +156,22 @@ def _check_no_other_checkpoints(
     return None
 
 
+def check_no_foreign_layers(state: CoreState, vm: VmRow, disk: VmDisk) -> Declined | None:
+    """Decline to give a VM a disk that would be taken for the base of another disk's layers.
+
+    A layer names its base by path alone.
+    """
+    if not vm.checkpoints.tree.has_layers(disk.path):
+        return None
+    if any(holder.name == vm.name for holder in _checkpointed_by(state, disk)):
+        return None
+    message = (
+        f"Checkpoints of VM {vm.name} have a disk with the path {disk.path} on another volume: "
+        f"move {_name(disk)} to another path first, or delete the checkpoints."
+    )
+    return Declined(409, "file-exists", message, is_lab_limit=True)
+
+
 def _folder_of_layer(disk: VmDisk) -> VmName | None:
     """Return the VM folder of a checkpoint's disk. On local storage it may be part of `volume`."""
     parts = _name(disk).split("/")[-3:]
@@ -204,13 +220,13 @@ def check_known(state: CoreState, disk: VmDisk, verb: str) -> Declined | None:
     has_data = disk.file is DiskFile.CREATED and disk.size_bytes > 0
     if not has_data or _key(disk) in state.rewritten_files:
         return None
-    reason = _unread_place(state, disk.volume) or _unreadable_header(state, disk)
+    reason = unread_place(state, disk.volume) or _unreadable_header(state, disk)
     return _unknown(_name(disk), verb, reason) if reason else None
 
 
 def may_remove_from(state: CoreState, row: DiskRow) -> bool:
     """Return whether `usage.files_to_keep` knows all parents on the volume."""
-    return not (awaits_reconciliation(state, row) or _unread_place(state, row.volume))
+    return not (awaits_reconciliation(state, row) or unread_place(state, row.volume))
 
 
 def note_writes(state: CoreState, keys: Iterable[str]) -> None:
@@ -242,7 +258,7 @@ def _may_have_child_on(parent_volume: str, volume: str) -> bool:
     return len({node_of(parent_volume), node_of(volume)} - {None}) <= 1
 
 
-def _unread_place(state: CoreState, volume: str, other_than: DiskRow | None = None) -> str:
+def unread_place(state: CoreState, volume: str, other_than: DiskRow | None = None) -> str:
     """Name an unread place that may hold a child of a file on `volume`, and the remedy.
 
     An agent that cannot list is not waited for. It cannot open differencing disks either.
@@ -337,7 +353,7 @@ def check_formattable(state: CoreState, row: DiskRow) -> Declined | None:
                 "or delete that child"
             )
             return _unknown(row.name, "formatted", reason)
-    reason = _unread_place(state, row.volume, other_than=row)
+    reason = unread_place(state, row.volume, other_than=row)
     return _unknown(row.name, "formatted", reason) if reason else None
 
 

@@ -30,6 +30,9 @@ Body = TypeVar("Body")
 NEED_FILE = (VhdAction.RESIZE, VhdAction.COMPACT, VhdAction.MERGE, VhdAction.SET_PARENT)
 """The actions that change the existing file of a step's `disk`."""
 
+BRING_FILE = (VhdAction.CREATE, VhdAction.COPY_FILE, VhdAction.MOVE_FILE)
+"""The actions that put another file at the path of a step's `disk`."""
+
 
 class JobPlan(Operation[Body]):
     """An operation that is answered with `result` when the job that it began, if any, has ended."""
@@ -202,16 +205,35 @@ def _failure_writes(state: CoreState, job: DiskJobRow, reason: str, effect: Effe
         if (path := step.temporary_path(job.number))
         and (row := queries.volume_row(state, step.disk.volume))
     )
-    released = [(vm_key(vm.name), vm.data()) for vm in _released_vms(state, job).values()]
-    return WriteSet(
-        puts=(*removals.items(), *released), deletes=(job.key,), log_entries=(log_entry,)
+    vms = _released_vms(state, job)
+    if effect is not Effect.NONE:
+        vms |= _with_new_serials(state, job)
+    puts = [(vm_key(vm.name), vm.data()) for vm in vms.values()]
+    return WriteSet(puts=(*removals.items(), *puts), deletes=(job.key,), log_entries=(log_entry,))
+
+
+def _with_new_serials(state: CoreState, job: DiskJobRow) -> dict[VmName, VmRow]:
+    """Return the row of the VM, if any, at whose disk's path the job puts another file.
+
+    The new serial tells the node to accept that file's identity, as after an attachment.
+    """
+    step = job.steps[-1]
+    holder = usage.vhd_at(state, step.disk.volume, step.disk.path)
+    if step.action not in BRING_FILE or holder is None or holder.vm is None:
+        return {}
+    vm = state.cache.vms[holder.vm]
+    serial = state.cache.counter.events + 1
+    disks = tuple(
+        replace(disk, serial=serial) if _is_same(disk, step.disk) else disk
+        for disk in vm.spec.disks
     )
+    return {vm.name: replace(vm, spec=replace(vm.spec, disks=disks))}
 
 
 def _changed_rows(state: CoreState, job: DiskJobRow) -> dict[str, dict[str, Any] | None]:
     """Return the new content of each row that the job's changes affect; None to delete it."""
     rows: dict[str, dict[str, Any] | None] = {}
-    vms = _released_vms(state, job)
+    vms = _released_vms(state, job) | _with_new_serials(state, job)
     for change in job.changes:
         old, new = change.old, change.new
         is_gone = new is not None and new.file is DiskFile.MISSING

@@ -318,7 +318,10 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
                 "because a dedicated disk holds all files of one VM."
             )
             return Declined(409, "dedicated-disk", message, is_lab_limit=True)
-        disks = (*vm.spec.disks, as_attached(core_state, row, vhd))
+        disk = as_attached(core_state, row, vhd)
+        if refusal := dependents.check_no_foreign_layers(core_state, vm, disk):
+            return refusal
+        disks = (*vm.spec.disks, disk)
         changed = local_files.with_disks(core_state, vm, replace(vm.spec, disks=disks))
         if isinstance(changed, Declined):
             return changed

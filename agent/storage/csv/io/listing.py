@@ -22,7 +22,7 @@ from protocol.names import Epoch, VhdKind, VmName, VolumeName
 from protocol.naming import file_key, has_suffix, same_file
 from protocol.own_files import is_own_file
 from protocol.schema import INT_MAX, NUMBER_MAX
-from protocol.vm_files import VhdPath, configuration_path, metadata_path
+from protocol.vm_files import VhdPath, configuration_path, metadata_path, recorded_parent
 
 PARENT_CHARS_MAX = 1024
 
@@ -66,6 +66,8 @@ def _walk(filesystem: Filesystem, folder: str) -> Iterator[tuple[str, Entry]]:
 
 def _is_vhd(path: str, entry: Entry) -> bool:
     """Return whether a file is a virtual disk: neither saved state nor an unfinished text file."""
+    if recorded_parent(path) is not None:
+        return False
     is_internal = (is_own_file(path) or is_checkpoint_file(path)) and not has_suffix(path, ".avhd")
     return entry.size_bytes > FOOTER_BYTES and not is_internal and not path.endswith(".new")
 

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import uuid
 import weakref
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterable, Sequence
 from functools import partial
 from typing import Any
 
@@ -22,14 +22,16 @@ from agent.storage.errors import (
     StaleEpoch,
     WrongKind,
 )
+from agent.storage.vhd.io import children
 from agent.storage.vhd.io.files import NO_EPOCH, NO_VM, run_all
 from agent.storage.vhd.io.store import VhdStore
 from protocol import messages
 from protocol.errors import NotReady
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
-from protocol.names import Epoch, VmName, VolumeName
+from protocol.names import Epoch, NodeName, VmName, VolumeName
 from protocol.naming import file_key, same_file
 from protocol.own_files import is_state_file
+from protocol.vm_files import VhdPath
 
 SECTOR_BYTES = 512
 TEXT_BYTES_MAX = 1024 * 1024
@@ -174,6 +176,22 @@ class Volumes(VhdStore):
                     request_id, path, size_bytes is None, size_bytes or 0
                 )
             )
+
+    # ---- parents of differencing disks
+
+    async def record_child(self, parent: VhdPath, child: VhdPath) -> None:
+        await children.record_child(self, parent, child)
+
+    async def forget_child(self, parent: VhdPath, child: VhdPath) -> None:
+        await children.forget_child(self, parent, child)
+
+    async def check_no_children(
+        self,
+        parent: VhdPath,
+        other_than: VhdPath | None = None,
+        nodes_without_children: Collection[NodeName] = (),
+    ) -> None:
+        await children.check_no_children(self, parent, other_than, nodes_without_children)
 
     # ---- small files
 

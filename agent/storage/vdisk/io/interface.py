@@ -20,7 +20,14 @@ class VhdFolder(FileStore, Protocol):
     """
 
     async def open_vhd(
-        self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable: bool = True
+        self,
+        volume: VolumeName,
+        path: str,
+        vm: VmName,
+        epoch: Epoch,
+        writable: bool = True,
+        *,
+        keeps_content: bool = False,
     ) -> VirtualDisk: ...
 
     async def make_vhd(

@@ -8,10 +8,18 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Self
 
-from agent.storage.errors import BadParent, BadRange, FileExists, FileInUse, NoSuchFile
+from agent.storage.errors import (
+    BadParent,
+    BadRange,
+    FileExists,
+    FileInUse,
+    NoSuchFile,
+    VolumeFull,
+    VolumeReadOnly,
+)
 from agent.storage.vhd.blocks import merge_ranges, split_range
 from agent.storage.vhd.footer import SECTOR_BYTES
-from agent.storage.vhd.io.creation import create_layer
+from agent.storage.vhd.io.creation import REMEDY, create_layer
 from agent.storage.vhd.io.files import (
     CHUNK_BYTES,
     NO_EPOCH,
@@ -31,12 +39,20 @@ from protocol.vm_files import CHAIN_DEPTH_MAX, VhdPath
 class Chain:
     """A `VirtualDisk`. `layers` starts with the file that is written, and ends with the base."""
 
-    def __init__(self, store: FileStore, layers: list[Layer], vm: VmName, epoch: Epoch) -> None:
+    def __init__(
+        self,
+        store: FileStore,
+        layers: list[Layer],
+        vm: VmName,
+        epoch: Epoch,
+        keeps_content: bool = False,
+    ) -> None:
         self.layers = layers
         self.size_bytes = layers[0].size_bytes
         self._store = store
         self._vm = vm
         self._epoch = epoch
+        self._keeps_content = keeps_content
         self._merge_target: Layer | None = None
         """The parent of the top layer while that is merged. It gets every write too."""
 
@@ -45,6 +61,15 @@ class Chain:
         self._is_closed = False
         self._changed = asyncio.Event()
         self._restructuring = asyncio.Lock()
+
+    def find(self, where: VhdPath) -> Layer | None:
+        """Return the layer that is this file."""
+        return next((layer for layer in self.layers if same_file(layer.where, where)), None)
+
+    async def record_parents(self) -> None:
+        """Add the records of children that earlier releases did not write, if there is room."""
+        for child, parent in pairwise(self.layers):
+            await _record_if_possible(self._store, parent.where, child.where)
 
     # ---- guest I/O
 
@@ -74,7 +99,7 @@ class Chain:
         self._check_range(offset, sum(map(len, buffers)))
         await self._enter()
         try:
-            if not self.layers[0].is_writable:
+            if self._keeps_content or not self.layers[0].is_writable:
                 raise FileInUse(f"{self.layers[0].where} was opened read-only.")
             await self.layers[0].write(offset, buffers, fua)
             if self._merge_target is not None:
@@ -179,7 +204,7 @@ class Chain:
             layer = await self._open_writable(where)
             try:
                 if await layer.allocated():
-                    raise FileExists(f"{where} already exists and has data: remove it first.")
+                    raise FileExists(f"{where} already exists and has data: {REMEDY}.")
             except BaseException:
                 await layer.file.close()
                 raise
@@ -190,8 +215,8 @@ class Chain:
     ) -> None:
         """Merge a layer into its parent, and re-point the layer above it and `children`.
 
-        The file stays, and opens its parent from then on. The parent's other children become
-        invalid. After a failure or cancellation the disk is intact, and the call can be repeated.
+        The file stays, and opens its parent from then on. The parent must have no other children.
+        After a failure or cancellation the disk is intact, and the call can be repeated.
         """
         async with self._restructuring:
             for index, layer in enumerate(self.layers):
@@ -203,6 +228,7 @@ class Chain:
             for index, (layer, parent) in enumerate(pairwise(self.layers)):
                 if not same_file(layer.info.parent or where, parent.where):
                     await relink(await self._make_writable(index), parent)
+                    await _record_if_possible(self._store, parent.where, layer.where)
             for child in children:
                 if not any(same_file(child, layer.where) for layer in self.layers):
                     await self._skip_merged_parent(child)
@@ -210,7 +236,9 @@ class Chain:
     async def _merge(self, index: int, on_progress: Progress | None) -> None:
         if self.layers[index].link is None:
             raise BadParent(f"{self.layers[index].where} has no parent to merge into.")
-        child, parent = await self._make_writable(index), await self._make_writable(index + 1)
+        await self._store.check_no_children(self.layers[index + 1].where, self.layers[index].where)
+        child = await self._make_writable(index)
+        parent = await self._make_writable(index + 1)
         assert isinstance(child, SparseLayer), "only a sparse file has a parent"
         link = link_to(child.where, parent)
         if self._merge_target is not parent:  # else the file may already be marked as merged
@@ -226,6 +254,7 @@ class Chain:
             if self._merge_target is parent:
                 self._merge_target = None
         await child.file.close()
+        await self._store.forget_child(parent.where, child.where)
 
     async def _copy_down(self, child: Layer, parent: Layer, on_progress: Progress | None) -> None:
         is_top = child is self.layers[0]
@@ -256,10 +285,11 @@ class Chain:
                 raise BadParent(f"{where} is not a parent of {self.layers[0].where}.")
 
     async def _skip_merged_parent(self, where: VhdPath) -> None:
-        chain = await open_chain(self._store, where, self._vm, self._epoch)
+        chain = await open_chain(self._store, where, self._vm, self._epoch, keeps_content=True)
         async with chain:
             if len(chain.layers) > 1:
                 await relink(chain.layers[0], chain.layers[1])
+                await _record_if_possible(self._store, chain.layers[1].where, where)
 
     async def _make_writable(self, index: int) -> Layer:
         old = self.layers[index]
@@ -275,6 +305,12 @@ class Chain:
             await layer.file.close()
             raise NotReady(f"{self.layers[0].where} has been closed.")
         return layer
+
+
+async def _record_if_possible(store: FileStore, parent: VhdPath, child: VhdPath) -> None:
+    """Record a child that has data already. A full volume must not keep it from being used."""
+    with contextlib.suppress(VolumeFull, VolumeReadOnly):
+        await store.record_child(parent, child)
 
 
 async def relink(child: Layer, parent: Layer) -> None:
@@ -318,8 +354,15 @@ async def open_chain(
     vm: VmName = NO_VM,
     epoch: Epoch = NO_EPOCH,
     writable: bool = True,
+    *,
+    keeps_content: bool = False,
 ) -> Chain:
-    """Open a disk and, read-only, its parents. Merged files are skipped. Nothing is written."""
+    """Open a disk and, read-only, its parents. Merged files are skipped. No disk is changed.
+
+    A parent of other disks is opened for writing only with `keeps_content`: the caller then has the
+    file to itself, and may merge or relink it, but cannot write data. Raises `Damaged`, `BadParent`
+    or `HasChildren`, and like `open_file`.
+    """
     opened: list[Layer] = []
     try:
         opened.append(await open_layer(store, where, writable, vm, epoch))
@@ -338,6 +381,9 @@ async def open_chain(
                     f"The parent of {child.where}, {parent}, is missing: put it back."
                 ) from None
             check_identity(child, opened[-1])
+        layers = [layer for layer in opened if not layer.info.is_merged]
+        if writable and not keeps_content:
+            await store.check_no_children(layers[0].where)
     except BaseException:
         for layer in opened:
             await layer.file.close()
@@ -345,4 +391,4 @@ async def open_chain(
     for layer in opened:
         if layer.info.is_merged:
             await layer.file.close()
-    return Chain(store, [layer for layer in opened if not layer.info.is_merged], vm, epoch)
+    return Chain(store, layers, vm, epoch, keeps_content)

@@ -13,6 +13,8 @@ from agent.storage.vhd.io.layer import Layer, SparseLayer, count_entries, link_t
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
 
+REMEDY = "it may hold data, so choose another path, or move the file away"
+
 
 async def create_layer(
     store: FileStore,
@@ -51,6 +53,8 @@ async def create_layer(
             await _keep(file, where, footer, parent)
     finally:
         await file.close()
+    if parent is not None:
+        await store.record_child(parent.where, where)
 
 
 async def _is_unfinished(file: RawFile, where: VhdPath, end: int) -> bool:
@@ -70,17 +74,17 @@ async def _keep(file: RawFile, where: VhdPath, wanted: VhdFooter, parent: Layer 
     try:
         layer = await load_layer(file, where)
     except Damaged as error:
-        raise FileExists(f"{in_the_way}; remove it first. {error.message}") from None
+        raise FileExists(f"{in_the_way}: {REMEDY}. {error.message}") from None
     info, link = layer.info, layer.link
     if (info.kind, info.size_bytes) != (wanted.kind, wanted.size_bytes) or info.is_merged:
         raise FileExists(
             f"{in_the_way}, as a {'merged' if info.is_merged else info.kind.value} disk of "
-            f"{info.size_bytes}; remove it first."
+            f"{info.size_bytes}: {REMEDY}."
         )
     if parent is None or link is None:
         return
     assert isinstance(layer, SparseLayer), "only a sparse file has a parent"
     if link.uuid != parent.footer.uuid:
-        raise FileExists(f"{in_the_way}, as a child of {info.parent}; remove it first.")
+        raise FileExists(f"{in_the_way}, as a child of {info.parent}: {REMEDY}.")
     if link.stamps and parent.footer.stamp not in link.stamps and not await layer.allocated():
         await layer.relink(link_to(where, parent))  # left by an attempt that was given up

@@ -3,12 +3,12 @@
 import asyncio
 import errno
 import os
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from typing import Any, Protocol
 
 import numpy as np
 
-from protocol.names import Epoch, VmName, VolumeName
+from protocol.names import Epoch, NodeName, VmName, VolumeName
 from protocol.vm_files import VhdPath
 
 NO_VM = VmName("")
@@ -73,6 +73,23 @@ class FileStore(Protocol):
 
     def check_parent(self, parent: VhdPath) -> None:
         """Raise `BadParent` if a path that was read from a file leads out of the store."""
+        ...
+
+    async def record_child(self, parent: VhdPath, child: VhdPath) -> None:
+        """Record that a disk which exists depends on `parent`. Idempotent."""
+        ...
+
+    async def forget_child(self, parent: VhdPath, child: VhdPath) -> None:
+        """Remove the record of a disk that no longer depends on `parent`."""
+        ...
+
+    async def check_no_children(
+        self,
+        parent: VhdPath,
+        other_than: VhdPath | None = None,
+        nodes_without_children: Collection[NodeName] = (),
+    ) -> None:
+        """Raise `HasChildren` if a change to the file would, or might, destroy another disk."""
         ...
 
 

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import AsyncIterator, Sequence
 
-from agent.storage.errors import BadParent, FileExists
+from agent.storage.errors import BadParent, Damaged, FileExists, MediumError, NoSuchFile
 from agent.storage.vhd.blocks import merge_ranges, split_range
 from agent.storage.vhd.footer import FOOTER_BYTES, check_size
 from agent.storage.vhd.io.chain import Chain, check_depth, check_identity, open_chain, relink
@@ -70,7 +70,7 @@ async def merge_vhd(
     epoch: Epoch = NO_EPOCH,
 ) -> None:
     """Merge a disk into its parent, and re-point its `children`. See `Chain.merge_layer`."""
-    async with await open_chain(store, where, vm, epoch) as chain:
+    async with await open_chain(store, where, vm, epoch, keeps_content=True) as chain:
         await chain.merge_layer(where, children, on_progress)
 
 
@@ -88,6 +88,21 @@ async def set_parent(
                 if any(same_file(where, ancestor.where) for ancestor in below.layers):
                     raise BadParent(f"The parents of {where} would form a loop at {parent}.")
             await relink(child, layer)
+    await store.record_child(parent, where)
+
+
+async def remove_vhd(store: FileStore, where: VhdPath) -> None:
+    """Remove a disk on which no other depends, and its parent's record of it. Idempotent."""
+    try:
+        parent = (await inspect_vhd(store, where)).parent
+    except NoSuchFile:
+        return
+    except (Damaged, BadParent, MediumError):
+        parent = None
+    await store.check_no_children(where)
+    await store.remove_file(where.volume, where.path)
+    if parent is not None:
+        await store.forget_child(parent, where)
 
 
 def differing_part(disk: VirtualDisk, other: VirtualDisk) -> VirtualDisk | Layer:

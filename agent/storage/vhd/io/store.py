@@ -1,11 +1,13 @@
 """Opening and creating virtual disks, for any store of raw files."""
 
+from collections.abc import Collection
+
 from agent.storage.errors import BadParent, BadRange
 from agent.storage.vhd.header import BLOCK_BYTES
 from agent.storage.vhd.io.chain import Chain, check_depth, open_chain
 from agent.storage.vhd.io.creation import create_layer
 from agent.storage.vhd.io.files import FileStore
-from protocol.names import Epoch, VhdKind, VmName, VolumeName
+from protocol.names import Epoch, NodeName, VhdKind, VmName, VolumeName
 from protocol.vm_files import VhdPath
 
 
@@ -15,11 +17,33 @@ class VhdStore(FileStore):
     def check_parent(self, parent: VhdPath) -> None:
         """Accept every path. A store with links or other ways out overrides this."""
 
+    async def record_child(self, parent: VhdPath, child: VhdPath) -> None:
+        """Record nothing, as suits an export. The store of the lab's disks overrides this."""
+
+    async def forget_child(self, parent: VhdPath, child: VhdPath) -> None:
+        """See `record_child`."""
+
+    async def check_no_children(
+        self,
+        parent: VhdPath,
+        other_than: VhdPath | None = None,
+        nodes_without_children: Collection[NodeName] = (),
+    ) -> None:
+        """See `record_child`."""
+
     async def open_vhd(
-        self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable: bool = True
+        self,
+        volume: VolumeName,
+        path: str,
+        vm: VmName,
+        epoch: Epoch,
+        writable: bool = True,
+        *,
+        keeps_content: bool = False,
     ) -> Chain:
-        """Open a disk of any kind. Raises `Damaged` or `BadParent`, and like `open_file`."""
-        return await open_chain(self, VhdPath(volume, path), vm, epoch, writable)
+        """Open a disk of any kind. See `open_chain`."""
+        where = VhdPath(volume, path)
+        return await open_chain(self, where, vm, epoch, writable, keeps_content=keeps_content)
 
     async def make_vhd(
         self,

@@ -56,11 +56,16 @@ async def built_beside(
     await store.remove_file(to.volume, temporary.path)
     try:
         yield temporary
+        parent = (await operations.inspect_vhd(store, temporary)).parent
+        if parent is not None:
+            await store.record_child(parent, to)  # before the commit, because it takes space
         await _rename(store, temporary, to, replaces)
     except (ClusterError, OSError):
         with contextlib.suppress(ClusterError, OSError):
-            await store.remove_file(to.volume, temporary.path)
+            await operations.remove_vhd(store, temporary)
         raise
+    if parent is not None:
+        await store.forget_child(parent, temporary)
 
 
 async def copy(
@@ -102,7 +107,7 @@ async def move(
     else:
         await copy(store, source, to, parent, replaces, on_progress, temporary_path)
         try:
-            await when_closed(lambda: store.remove_file(source.volume, source.path))
+            await when_closed(lambda: operations.remove_vhd(store, source))
         except RequestInDoubt:
             raise  # the source may be gone
         except (VolumeError, MediumError) as error:

@@ -77,6 +77,7 @@ async def _adopt(files: CheckpointFiles, where: VhdPath, base: VhdPath) -> None:
         await child.relink(replace(link_to(where, parent), is_merged=link.is_merged))
     finally:
         await child.file.close()
+    await files.store.record_child(parent.where, where)
 
 
 async def copy_frozen(

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from agent.storage.errors import VolumeFull
 from agent.storage.vhd.io.chain import Chain
-from agent.storage.vhd.io.operations import inspect_vhd, merge_vhd
+from agent.storage.vhd.io.operations import inspect_vhd, merge_vhd, remove_vhd
 from agent.vm.checkpoints.events import CheckpointsChanged
 from agent.vm.checkpoints.io.files import DAMAGE, CheckpointFiles, with_remedy
 from agent.vm.checkpoints.io.merge_check import MergeCheck
@@ -244,8 +244,7 @@ class CheckpointJob:
         job, files = self._job, self._files
         if job.kind in (JobKind.CREATE, JobKind.APPLY):
             for index in range(len(job.subject.spec.disks)):
-                layer = files.layer(layer_name(job.number, index))
-                await files.store.remove_file(layer.volume, layer.path)
+                await remove_vhd(files.store, files.layer(layer_name(job.number, index)))
             await files.remove_memory([job.number])
         elif job.kind is JobKind.DELETE:
             for volume in self._order.spec.volumes:
@@ -305,8 +304,7 @@ class CheckpointJob:
                 self._check_merging()
                 await self._merge(tree, step.layer, self._check_merging)
             else:
-                layer = files.layer(step.layer.name)
-                await files.store.remove_file(layer.volume, layer.path)
+                await remove_vhd(files.store, files.layer(step.layer.name))
             tree = await self._commit(tree.after(step))
 
     async def _finish_merge(self, tree: Tree) -> Tree:

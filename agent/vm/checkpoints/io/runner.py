@@ -82,7 +82,8 @@ class CheckpointRunner:
             and not order.is_live
         ):
             # The files of a VM that has never run are created now.
-            await storage.close(await storage.open(order.vm, order.epoch, spec, boot=True))
+            opened = await storage.open(order.vm, order.epoch, spec, boot=True, keeps_content=True)
+            await storage.close(opened)
         guest = self._guest(order, vm) if order.is_live else None
         job = CheckpointJob(
             order,

@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 from agent.storage.errors import FileExists
-from agent.vm.io.files import OpenDisks, VmStorage
+from agent.vm.io.files import VmStorage
+from agent.vm.io.vm_disks import OpenDisks
 from protocol.errors import Refused
 from protocol.names import Epoch, Fill, VmDisk, VmName, VmSpec, VolumeName, Workload
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop

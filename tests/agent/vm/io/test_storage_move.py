@@ -46,7 +46,7 @@ class TwoVolumes(ModelVolume):
         return f"{V2}{path}" if volume == V2 else path
 
     async def open_vhd(
-        self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable=True
+        self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable=True, **_
     ) -> ModelVhd:
         return await super().open_vhd(volume, self.at(volume, path), vm, epoch)
 

@@ -34,7 +34,7 @@ class ModelVolume:
         self.serves.set()
 
     async def open_vhd(
-        self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable=True
+        self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable=True, **_
     ) -> "ModelVhd":
         await self.serves.wait()
         if path not in self.disks:
@@ -47,6 +47,9 @@ class ModelVolume:
 
     async def make_vhd(self, volume: VolumeName, path: str, size_bytes: int, *_) -> None:
         self.disks.setdefault(path, bytearray(size_bytes))
+
+    async def check_no_children(self, *_) -> None:
+        """The model has no differencing disks."""
 
     async def exists(self, volume: VolumeName, path: str) -> bool:
         return path in self.disks or path in self.texts
