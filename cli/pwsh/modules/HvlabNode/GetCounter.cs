@@ -163,6 +163,11 @@ public sealed class GetCounterCommand : HvlabCmdlet
     static List<(string Set, string Name, Counters.Reader Read)> Sets(string pattern) =>
         Unmodelled.Select(Counters.All, counter => counter.Set, pattern, "CounterApiError", "counter set");
 
+    /// <summary>A * is a wildcard also if an instance has that name. Brackets are common in names.</summary>
+    static List<(string Instance, double Value)> Instances(List<(string Instance, double Value)> all, string pattern) =>
+        !pattern.Contains('*') && Names.Named(all, one => one.Instance ?? "", pattern) is { Count: > 0 } named ? named
+            : all.FindAll(one => Names.Matches(one.Instance ?? "", pattern));
+
     static List<CounterSample> Sample(string path, string computer)
     {
         if (CounterPath.Match(path) is not { Success: true, Groups: var part })
@@ -171,8 +176,7 @@ public sealed class GetCounterCommand : HvlabCmdlet
         var (reading, instance) = (new Counters(node), part["instance"].Value);
         List<CounterSample> samples = [..
             from counter in Unmodelled.Select(Sets(part["set"].Value), one => one.Name, part["name"].Value, "CounterApiError", $"{part["set"]} counter")
-            from one in counter.Read(reading)
-            where Names.Same(one.Instance ?? "", instance) || new WildcardPattern(instance, WildcardOptions.IgnoreCase).IsMatch(one.Instance ?? "")
+            from one in Instances([.. counter.Read(reading)], instance)
             select new CounterSample($@"\\{node}{PathOf(counter.Set, one.Instance, counter.Name)}".ToLowerInvariant(), one.Instance?.ToLowerInvariant(), one.Value, DateTime.Now)];
         return samples.Count > 0 ? samples : throw new HvlabException("CounterApiError", $"{node} has no data for '{path}'", ErrorCategory.InvalidResult, path);
     }
