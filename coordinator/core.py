@@ -82,6 +82,7 @@ from coordinator.validation.runner import ValidationRunner
 from coordinator.vms.live_changes import ChangeConfirmations
 from coordinator.vms.metering import Metering
 from coordinator.vms.reconciler import VmReconciler
+from protocol.error_codes import ErrorCode
 from protocol.messages import (
     FromAgent,
     Hello,
@@ -438,7 +439,7 @@ class CoordinatorCore:
         message = leading.unavailable_message(
             phase, self._context.state, self._db_restore.wait_message
         )
-        return Declined(503, "no-quorum", message)
+        return Declined(ErrorCode.NO_QUORUM, message)
 
     def _on_request(self, request: RequestId, body: Request) -> None:
         handler = self._subscriptions.requests.get(type(body))

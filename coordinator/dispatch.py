@@ -68,6 +68,7 @@ from coordinator.vms.group_operations import MoveGroup, SetGroup, StartGroup, ha
 from coordinator.vms.roles import AddRole, RemoveRole, SetVmRole
 from coordinator.vms.saving import StopGroup
 from coordinator.vms.transfers import CancelTransfer, EndTransfer
+from protocol.error_codes import ErrorCode
 from protocol.messages.disk_jobs import CANCELLED
 
 
@@ -109,7 +110,7 @@ class Unsupported(RequestPlan):
     request: RequestId
 
     def prepare(self, core_state: CoreState) -> Declined:
-        return Declined(501, "not-yet", "This version does not support that request.")
+        return Declined(ErrorCode.NOT_YET, "This version does not support that request.")
 
 
 def check_running(state: CoreState, body: Request) -> Declined | None:
@@ -121,4 +122,4 @@ def check_running(state: CoreState, body: Request) -> Declined | None:
     on_nodes = isinstance(
         body, SetInstallation | ClearNode | ClearReservation | ValidateNodes | CancelValidation
     )
-    return None if starts or on_nodes else Declined(503, "cluster-stopped", STOPPED_MESSAGE)
+    return None if starts or on_nodes else Declined(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)

@@ -19,6 +19,7 @@ from coordinator.store.interface import TERM_KEY, Row, parse_term
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.space import STORE, store_full_refusal
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.messages import Hello, RouteReport
 from protocol.names import Term, View, VmName
 
@@ -110,8 +111,8 @@ class FollowerCore:
         if STORE in self._out_of_space:
             return store_full_refusal(self._out_of_space[STORE])
         if self.leader is None:
-            return Declined(503, "no-leader", self.redirect_message())
-        return Declined(421, "not-leader", self.redirect_message())
+            return Declined(ErrorCode.NO_LEADER, self.redirect_message())
+        return Declined(ErrorCode.NOT_LEADER, self.redirect_message())
 
     def rejection_reason(self) -> str:
         """Return the rejection reason for an agent, which then tries the next coordinator."""

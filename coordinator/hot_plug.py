@@ -12,6 +12,7 @@ from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.store.rows import HotPlug, VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import Hold
 from protocol.vm_settings.drives import Bus, Slot
 from protocol.windows.personalities import Feature
@@ -38,7 +39,7 @@ def check(
         obstacle = f"The agent of node {vm.owner} is too old to do that while the VM runs"
     if obstacle:
         message = f"VM {vm.name} is not off: stop it before changing {subject}. {obstacle}."
-        return Declined(409, "vm-on", message, is_lab_limit=windows_allows)
+        return Declined(ErrorCode.VM_ON, message, is_lab_limit=windows_allows)
     return (
         preconditions.check_vm_idle(vm)
         or preconditions.check_no_storage_move(vm)
@@ -52,10 +53,10 @@ def _check_steady(state: CoreState, vm: VmRow) -> Declined | None:
         return preconditions.source_unreachable(vm)
     if vm.spec.saved or not owner.is_online(vm.name, vm.epoch) or _may_be_stopping(state, vm):
         message = f"VM {vm.name} is starting or stopping: wait until it is running or off."
-        return Declined(409, "vm-pending", message)
+        return Declined(ErrorCode.VM_PENDING, message)
     if (report := owner.vms.get(vm.name)) is not None and Hold.FAULT in report.holds:
         message = f"VM {vm.name} is paused because of its storage: repair that, or stop the VM."
-        return Declined(409, "vm-paused", message)
+        return Declined(ErrorCode.VM_PAUSED, message)
     return None
 
 

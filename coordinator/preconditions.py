@@ -8,18 +8,20 @@ from coordinator.requests import Declined
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.jobs import JobKind
+from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.migration_options import MigrationOptions
 from protocol.names import NodeName, VmDisk, VmName
 from protocol.suggestions import unknown_name_message
 from protocol.windows.personalities import Feature
 
-NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
+NO_CLUSTER = Declined(ErrorCode.NO_CLUSTER, "There is no cluster yet: form one first.")
 
 
 def unknown_vm(state: CoreState, vm: VmName) -> Declined:
     return Declined(
-        404, "unknown-vm", unknown_name_message("VM", vm, state.cache.vms, "specify an existing VM")
+        ErrorCode.UNKNOWN_VM,
+        unknown_name_message("VM", vm, state.cache.vms, "specify an existing VM"),
     )
 
 
@@ -27,13 +29,13 @@ def unknown_node(state: CoreState, node: NodeName) -> Declined:
     message = unknown_name_message(
         "node", node, state.cache.nodes, "specify a node of this cluster"
     )
-    return Declined(404, "unknown-node", message)
+    return Declined(ErrorCode.UNKNOWN_NODE, message)
 
 
 def require_feature(state: CoreState, feature: Feature, subject: str = "") -> Declined | None:
     """Decline if the cluster's personality lacks the feature, and name the first that has it."""
     problem = state.cache.personality.missing(feature, subject)
-    return Declined(409, "personality", f"{problem}.") if problem else None
+    return Declined(ErrorCode.PERSONALITY, f"{problem}.") if problem else None
 
 
 def attempts_involving(state: CoreState, node: NodeName) -> list[AttemptRow]:
@@ -51,7 +53,7 @@ def check_vm_idle(vm: VmRow) -> Declined | None:
     message = (
         f"VM {vm.name} is in migration attempt {vm.attempt}: cancel it or wait for it to finish."
     )
-    return Declined(409, "vm-busy", message)
+    return Declined(ErrorCode.VM_BUSY, message)
 
 
 def check_no_transfer(vm: VmRow) -> Declined | None:
@@ -67,7 +69,7 @@ def check_no_transfer(vm: VmRow) -> Declined | None:
         f"VM {vm.name} is being {direction} {vm.transfer.folder}: cancel the operation or wait "
         "for it to finish."
     )
-    return Declined(409, "vm-busy", message)
+    return Declined(ErrorCode.VM_BUSY, message)
 
 
 def check_no_storage_move(vm: VmRow) -> Declined | None:
@@ -78,7 +80,7 @@ def check_no_storage_move(vm: VmRow) -> Declined | None:
         f"The files of VM {vm.name} are being moved to {vm.move.volume}: cancel the move or wait "
         "for it to finish."
     )
-    return Declined(409, "vm-storage-moving", message)
+    return Declined(ErrorCode.VM_STORAGE_MOVING, message)
 
 
 def check_no_checkpoint_job(vm: VmRow) -> Declined | None:
@@ -86,14 +88,14 @@ def check_no_checkpoint_job(vm: VmRow) -> Declined | None:
         return None
     subject = "disks" if job.kind is JobKind.MERGE else "checkpoints"
     message = f"VM {vm.name} is busy with its {subject} ({job.kind.value}): wait for that to end."
-    return Declined(409, "vm-busy", message)
+    return Declined(ErrorCode.VM_BUSY, message)
 
 
 def check_no_hot_plug(vm: VmRow) -> Declined | None:
     if vm.hot_plug is None:
         return None
     message = f"Node {vm.owner} is still applying a change to VM {vm.name}: wait for that to end."
-    return Declined(409, "vm-busy", message)
+    return Declined(ErrorCode.VM_BUSY, message)
 
 
 def check_not_checkpointed(vm: VmRow, disk: VmDisk) -> Declined | None:
@@ -104,7 +106,7 @@ def check_not_checkpointed(vm: VmRow, disk: VmDisk) -> Declined | None:
         f"Checkpoints of VM {vm.name} depend on disk {disk.path}: delete them, and let their "
         "disks merge. `hvlab vhd convert` copies the disk without that."
     )
-    return Declined(409, "disk-has-checkpoints", message, is_lab_limit=True)
+    return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
 
 
 def check_checkpoints_reached(vm: VmRow, copier: NodeName | None) -> Declined | None:
@@ -119,14 +121,14 @@ def check_checkpoints_reached(vm: VmRow, copier: NodeName | None) -> Declined | 
         f"saved, on the one node that has their memory ({', '.join(sorted(nodes)) or 'any'}): "
         "stop it there, or delete checkpoints."
     )
-    return Declined(409, "local-storage", message)
+    return Declined(ErrorCode.LOCAL_STORAGE, message)
 
 
 def source_unreachable(vm: VmRow) -> Declined:
     message = (
         f"Node {vm.owner}, which runs VM {vm.name}, is not connected: wait for it to reconnect."
     )
-    return Declined(409, "source-unreachable", message)
+    return Declined(ErrorCode.SOURCE_UNREACHABLE, message)
 
 
 def check_can_pause(state: CoreState, node: NodeName) -> Declined | None:
@@ -135,7 +137,7 @@ def check_can_pause(state: CoreState, node: NodeName) -> Declined | None:
     if agent is None or agent.supports(Capability.PAUSE):
         return None
     message = f"The agent of node {node} is too old for a paused VM: upgrade the node."
-    return Declined(409, "old-agent", message)
+    return Declined(ErrorCode.OLD_AGENT, message)
 
 
 def check_node_idle(state: CoreState, node: NodeName) -> Declined | None:
@@ -148,7 +150,7 @@ def check_node_idle(state: CoreState, node: NodeName) -> Declined | None:
         f"Node {node} is part of migration attempt {attempt.id} of VM {attempt.vm}: wait for it "
         "to finish."
     )
-    return Declined(409, "node-busy", message)
+    return Declined(ErrorCode.NODE_BUSY, message)
 
 
 def check_rate(rate_bytes_per_s: int) -> Declined | None:
@@ -156,7 +158,7 @@ def check_rate(rate_bytes_per_s: int) -> Declined | None:
     try:
         MigrationOptions(rate_bytes_per_s=rate_bytes_per_s).validate()
     except Refused as exc:
-        return Declined(422, "bad-rate", str(exc))
+        return Declined(ErrorCode.BAD_RATE, str(exc))
     return None
 
 
@@ -173,13 +175,13 @@ def vm_to_change(
         return unknown_vm(state, name)
     if not vm.is_off:
         message = f"VM {vm.name} is not off: stop it before changing {subject}."
-        return Declined(409, "vm-on", message)
+        return Declined(ErrorCode.VM_ON, message)
     if vm.spec.saved is not None and not may_be_saved:
         message = (
             f"VM {vm.name} is saved and must resume on the same virtual hardware. To change "
             f"{subject}, start and stop it, or discard its saved state."
         )
-        return Declined(409, "vm-saved", message)
+        return Declined(ErrorCode.VM_SAVED, message)
     return check_vm_idle(vm) or (None if ignores_jobs else check_no_disk_job(state, vm)) or vm
 
 
@@ -197,7 +199,7 @@ def check_no_disk_job(state: CoreState, vm: VmRow) -> Declined | None:
     for disk in vm.spec.disks:
         if reason := disk_job_reason(state, disk, is_changed=True):
             message = f"VM {vm.name} is busy, because {reason}: wait for that to finish."
-            return Declined(409, "vm-busy", message)
+            return Declined(ErrorCode.VM_BUSY, message)
     return None
 
 
@@ -209,4 +211,4 @@ def check_no_migration(state: CoreState, vm: VmRow) -> Declined | None:
     if not numbers:
         return None
     message = f"VM {vm.name} is in migration attempt {numbers[0]}: cancel it or wait for it to end."
-    return Declined(409, "vm-busy", message)
+    return Declined(ErrorCode.VM_BUSY, message)

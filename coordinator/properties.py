@@ -22,6 +22,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
+from protocol.error_codes import ErrorCode
 from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
 from protocol.names import Timing
 from protocol.suggestions import unknown_name_message
@@ -441,7 +442,7 @@ class SetPropertiesPlan(Operation[SetProperties]):
         cluster = core_state.cache.cluster
         if cluster is None:
             message = "There is no cluster to set properties on: form one first."
-            return Declined(409, "no-cluster", message)
+            return Declined(ErrorCode.NO_CLUSTER, message)
         later = {row["name"].lower() for row in list_properties(core_state.cache, later=True)}
         changed = set()
         for name, new_value in self.body.settings:
@@ -494,7 +495,7 @@ def validate_setting(
         return _unknown_property(cache, name)
     if not entry.writable:
         message = f"{entry.name} is read-only ({entry.description})."
-        return Declined(409, "read-only", message)
+        return Declined(ErrorCode.READ_ONLY, message)
     if entry.name in VOLUME_PROPERTIES:
         validated = validate_csv_property(cache, entry.name, new_value)
         return validated if isinstance(validated, Declined) else (entry.name, validated)
@@ -506,20 +507,20 @@ def validate_setting(
             return entry.name, choice
         expected = " or ".join((", ".join(entry.choices[:-1]), entry.choices[-1]))
         message = f"{entry.name} must be {expected}, not {new_value!r} (5913): nothing was changed."
-        return Declined(422, "out-of-range", message)
+        return Declined(ErrorCode.OUT_OF_RANGE, message)
     if entry.is_text:
         text = str(new_value)
         if entry.minimum <= len(text) <= entry.maximum and text.isprintable():
             return entry.name, text
         expected = f"{entry.minimum} to {entry.maximum} printable characters"
         message = f"{entry.name} must be {expected} (5913): nothing was changed."
-        return Declined(422, "out-of-range", message)
+        return Declined(ErrorCode.OUT_OF_RANGE, message)
     parsed = _parse_number(new_value)
     if isinstance(parsed, int) and entry.minimum <= parsed <= entry.maximum:
         return entry.name, parsed
     expected = f"{entry.minimum} to {entry.maximum} {entry.unit}".rstrip()
     message = f"{entry.name} must be {expected}, not {new_value!r} (5913): nothing was changed."
-    return Declined(422, "out-of-range", message)
+    return Declined(ErrorCode.OUT_OF_RANGE, message)
 
 
 def _parse_number(new_value: Value) -> Value:
@@ -532,12 +533,12 @@ def _parse_number(new_value: Value) -> Value:
 def _unknown_property(cache: StoreCache, name: str) -> Declined:
     later = next((entry for entry in _TABLE if entry.name.lower() == name.lower()), None)
     if later is not None:
-        return Declined(404, "unknown-property", f"{later.missing_in(cache.personality)}.")
+        return Declined(ErrorCode.UNKNOWN_PROPERTY, f"{later.missing_in(cache.personality)}.")
     known = [entry.name for entry in _TABLE if _is_supported(cache, entry)]
     message = unknown_name_message(
         "cluster property", name, known, "list the properties to see their names"
     )
-    return Declined(404, "unknown-property", message)
+    return Declined(ErrorCode.UNKNOWN_PROPERTY, message)
 
 
 def _with_property(cluster: ClusterRow, name: str, new_value: Value) -> ClusterRow:

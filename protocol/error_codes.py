@@ -4,6 +4,7 @@ import enum
 from collections.abc import Mapping
 from typing import Self
 
+from protocol.names import NodeState
 from protocol.windows.errors import Win32
 
 
@@ -298,6 +299,13 @@ OTHER_STATUSES: Mapping[ErrorCode, int] = {
     ErrorCode.UNKNOWN_ADAPTER: 409,
 }
 """The codes that were released with a second status, which a refusal names as `other_status`."""
+
+NODE_STATE_CODES: Mapping[NodeState, ErrorCode] = {
+    NodeState.DOWN: ErrorCode.NODE_DOWN,
+    NodeState.JOINING: ErrorCode.NODE_JOINING,
+    NodeState.PAUSED: ErrorCode.NODE_PAUSED,
+}
+"""The codes for a node that would have to be Up."""
 
 _BY_TEXT: Mapping[str, ErrorCode] = {code.value: code for code in ErrorCode}
 

@@ -11,6 +11,7 @@ from cli.render import storage as views
 from cli.results import watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_owner, wait_for_row
+from protocol.error_codes import ErrorCode
 
 Volume = Annotated[
     str, typer.Argument(metavar="VOLUME", help="Name of the volume, such as Volume1.")
@@ -54,7 +55,7 @@ async def wait_until_added(session: Session, name: str, disk: str, no_wait: bool
         return await wait_until_settled(session, name, no_wait)
     except RequestRefused as error:
         row = await session.api.get(path("disks", disk))
-        if error.code != "unknown-volume" or not row.get("reason"):
+        if error.code != ErrorCode.UNKNOWN_VOLUME or not row.get("reason"):
             raise
         raise NotAdded(f"{disk} did not become a volume: {row['reason'].rstrip('.')}") from None
 

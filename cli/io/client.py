@@ -12,9 +12,10 @@ from cli.paths import path as path_of
 from cli.sse import ServerEvent
 from hvlab.io.client import PREFIX, RETRY_INTERVAL_S, RETRY_TIMEOUT_S, STATUS, ApiClient
 from hvlab.io.http import redact
+from protocol.error_codes import ErrorCode
 
 REJECTED_PROBE_TIMEOUT_S = 2.0
-ACCESS_ERRORS = ("store-access-denied", "invalid-token", "tls-required")
+ACCESS_ERRORS = (ErrorCode.STORE_ACCESS_DENIED, ErrorCode.INVALID_TOKEN, ErrorCode.TLS_REQUIRED)
 
 
 class Client(ApiClient):

@@ -16,6 +16,7 @@ from console.model import disks, targets
 from console.model.state import PROPERTIES, Data
 from console.model.targets import Target
 from console.server.preview import in_turn
+from protocol.error_codes import ErrorCode
 
 TERMS = (
     "Shared volumes are only for the files of this cluster's virtual machines.",
@@ -85,7 +86,7 @@ async def _share(page: Page, disk: str, force: bool) -> None:
             await page.api.post("/volumes", {"disk": disk, "force": force})
             return
         except RequestRefused as exc:
-            if exc.code != "disk-busy" or loop.time() >= deadline:
+            if exc.code != ErrorCode.DISK_BUSY or loop.time() >= deadline:
                 raise
         await asyncio.sleep(RETRY_INTERVAL_S)
 
@@ -100,7 +101,7 @@ async def add_storage(page: Page) -> None:
                 partial(step, page, disk) for disk in picker.require("disk") for step in steps
             )
         except RequestRefused as exc:
-            force.visible |= exc.code == "disk-not-blank"
+            force.visible |= exc.code == ErrorCode.DISK_NOT_BLANK
             raise
         page.go(targets.VOLUMES)
 

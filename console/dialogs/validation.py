@@ -19,6 +19,7 @@ from console.model import validations
 from console.model.cells import BUSY
 from console.model.panes import Note
 from console.model.state import Data
+from protocol.error_codes import ErrorCode
 
 POLL_INTERVAL_S = 0.25
 
@@ -90,7 +91,7 @@ class ValidationRun:
         try:
             await self._page.api.post(f"{where}/cancel")
         except CliError as exc:
-            if exc.code != "not-running":
+            if exc.code != ErrorCode.NOT_RUNNING:
                 self._page.notify(f"The validation was not cancelled: {exc}", "bad")
 
 

@@ -18,6 +18,7 @@ from console.model import cells
 from console.model.panes import Row, Table
 from console.model.state import ClusterState
 from console.model.targets import Target
+from protocol.error_codes import ErrorCode
 from protocol.units import format_duration, format_ms
 
 if TYPE_CHECKING:
@@ -89,7 +90,7 @@ class Report:
         try:
             memory_map = await self._page.api.get(path)
         except RequestRefused as refusal:
-            if refusal.code == "map-unsupported" and self._is_shown(attempt):
+            if refusal.code == ErrorCode.MAP_UNSUPPORTED and self._is_shown(attempt):
                 self._problem = str(refusal)
             return
         self._recordings.of(_key(attempt)).add(memory_map)

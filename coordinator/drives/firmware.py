@@ -11,6 +11,7 @@ from dataclasses import replace
 from coordinator.drives import slots
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
+from protocol.error_codes import ErrorCode
 from protocol.names import VmSpec
 from protocol.vm_files import ANY_VHDX, is_vhdx
 from protocol.vm_settings.adapter_list import adapters_of
@@ -106,7 +107,7 @@ def check(spec: VmSpec, settings: StoredSettings) -> Declined | None:
 
 
 def _wrong_generation(message: str) -> Declined:
-    return Declined(422, "wrong-generation", message)
+    return Declined(ErrorCode.WRONG_GENERATION, message)
 
 
 def _check_boot_order(spec: VmSpec, settings: StoredSettings) -> Declined | None:
@@ -122,7 +123,7 @@ def _check_boot_order(spec: VmSpec, settings: StoredSettings) -> Declined | None
         f"{'all' if settings.generation == 1 else 'some'} of {', '.join(devices) or 'no devices'}, "
         "each once and separated by commas."
     )
-    return Declined(422, "bad-boot-order", message)
+    return Declined(ErrorCode.BAD_BOOT_ORDER, message)
 
 
 def check_new(spec: VmSpec, settings: StoredSettings) -> Declined | None:
@@ -138,7 +139,7 @@ def check_change(old: VmRow, new: VmRow) -> Declined | None:
     is_reordered = new.settings.boot_order != old.settings.boot_order
     if is_reordered and new.settings.generation == 1 and not old.is_off:
         message = f"VM {old.name} is not off: stop it before changing the boot order of its BIOS."
-        return Declined(409, "vm-on", message)
+        return Declined(ErrorCode.VM_ON, message)
     return check(new.spec, new.settings) or (
         _check_boot_order(new.spec, new.settings) if is_reordered else None
     )

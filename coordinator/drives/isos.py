@@ -8,6 +8,7 @@ from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName, VmSpec
 
 
@@ -43,7 +44,8 @@ def remedy(vm: VmName, spec: VmSpec) -> str:
 
 def refusal(node: NodeName, vm: VmName, spec: VmSpec, reason: str) -> Declined:
     """Return the refusal for a `problem`."""
-    return Declined(409, "no-iso", f"Node {node} {reason}, which VM {vm} uses: {remedy(vm, spec)}.")
+    message = f"Node {node} {reason}, which VM {vm} uses: {remedy(vm, spec)}."
+    return Declined(ErrorCode.NO_ISO, message)
 
 
 def refusals(state: CoreState, vm: VmRow) -> list[str]:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from coordinator.requests import Declined
+from protocol.error_codes import ErrorCode
 from protocol.names import VmSpec
 from protocol.vm_settings.drives import (
     IDE_CONTROLLERS,
@@ -98,14 +99,16 @@ def free_slot(
         else f"All {len(slots)} slots for this drive are in use: add a SCSI controller if the "
         "drive can use one, or remove a drive."
     )
-    return next((slot for slot in slots if slot not in used), Declined(409, "slot-in-use", message))
+    return next(
+        (slot for slot in slots if slot not in used), Declined(ErrorCode.SLOT_IN_USE, message)
+    )
 
 
 _DVD_NEEDS_IDE = "A generation 1 VM has its DVD drives on IDE: choose a slot such as IDE:1:0."
 
 
 def _invalid(message: str) -> Declined:
-    return Declined(422, "bad-drive", message)
+    return Declined(ErrorCode.BAD_DRIVE, message)
 
 
 def _no_such_slot(settings: StoredSettings, slot: Slot | SlotChoice) -> Declined:
@@ -134,7 +137,7 @@ def check(spec: VmSpec, settings: StoredSettings) -> Declined | None:
         if settings.generation == 1 and dvd.slot.bus is Bus.SCSI:
             return _invalid(_DVD_NEEDS_IDE)
         if problem := dvd.iso and iso_path_problem(dvd.iso):
-            return Declined(422, "bad-iso", f"Invalid ISO path {dvd.iso[:80]}: {problem}.")
+            return Declined(ErrorCode.BAD_ISO, f"Invalid ISO path {dvd.iso[:80]}: {problem}.")
     for drive in hard_drives(spec, settings):
         if not 0 <= drive.minimum_iops <= (drive.maximum_iops or IOPS_MAX) <= IOPS_MAX:
             return _invalid(
@@ -148,5 +151,5 @@ def check(spec: VmSpec, settings: StoredSettings) -> Declined | None:
             f"A Linux guest has at most {LINUX_DISKS_MAX} disks and {LINUX_DVDS_MAX} DVD drives: "
             "remove one."
         )
-        return Declined(409, "too-many-disks", message, is_lab_limit=True)
+        return Declined(ErrorCode.TOO_MANY_DISKS, message, is_lab_limit=True)
     return None

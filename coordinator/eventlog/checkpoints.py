@@ -3,6 +3,7 @@
 from coordinator.eventlog.entries import LogEntry
 from coordinator.store.checkpoint_rows import EndedJob
 from protocol.checkpoints.jobs import Job, JobKind
+from protocol.event_ids import EventId
 from protocol.names import VmName
 from protocol.units import plural
 
@@ -22,15 +23,16 @@ def job_ended(vm: VmName, job: Job, ended: EndedJob) -> LogEntry:
     if ended.reason:
         outcome = "was only partly" if ended.changes else "could not be"
         text = f"{subject} of VM {vm} {outcome} {_DONE[job.kind]}: {ended.explanation.rstrip('.')}."
-        return LogEntry(9191, "error", text, vm=vm)
+        return LogEntry(EventId.CHECKPOINT_JOB_FAILED, "error", text, vm=vm)
     verb = "were" if len(job.ids) > 1 else "was"
-    return LogEntry(9190, "info", f"{subject} of VM {vm} {verb} {_DONE[job.kind]}.", vm=vm)
+    text = f"{subject} of VM {vm} {verb} {_DONE[job.kind]}."
+    return LogEntry(EventId.CHECKPOINT_JOB_COMPLETED, "info", text, vm=vm)
 
 
 def merged(vm: VmName) -> LogEntry:
-    return LogEntry(19080, "info", f"The disks of VM {vm} were merged.", vm=vm)
+    return LogEntry(EventId.MERGE_COMPLETED, "info", f"The disks of VM {vm} were merged.", vm=vm)
 
 
 def merge_failed(vm: VmName, reason: str) -> LogEntry:
     text = f"The disks of VM {vm} could not be merged, which is tried again: {reason.rstrip('.')}."
-    return LogEntry(19100, "error", text, vm=vm)
+    return LogEntry(EventId.MERGE_FAILED, "error", text, vm=vm)

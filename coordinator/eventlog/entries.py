@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator.store.group_rows import MACHINE, default_name
+from protocol.error_codes import ErrorCode
+from protocol.event_ids import EventId
 from protocol.failure_causes import NO_MIGRATION_NETWORK
 from protocol.names import (
     AttemptId,
@@ -97,24 +99,25 @@ def to_write(
 
 def cluster_formed(name: str, nodes: tuple[NodeName, ...], validated: str) -> LogEntry:
     text = f"Cluster {name} was formed with {', '.join(nodes)}. {validated}"
-    return LogEntry(1061, "info", text)
+    return LogEntry(EventId.CLUSTER_FORMED, "info", text)
 
 
 def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
     text = f"Cluster {name} was removed. Nodes released: {', '.join(nodes)}."
-    return LogEntry(9005, "warning", text)
+    return LogEntry(EventId.CLUSTER_REMOVED, "warning", text)
 
 
 def leader_elected(leader: str, term: Term) -> LogEntry:
-    return LogEntry(9001, "info", f"Coordinator {leader} became the leader in term {term}.")
+    text = f"Coordinator {leader} became the leader in term {term}."
+    return LogEntry(EventId.LEADER_ELECTED, "info", text)
 
 
 def out_of_space(reason: str, since: float) -> LogEntry:
-    return LogEntry(9095, "critical", f"Out of space: {reason}.", since=since)
+    return LogEntry(EventId.OUT_OF_SPACE, "critical", f"Out of space: {reason}.", since=since)
 
 
 def space_available(subject: str) -> LogEntry:
-    return LogEntry(9096, "info", f"{subject} has free space again.")
+    return LogEntry(EventId.SPACE_AVAILABLE, "info", f"{subject} has free space again.")
 
 
 def plan_failed(plan: str, error: str) -> LogEntry:
@@ -122,30 +125,29 @@ def plan_failed(plan: str, error: str) -> LogEntry:
         f"The operation {plan} failed with an internal error ({error}). The coordinator's log has "
         "the details."
     )
-    return LogEntry(9097, "error", text)
+    return LogEntry(EventId.PLAN_FAILED, "error", text)
 
 
 def node_configured(node: NodeName, validated: str) -> LogEntry:
     text = f"Node {node} was added to the cluster and has a vote. {validated}"
-    added = LogEntry(1007, "info", f"Node {node} is a new node of the cluster.", node)
-    return LogEntry(9002, "info", text, node, related=(added,))
+    added = LogEntry(EventId.NODE_ADDED, "info", f"Node {node} is a new node of the cluster.", node)
+    return LogEntry(EventId.NODE_CONFIGURED, "info", text, node, related=(added,))
 
 
 def nodes_validated(nodes: tuple[NodeName, ...], report: str, result: str) -> LogEntry:
     text = f"Validation of {', '.join(nodes)} ended with the result {result}: {report}."
-    return LogEntry(9003, "info", text)
+    return LogEntry(EventId.NODES_VALIDATED, "info", text)
 
 
 def clustering_installed(node: NodeName, is_installed: bool) -> LogEntry:
     action = "installed on" if is_installed else "removed from"
-    return LogEntry(
-        9004, "info", f"The Failover Clustering feature was {action} node {node}.", node
-    )
+    text = f"The Failover Clustering feature was {action} node {node}."
+    return LogEntry(EventId.CLUSTERING_INSTALLED, "info", text, node)
 
 
 def node_joined(node: NodeName, incarnation: Incarnation, view: ViewNumber) -> LogEntry:
     text = f"Node {node} joined the active membership in view {view}."
-    return LogEntry(1062, "info", text, node, incarnation=incarnation)
+    return LogEntry(EventId.NODE_JOINED, "info", text, node, incarnation=incarnation)
 
 
 def node_removed(
@@ -156,7 +158,9 @@ def node_removed(
     last_seen_at: float | None,
 ) -> LogEntry:
     text = f"Node {node} was removed from the active membership in view {view}: {reason}."
-    return LogEntry(1135, "critical", text, node, incarnation=incarnation, since=last_seen_at)
+    return LogEntry(
+        EventId.NODE_REMOVED, "critical", text, node, incarnation=incarnation, since=last_seen_at
+    )
 
 
 def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
@@ -164,27 +168,30 @@ def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
         f"Quorum was lost: {present} of {total} votes present, {needed} needed. "
         "Cluster changes are suspended, and nodes without a lease pause their guests."
     )
-    return LogEntry(1177, "critical", text)
+    return LogEntry(EventId.QUORUM_LOST, "critical", text)
 
 
 def node_lost_quorum(node: NodeName) -> LogEntry:
     text = f"Node {node} lost quorum: it does not reach enough of the other nodes."
-    return LogEntry(1177, "critical", text, node)
+    return LogEntry(EventId.QUORUM_LOST, "critical", text, node)
 
 
 def service_stopped(node: NodeName) -> LogEntry:
     text = f"The cluster service of node {node} has stopped because it has no quorum (5925)."
-    return LogEntry(7024, "error", text, node)
+    return LogEntry(EventId.SERVICE_STOPPED, "error", text, node)
 
 
 def forced_cluster_met(node: NodeName) -> LogEntry:
     text = f"Node {node} has met nodes whose quorum was forced, and restarts to join them."
-    return LogEntry(5396, "error", text, node, needs=Feature.FORCED_QUORUM_RESILIENCY)
+    return LogEntry(
+        EventId.FORCED_CLUSTER_MET, "error", text, node, needs=Feature.FORCED_QUORUM_RESILIENCY
+    )
 
 
 def quorum_changed(mode: str, witness: str | None) -> LogEntry:
     witness_text = "without a witness" if witness is None else f"with the witness {witness}"
-    return LogEntry(9010, "info", f"The quorum mode is now {mode}, {witness_text}.")
+    text = f"The quorum mode is now {mode}, {witness_text}."
+    return LogEntry(EventId.QUORUM_CHANGED, "info", text)
 
 
 def witness_recommended(nodes: int) -> LogEntry:
@@ -192,15 +199,17 @@ def witness_recommended(nodes: int) -> LogEntry:
         f"The cluster has an even number of nodes ({nodes}) and no witness, so it loses quorum if "
         "half of them fail. Configure a disk or file share witness."
     )
-    return LogEntry(9011, "warning", text)
+    return LogEntry(EventId.WITNESS_RECOMMENDED, "warning", text)
 
 
 def witness_rejected(witness: str, reason: str) -> LogEntry:
-    return LogEntry(1559, "error", f"The witness {witness} was refused: {reason}")
+    text = f"The witness {witness} was refused: {reason}"
+    return LogEntry(EventId.WITNESS_REJECTED, "error", text)
 
 
 def witness_acquired(witness: str, node: NodeName) -> LogEntry:
-    return LogEntry(9012, "info", f"Node {node} holds the witness {witness} and its vote.", node)
+    text = f"Node {node} holds the witness {witness} and its vote."
+    return LogEntry(EventId.WITNESS_ACQUIRED, "info", text, node)
 
 
 def witness_failed(witness: str, reason: str) -> LogEntry:
@@ -208,31 +217,44 @@ def witness_failed(witness: str, reason: str) -> LogEntry:
         f"The witness {witness} has no holder: {reason}. Its vote does not count until a node "
         "holds it."
     )
-    return LogEntry(1558, "warning", text)
+    return LogEntry(EventId.WITNESS_FAILED, "warning", text)
 
 
 def witness_unreachable(witness: str, node: NodeName, is_share: bool) -> LogEntry:
     text = f"Node {node} cannot reach the witness {witness}."
-    return LogEntry(1562 if is_share else 1557, "warning", text, node)
+    return LogEntry(
+        EventId.SHARE_WITNESS_UNREACHABLE if is_share else EventId.DISK_WITNESS_UNREACHABLE,
+        "warning",
+        text,
+        node,
+    )
 
 
 def share_witness_failed(witness: str) -> tuple[LogEntry, LogEntry]:
     return (
-        LogEntry(1564, "critical", f"No node could arbitrate for the witness {witness}."),
-        LogEntry(1563, "error", f"The witness {witness} cannot come online: check its share."),
+        LogEntry(
+            EventId.SHARE_WITNESS_NOT_ARBITRATED,
+            "critical",
+            f"No node could arbitrate for the witness {witness}.",
+        ),
+        LogEntry(
+            EventId.SHARE_WITNESS_FAILED,
+            "error",
+            f"The witness {witness} cannot come online: check its share.",
+        ),
     )
 
 
 def node_weight_set(node: NodeName, weight: int) -> LogEntry:
-    return LogEntry(9013, "info", f"The NodeWeight of node {node} was set to {weight}.", node)
+    text = f"The NodeWeight of node {node} was set to {weight}."
+    return LogEntry(EventId.NODE_WEIGHT_SET, "info", text, node)
 
 
 def votes_adjusted(config: VoteConfig) -> LogEntry:
     voters = ", ".join(node for node, votes in config.votes if votes) or "no node"
     witness = " and the witness" if config.witness_votes else ""
-    return LogEntry(
-        9014, "info", f"Dynamic quorum adjusted the votes. Now voting: {voters}{witness}."
-    )
+    text = f"Dynamic quorum adjusted the votes. Now voting: {voters}{witness}."
+    return LogEntry(EventId.VOTES_ADJUSTED, "info", text)
 
 
 def store_is_stale(missing: tuple[NodeName, ...]) -> LogEntry:
@@ -240,12 +262,12 @@ def store_is_stale(missing: tuple[NodeName, ...]) -> LogEntry:
         "The store is older than the state on the nodes or the witness, so cluster changes wait "
         f"until every node has reported. Still missing: {', '.join(missing) or 'none'}."
     )
-    return LogEntry(1561, "critical", text)
+    return LogEntry(EventId.STORE_IS_STALE, "critical", text)
 
 
 def database_copy_failed(node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} could not write the cluster database to the disk witness: {reason}."
-    return LogEntry(1557, "warning", text, node)
+    return LogEntry(EventId.DISK_WITNESS_UNREACHABLE, "warning", text, node)
 
 
 def database_restore_waiting(missing: tuple[NodeName, ...]) -> LogEntry:
@@ -253,12 +275,12 @@ def database_restore_waiting(missing: tuple[NodeName, ...]) -> LogEntry:
         "The disk witness has a copy of the cluster database that this store has lost. It will "
         f"be restored when all of its nodes have reported. Still missing: {', '.join(missing)}."
     )
-    return LogEntry(1561, "critical", text)
+    return LogEntry(EventId.STORE_IS_STALE, "critical", text)
 
 
 def database_restore_rejected(reason: str) -> LogEntry:
     text = f"The cluster database was not restored from the disk witness: {reason}."
-    return LogEntry(1561, "critical", text)
+    return LogEntry(EventId.STORE_IS_STALE, "critical", text)
 
 
 def database_restored(term: Term, revision: int, rows: int) -> LogEntry:
@@ -266,7 +288,7 @@ def database_restored(term: Term, revision: int, rows: int) -> LogEntry:
         f"The cluster database was restored from the disk witness: {plural(rows, 'row')} at "
         f"revision {revision} of term {term}."
     )
-    return LogEntry(9017, "warning", text)
+    return LogEntry(EventId.DATABASE_RESTORED, "warning", text)
 
 
 def quorum_forced(nodes: tuple[NodeName, ...]) -> LogEntry:
@@ -275,45 +297,44 @@ def quorum_forced(nodes: tuple[NodeName, ...]) -> LogEntry:
         "confirmed that no other node is running anything. Changes made by the other nodes in "
         "the meantime are lost."
     )
-    return LogEntry(9015, "critical", text)
+    return LogEntry(EventId.QUORUM_FORCED, "critical", text)
 
 
 def forced_quorum_ended() -> LogEntry:
-    return LogEntry(
-        9016, "info", "Forced quorum has ended: enough nodes are back for a normal quorum."
-    )
+    text = "Forced quorum has ended: enough nodes are back for a normal quorum."
+    return LogEntry(EventId.FORCED_QUORUM_ENDED, "info", text)
 
 
 def node_paused(node: NodeName, draining: bool) -> LogEntry:
     text = f"Node {node} was paused: it accepts no groups."
     if draining:
         text = f"Node {node} was paused and is being drained of its VMs."
-    return LogEntry(9020, "info", text, node)
+    return LogEntry(EventId.NODE_PAUSED, "info", text, node)
 
 
 def node_resumed(node: NodeName) -> LogEntry:
-    return LogEntry(9021, "info", f"Node {node} was resumed and accepts groups again.", node)
+    text = f"Node {node} was resumed and accepts groups again."
+    return LogEntry(EventId.NODE_RESUMED, "info", text, node)
 
 
 def node_stopped(node: NodeName) -> LogEntry:
     text = f"Node {node} was stopped by an operator: its groups move and it leaves the membership."
-    return LogEntry(9022, "info", text, node)
+    return LogEntry(EventId.NODE_STOPPED, "info", text, node)
 
 
 def node_started(node: NodeName) -> LogEntry:
-    return LogEntry(
-        9023, "info", f"Node {node} was started by an operator and may join again.", node
-    )
+    text = f"Node {node} was started by an operator and may join again."
+    return LogEntry(EventId.NODE_STARTED, "info", text, node)
 
 
 def node_left(node: NodeName, incarnation: Incarnation, view: ViewNumber, reason: str) -> LogEntry:
     text = f"Node {node} left the active membership in view {view}: {reason}."
-    return LogEntry(9024, "info", text, node, incarnation=incarnation)
+    return LogEntry(EventId.NODE_LEFT, "info", text, node, incarnation=incarnation)
 
 
 def node_evicted(node: NodeName) -> LogEntry:
     text = f"Node {node} was evicted from the cluster and no longer has a vote."
-    return LogEntry(1011, "warning", text, node)
+    return LogEntry(EventId.NODE_EVICTED, "warning", text, node)
 
 
 def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
@@ -322,16 +343,22 @@ def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
         more = f" and {len(left) - NAMES_MAX} more" if len(left) > NAMES_MAX else ""
         text = f"The drain of node {node} ended; {names}{more} could not be moved."
         groups = tuple(
-            LogEntry(1137, "error", f"Group {vm} could not be moved off node {node}.", node, vm)
+            LogEntry(
+                EventId.GROUP_NOT_DRAINED,
+                "error",
+                f"Group {vm} could not be moved off node {node}.",
+                node,
+                vm,
+            )
             for vm in left[:NAMES_MAX]
         )
-        return LogEntry(1677, "error", text, node, related=groups)
-    return LogEntry(9025, "info", f"The drain of node {node} is complete.", node)
+        return LogEntry(EventId.DRAIN_FAILED, "error", text, node, related=groups)
+    return LogEntry(EventId.DRAIN_COMPLETED, "info", f"The drain of node {node} is complete.", node)
 
 
 def drain_interrupted(node: NodeName) -> LogEntry:
     text = f"Node {node} was removed from the cluster before its drain had ended."
-    return LogEntry(1677, "error", text, node)
+    return LogEntry(EventId.DRAIN_FAILED, "error", text, node)
 
 
 def failback_ended(node: NodeName, away: tuple[VmName, ...]) -> LogEntry:
@@ -339,53 +366,54 @@ def failback_ended(node: NodeName, away: tuple[VmName, ...]) -> LogEntry:
         more = f" and {len(away) - NAMES_MAX} more" if len(away) > NAMES_MAX else ""
         names = ", ".join(away[:NAMES_MAX]) + more
         text = f"The failback to node {node} ended; {names} could not be returned."
-        return LogEntry(9131, "error", text, node)
-    return LogEntry(9130, "info", f"The failback to node {node} is complete.", node)
+        return LogEntry(EventId.FAILBACK_FAILED, "error", text, node)
+    text = f"The failback to node {node} is complete."
+    return LogEntry(EventId.FAILBACK_COMPLETED, "info", text, node)
 
 
 def cluster_stopped(name: str) -> LogEntry:
     text = f"Cluster {name} was stopped by an operator: its groups and disks go offline."
-    return LogEntry(9132, "warning", text)
+    return LogEntry(EventId.CLUSTER_STOPPED, "warning", text)
 
 
 def cluster_started(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
     text = f"Cluster {name} was started by an operator on {', '.join(nodes)}."
-    return LogEntry(9133, "info", text)
+    return LogEntry(EventId.CLUSTER_STARTED, "info", text)
 
 
 def core_group_moved(group: str, node: NodeName, target: NodeName, reason: str) -> LogEntry:
     text = f"{group} moved from node {node} to node {target}: {reason}."
-    return LogEntry(9134, "info", text, target)
+    return LogEntry(EventId.CORE_GROUP_MOVED, "info", text, target)
 
 
 def core_changed(subject: str, change: str) -> LogEntry:
-    return LogEntry(9135, "info", f"{subject} was {change}.")
+    return LogEntry(EventId.CORE_RESOURCE_CHANGED, "info", f"{subject} was {change}.")
 
 
 def configuration_refreshed(vm: VmName, node: NodeName, warnings: str) -> LogEntry:
     text = f"The configuration of VM {vm} was checked. {warnings or 'No problem was found.'}"
-    return LogEntry(9136, "info", text, node, vm)
+    return LogEntry(EventId.CONFIGURATION_REFRESHED, "info", text, node, vm)
 
 
 def node_cleared(node: NodeName) -> LogEntry:
     text = f"An operator cleared the cluster configuration of node {node}."
-    return LogEntry(9137, "warning", text, node)
+    return LogEntry(EventId.NODE_CLEARED, "warning", text, node)
 
 
 def reservation_cleared(disk: str, node: NodeName) -> LogEntry:
     text = f"An operator had node {node} remove the reservation and all keys of disk {disk}."
-    return LogEntry(9138, "warning", text, node)
+    return LogEntry(EventId.RESERVATION_CLEARED, "warning", text, node)
 
 
 def group_left_offline(vm: VmName, node: NodeName, reason: str) -> LogEntry:
-    return LogEntry(1204, "info", f"Group {vm} stays offline: {reason}.", node, vm)
+    return LogEntry(EventId.GROUP_OFFLINE, "info", f"Group {vm} stays offline: {reason}.", node, vm)
 
 
 def node_rate_limit_set(node: NodeName, rate_bytes_per_s: int) -> LogEntry:
     text = (
         f"An operator changed node {node}: its migrations {_describe_rate_limit(rate_bytes_per_s)}."
     )
-    return LogEntry(9052, "info", text, node)
+    return LogEntry(EventId.NODE_RATE_LIMIT_SET, "info", text, node)
 
 
 def _describe_rate_limit(rate_bytes_per_s: int) -> str:
@@ -395,78 +423,92 @@ def _describe_rate_limit(rate_bytes_per_s: int) -> str:
 
 
 def _added(vm: VmName, node: NodeName) -> tuple[LogEntry]:
-    return (LogEntry(1158, "info", f"Group {vm} was added to the cluster.", node, vm),)
+    return (
+        LogEntry(EventId.GROUP_ADDED, "info", f"Group {vm} was added to the cluster.", node, vm),
+    )
 
 
 def _removed(vm: VmName, node: NodeName) -> tuple[LogEntry]:
-    return (LogEntry(1159, "info", f"Group {vm} was removed from the cluster.", node, vm),)
+    return (
+        LogEntry(
+            EventId.GROUP_REMOVED, "info", f"Group {vm} was removed from the cluster.", node, vm
+        ),
+    )
 
 
 def group_created(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Group {vm} was created with its two resources."
-    return LogEntry(9030, "info", text, node, vm, related=_added(vm, node))
+    return LogEntry(EventId.GROUP_CREATED, "info", text, node, vm, related=_added(vm, node))
 
 
 def group_deleted(vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9031, "info", f"Group {vm} was deleted.", node, vm, related=_removed(vm, node))
+    text = f"Group {vm} was deleted."
+    return LogEntry(EventId.GROUP_DELETED, "info", text, node, vm, related=_removed(vm, node))
 
 
 def vm_created(vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9110, "info", f"VM {vm} was created on node {node}, without a role.", node, vm)
+    text = f"VM {vm} was created on node {node}, without a role."
+    return LogEntry(EventId.VM_CREATED, "info", text, node, vm)
 
 
 def vm_deleted(vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9111, "info", f"VM {vm}, which had no role, was deleted.", node, vm)
+    text = f"VM {vm}, which had no role, was deleted."
+    return LogEntry(EventId.VM_DELETED, "info", text, node, vm)
 
 
 def role_added(vm: VmName, node: NodeName) -> LogEntry:
     text = f"VM {vm} was made highly available: its group was created with its two resources."
-    return LogEntry(9114, "info", text, node, vm, related=_added(vm, node))
+    return LogEntry(EventId.ROLE_ADDED, "info", text, node, vm, related=_added(vm, node))
 
 
 def role_removed(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Group {vm} was deleted. Its VM stays on node {node} and is no longer highly available."
-    return LogEntry(9031, "info", text, node, vm, related=_removed(vm, node))
+    return LogEntry(EventId.GROUP_DELETED, "info", text, node, vm, related=_removed(vm, node))
 
 
 def vm_renamed(old: VmName, vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9112, "info", f"VM {old} was renamed to {vm}.", node, vm)
+    return LogEntry(EventId.VM_RENAMED, "info", f"VM {old} was renamed to {vm}.", node, vm)
 
 
 def vhd_changed(path: str, change: str, vm: VmName | None = None) -> LogEntry:
-    return LogEntry(9113, "info", f"Virtual disk {path} was {change}.", vm=vm)
+    return LogEntry(EventId.VHD_CHANGED, "info", f"Virtual disk {path} was {change}.", vm=vm)
 
 
 def vhd_job_started(path: str, verb: str, node: NodeName) -> LogEntry:
-    return LogEntry(9115, "info", f"Virtual disk {path} is being {verb} on node {node}.", node)
+    text = f"Virtual disk {path} is being {verb} on node {node}."
+    return LogEntry(EventId.VHD_JOB_STARTED, "info", text, node)
 
 
 def vhd_job_unfinished(path: str, verb: str, reason: str, is_partial: bool) -> LogEntry:
     if is_partial:
-        return LogEntry(9116, "error", f"Virtual disk {path} was only partly {verb}: {reason}")
+        text = f"Virtual disk {path} was only partly {verb}: {reason}"
+        return LogEntry(EventId.VHD_JOB_FAILED, "error", text)
     text = (
         f"Virtual disk {path} may or may not have been {verb}: {reason.rstrip('.')}. Check it "
         "with `hvlab vhd list`."
     )
-    return LogEntry(9116, "error", text)
+    return LogEntry(EventId.VHD_JOB_FAILED, "error", text)
 
 
 def vhd_job_failed(path: str, verb: str, reason: str) -> LogEntry:
-    return LogEntry(9116, "error", f"Virtual disk {path} could not be {verb}: {reason}")
+    text = f"Virtual disk {path} could not be {verb}: {reason}"
+    return LogEntry(EventId.VHD_JOB_FAILED, "error", text)
 
 
 def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, detail: str = "") -> LogEntry:
     """`detail` holds further sentences, such as why this node was chosen."""
     text = f"Group {vm} is coming online on node {node}. {detail}".rstrip()
-    return LogEntry(1200, "info", text, node, vm, epoch)
+    return LogEntry(EventId.GROUP_COMING_ONLINE, "info", text, node, vm, epoch)
 
 
 def group_online(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
-    return LogEntry(1201, "info", f"Group {vm} is online on node {node}.", node, vm, epoch)
+    text = f"Group {vm} is online on node {node}."
+    return LogEntry(EventId.GROUP_ONLINE, "info", text, node, vm, epoch)
 
 
 def group_going_offline(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
-    return LogEntry(1203, "info", f"Group {vm} is going offline on node {node}.", node, vm, epoch)
+    text = f"Group {vm} is going offline on node {node}."
+    return LogEntry(EventId.GROUP_GOING_OFFLINE, "info", text, node, vm, epoch)
 
 
 def group_offline(
@@ -474,19 +516,21 @@ def group_offline(
 ) -> LogEntry:
     memory_note = "" if memory is None else f" Its memory was {memory.value}."
     text = f"Group {vm} is offline on node {node}.{memory_note}"
-    return LogEntry(1204, "info", text, node, vm, epoch, memory=memory)
+    return LogEntry(EventId.GROUP_OFFLINE, "info", text, node, vm, epoch, memory=memory)
 
 
 def group_not_placed(vm: VmName, reason: str) -> LogEntry:
-    return LogEntry(1205, "error", f"Group {vm} is not online: {reason}.", vm=vm)
+    text = f"Group {vm} is not online: {reason}."
+    return LogEntry(EventId.GROUP_NOT_PLACED, "error", text, vm=vm)
 
 
 def group_waiting(vm: VmName, reason: str) -> LogEntry:
-    return LogEntry(9045, "info", f"Group {vm} is waiting to come online: {reason}.", vm=vm)
+    text = f"Group {vm} is waiting to come online: {reason}."
+    return LogEntry(EventId.GROUP_WAITING, "info", text, vm=vm)
 
 
 def group_failed(vm: VmName, node: NodeName, why: str) -> LogEntry:
-    return LogEntry(1254, "error", f"Group {vm} remains failed: {why}.", node, vm)
+    return LogEntry(EventId.GROUP_FAILED, "error", f"Group {vm} remains failed: {why}.", node, vm)
 
 
 def group_failing_over(vm: VmName, node: NodeName, target: NodeName) -> LogEntry:
@@ -494,31 +538,31 @@ def group_failing_over(vm: VmName, node: NodeName, target: NodeName) -> LogEntry
         f"Group {vm} is failing over from node {node} to node {target}: it reached its restart "
         "limit."
     )
-    return LogEntry(1153, "info", text, node, vm)
+    return LogEntry(EventId.GROUP_FAILING_OVER, "info", text, node, vm)
 
 
 def group_failing_back(vm: VmName, node: NodeName, target: NodeName) -> LogEntry:
     text = f"Group {vm} is failing back from node {node} to node {target}."
-    return LogEntry(1154, "info", text, node, vm)
+    return LogEntry(EventId.GROUP_FAILING_BACK, "info", text, node, vm)
 
 
 def group_retried(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Failed group {vm} is being retried after its RetryPeriodOnFailure."
-    return LogEntry(9033, "info", text, node, vm)
+    return LogEntry(EventId.GROUP_RETRIED, "info", text, node, vm)
 
 
 def group_stays_offline(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Group {vm} stays offline after the cold start: its PersistentState is 0."
-    return LogEntry(1204, "info", text, node, vm)
+    return LogEntry(EventId.GROUP_OFFLINE, "info", text, node, vm)
 
 
 def group_configured(vm: VmName, subject: str, settings: str) -> LogEntry:
-    return LogEntry(9032, "info", f"{subject} was changed: {settings}.", vm=vm)
+    return LogEntry(EventId.GROUP_CONFIGURED, "info", f"{subject} was changed: {settings}.", vm=vm)
 
 
 def group_moved(vm: VmName, node: NodeName, target: NodeName, detail: str) -> LogEntry:
     text = f"Group {vm} is moving from node {node} to node {target}: {detail}."
-    return LogEntry(1641, "info", text, node, vm)
+    return LogEntry(EventId.GROUP_MOVING, "info", text, node, vm)
 
 
 def resource_failed(
@@ -531,11 +575,11 @@ def resource_failed(
 ) -> LogEntry:
     resource = resource or default_name(vm, MACHINE)
     text = f"Resource {resource} in group {vm} failed on node {node}: {reason.rstrip('.')}."
-    return LogEntry(1069, "error", text, node, vm, epoch, memory=memory)
+    return LogEntry(EventId.RESOURCE_FAILED, "error", text, node, vm, epoch, memory=memory)
 
 
 def start_failed(vm: VmName, node: NodeName, resource: str) -> LogEntry:
-    return LogEntry(21107, "error", f"{resource} failed to start.", node, vm)
+    return LogEntry(EventId.VM_START_FAILED, "error", f"{resource} failed to start.", node, vm)
 
 
 def resource_deadlocked(
@@ -546,8 +590,8 @@ def resource_deadlocked(
         f"The process that hosts resource Virtual Machine {vm} on node {node} is considered hung."
     )
     return (
-        LogEntry(1230, "error", text, node, vm, epoch),
-        LogEntry(1146, "critical", host, node, vm, epoch),
+        LogEntry(EventId.RESOURCE_DEADLOCKED, "error", text, node, vm, epoch),
+        LogEntry(EventId.RESOURCE_HOST_HUNG, "critical", host, node, vm, epoch),
     )
 
 
@@ -560,31 +604,33 @@ def owner_lost(
 ) -> LogEntry:
     verb = "was" if memory is None else "and its memory were"
     text = f"Resource Virtual Machine {vm} {verb} lost with node {node}."
-    return LogEntry(1069, "error", text, node, vm, epoch, since=last_seen_at, memory=memory)
+    return LogEntry(
+        EventId.RESOURCE_FAILED, "error", text, node, vm, epoch, since=last_seen_at, memory=memory
+    )
 
 
 def group_moving(
     vm: VmName, attempt: AttemptId, source: NodeName, target: NodeName, epoch: Epoch
 ) -> LogEntry:
     text = f"Group {vm} is moving from node {source} to node {target}."
-    return LogEntry(1641, "info", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(EventId.GROUP_MOVING, "info", text, source, vm, epoch, attempt=attempt)
 
 
 def migration_started(
     vm: VmName, attempt: AttemptId, source: NodeName, target: NodeName, epoch: Epoch
 ) -> LogEntry:
     text = f"Live migration of {vm} from node {source} to node {target} has started."
-    return LogEntry(20413, "info", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(EventId.MIGRATION_STARTED, "info", text, source, vm, epoch, attempt=attempt)
 
 
 def migration_queued(vm: VmName, attempt: AttemptId, priority: str, reason: str) -> LogEntry:
     text = f"Live migration of {vm} is queued with {priority} priority: {reason}"
-    return LogEntry(9041, "info", text, vm=vm, attempt=attempt)
+    return LogEntry(EventId.MIGRATION_QUEUED, "info", text, vm=vm, attempt=attempt)
 
 
 def migration_committed(vm: VmName, attempt: AttemptId, target: NodeName, epoch: Epoch) -> LogEntry:
     text = f"Live migration of {vm} has completed: node {target} is the new owner."
-    return LogEntry(20418, "info", text, target, vm, epoch, attempt=attempt)
+    return LogEntry(EventId.MIGRATION_COMMITTED, "info", text, target, vm, epoch, attempt=attempt)
 
 
 def migration_completed(
@@ -593,15 +639,23 @@ def migration_completed(
     done, blackout = f"Live migration of {vm} has completed with", format_duration(blackout_s)
     if blackout_s > LONG_BLACKOUT_S:
         text = f"{done} an unexpectedly long blackout of {blackout}."
-        return LogEntry(20417, "warning", text, source, vm, attempt=attempt)
-    return LogEntry(20415, "info", f"{done} a blackout of {blackout}.", source, vm, attempt=attempt)
+        return LogEntry(
+            EventId.MIGRATION_COMPLETED_WITH_LONG_BLACKOUT,
+            "warning",
+            text,
+            source,
+            vm,
+            attempt=attempt,
+        )
+    text = f"{done} a blackout of {blackout}."
+    return LogEntry(EventId.MIGRATION_COMPLETED, "info", text, source, vm, attempt=attempt)
 
 
 def migration_failed(
     vm: VmName, attempt: AttemptId, source: NodeName, epoch: Epoch, reason: str, cause: str = ""
 ) -> LogEntry:
     text = f"Live migration of {vm} failed: {reason.removesuffix('.')}."
-    entry = LogEntry(21502, "error", text, source, vm, epoch, attempt=attempt)
+    entry = LogEntry(EventId.MIGRATION_FAILED, "error", text, source, vm, epoch, attempt=attempt)
     return _with_causes(entry, cause)
 
 
@@ -609,31 +663,54 @@ def migration_cancelled(
     vm: VmName, attempt: AttemptId, source: NodeName, epoch: Epoch, reason: str
 ) -> LogEntry:
     text = f"Live migration of {vm} was cancelled: {reason}."
-    return LogEntry(9040, "info", text, source, vm, epoch, attempt=attempt)
+    return LogEntry(EventId.MIGRATION_CANCELLED, "info", text, source, vm, epoch, attempt=attempt)
 
 
 def migration_refused(vm: VmName, attempt: AttemptId | None, reason: str, code: str) -> LogEntry:
     text = f"Live migration of {vm} was refused: {reason}"
-    return _with_causes(LogEntry(21502, "error", text, vm=vm, attempt=attempt), code)
+    return _with_causes(
+        LogEntry(EventId.MIGRATION_FAILED, "error", text, vm=vm, attempt=attempt), code
+    )
 
 
 _FROM_2012 = Feature.MIGRATION_FAILURE_EVENTS
 _CAUSES = {
-    "no-switch": (
-        LogEntry(21125, "error", ": the VM could not be set up on the target"),
-        LogEntry(21159, "error", ": the target lacks a virtual switch", needs=_FROM_2012),
+    ErrorCode.NO_SWITCH: (
+        LogEntry(
+            EventId.MIGRATION_SETUP_FAILED, "error", ": the VM could not be set up on the target"
+        ),
+        LogEntry(
+            EventId.MIGRATION_SWITCH_MISSING,
+            "error",
+            ": the target lacks a virtual switch",
+            needs=_FROM_2012,
+        ),
     ),
-    "switch-disconnected": (
-        LogEntry(21145, "error", ": a virtual switch of the target is disconnected"),
+    ErrorCode.SWITCH_DISCONNECTED: (
+        LogEntry(
+            EventId.MIGRATION_SWITCH_DISCONNECTED,
+            "error",
+            ": a virtual switch of the target is disconnected",
+        ),
     ),
-    NO_MIGRATION_NETWORK: (LogEntry(21126, "error", ": no migration network reaches the target"),),
-    "node-busy": (LogEntry(21501, "error", ": the limit of simultaneous migrations was reached"),),
+    NO_MIGRATION_NETWORK: (
+        LogEntry(
+            EventId.MIGRATION_NETWORK_MISSING, "error", ": no migration network reaches the target"
+        ),
+    ),
+    ErrorCode.NODE_BUSY: (
+        LogEntry(
+            EventId.MIGRATION_LIMIT_REACHED,
+            "error",
+            ": the limit of simultaneous migrations was reached",
+        ),
+    ),
 }
 """The events for the cause of a failed migration, by error code, with the ends of their texts."""
 
 
 def _with_causes(failure: LogEntry, code: str) -> LogEntry:
-    summary = LogEntry(21111, "error", "", needs=_FROM_2012)
+    summary = LogEntry(EventId.MIGRATION_FAILED_SUMMARY, "error", "", needs=_FROM_2012)
     related = tuple(
         replace(
             failure,
@@ -651,12 +728,12 @@ def _with_causes(failure: LogEntry, code: str) -> LogEntry:
 
 def save_started(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"Group {vm} is going offline on node {node}: its memory is being saved."
-    return LogEntry(1203, "info", text, node, vm, epoch)
+    return LogEntry(EventId.GROUP_GOING_OFFLINE, "info", text, node, vm, epoch)
 
 
 def save_completed(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"The memory of {vm} was saved on node {node}. The VM resumes from it at the next start."
-    return LogEntry(9034, "info", text, node, vm, epoch)
+    return LogEntry(EventId.SAVE_COMPLETED, "info", text, node, vm, epoch)
 
 
 def save_failed(
@@ -665,35 +742,40 @@ def save_failed(
     instead = "keeps running on its node" if keeps_running else "is turned off instead"
     text = f"{vm} was not saved and {instead}: {reason.rstrip('.')}."
     memory = None if keeps_running else MemoryFate.LOST
-    return LogEntry(9035, "error", text, node, vm, epoch, memory=memory)
+    return LogEntry(EventId.SAVE_FAILED, "error", text, node, vm, epoch, memory=memory)
 
 
 def save_interrupted(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
     why = f": {reason.rstrip('.')}" if reason else ""
     text = f"{vm} stopped on node {node} before it was saved, and its memory is lost{why}."
-    return LogEntry(9035, "error", text, node, vm, epoch, memory=MemoryFate.LOST)
+    return LogEntry(EventId.SAVE_FAILED, "error", text, node, vm, epoch, memory=MemoryFate.LOST)
 
 
 def saved_state_restored(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = (
         f"{vm} resumed from its saved state on node {node}. The saved state cannot be used again."
     )
-    return LogEntry(9036, "info", text, node, vm, epoch)
+    return LogEntry(EventId.SAVED_STATE_RESTORED, "info", text, node, vm, epoch)
 
 
 def saved_state_discarded(vm: VmName, node: NodeName) -> LogEntry:
     text = f"The saved state of {vm} was discarded."
-    return LogEntry(9037, "warning", text, node, vm, memory=MemoryFate.DISCARDED)
+    return LogEntry(
+        EventId.SAVED_STATE_DISCARDED, "warning", text, node, vm, memory=MemoryFate.DISCARDED
+    )
 
 
 def saved_state_evicted(vm: VmName, node: NodeName) -> LogEntry:
     text = f"The saved state of {vm} has left the cluster with node {node}, so the VM is off."
-    return LogEntry(9037, "warning", text, node, vm, memory=MemoryFate.DISCARDED)
+    return LogEntry(
+        EventId.SAVED_STATE_DISCARDED, "warning", text, node, vm, memory=MemoryFate.DISCARDED
+    )
 
 
 def transfer_started(vm: VmName, node: NodeName, folder: str, is_import: bool) -> LogEntry:
     detail = "imported from" if is_import else "exported to"
-    return LogEntry(9038, "info", f"{vm} is being {detail} {folder} by node {node}.", node, vm)
+    text = f"{vm} is being {detail} {folder} by node {node}."
+    return LogEntry(EventId.TRANSFER_PROGRESSED, "info", text, node, vm)
 
 
 def transfer_ended(
@@ -702,8 +784,8 @@ def transfer_ended(
     detail = "imported from" if is_import else "exported to"
     if reason:
         text = f"{vm} was not {detail} {folder}: {reason.rstrip('.')}."
-        return LogEntry(9039, "error", text, node, vm)
-    return LogEntry(9038, "info", f"{vm} was {detail} {folder}.", node, vm)
+        return LogEntry(EventId.TRANSFER_FAILED, "error", text, node, vm)
+    return LogEntry(EventId.TRANSFER_PROGRESSED, "info", f"{vm} was {detail} {folder}.", node, vm)
 
 
 # ---- Networks
@@ -714,7 +796,7 @@ def interface_unreachable(network: NetworkName, node: NodeName) -> LogEntry:
         f"The interface of node {node} on network {network} is unreachable from at least one "
         "other node. The location of the fault is unknown."
     )
-    return LogEntry(1126, "warning", text, node)
+    return LogEntry(EventId.INTERFACE_UNREACHABLE, "warning", text, node)
 
 
 def interface_up(network: NetworkName, node: NodeName) -> LogEntry:
@@ -722,7 +804,7 @@ def interface_up(network: NetworkName, node: NodeName) -> LogEntry:
         f"The interface of node {node} on network {network} is up: all nodes on the network reach "
         "it."
     )
-    return LogEntry(1125, "info", text, node)
+    return LogEntry(EventId.INTERFACE_UP, "info", text, node)
 
 
 def interface_failed(network: NetworkName, node: NodeName) -> LogEntry:
@@ -730,20 +812,21 @@ def interface_failed(network: NetworkName, node: NodeName) -> LogEntry:
         f"The interface of node {node} on network {network} has failed: the other nodes reach "
         "each other but not this one."
     )
-    return LogEntry(1127, "error", text, node)
+    return LogEntry(EventId.INTERFACE_FAILED, "error", text, node)
 
 
 def network_partitioned(network: NetworkName) -> LogEntry:
     text = f"Network {network} is partitioned: some of its nodes cannot reach each other."
-    return LogEntry(1129, "warning", text)
+    return LogEntry(EventId.NETWORK_PARTITIONED, "warning", text)
 
 
 def network_down(network: NetworkName) -> LogEntry:
-    return LogEntry(1130, "error", f"Network {network} is down: no node can reach another over it.")
+    text = f"Network {network} is down: no node can reach another over it."
+    return LogEntry(EventId.NETWORK_DOWN, "error", text)
 
 
 def network_up(network: NetworkName) -> LogEntry:
-    return LogEntry(1128, "info", f"Network {network} is up again.")
+    return LogEntry(EventId.NETWORK_UP, "info", f"Network {network} is up again.")
 
 
 def contact_regained(node: NodeName, incarnation: Incarnation, seconds: float) -> LogEntry:
@@ -751,11 +834,12 @@ def contact_regained(node: NodeName, incarnation: Incarnation, seconds: float) -
         f"The connection to node {node} was restored after {seconds:.1f} s. The node remained a "
         "member."
     )
-    return LogEntry(1592, "info", text, node, incarnation=incarnation)
+    return LogEntry(EventId.CONTACT_REGAINED, "info", text, node, incarnation=incarnation)
 
 
 def network_set(network: NetworkName, changes: tuple[str, ...]) -> LogEntry:
-    return LogEntry(9050, "info", f"An operator changed network {network}: {', '.join(changes)}.")
+    text = f"An operator changed network {network}: {', '.join(changes)}."
+    return LogEntry(EventId.NETWORK_SET, "info", text)
 
 
 def network_rate_limit_set(network: NetworkName, rate_bytes_per_s: int) -> LogEntry:
@@ -766,7 +850,7 @@ def network_rate_limit_set(network: NetworkName, rate_bytes_per_s: int) -> LogEn
 
 def migration_networks_set(order: tuple[NetworkName, ...]) -> LogEntry:
     text = f"Live migration uses these networks, in order of preference: {', '.join(order)}."
-    return LogEntry(9051, "info", text)
+    return LogEntry(EventId.MIGRATION_NETWORKS_SET, "info", text)
 
 
 # ---- Disks and shared volumes
@@ -777,28 +861,27 @@ def _disk_label(disk: str, volume: VolumeName) -> str:
 
 
 def disk_added(disk: str, size_bytes: int) -> LogEntry:
-    return LogEntry(
-        9060, "info", f"{disk} ({format_size(size_bytes)}) was added to Available Storage."
-    )
+    text = f"{disk} ({format_size(size_bytes)}) was added to Available Storage."
+    return LogEntry(EventId.DISK_ADDED, "info", text)
 
 
 def disk_removed(disk: str) -> LogEntry:
-    return LogEntry(9061, "info", f"{disk} was removed from the cluster.")
+    return LogEntry(EventId.DISK_REMOVED, "info", f"{disk} was removed from the cluster.")
 
 
 def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{disk} is coming online on node {node} at epoch {epoch}."
-    return LogEntry(9062, "info", text, node, epoch=epoch)
+    return LogEntry(EventId.DISK_PENDING, "info", text, node, epoch=epoch)
 
 
 def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{_disk_label(disk, volume)} is online on node {node} at epoch {epoch}."
-    return LogEntry(9063, "info", text, node, epoch=epoch)
+    return LogEntry(EventId.DISK_ONLINE, "info", text, node, epoch=epoch)
 
 
 def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogEntry:
     text = f"Node {node} is releasing {_disk_label(disk, volume)}: {why}."
-    return LogEntry(9064, "info", text, node)
+    return LogEntry(EventId.DISK_MOVING, "info", text, node)
 
 
 def disk_fenced(disk: str, incarnations: tuple[Incarnation, ...]) -> LogEntry:
@@ -806,7 +889,7 @@ def disk_fenced(disk: str, incarnations: tuple[Incarnation, ...]) -> LogEntry:
         f"Fenced {', '.join(incarnations)} from {disk}: the reservation keys were removed, which "
         "blocks further writes."
     )
-    return LogEntry(9065, "warning", text)
+    return LogEntry(EventId.DISK_FENCED, "warning", text)
 
 
 def fencing_overridden(
@@ -817,7 +900,7 @@ def fencing_overridden(
         f"nodes of {', '.join(incarnations)} are powered off. Their keys were not removed; if one "
         "of them still writes, data will be corrupted."
     )
-    return LogEntry(9075, "critical", text)
+    return LogEntry(EventId.FENCING_OVERRIDDEN, "critical", text)
 
 
 def disk_owner_lost(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
@@ -825,67 +908,68 @@ def disk_owner_lost(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch)
         f"{_disk_label(disk, volume)} lost its owner: node {node} was removed. The disk moves once "
         "that node can no longer write to it."
     )
-    return LogEntry(9066, "warning", text, node, epoch=epoch)
+    return LogEntry(EventId.DISK_OWNER_LOST, "warning", text, node, epoch=epoch)
 
 
 def owner_gave_up(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} gave up {_disk_label(disk, volume)}: {reason.rstrip('.')}."
-    return LogEntry(9067, "warning", text, node)
+    return LogEntry(EventId.DISK_OWNER_GAVE_UP, "warning", text, node)
 
 
 def disk_failed(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     """Use event 5150 for a shared volume and 1069 (resource failed) for any other disk."""
     text = f"{_disk_label(disk, volume)} cannot come online on node {node}: {reason.rstrip('.')}."
-    return LogEntry(5150 if volume else 1069, "error", text, node)
-
-
-def volumes_enabled(root: str) -> LogEntry:
     return LogEntry(
-        9068, "info", f"Cluster Shared Volumes are enabled and appear under {root} on all nodes."
+        EventId.VOLUME_FAILED if volume else EventId.RESOURCE_FAILED, "error", text, node
     )
 
 
+def volumes_enabled(root: str) -> LogEntry:
+    text = f"Cluster Shared Volumes are enabled and appear under {root} on all nodes."
+    return LogEntry(EventId.VOLUMES_ENABLED, "info", text)
+
+
 def volume_added(disk: str, volume: VolumeName) -> LogEntry:
-    return LogEntry(9069, "info", f"{disk} is now the shared volume {volume} on all nodes.")
+    text = f"{disk} is now the shared volume {volume} on all nodes."
+    return LogEntry(EventId.VOLUME_ADDED, "info", text)
 
 
 def volume_removed(disk: str, volume: VolumeName) -> LogEntry:
     text = f"{disk}, formerly the shared volume {volume}, was returned to Available Storage."
-    return LogEntry(5133, "info", text)
+    return LogEntry(EventId.VOLUME_REMOVED, "info", text)
 
 
 def volume_renamed(disk: str, before: VolumeName, after: VolumeName) -> LogEntry:
-    return LogEntry(
-        9070, "info", f"The shared volume on {disk} was renamed from {before} to {after}."
-    )
+    text = f"The shared volume on {disk} was renamed from {before} to {after}."
+    return LogEntry(EventId.VOLUME_RENAMED, "info", text)
 
 
 def files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
     text = f"The files of the deleted VM {vm} were removed from {volume}."
-    return LogEntry(9074, "info", text, vm=vm)
+    return LogEntry(EventId.FILES_REMOVED, "info", text, vm=vm)
 
 
 def disk_joined_group(disk: str, vm: VmName) -> LogEntry:
-    return LogEntry(9077, "info", f"{disk} now belongs to group {vm} and moves with its VM.")
+    text = f"{disk} now belongs to group {vm} and moves with its VM."
+    return LogEntry(EventId.DISK_JOINED_GROUP, "info", text)
 
 
 def disk_left_group(disk: str) -> LogEntry:
     text = f"{disk} was returned to Available Storage because its VM was deleted."
-    return LogEntry(9078, "info", text)
+    return LogEntry(EventId.DISK_LEFT_GROUP, "info", text)
 
 
 def redirection_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
     if on:
         text = f"An operator has turned on redirected access for {_disk_label(disk, volume)}."
-        return LogEntry(5136, "info", text)
-    return LogEntry(
-        9071, "info", f"Redirected access for {_disk_label(disk, volume)} was turned off."
-    )
+        return LogEntry(EventId.REDIRECTION_TURNED_ON, "info", text)
+    text = f"Redirected access for {_disk_label(disk, volume)} was turned off."
+    return LogEntry(EventId.REDIRECTION_TURNED_OFF, "info", text)
 
 
 def maintenance_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
     text = f"Maintenance mode of {_disk_label(disk, volume)} was turned {'on' if on else 'off'}."
-    return LogEntry(9072, "info", text)
+    return LogEntry(EventId.MAINTENANCE_SET, "info", text)
 
 
 # ---- Reports from nodes
@@ -893,17 +977,17 @@ def maintenance_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
 
 def disk_missing(disk: str, node: NodeName) -> LogEntry:
     text = f"Node {node} cannot find {disk}: check its storage paths."
-    return LogEntry(1034, "error", text, node)
+    return LogEntry(EventId.DISK_MISSING, "error", text, node)
 
 
 def disk_unreadable(disk: str, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} found corrupt data on {disk}: {reason.rstrip('.')}."
-    return LogEntry(1035, "error", text, node)
+    return LogEntry(EventId.DISK_UNREADABLE, "error", text, node)
 
 
 def reservation_lost(disk: str, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} lost write access to {disk}: {reason.rstrip('.')}."
-    return LogEntry(1038, "critical", text, node)
+    return LogEntry(EventId.RESERVATION_LOST, "critical", text, node)
 
 
 def request_refused(vm: VmName, node: NodeName, epoch: Epoch, operation: str) -> LogEntry:
@@ -911,7 +995,7 @@ def request_refused(vm: VmName, node: NodeName, epoch: Epoch, operation: str) ->
         f"Node {node} refused a disk request ({operation}) from VM {vm} at epoch {epoch}: the "
         "guest is paused there for a migration."
     )
-    return LogEntry(9076, "error", text, node, vm, epoch)
+    return LogEntry(EventId.DISK_REQUEST_REFUSED, "error", text, node, vm, epoch)
 
 
 def volume_paused(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
@@ -919,33 +1003,35 @@ def volume_paused(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
         f"I/O from node {node} to {volume} is paused: "
         f"{_reason(reason, 'its owner is unreachable')}."
     )
-    return LogEntry(5120, "warning", text, node)
+    return LogEntry(EventId.VOLUME_PAUSED, "warning", text, node)
 
 
 def volume_redirected(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     why = _reason(reason, "the node has no direct storage path")
     text = f"I/O from node {node} to {volume} is redirected through the volume's owner: {why}."
-    return LogEntry(5121, "warning", text, node)
+    return LogEntry(EventId.VOLUME_REDIRECTED, "warning", text, node)
 
 
 def volume_direct(volume: VolumeName, node: NodeName) -> LogEntry:
-    return LogEntry(9073, "info", f"Node {node} has direct access to {volume} again.", node)
+    text = f"Node {node} has direct access to {volume} again."
+    return LogEntry(EventId.VOLUME_DIRECT, "info", text, node)
 
 
 def volume_unreachable(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     why = _reason(reason, "it has no storage path and cannot redirect through an owner")
-    return LogEntry(5142, "error", f"Node {node} cannot reach {volume}: {why}.", node)
+    text = f"Node {node} cannot reach {volume}: {why}."
+    return LogEntry(EventId.VOLUME_UNREACHABLE, "error", text, node)
 
 
 def root_failed(root: str, node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} could not create the folder {root}: {_reason(reason, 'unknown error')}."
-    return LogEntry(5122, "error", text, node)
+    return LogEntry(EventId.VOLUME_ROOT_FAILED, "error", text, node)
 
 
 def root_renamed(root: str, node: NodeName, reason: str) -> LogEntry:
     subject = _reason(reason, "it was renamed")
     text = f"Node {node} had a folder {root} that did not belong to the cluster: {subject}."
-    return LogEntry(5123, "warning", text, node)
+    return LogEntry(EventId.VOLUME_ROOT_RENAMED, "warning", text, node)
 
 
 def _reason(given: str, default: str) -> str:
@@ -960,36 +1046,36 @@ def storage_moving(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
 ) -> LogEntry:
     text = f"The files of VM {vm} are being moved from {_place(before, node)} to {volume}."
-    return LogEntry(9080, "info", text, node, vm)
+    return LogEntry(EventId.STORAGE_MOVING, "info", text, node, vm)
 
 
 def storage_moved(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
 ) -> LogEntry:
     text = f"The files of VM {vm} were moved from {_place(before, node)} to {volume}."
-    return LogEntry(9081, "info", text, node, vm)
+    return LogEntry(EventId.STORAGE_MOVED, "info", text, node, vm)
 
 
 def storage_move_failed(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> LogEntry:
     text = f"The files of VM {vm} could not be moved to {volume}: {reason.rstrip('.')}."
-    return LogEntry(9082, "warning", text, node, vm)
+    return LogEntry(EventId.STORAGE_MOVE_FAILED, "warning", text, node, vm)
 
 
 def storage_move_cancelled(vm: VmName, node: NodeName, volume: VolumeName, reason: str) -> LogEntry:
     text = f"The move of the files of VM {vm} to {volume} was cancelled: {reason.rstrip('.')}."
-    return LogEntry(9083, "info", text, node, vm)
+    return LogEntry(EventId.STORAGE_MOVE_CANCELLED, "info", text, node, vm)
 
 
 def moved_files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
     text = f"The files that a storage move of VM {vm} left on {volume} were removed."
-    return LogEntry(9084, "info", text, vm=vm)
+    return LogEntry(EventId.MOVED_FILES_REMOVED, "info", text, vm=vm)
 
 
 def witness_disk_assigned(disk: str) -> LogEntry:
-    return LogEntry(9090, "info", f"{disk} is now dedicated to the quorum as its disk witness.")
+    text = f"{disk} is now dedicated to the quorum as its disk witness."
+    return LogEntry(EventId.WITNESS_DISK_ASSIGNED, "info", text)
 
 
 def witness_disk_released(disk: str) -> LogEntry:
-    return LogEntry(
-        9091, "info", f"{disk} is no longer the disk witness and was returned to Available Storage."
-    )
+    text = f"{disk} is no longer the disk witness and was returned to Available Storage."
+    return LogEntry(EventId.WITNESS_DISK_RELEASED, "info", text)

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from coordinator.eventlog.entries import LogEntry
+from protocol.event_ids import EventId
 from protocol.messages.storage import OTHER_FILES_MAX
 from protocol.names import VmName, VolumeName
 from protocol.naming import escape_controls
@@ -15,7 +16,12 @@ MISSING_DISK_REMEDY = (
 
 
 def _difference(text: str, vm: VmName | None = None) -> LogEntry:
-    return LogEntry(9150, "warning", f"The database was corrected from the volumes. {text}", vm=vm)
+    return LogEntry(
+        EventId.DATABASE_CORRECTED,
+        "warning",
+        f"The database was corrected from the volumes. {text}",
+        vm=vm,
+    )
 
 
 def vm_corrected(vm: VmName, difference: str) -> LogEntry:
@@ -51,4 +57,4 @@ def with_kept_files(removal: LogEntry, paths: Sequence[str]) -> LogEntry:
 
 def disks_missing(vm: VmName, reason: str) -> LogEntry:
     text = f"VM {vm} cannot start, because {reason}. {MISSING_DISK_REMEDY}"
-    return LogEntry(9151, "error", text, vm=vm)
+    return LogEntry(EventId.DISKS_MISSING, "error", text, vm=vm)

@@ -45,6 +45,7 @@ from coordinator.store.interface import Applied, Indefinite, Store, StoreFull, T
 from coordinator.store.io.etcd_gateway import AccessDenied
 from coordinator.store.neighbours import Neighbours
 from coordinator.txn.space import RECOVERED_BYTES
+from protocol.error_codes import ErrorCode
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.clock import boottime
 from protocol.io.link import Link
@@ -69,7 +70,7 @@ Longer than an agent's, because it starts while a post-copy sends its discard bi
 spent waiting.
 """
 
-STOPPING = Declined(503, "stopping", "The coordinator is shutting down. Retry when it is back.")
+STOPPING = Declined(ErrorCode.STOPPING, "The coordinator is shutting down. Retry when it is back.")
 STOPPED_WITHOUT_OUTCOME = Unknown(
     "The coordinator stopped before the outcome was known. Check whether the operation took effect."
 )

@@ -19,6 +19,7 @@ from coordinator.store.rows import CLUSTER
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, Timing, WitnessState
 
 NEVER = float("inf")
@@ -27,7 +28,7 @@ SPLIT_MESSAGE = (
     "There is no quorum: the nodes reach the coordinator, but too few of them reach each other. "
     "Repair their networks, or force quorum on one side."
 )
-SPLIT_REFUSAL = Declined(503, "no-quorum", SPLIT_MESSAGE)
+SPLIT_REFUSAL = Declined(ErrorCode.NO_QUORUM, SPLIT_MESSAGE)
 
 
 @dataclass(frozen=True, slots=True)

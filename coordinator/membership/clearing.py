@@ -15,6 +15,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import Evicted, Hello
 from protocol.names import NodeName, Term
 from protocol.naming import name_key
@@ -39,12 +40,12 @@ class ClearNodePlan(Operation[ClearNode]):
                 f"Node {self.body.node} is a member of the cluster: evict it, which also clears "
                 "its cluster configuration."
             )
-            return Declined(409, "node-in-cluster", message)
+            return Declined(ErrorCode.NODE_IN_CLUSTER, message)
         if (cluster := core_state.neighbours.nodes.get(self.body.node)) is not None:
             message = (
                 f"Node {self.body.node} is a member of cluster {cluster}: evict it from there."
             )
-            return Declined(409, "node-in-cluster", message)
+            return Declined(ErrorCode.NODE_IN_CLUSTER, message)
         return WriteSet()
 
 
@@ -61,7 +62,7 @@ class _Clear(Waiter):
             message = f"Node {self.node} was told to forget its cluster, but has not reconnected."
         else:
             message = f"Node {self.node} is not connected: start its agent, or check its name."
-            return [(self.request, Declined(409, "node-unreachable", message))]
+            return [(self.request, Declined(ErrorCode.NODE_UNREACHABLE, message))]
         return [(self.request, Unknown(message))]
 
 
@@ -101,7 +102,7 @@ def eviction_for(context: CoreContext, hello: Hello) -> Evicted | None:
                 f"Node {hello.node} is running VMs for cluster {hello.cluster}: stop them, or "
                 "restart the node, before you clear it."
             )
-            context.answer(clear.request, Declined(409, "node-owns-groups", message))
+            context.answer(clear.request, Declined(ErrorCode.NODE_OWNS_GROUPS, message))
             continue
         context.pending.add(_Clear(clear.request, hello.node, was_told=True), TIMEOUT_S)
         # The node ignores terms below those of its old cluster.

@@ -17,6 +17,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import PART_ROWS, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState, View
 
 
@@ -86,16 +87,16 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
         return preconditions.unknown_node(state, node)
     if len(cache.nodes) == 1:
         message = f"Node {node} is the last node of the cluster (5939): remove the cluster instead."
-        return Declined(409, "last-node", message)
+        return Declined(ErrorCode.LAST_NODE, message)
     running = sorted(vm for vm in cache.ownership.owned_by(node).groups if cache.vms[vm].live)
     if running and state.node_state(node) is not NodeState.DOWN:
         message = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
-        return Declined(409, "node-owns-groups", message)
+        return Declined(ErrorCode.NODE_OWNS_GROUPS, message)
     if refusal := preconditions.check_node_idle(state, node):
         return refusal
     if not row.is_committed or state.now < state.quiet_until:
         message = "The membership is changing: retry in a few seconds."
-        return Declined(409, "view-pending", message)
+        return Declined(ErrorCode.VIEW_PENDING, message)
     return assignment.check_quorum_without(state, node, evict=True)
 
 
@@ -144,4 +145,4 @@ def check_evict_delay(state: CoreState, node: NodeName) -> Declined | None:
     message = (
         f"Node {node} was recently evicted (AddEvictDelay): add it again in {math.ceil(left_s)} s."
     )
-    return Declined(409, "evict-delay", message)
+    return Declined(ErrorCode.EVICT_DELAY, message)

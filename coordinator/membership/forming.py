@@ -27,6 +27,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, QuorumMode, Timing, View, Witness
 from protocol.naming import name_key, spellings
 from protocol.windows.personalities import Feature, Personality
@@ -126,19 +127,19 @@ class FormClusterPlan(Operation[FormCluster]):
             message = (
                 f"This coordinator already leads cluster {known.name}: join nodes to it instead."
             )
-            return Declined(409, "cluster-exists", message)
+            return Declined(ErrorCode.CLUSTER_EXISTS, message)
         if state.cache.importing is not None:
             message = "A cluster database is being restored into this store: wait for it to finish."
-            return Declined(409, "database-returns", message)
+            return Declined(ErrorCode.DATABASE_RETURNS, message)
         if refusal := state.neighbours.check_name(self.body.name):
             return refusal
         names = self.body.nodes
         if not self.body.name or not names or len(set(map(name_key, names))) != len(names):
             message = "A cluster needs a name and at least one node, each named once."
-            return Declined(422, "bad-cluster", message)
+            return Declined(ErrorCode.BAD_CLUSTER, message)
         if not self.body.name.isprintable():
             message = f"Invalid cluster name {self.body.name!r}: remove the control characters."
-            return Declined(422, "bad-cluster", message)
+            return Declined(ErrorCode.BAD_CLUSTER, message)
         if self.body.address and (refusal := check_address(state, self.body.address)):
             return refusal
         timing = self.body.timing
@@ -147,7 +148,7 @@ class FormClusterPlan(Operation[FormCluster]):
                 "Invalid timing: the delay must be above 0, the threshold at least 1, and the "
                 "drift rate from 0 to below 0.5."
             )
-            return Declined(422, "bad-timing", message)
+            return Declined(ErrorCode.BAD_TIMING, message)
         for name in names:
             if refusal := check_available(state, name):
                 return refusal
@@ -193,10 +194,10 @@ class JoinNodePlan(Operation[JoinNode]):
         row = core_state.cache.view
         if row is None:
             message = "There is no cluster to join: form one first."
-            return Declined(409, "no-cluster", message)
+            return Declined(ErrorCode.NO_CLUSTER, message)
         if taken := spellings(self.body.node, core_state.cache.nodes):
             message = f"Node {taken[0]} already belongs to this cluster: name another node."
-            return Declined(409, "node-exists", message)
+            return Declined(ErrorCode.NODE_EXISTS, message)
         if refusal := check_available(core_state, self.body.node) or check_evict_delay(
             core_state, self.body.node
         ):
@@ -262,26 +263,26 @@ def check_available(state: CoreState, node: NodeName) -> Declined | None:
     """Return why `node` cannot be added to a cluster now, or None."""
     if not node.isprintable():
         message = f"Invalid node name {node!r}: remove the control characters."
-        return Declined(422, "bad-name", message)
+        return Declined(ErrorCode.BAD_NAME, message)
     if (cluster := state.neighbours.nodes.get(node)) is not None:
         message = f"Node {node} belongs to cluster {cluster}: evict it from there first."
-        return Declined(409, "node-taken", message)
+        return Declined(ErrorCode.NODE_TAKEN, message)
     agent = state.agents.by_node(node)
     if agent is None:
         message = f"Node {node} is not connected: start its agent, or check its name."
-        return Declined(409, "node-unreachable", message)
+        return Declined(ErrorCode.NODE_UNREACHABLE, message)
     if agent.hello.cluster is not None:
         message = (
             f"Node {node} belongs to cluster {agent.hello.cluster}: "
             "start its agent with an empty state folder first."
         )
-        return Declined(409, "node-taken", message)
+        return Declined(ErrorCode.NODE_TAKEN, message)
     if reason := ineligible_reason(node, agent.installation, release_of(state, node)):
-        return Declined(409, "feature-missing", reason)
+        return Declined(ErrorCode.FEATURE_MISSING, reason)
     if not is_reachable(state, agent):
         message = (
             f"Node {node} is only on networks with role 0, which carry no heartbeats (code 1569): "
             "connect it to a cluster network."
         )
-        return Declined(409, "no-cluster-network", message)
+        return Declined(ErrorCode.NO_CLUSTER_NETWORK, message)
     return None

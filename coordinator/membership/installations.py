@@ -15,6 +15,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.installation import Installation, Management
 from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import NodeName
@@ -59,24 +60,24 @@ def check_change(state: CoreState, body: SetInstallation) -> Declined | None:
     node, agent = body.node, state.agents.by_node(body.node)
     if agent is None:
         message = f"Node {node} is not connected: start its agent, or check its name."
-        return Declined(409, "node-unreachable", message)
+        return Declined(ErrorCode.NODE_UNREACHABLE, message)
     edition = agent.installation.edition
     if body.clustering and not edition.can_cluster(body.personality or release_of(state, node)):
         message = (
             f"Node {node} runs {edition.full_name()}, which has no Failover Clustering feature: "
             "use Hyper-V Server, Enterprise or Datacenter."
         )
-        return Declined(409, "no-such-feature", message)
+        return Declined(ErrorCode.NO_SUCH_FEATURE, message)
     if body.personality and not agent.supports(Capability.CHANGE_PERSONALITY):
         message = f"The agent of node {node} is too old to change its release: update hvlab there."
-        return Declined(409, "old-agent", message)
+        return Declined(ErrorCode.OLD_AGENT, message)
     is_member = node in state.cache.nodes or agent.hello.cluster is not None
     if body.clustering is False and is_member:
         message = (
             f"Node {node} belongs to a cluster, which requires the Failover Clustering feature: "
             "evict the node first."
         )
-        return Declined(409, "node-in-cluster", message)
+        return Declined(ErrorCode.NODE_IN_CLUSTER, message)
     return None
 
 

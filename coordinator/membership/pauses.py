@@ -18,6 +18,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.vms.saving import offline_row
+from protocol.error_codes import NODE_STATE_CODES, ErrorCode
 from protocol.names import NodeName, NodeState, VmName
 
 OBSTACLES_MAX = 3
@@ -50,10 +51,10 @@ class PauseNodePlan(Operation[PauseNode]):
             message = (
                 f"Node {self.body.node} is {state.value}: only a node that is Up can be paused."
             )
-            return Declined(409, f"node-{state.value.lower()}", message)
+            return Declined(NODE_STATE_CODES[state], message)
         if row.paused and (row.draining or not self.body.drain):
             message = f"Node {self.body.node} is already paused: resume it first."
-            return Declined(409, "node-paused", message)
+            return Declined(ErrorCode.NODE_PAUSED, message)
         if refusal := self._check_options(core_state):
             return refusal
         drain = self._new_drain(core_state, row) if self.body.drain else None
@@ -72,10 +73,10 @@ class PauseNodePlan(Operation[PauseNode]):
     def _check_options(self, state: CoreState) -> Declined | None:
         if not self.body.drain and (self.body.target is not None or self.body.force):
             message = "A target node and force apply only to a drain: ask for one, or omit them."
-            return Declined(422, "bad-request", message)
+            return Declined(ErrorCode.BAD_REQUEST, message)
         if self.body.target == self.body.node:
             message = f"Node {self.body.node} cannot be drained to itself: choose another target."
-            return Declined(409, "same-node", message)
+            return Declined(ErrorCode.SAME_NODE, message)
         return None if self.body.target is None else check_accepts_vms(state, self.body.target)
 
     def _new_drain(self, state: CoreState, row: NodeRow) -> Drain:
@@ -118,7 +119,7 @@ class ResumeNodePlan(Operation[ResumeNode]):
             return preconditions.unknown_node(core_state, self.body.node)
         if not row.paused:
             message = f"Node {self.body.node} is not paused: there is nothing to resume."
-            return Declined(409, "node-not-paused", message)
+            return Declined(ErrorCode.NODE_NOT_PAUSED, message)
         drain = None
         if self.body.failback is not FailbackMode.NONE and row.drain is not None:
             drain = Drain(row.drain.groups, failback=self.body.failback.value)

@@ -16,6 +16,7 @@ from coordinator.store.tombstones import ClusterTombstone, cluster_tombstone_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
+from protocol.error_codes import ErrorCode
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +34,7 @@ class RemoveClusterPlan(Operation[RemoveCluster]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cache = core_state.cache
         if cache.cluster is None:
-            return Declined(409, "no-cluster", "There is no cluster to remove.")
+            return Declined(ErrorCode.NO_CLUSTER, "There is no cluster to remove.")
         if refusal := check_removable(core_state):
             return refusal
         if rules := sorted(cache.rules.rows()):
@@ -63,25 +64,25 @@ def check_removable(state: CoreState) -> Declined | None:
     if cache.vms:
         names = ", ".join(sorted(cache.vms))
         message = f"The cluster still has groups (5937): delete {names} first."
-        return Declined(409, "groups-remain", message)
+        return Declined(ErrorCode.GROUPS_REMAIN, message)
     witness = None if cache.view is None else cache.view.view.votes.witness
     if witness is not None:
         message = (
             f"The cluster still uses the witness {witness.name}: set the quorum mode to "
             "NodeMajority first."
         )
-        return Declined(409, "witness-remains", message)
+        return Declined(ErrorCode.WITNESS_REMAINS, message)
     if cache.disks:
         names = ", ".join(sorted(row.name for row in cache.disks.values()))
         message = f"The cluster still has disks: remove {names} first."
-        return Declined(409, "disks-remain", message)
+        return Declined(ErrorCode.DISKS_REMAIN, message)
     # Until then, the holder of a former witness may not have released it.
     if state.now < state.quiet_until + cache.timing.delay_s:
         message = "The votes have just changed: retry in a few seconds."
-        return Declined(409, "view-pending", message)
+        return Declined(ErrorCode.VIEW_PENDING, message)
     if cache.unclosed or state.validating is not None:
         blocker = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
-        return Declined(409, "cluster-busy", f"{blocker}: retry when it has finished.")
+        return Declined(ErrorCode.CLUSTER_BUSY, f"{blocker}: retry when it has finished.")
     return None
 
 

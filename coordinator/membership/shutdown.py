@@ -21,6 +21,7 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 
 STOPPED_MESSAGE = "The cluster is stopped: start it with `hvlab cluster start` or Start-Cluster."
@@ -57,7 +58,7 @@ class StopClusterPlan(Operation[StopCluster]):
             return WriteSet()
         if activity := _activity(core_state):
             message = f"The cluster cannot stop during {activity}: cancel it or wait for it to end."
-            return Declined(409, "cluster-busy", message)
+            return Declined(ErrorCode.CLUSTER_BUSY, message)
         stopped = replace(cluster, stopped=True, started=())
         return WriteSet(
             puts=((CLUSTER, stopped.data()),), log_entries=(entries.cluster_stopped(cluster.name),)
@@ -162,7 +163,7 @@ def check_stopped(state: CoreState) -> Declined | None:
     for vm in state.cache.vms.values():
         if vm.live and is_stopped_with_cluster(state, vm):
             message = f"The cluster is still stopping VM {vm.name}: wait until it is Stopped."
-            return Declined(409, "cluster-busy", message)
+            return Declined(ErrorCode.CLUSTER_BUSY, message)
     return None
 
 

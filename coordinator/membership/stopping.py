@@ -21,6 +21,7 @@ from coordinator.store.rows import Drain, NodeRow, node_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import Member, NodeName
 from protocol.windows.personalities import Feature
 
@@ -147,7 +148,7 @@ class StopNodePlan(Operation[StopNode]):
             return preconditions.unknown_node(core_state, self.body.node)
         if row.stopped:
             message = f"Node {self.body.node} is already stopped: start it first."
-            return Declined(409, "node-stopped", message)
+            return Declined(ErrorCode.NODE_STOPPED, message)
         refusal = check_votes(core_state, self.body.node) or preconditions.check_node_idle(
             core_state, self.body.node
         )
@@ -200,7 +201,7 @@ class StartNodePlan(Operation[StartNode]):
             return self._start_quarantined(row)
         if not row.stopped:
             message = f"Node {self.body.node} is not stopped: there is nothing to start."
-            return Declined(409, "node-not-stopped", message)
+            return Declined(ErrorCode.NODE_NOT_STOPPED, message)
         started = replace(row, stopped=False)
         log_entry = entries.node_started(self.body.node)
         return WriteSet(
@@ -210,7 +211,7 @@ class StartNodePlan(Operation[StartNode]):
     def _start_quarantined(self, row: NodeRow) -> WriteSet | Declined:
         if not self.body.clears_quarantine:
             message = f"Node {row.name} is quarantined: {log.CLEAR_REMEDY}."
-            return Declined(409, "node-quarantined", message)
+            return Declined(ErrorCode.NODE_QUARANTINED, message)
         started = replace(row, stopped=False, quarantined_until=None)
         log_entry = log.quarantine_ended(row.name, "an operator has cleared it")
         return WriteSet(puts=((node_key(row.name), started.data()),), log_entries=(log_entry,))

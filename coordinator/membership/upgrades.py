@@ -15,10 +15,9 @@ from coordinator.store.rows import CLUSTER, VIEW, node_key, vm_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState, VmName
 from protocol.windows.personalities import Feature, Personality
-
-FUNCTIONAL_LEVEL = "functional-level"
 
 
 def member_releases(state: CoreState) -> dict[NodeName, Personality]:
@@ -28,7 +27,7 @@ def member_releases(state: CoreState) -> dict[NodeName, Personality]:
 def check_mix(level: Personality, node: NodeName, release: Personality) -> Declined | None:
     """Decline a node whose release cannot be in a cluster of this functional level."""
     problem = level.mix_problem(release)
-    return Declined(409, "mixed-releases", f"Node {node} {problem}.") if problem else None
+    return Declined(ErrorCode.MIXED_RELEASES, f"Node {node} {problem}.") if problem else None
 
 
 def mix_entries(node: NodeName, releases: Mapping[NodeName, Personality]) -> tuple[LogEntry, ...]:
@@ -55,7 +54,7 @@ def write_release(state: CoreState, node: NodeName, release: Personality) -> Wri
             f"Node {node} cannot go back to Windows Server {release.release.title} in place: evict "
             "it first."
         )
-        return Declined(409, "node-in-cluster", message)
+        return Declined(ErrorCode.NODE_IN_CLUSTER, message)
     if refusal := _check_drained(state, node):
         return refusal
     return WriteSet(
@@ -71,7 +70,7 @@ def _check_drained(state: CoreState, node: NodeName) -> Declined | None:
     if running or not cache.nodes[node].paused:
         problem = f"runs {', '.join(running)}" if running else "is not paused"
         message = f"Node {node} {problem}: drain it before you upgrade it."
-        return Declined(409, "node-not-drained", message)
+        return Declined(ErrorCode.NODE_NOT_DRAINED, message)
     return preconditions.check_node_idle(state, node)
 
 
@@ -112,7 +111,7 @@ class UpdateFunctionalLevelPlan(Operation[UpdateFunctionalLevel]):
             return WriteSet()
         if reason := _level_obstacle(core_state, new):
             message = f"The functional level cannot be updated: {reason}."
-            refusal = Declined(409, FUNCTIONAL_LEVEL, message)
+            refusal = Declined(ErrorCode.FUNCTIONAL_LEVEL, message)
             failed = WriteSet(log_entries=(entries.level_not_updated(reason),), answer=refusal)
             return refusal if self.body.dry_run else failed
         if self.body.dry_run:
@@ -157,7 +156,7 @@ class UpdateVmVersionPlan(Operation[UpdateVmVersion]):
                 f"{level.release.functional_level}: upgrade all nodes, then run hvlab cluster "
                 "upgrade."
             )
-            return Declined(409, FUNCTIONAL_LEVEL, message)
+            return Declined(ErrorCode.FUNCTIONAL_LEVEL, message)
         if old == new:
             return preconditions.require_feature(core_state, Feature.VM_VERSIONS) or WriteSet()
         changeable = preconditions.vm_to_change(core_state, vm.name, "its configuration version")

@@ -9,6 +9,7 @@ from collections.abc import Collection
 from coordinator.requests import Declined
 from coordinator.store.validation_row import Approval, ValidationSummary
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 
 
@@ -31,7 +32,7 @@ def check_passed(validation: ValidationSummary | None, force: bool) -> Declined 
         f"The last validation of these nodes failed ({validation.report}): fix the problems in its "
         "report and validate again, or use force to proceed anyway."
     )
-    return Declined(409, "validation-failed", message)
+    return Declined(ErrorCode.VALIDATION_FAILED, message)
 
 
 def report_and_result(validation: ValidationSummary | None) -> tuple[str, str]:

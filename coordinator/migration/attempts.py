@@ -88,7 +88,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
-            return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
+            return Declined(ErrorCode.NO_CLUSTER, "There is no cluster yet: form one first.")
         migration_options = options.with_overrides(
             core_state.cache, self.body.options, self.body.vm
         )
@@ -112,7 +112,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
         may_wait = checked.code.clears_by_itself and checked.code is not ErrorCode.VM_QUEUED
         if self.body.priority is not None and may_wait:
             return self._enqueue(core_state, migration_options, self.body.priority, checked)
-        if (implied := self._implied_priority(core_state)) and checked.code == "node-busy":
+        if (implied := self._implied_priority(core_state)) and checked.code == ErrorCode.NODE_BUSY:
             return self._enqueue(core_state, migration_options, implied, checked)
         if self.request is not None and checked.code == ErrorCode.VOLUME_MOVING:
             # Pausing a node moves its volumes, and scripts migrate its VMs right afterwards.
@@ -133,7 +133,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
         move, target = begun
         plan = replace(self, body=replace(self.body, target=target))
         priority = self.body.priority or self._implied_priority(state) or Priority.MEDIUM
-        reason = Declined(409, "storage-copying", "Its files are copied first.")
+        reason = Declined(ErrorCode.STORAGE_COPYING, "Its files are copied first.")
         queued = plan._enqueue(state, migration_options, priority, reason)
         return replace(
             move,
@@ -165,7 +165,7 @@ class MigrateVmPlan(Operation[MigrateVm]):
             f"VM {self.body.vm} already has a queued migration, attempt {queued.id}: cancel it or "
             "wait for it to end."
         )
-        return Declined(409, "vm-queued", message)
+        return Declined(ErrorCode.VM_QUEUED, message)
 
     def _row(self, state: CoreState, migration_options: MigrationOptions) -> AttemptRow:
         row = new_attempt_row(
@@ -285,18 +285,17 @@ class Commit(InternalPlan):
             or not vm.live
             or vm.owner_incarnation != row.source_incarnation
         ):
-            return Declined(409, "vm-moved", f"the source no longer owns {row.vm}")
+            return Declined(ErrorCode.VM_MOVED, f"the source no longer owns {row.vm}")
         target, incarnation = row.target, row.target_incarnation
         if target is None or incarnation is None or not core_state.may_own(target, incarnation):
-            return Declined(409, "target-left", f"target node {target} left the membership")
+            return Declined(ErrorCode.TARGET_LEFT, f"target node {target} left the membership")
         if not group_disks.are_on_target(core_state, vm, row):
-            return Declined(
-                409, "disk-elsewhere", f"node {target} does not own the disk of {vm.name}"
-            )
+            message = f"node {target} does not own the disk of {vm.name}"
+            return Declined(ErrorCode.DISK_ELSEWHERE, message)
         files = WriteSet()
         if (move := moves.move_with(vm, row.id)) is not None:
             if not move.is_open:
-                return Declined(409, "storage-move-failed", moves.failure_reason(move))
+                return Declined(ErrorCode.STORAGE_MOVE_FAILED, moves.failure_reason(move))
             vm, files = moves.commit(core_state, vm, move)
         decided = replace(row, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED)
         epoch = Epoch(vm.epoch + 1)
@@ -378,7 +377,7 @@ class Abort(RequestPlan):
             return None
         if row is None:
             message = f"There is no migration attempt {self.attempt}: check the attempt number."
-            return Declined(404, "unknown-attempt", message)
+            return Declined(ErrorCode.UNKNOWN_ATTEMPT, message)
         return already_decided(row)
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -388,7 +387,7 @@ class Abort(RequestPlan):
 def already_decided(row: AttemptRow) -> Declined:
     outcome_text = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
     message = f"Attempt {row.id} was already {outcome_text} and can no longer be cancelled."
-    return Declined(409, "attempt-decided", message)
+    return Declined(ErrorCode.ATTEMPT_DECIDED, message)
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.messages import MemoryMap, PageStates, WritesForecast
 from protocol.messages.memory_maps import map_query
 from protocol.names import PAGE_BYTES, AttemptId, Step
@@ -53,13 +54,13 @@ class _Watch(Waiter):
                 f"The source node of attempt {attempt} runs an older version of hvlab, which has "
                 "no memory map: restart its agent with this version."
             )
-            return Declined(409, "map-unsupported", message)
+            return Declined(ErrorCode.MAP_UNSUPPORTED, message)
         if states is None:
             message = (
                 f"Attempt {attempt} has no memory map yet, because its source is not copying "
                 "pages or has not replied: try again."
             )
-            return Declined(409, "no-map-yet", message)
+            return Declined(ErrorCode.NO_MAP_YET, message)
         return Accepted(
             {
                 "attempt": attempt,
@@ -153,13 +154,13 @@ class MemoryMaps(Component):
         cache = self._context.state.cache
         if attempt in cache.queued:
             message = f"Attempt {attempt} is queued: try again when it has started."
-            return Declined(409, "no-map-yet", message)
+            return Declined(ErrorCode.NO_MAP_YET, message)
         if attempt in cache.attempts:
             return already_ended(attempt)
         message = f"There is no migration attempt {attempt}: check the attempt number."
-        return Declined(404, "unknown-attempt", message)
+        return Declined(ErrorCode.UNKNOWN_ATTEMPT, message)
 
 
 def already_ended(attempt: AttemptId) -> Declined:
     message = f"Attempt {attempt} has ended. Only a running migration has a memory map."
-    return Declined(409, "attempt-ended", message)
+    return Declined(ErrorCode.ATTEMPT_ENDED, message)

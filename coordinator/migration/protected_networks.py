@@ -16,6 +16,7 @@ from coordinator.store.rows import VmPhase, VmRow
 from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
+from protocol.event_ids import EventId
 from protocol.names import Epoch, NodeName, Verify, VmName
 
 
@@ -56,7 +57,20 @@ class ProtectedNetworks(Component):
             outage.is_logged = True
             resource = state.cache.group(vm.name).resource_name(MACHINE)
             text = f"A protected network of resource {resource} is down: {because}."
-            writer.put(LogEvents((LogEntry(1255, "warning", text, vm.owner, vm.name, vm.epoch),)))
+            writer.put(
+                LogEvents(
+                    (
+                        LogEntry(
+                            EventId.PROTECTED_NETWORK_DOWN,
+                            "warning",
+                            text,
+                            vm.owner,
+                            vm.name,
+                            vm.epoch,
+                        ),
+                    )
+                )
+            )
         if vm.epoch != outage.epoch:  # a migration has failed, or the VM was restarted
             outage.act_at, outage.epoch = _next_check(state, vm), vm.epoch
         elif (target := _target(state, vm)) is not None:

@@ -10,6 +10,7 @@ from coordinator.requests import Accepted, Declined, Request, Unknown
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.pending import Cause, Responses, Waiter
+from protocol.error_codes import ErrorCode
 from protocol.messages import ReadRecording, RecordWrites, WritesRecorded
 from protocol.names import NodeName, VmName
 
@@ -59,7 +60,7 @@ class Recordings(Component):
         agent = self._owner(body) if isinstance(body, StartRecording) else self._holder(body)
         if isinstance(agent, Agent) and not agent.supports(Capability.WRITE_TRACES):
             message = f"The agent of node {agent.node} is too old for traces: upgrade the node."
-            agent = Declined(409, "old-agent", message)
+            agent = Declined(ErrorCode.OLD_AGENT, message)
         if isinstance(agent, Declined):
             self._context.answer(request, agent)
             return
@@ -91,7 +92,7 @@ class Recordings(Component):
             return preconditions.unknown_vm(state, body.vm)
         if not vm.is_started:
             message = f"VM {vm.name} is Offline, so it has no writes to record: start it first."
-            return Declined(409, "vm-off", message)
+            return Declined(ErrorCode.VM_OFF, message)
         agent = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
         return agent or preconditions.source_unreachable(vm)
 
@@ -101,11 +102,11 @@ class Recordings(Component):
             return preconditions.unknown_node(state, body.node)
         if (agent := state.agents.by_node(body.node)) is None or not agent.welcomed:
             message = f"Node {body.node}, which has the recording, is not connected."
-            return Declined(409, "source-unreachable", message)
+            return Declined(ErrorCode.SOURCE_UNREACHABLE, message)
         # Otherwise the replies could overflow the node's send queue.
         waiting = self._context.pending.of_kind(_Pending).values()
         if any(pending.recording == body.recording for pending in waiting):
-            return Declined(409, "not-recorded", "The recording is being read: try again.")
+            return Declined(ErrorCode.NOT_RECORDED, "The recording is being read: try again.")
         return agent
 
     def on_recorded(self, agent: Agent, message: WritesRecorded) -> None:
@@ -114,7 +115,7 @@ class Recordings(Component):
         if (pending := self._context.pending.take(_Pending, message.request, agent)) is None:
             return
         if not message.recording:
-            self._context.answer(pending.request, Declined(409, "not-recorded", message.reason))
+            self._context.answer(pending.request, Declined(ErrorCode.NOT_RECORDED, message.reason))
             return
         body = {
             "node": agent.node,

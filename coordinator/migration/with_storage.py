@@ -19,10 +19,9 @@ from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName
-
-COPYING, COPY_FAILED = "storage-copying", "storage-move-failed"
 
 
 def begin(
@@ -34,20 +33,21 @@ def begin(
     if isinstance(place, Declined):
         return place
     if (target := target or (place and place[0])) is None:
-        return Declined(422, "no-target", "A migration with storage needs a target node: name one.")
+        message = "A migration with storage needs a target node: name one."
+        return Declined(ErrorCode.NO_TARGET, message)
     if vm is None or vm.is_off or target == vm.owner or target not in state.cache.nodes:
         refusal = admission.migration_target(state, body.vm, target)
         assert isinstance(refusal, Declined), refusal
         return refusal
     if place is not None and options.encrypted:
         message = "Files are copied to local storage unencrypted: migrate without encryption."
-        return Declined(422, "bad-travel", message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
     moving = moves.check_shared_nothing(state) or moves.begin(state, vm, body.storage, target)
     if isinstance(moving, Declined):
         return moving
     assert moving.move is not None, vm.name
     checked = admission.migration_target(state, vm.name, target, row=as_arriving(moving))
-    if isinstance(checked, Declined) and checked.code != "node-busy":
+    if isinstance(checked, Declined) and checked.code != ErrorCode.NODE_BUSY:
         return checked
     return moves.begin_writes(
         state, replace(moving, move=replace(moving.move, attempt=attempt))
@@ -71,8 +71,8 @@ def admit(
         return admission.migration_target(state, row.vm, row.target, kept)
     vm = state.cache.vms[row.vm]
     if not move.is_open:
-        return Declined(409, COPY_FAILED, moves.failure_reason(move))
+        return Declined(ErrorCode.STORAGE_MOVE_FAILED, moves.failure_reason(move))
     if not move.is_mirrored or moves.has_lost_host(state, move):
-        return Declined(409, COPYING, f"Its files are being copied to {move.volume}.")
+        return Declined(ErrorCode.STORAGE_COPYING, f"Its files are being copied to {move.volume}.")
     checked = admission.migration_target(state, row.vm, row.target, kept, as_arriving(vm))
     return checked if isinstance(checked, Declined) else (vm, checked[1])

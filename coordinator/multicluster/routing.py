@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from coordinator.requests import Declined
+from protocol.error_codes import ErrorCode
 from protocol.messages import Hello
 from protocol.names import NodeName
 
@@ -56,8 +57,8 @@ def slot_for_new_cluster(vacant: Sequence[bool], grows: bool) -> int | Declined:
         message = (
             "Coordinators that share a store support only one cluster: join nodes to that one."
         )
-        return Declined(409, "cluster-exists", message)
+        return Declined(ErrorCode.CLUSTER_EXISTS, message)
     if len(vacant) >= SLOTS_MAX:
         message = f"A coordinator supports at most {SLOTS_MAX} clusters: remove one first."
-        return Declined(409, "too-many-clusters", message)
+        return Declined(ErrorCode.TOO_MANY_CLUSTERS, message)
     return len(vacant)

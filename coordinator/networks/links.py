@@ -12,6 +12,7 @@ from coordinator.networks.vm_addresses import client_network
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NetworkName, NodeName
 from protocol.naming import name_key
 from protocol.vm_settings.adapter_list import adapters_of
@@ -65,4 +66,4 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
         f"The virtual switch {switch!r}, which VM {vm.name} uses, has no link on node {node}: "
         "repair it, or choose another node."
     )
-    return Declined(409, "switch-disconnected", message)
+    return Declined(ErrorCode.SWITCH_DISCONNECTED, message)

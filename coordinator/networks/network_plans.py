@@ -31,10 +31,11 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import Member, NetworkName, NodeName, View
 from protocol.suggestions import unknown_name_message
 
-NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
+NO_CLUSTER = Declined(ErrorCode.NO_CLUSTER, "There is no cluster yet: form one first.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,13 +107,13 @@ class SetMigrationNetworksPlan(Operation[SetMigrationNetworks]):
                     f"{', '.join(duplicates)} cannot appear more than once in the {text}: list "
                     "each network once."
                 )
-                return Declined(422, "bad-order", message)
+                return Declined(ErrorCode.BAD_ORDER, message)
         if not self.body.fallback and (both := sorted(set(order) & set(exclude))):
             message = (
                 f"{', '.join(both)} cannot be in both the order and the exclusions: put each "
                 "network in one list only."
             )
-            return Declined(422, "bad-order", message)
+            return Declined(ErrorCode.BAD_ORDER, message)
         row = MigrationNetworksRow(order, exclude, self.body.fallback)
         resulting = migration_order(core_state, row)
         if not resulting:
@@ -120,7 +121,7 @@ class SetMigrationNetworksPlan(Operation[SetMigrationNetworks]):
                 "No network would be left for live migration: do not exclude every network with "
                 "role 1 or 3."
             )
-            return Declined(422, "no-network-left", message)
+            return Declined(ErrorCode.NO_NETWORK_LEFT, message)
         log_entry = entries.migration_networks_set(resulting)
         return WriteSet(
             read_set=(CLUSTER,), puts=((MIGRATION_NETWORKS, row.data()),), log_entries=(log_entry,)
@@ -176,7 +177,7 @@ def unknown_network(state: CoreState, names: Iterable[NetworkName]) -> Declined 
         message = unknown_name_message(
             "network", name, known, f"the networks are {', '.join(known) or 'not configured'}"
         )
-        return Declined(404, "unknown-network", message)
+        return Declined(ErrorCode.UNKNOWN_NETWORK, message)
     return None
 
 
@@ -187,21 +188,21 @@ def _check_setting(body: SetNetwork) -> Declined | None:
             f"No change was specified for network {body.network}: give a role, a metric, "
             "AutoMetric or a migration rate limit."
         )
-        return Declined(422, "bad-setting", message)
+        return Declined(ErrorCode.BAD_SETTING, message)
     if rate_bytes_per_s is not None and (refusal := check_rate(rate_bytes_per_s)):
         return refusal
     if body.role is not None and (isinstance(body.role, bool) or body.role not in ROLES):
         choices = ", ".join(f"{role} ({meaning})" for role, meaning in ROLES.items())
         message = f"Invalid network role {body.role}: expected one of {choices}."
-        return Declined(422, "bad-role", message)
+        return Declined(ErrorCode.BAD_ROLE, message)
     if body.metric is not None and (
         isinstance(body.metric, bool) or not 1 <= body.metric <= METRIC_MAX
     ):
         message = f"Metric {body.metric} is out of range: expected 1 to {METRIC_MAX}."
-        return Declined(422, "bad-metric", message)
+        return Declined(ErrorCode.BAD_METRIC, message)
     if body.metric is not None and body.auto_metric:
         message = "An explicit metric and AutoMetric are mutually exclusive: specify only one."
-        return Declined(422, "bad-setting", message)
+        return Declined(ErrorCode.BAD_SETTING, message)
     return None
 
 
@@ -231,7 +232,7 @@ def _check_connectivity(
             f"Network {network} is the last cluster network (code 5066): give another network "
             "role 1 or 3 first."
         )
-        return Declined(409, "last-cluster-network", message)
+        return Declined(ErrorCode.LAST_CLUSTER_NETWORK, message)
     up_nodes = [node for node in sorted(state.cache.nodes) if state.node_state(node) in UP_STATES]
     for first, other in combinations(up_nodes, 2):
         paths = _paths(state, first, other)
@@ -240,7 +241,7 @@ def _check_connectivity(
                 f"Network {network} is the last cluster network that connects nodes {first} and "
                 f"{other} (code 5066): give another network role 1 or 3 first."
             )
-            return Declined(409, "last-cluster-network", message)
+            return Declined(ErrorCode.LAST_CLUSTER_NETWORK, message)
     return None
 
 

@@ -13,6 +13,8 @@ from coordinator.store.rows import NodeRow, VmRow, node_key, vm_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, VmControl, WriteSet
+from protocol.error_codes import ErrorCode
+from protocol.event_ids import EventId
 from protocol.names import NodeName
 from protocol.naming import name_key, resolve, same_name, spellings
 from protocol.suggestions import unknown_name_message
@@ -77,13 +79,13 @@ def _find(state: CoreState, node: NodeName, name: str | None) -> Switch | Declin
         return preconditions.unknown_node(state, node)
     if agent is None or not agent.supports(Capability.CHANGE_SWITCHES):
         problem = "is not connected: start it" if agent is None else "is too old: upgrade it"
-        return Declined(409, "node-unreachable", f"The agent of node {node} {problem}.")
+        return Declined(ErrorCode.NODE_UNREACHABLE, f"The agent of node {node} {problem}.")
     present = switches.of_node(state, node)
     if name is None or name_key(name) in present:
         return Switch() if name is None else present[name_key(name)]
     names = [switch.name for switch in present.values()]
     message = unknown_name_message("virtual switch", name, names, f"specify one of node {node}")
-    return Declined(404, "no-switch", message)
+    return Declined(ErrorCode.NO_SWITCH, message, other_status=404)
 
 
 def _users(state: CoreState, node: NodeName, name: str) -> list[VmRow] | Declined:
@@ -121,7 +123,9 @@ def _write(state: CoreState, node: NodeName, old: Switch, new: Switch | None) ->
 
 
 def _node_write(row: NodeRow, change: str) -> WriteSet:
-    entry = LogEntry(9205, "info", f"On node {row.name}, {change}.", row.name)
+    entry = LogEntry(
+        EventId.NODE_NETWORKING_CHANGED, "info", f"On node {row.name}, {change}.", row.name
+    )
     return WriteSet(puts=((node_key(row.name), row.data()),), log_entries=(entry,))
 
 
@@ -136,12 +140,12 @@ class SetSwitchPlan(Operation[SetSwitch]):
         try:
             new = _changed(core_state, node, old, dict(self.body.changes))
         except ValueError as error:
-            return Declined(422, "bad-switch", str(error))
+            return Declined(ErrorCode.BAD_SWITCH, str(error))
         if not same_name(old.name, new.name) and name_key(new.name) in switches.of_node(
             core_state, node
         ):
             message = f"Node {node} already has a virtual switch {new.name!r}: choose another name."
-            return Declined(409, "switch-exists", message)
+            return Declined(ErrorCode.SWITCH_EXISTS, message)
         write_set = _write(core_state, node, old, new)
         is_renamed = old.name != new.name
         if not is_renamed and (old.type, old.net_adapter) == (new.type, new.net_adapter):
@@ -163,7 +167,7 @@ class SetSwitchPlan(Operation[SetSwitch]):
             f"More than {PART_ROWS} VMs on node {node} would have to follow this change: move some "
             "to another node first."
         )
-        return Declined(409, "switch-in-use", message, is_lab_limit=True)
+        return Declined(ErrorCode.SWITCH_IN_USE, message, is_lab_limit=True)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return {"node": self.body.node, "name": dict(self.body.changes).get("name", self.body.name)}
@@ -227,7 +231,7 @@ class RemoveSwitchPlan(Operation[RemoveSwitch]):
                 f"The virtual switch {old.name!r} of node {node} is used by the running VM "
                 f"{running[0]}: disconnect, stop or move it first."
             )
-            return Declined(409, "switch-in-use", message)
+            return Declined(ErrorCode.SWITCH_IN_USE, message)
         return _write(core_state, node, old, None)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
@@ -252,17 +256,17 @@ class SetHostAdapterPlan(Operation[SetHostAdapter]):
                 f"Node {body.node} has no adapter {body.adapter[:100]!r} on the switch "
                 f"{switch.name!r}: give a number from its host_adapters."
             )
-            return Declined(404, "unknown-adapter", message)
+            return Declined(ErrorCode.UNKNOWN_ADAPTER, message)
         if body.changes is None:
             del adapters[str(old.number)]
         else:
             try:
                 adapters[str(old.number)] = _changed_host_adapter(old, dict(body.changes))
             except ValueError as error:
-                return Declined(422, "bad-adapter", str(error))
+                return Declined(ErrorCode.BAD_ADAPTER, str(error))
         if len(adapters) > HOST_ADAPTERS_MAX:
             message = f"A node can have {HOST_ADAPTERS_MAX} adapters on a switch: remove one."
-            return Declined(422, "bad-adapter", message, is_lab_limit=True)
+            return Declined(ErrorCode.BAD_ADAPTER, message, is_lab_limit=True)
         changed = switch.with_host_adapters(tuple(adapters.values()))
         return _write(core_state, body.node, switch, changed)
 
@@ -293,13 +297,13 @@ class SetMacRangePlan(Operation[SetMacRange]):
         try:
             first, last = parse_mac(body.minimum or first), parse_mac(body.maximum or last)
         except ValueError as error:
-            return Declined(422, "bad-mac", str(error))
+            return Declined(ErrorCode.BAD_MAC, str(error))
         if first > last or first[:6] != last[:6]:
             message = (
                 f"Invalid range of MAC addresses, {first} to {last}: the first must not be larger, "
                 "and both must begin with the same three bytes."
             )
-            return Declined(422, "bad-mac", message)
+            return Declined(ErrorCode.BAD_MAC, message)
         network = replace(row.network, mac_minimum=first, mac_maximum=last)
         change = f"dynamic MAC addresses now range from {first} to {last}"
         return _node_write(replace(row, network=network), change)

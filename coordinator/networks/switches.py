@@ -7,6 +7,7 @@ from coordinator.connectivity.capabilities import Capability
 from coordinator.networks import mac_addresses
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName, VmSpec
 from protocol.naming import name_key
 from protocol.vm_settings.adapter_list import adapters_of, switches_of, with_adapters
@@ -55,10 +56,10 @@ def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Decline
             f"Node {node} has no virtual switch {quoted(names)}, which VM {vm} uses (21502): "
             "create a switch with that name there."
         )
-        return Declined(409, "no-switch", message)
+        return Declined(ErrorCode.NO_SWITCH, message)
     if problem := adapter_problem(state, node, spec):
         message = f"Node {node} cannot connect the network adapters of VM {vm}: {problem}."
-        return Declined(409, "no-adapter", message)
+        return Declined(ErrorCode.NO_ADAPTER, message)
     return None
 
 

@@ -8,6 +8,7 @@ from coordinator.config import Network
 from coordinator.networks.networks import current_networks
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import VmSpec
 from protocol.units import exact_size
 from protocol.workload import SERVICE_BYTES_MIN
@@ -34,16 +35,16 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
         return spec
     if not spec.switch and spec.adapters is None:
         message = f"{NEEDS_ADDRESS}, on a virtual switch: specify one with --switch."
-        return Declined(422, "no-address", message)
+        return Declined(ErrorCode.NO_ADDRESS, message, other_status=422)
     if spec.memory_bytes < SERVICE_BYTES_MIN:
         message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     network = client_network(state)
     if network is None:
         message = (
             f"{NEEDS_ADDRESS}, but no network allows clients: give one the role ClusterAndClient."
         )
-        return Declined(409, "no-address", message)
+        return Declined(ErrorCode.NO_ADDRESS, message)
     subnet, taken = IPv4Network(network.vms or network.subnet), _node_addresses(state, network)
     if not network.vms and any(address not in subnet for address in taken):
         message = (
@@ -51,7 +52,7 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
             "`switches` in the topology so that hvlab up starts one, or start the lab with "
             "--fabric netns."
         )
-        return Declined(409, "no-address", message)
+        return Declined(ErrorCode.NO_ADDRESS, message)
     return _with_free_address(state, spec, network, subnet)
 
 
@@ -78,7 +79,7 @@ def _with_free_address(
     )
     if free is None:
         message = f"Every address of {network.name} ({subnet}) is in use: delete a VM that has one."
-        return Declined(409, "no-address", message)
+        return Declined(ErrorCode.NO_ADDRESS, message)
     return replace(spec, address=free)
 
 

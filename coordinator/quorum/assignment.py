@@ -12,6 +12,7 @@ from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holds_witness, vote_configs
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import Member, NodeName, QuorumMode, VoteConfig, Witness, WitnessKind
 from protocol.units import plural
 from protocol.windows.personalities import Feature
@@ -178,14 +179,13 @@ def check_vote_change(
     row = state.cache.view
     if row is not None and (not row.is_committed or state.now < state.quiet_until):
         message = "The membership is changing: retry in a few seconds."
-        return Declined(409, "view-pending", message)
+        return Declined(ErrorCode.VIEW_PENDING, message)
     for known in (*vote_configs(state), config):
         has_witness = known.witness == config.witness and holds_witness(state, known, nodes)
         if not majority.has_quorum(known, nodes, has_witness):
             have = majority.count_votes(known, nodes, has_witness)
             return Declined(
-                409,
-                "quorum-would-be-lost",
+                ErrorCode.QUORUM_WOULD_BE_LOST,
                 f"The change would lose quorum: {plural(have, 'vote')} present, {known.needed} "
                 f"needed. {_remedy(state, known)} first (5954).",
             )
@@ -236,8 +236,7 @@ def check_quorum_without(
             else ""
         )
         return Declined(
-            409,
-            "quorum-would-be-lost",
+            ErrorCode.QUORUM_WOULD_BE_LOST,
             f"Quorum would be lost without node {leaving}: {plural(have, 'vote')} left, "
             f"{config.needed} needed. Start more nodes{alternative} before it is {verb}{number}.",
         )

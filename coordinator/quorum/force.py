@@ -29,6 +29,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, View, VoteConfig
 
 REASON = "quorum was forced without it"
@@ -52,7 +53,7 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
     """Return why quorum cannot be forced on these nodes now, or None."""
     if not body.nodes or len(set(body.nodes)) != len(body.nodes):
         message = "List the nodes to run the cluster on, each once."
-        return Declined(422, "bad-nodes", message)
+        return Declined(ErrorCode.BAD_NODES, message)
     for node in body.nodes:
         if node not in state.cache.nodes:
             return preconditions.unknown_node(state, node)
@@ -64,11 +65,11 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
             f"({', '.join(others) or 'none'}) is off or stopped and stays so until it rejoins, "
             "then pass --confirm."
         )
-        return Declined(409, "oath-missing", message)
+        return Declined(ErrorCode.OATH_MISSING, message)
     for node in body.nodes:
         if state.agents.by_node(node) is None:
             message = f"Node {node} is not connected: start its agent, or leave it out."
-            return Declined(409, "node-unreachable", message)
+            return Declined(ErrorCode.NODE_UNREACHABLE, message)
     return None
 
 
@@ -79,7 +80,7 @@ def must_wait(state: CoreState, body: ForceQuorum, *, is_gathering: bool) -> boo
     the surviving agents then have to reconnect.
     """
     refusal = check_force(state, body)
-    if state.is_split or (refusal is not None and refusal.code != "node-unreachable"):
+    if state.is_split or (refusal is not None and refusal.code != ErrorCode.NODE_UNREACHABLE):
         return False
     if state.resigned_at is None:
         return not have_quorum(state, responsive_members(state))
@@ -96,9 +97,9 @@ class DeclineForce(RequestPlan):
     def prepare(self, core_state: CoreState) -> Declined:
         if core_state.cache.cluster is None:
             message = "There is no cluster to force quorum on: form one first."
-            return Declined(409, "no-cluster", message)
+            return Declined(ErrorCode.NO_CLUSTER, message)
         message = "The cluster already has quorum: start or join nodes normally."
-        return Declined(409, "quorum-present", message)
+        return Declined(ErrorCode.QUORUM_PRESENT, message)
 
 
 class ForceQuorumPlan(Operation[ForceQuorum]):
@@ -109,7 +110,7 @@ class ForceQuorumPlan(Operation[ForceQuorum]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = core_state.cache.view
         if row is None:
-            return Declined(409, "no-cluster", "There is no cluster to force quorum on.")
+            return Declined(ErrorCode.NO_CLUSTER, "There is no cluster to force quorum on.")
         if refusal := check_force(core_state, self.body):
             return refusal
         current, nodes = row.view.votes, tuple(sorted(self.body.nodes))

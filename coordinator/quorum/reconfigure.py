@@ -23,9 +23,12 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, QuorumMode, View, VoteConfig, Witness
 
-NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster to change votes in: form one first.")
+NO_CLUSTER = Declined(
+    ErrorCode.NO_CLUSTER, "There is no cluster to change votes in: form one first."
+)
 
 
 def changed_view(state: CoreState, config: VoteConfig) -> dict[str, Any]:
@@ -106,13 +109,13 @@ class SetWeightPlan(Operation[SetWeight]):
             return preconditions.unknown_node(core_state, node)
         if self.body.weight not in (0, 1):
             message = f"Invalid node weight {self.body.weight}: expected 0 or 1 (5954)."
-            return Declined(422, "bad-weight", message)
+            return Declined(ErrorCode.BAD_WEIGHT, message)
         if row.view.votes.mode is QuorumMode.DISK_ONLY:
             message = (
                 "Nodes have no votes in disk-only mode, so their weight cannot be set (5954): "
                 "choose another mode first."
             )
-            return Declined(409, "disk-only", message)
+            return Declined(ErrorCode.DISK_ONLY, message)
         if known.weight == self.body.weight:
             return WriteSet()
         config = next_config(core_state, weights={node: self.body.weight})
@@ -190,4 +193,4 @@ def _check_disk_only(before: VoteConfig, after: VoteConfig) -> Declined | None:
         "With this disk as the only voter there would be no quorum until a node acquires it: set "
         f"{QuorumMode.NODE_AND_DISK.value} with the same disk first."
     )
-    return Declined(409, "quorum-would-be-lost", message)
+    return Declined(ErrorCode.QUORUM_WOULD_BE_LOST, message)

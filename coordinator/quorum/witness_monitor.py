@@ -8,6 +8,7 @@ from coordinator.eventlog.entries import LogEntry
 from coordinator.quorum.arbitration import Arbitration, holders, vote_configs
 from coordinator.quorum.assignment import responsive_members
 from coordinator.txn.context import CoreContext, LogEvents
+from protocol.event_ids import EventId
 from protocol.messages import Arbitrate
 from protocol.names import NodeName, VoteConfig, Witness, WitnessKind, WitnessState
 
@@ -92,7 +93,9 @@ class WitnessMonitor:
         for node in sorted(unreachable - self._logged_unreachable):
             log_entry = entries.witness_unreachable(witness.name, node, is_share)
             if witness.kind is WitnessKind.CLOUD:
-                log_entry = LogEntry(1658, "warning", log_entry.text, node)
+                log_entry = LogEntry(
+                    EventId.CLOUD_WITNESS_UNREACHABLE, "warning", log_entry.text, node
+                )
             log_entries.append(log_entry)
         self._logged_unreachable = unreachable
         is_lost = is_share and holder is None and 0 < len(unreachable) == len(members)

@@ -8,6 +8,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import quorum_disk
 from coordinator.txn.state import CoreState
 from protocol.disks import witness_disk
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, QuorumMode, Witness, WitnessKind
 from protocol.windows.personalities import Feature, Personality
 
@@ -39,7 +40,7 @@ def check_mode(mode: QuorumMode, witness: Witness | None) -> Declined | None:
         )
     else:
         return None
-    return Declined(422, "bad-witness", message)
+    return Declined(ErrorCode.BAD_WITNESS, message)
 
 
 def _fits(kind: WitnessKind, required: WitnessKind) -> bool:
@@ -53,7 +54,7 @@ def check_supported(
     if witness is None or witness.kind is not WitnessKind.CLOUD:
         return None
     if problem := personality.missing(Feature.CLOUD_WITNESS):
-        return Declined(409, "personality", f"{problem}.")
+        return Declined(ErrorCode.PERSONALITY, f"{problem}.")
     old = [
         agent.node
         for agent in state.agents
@@ -68,7 +69,7 @@ def check_supported(
         )
     else:
         return None
-    return Declined(422, "bad-witness", message)
+    return Declined(ErrorCode.BAD_WITNESS, message)
 
 
 def check_location(
@@ -79,7 +80,7 @@ def check_location(
         message = (
             f"Invalid witness {witness.name!r} at {witness.path!r}: remove the control characters."
         )
-        return Declined(422, "bad-witness", message)
+        return Declined(ErrorCode.BAD_WITNESS, message)
     if witness.name and witness_disk(witness.path) is not None:
         return quorum_disk.check_witness_disk(state, witness)
     parts = _parts(witness.path)
@@ -115,7 +116,7 @@ def check_location(
         )
     else:
         return None
-    return Declined(422, "bad-witness", message)
+    return Declined(ErrorCode.BAD_WITNESS, message)
 
 
 def _parts(path: str) -> list[str]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.requests import Declined
+from protocol.error_codes import ErrorCode
 from protocol.naming import resolve
 from protocol.suggestions import unknown_name_message
 
@@ -106,7 +107,7 @@ def validate_settings(
             message = unknown_name_message(
                 "setting", given_name, kinds, f"{subject} has {', '.join(kinds)}"
             )
-            return Declined(404, "unknown-property", message)
+            return Declined(ErrorCode.UNKNOWN_PROPERTY, message)
         parsed: Value | Declined
         match kinds[name]:
             case Number() as number:
@@ -124,7 +125,7 @@ def validate_settings(
 
 
 def _invalid_value(name: str, value: object, expected: str) -> Declined:
-    return Declined(422, "out-of-range", f"{name} cannot be {value!r}: expected {expected}.")
+    return Declined(ErrorCode.OUT_OF_RANGE, f"{name} cannot be {value!r}: expected {expected}.")
 
 
 def _validate_number(name: str, kind: Number, value: object) -> int | Declined:
@@ -156,5 +157,5 @@ def _validate_names(
             message = unknown_name_message(
                 "node", node, nodes, f"{name} must list nodes of this cluster"
             )
-            return Declined(404, "unknown-node", message)
+            return Declined(ErrorCode.UNKNOWN_NODE, message)
     return tuple(dict.fromkeys(resolve(node, nodes) for node in value))

@@ -7,6 +7,7 @@ from coordinator.requests import Declined
 from coordinator.store.cache import StoreCache
 from coordinator.store.validation_row import ValidationSummary
 from protocol.disks import DiskId, witness_disk
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 from protocol.naming import spellings
 
@@ -27,7 +28,7 @@ class Neighbours:
         if not spellings(name, self.names):
             return None
         message = f"Cluster {name} already exists: choose another name."
-        return Declined(409, "cluster-exists", message)
+        return Declined(ErrorCode.CLUSTER_EXISTS, message)
 
 
 def collect_neighbours(

@@ -10,6 +10,7 @@ from typing import Any, ClassVar
 
 from coordinator.store.group_properties import NONE
 from coordinator.store.serialization import Data
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 from protocol.records import read_named, to_plain
 from protocol.windows.personalities import Feature
@@ -68,7 +69,7 @@ class Reservation(enum.Enum):
 class Rule:
     label: ClassVar[str]
     feature: ClassVar[Feature]
-    unknown_code: ClassVar[str]
+    unknown_code: ClassVar[ErrorCode]
 
     name: str
 
@@ -85,7 +86,7 @@ class Rule:
 class AffinityRule(Rule):
     label = "affinity rule"
     feature = Feature.AFFINITY_RULES
-    unknown_code = "unknown-rule"
+    unknown_code = ErrorCode.UNKNOWN_RULE
 
     type: RuleType = RuleType.SAME_NODE
     enabled: bool = True
@@ -97,7 +98,7 @@ class AffinityRule(Rule):
 class GroupSet(Rule):
     label = "group set"
     feature = Feature.GROUP_SETS
-    unknown_code = "unknown-set"
+    unknown_code = ErrorCode.UNKNOWN_SET
 
     providers: tuple[str, ...] = ()
     """The sets that must be ready before this set's groups start."""

@@ -5,6 +5,7 @@ from coordinator.eventlog import entries
 from coordinator.requests import Declined, Unknown
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.writer import Plan
+from protocol.error_codes import ErrorCode
 
 REPORT_INTERVAL_S = 60.0
 """How often one kind of internal plan is reported. Reconcilers queue it again on every tick."""
@@ -35,4 +36,4 @@ class PlanErrors:
             f"Internal error in the operation {name} ({summary}). This is a bug in hvlab: the "
             "coordinator's log has the details."
         )
-        return Declined(500, "internal", message)
+        return Declined(ErrorCode.INTERNAL, message)

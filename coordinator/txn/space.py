@@ -10,6 +10,7 @@ from coordinator.requests import Declined, Unknown
 from coordinator.store.interface import Indefinite, Result
 from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext, LogEvents
+from protocol.error_codes import ErrorCode
 
 STORE, DISK = "store", "disk"
 
@@ -19,7 +20,7 @@ RECOVERED_BYTES = 1024 * 1024
 
 
 def store_full_refusal(reason: str) -> Declined:
-    return Declined(503, "store-full", f"Nothing was changed, because {reason}.")
+    return Declined(ErrorCode.STORE_FULL, f"Nothing was changed, because {reason}.")
 
 
 class SpaceMonitor(Component):

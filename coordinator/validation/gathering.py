@@ -13,6 +13,7 @@ from coordinator.validation.advice import configuration_warnings
 from coordinator.validation.facts import Facts, NodeFacts
 from coordinator.vms.groups import groups_data
 from protocol.disks import DiskId
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 from protocol.suggestions import unknown_name_message
 
@@ -30,9 +31,9 @@ def select_nodes(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeNam
             known = sorted(members | unclustered)
             hint = f"the known nodes are {', '.join(known)}" if known else "no node is connected"
             message = unknown_name_message("node", node, known, hint)
-            return Declined(404, "unknown-node", message)
+            return Declined(ErrorCode.UNKNOWN_NODE, message)
     if not named:
-        return Declined(409, "no-nodes", "There are no nodes to validate: start some first.")
+        return Declined(ErrorCode.NO_NODES, "There are no nodes to validate: start some first.")
     chosen = set(named) | (members if members & set(named) else set())
     return tuple(sorted(chosen))
 

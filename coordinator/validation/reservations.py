@@ -19,6 +19,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.validation.gathering import disks_in_use
 from protocol.disks import DiskId
+from protocol.error_codes import ErrorCode
 from protocol.messages import Measure, Measured
 from protocol.messages.validations import (
     CollectInventory,
@@ -39,7 +40,7 @@ TIMEOUT_S = 25.0
 def _check_unused(state: CoreState, disk: str) -> Declined | None:
     if state.validating is not None:
         message = "A validation is running and needs the disks to itself: wait for it to end."
-        return Declined(409, "validation-runs", message)
+        return Declined(ErrorCode.VALIDATION_RUNS, message)
     row = queries.by_name(state, disk)
     use = disks_in_use(state).get(DiskId(disk) if row is None else row.id)
     if use is None:
@@ -48,7 +49,7 @@ def _check_unused(state: CoreState, disk: str) -> Declined | None:
         f"The disk is {use}, and its reservation protects its data: remove it from the cluster "
         "first. To take it from nodes that are off, use `hvlab disk force`."
     )
-    return Declined(409, "disk-in-use", message)
+    return Declined(ErrorCode.DISK_IN_USE, message)
 
 
 def _choose_agent(state: CoreState, node: NodeName | None) -> Agent | Declined:
@@ -56,7 +57,7 @@ def _choose_agent(state: CoreState, node: NodeName | None) -> Agent | Declined:
     if (chosen := min(agents, key=lambda agent: agent.node, default=None)) is not None:
         return chosen
     subject = "No node is" if node is None else f"Node {node} is not"
-    return Declined(409, "node-unreachable", f"{subject} connected: start its agent.")
+    return Declined(ErrorCode.NODE_UNREACHABLE, f"{subject} connected: start its agent.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +127,7 @@ class ReservationClearer(Component):
         if disk is None:
             hint = f"node {agent.node} sees the disk numbers {', '.join(by_number) or '(none)'}"
             message = unknown_name_message("disk", pending.disk, ids, hint)
-            self._context.answer(pending.request, Declined(404, "unknown-disk", message))
+            self._context.answer(pending.request, Declined(ErrorCode.UNKNOWN_DISK, message))
         elif refusal := _check_unused(self._context.state, disk):
             self._context.answer(pending.request, refusal)
         else:
@@ -138,7 +139,7 @@ class ReservationClearer(Component):
         if result is None or result.outcome is not DiskTestOutcome.DONE:
             cause = (result and result.reason) or "The disk refused the command."
             message = f"Node {agent.node} could not clear disk {pending.disk}: {cause}"
-            return Declined(409, "disk-not-reached", message)
+            return Declined(ErrorCode.DISK_NOT_REACHED, message)
         log_entry = entries.reservation_cleared(pending.disk, agent.node)
         self._context.writer.put(LogEvents((log_entry,)))
         return Accepted({"disk": pending.disk, "node": agent.node})

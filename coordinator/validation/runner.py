@@ -24,6 +24,7 @@ from coordinator.validation.facts import Facts
 from coordinator.validation.findings import canceled
 from coordinator.validation.results import Data
 from coordinator.validation.steps import Answers, Step, Steps, cleanup_step, measurement_steps
+from protocol.error_codes import ErrorCode
 from protocol.messages import Measure, Measured
 from protocol.messages.validations import RunDiskTests, ValidationResult
 from protocol.names import NodeName
@@ -54,20 +55,20 @@ class ValidateNodesPlan(Operation[ValidateNodes]):
         if core_state.validating is not None:
             number = core_state.validating["validation"]
             message = f"Validation {number} is running: wait for it to end, or cancel it."
-            return Declined(409, "validation-runs", message)
+            return Declined(ErrorCode.VALIDATION_RUNS, message)
         nodes = gathering.select_nodes(core_state, self.body.nodes)
         if isinstance(nodes, Declined):
             return nodes
         try:
             if not select_tests(self.body.include, self.body.ignore):
                 message = "No tests are selected: include more or ignore fewer."
-                return Declined(422, "no-tests", message)
+                return Declined(ErrorCode.NO_TESTS, message)
         except UnknownTest as error:
-            return Declined(422, "unknown-test", str(error))
+            return Declined(ErrorCode.UNKNOWN_TEST, str(error))
         has_cluster = gathering.has_cluster(core_state, nodes)
         if not select_tests(self.body.include, self.body.ignore, has_cluster):
             message = "The selected tests need a cluster: form one first, or include other tests."
-            return Declined(422, "no-tests", message)
+            return Declined(ErrorCode.NO_TESTS, message)
         known = core_state.cache.validations
         number = max(known, default=0) + 1
         row = results.initial_row(
@@ -89,7 +90,7 @@ class CancelValidationPlan(Operation[CancelValidation]):
         run = core_state.validating
         if run is None or run["validation"] != self.body.validation:
             message = f"Validation {self.body.validation} is not running."
-            return Declined(409, "not-running", message)
+            return Declined(ErrorCode.NOT_RUNNING, message)
         return WriteSet()
 
 

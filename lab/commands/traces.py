@@ -13,6 +13,7 @@ from cli.errors import EXIT_FAILED, EXIT_OK, CliError, RequestRefused, UsageErro
 from cli.paths import path
 from cli.session import Command, Json, Session, examples
 from lab.commands.labs import print_json
+from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.naming import file_name
 from protocol.traces.csv_import import InUse, import_csv
@@ -99,7 +100,7 @@ async def _fetch(session: Session, node: str, recording: str) -> tuple[str, str]
             try:
                 part = await session.api.post(url, body)
             except CliError as error:
-                is_lost = isinstance(error, RequestRefused) and error.code == "not-recorded"
+                is_lost = isinstance(error, RequestRefused) and error.code == ErrorCode.NOT_RECORDED
                 if is_lost or session.now() > answered_at + RETRY_S:
                     return "".join(parts), f"The rest of the recording is lost: {error}"
                 await session.sleep()

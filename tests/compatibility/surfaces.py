@@ -8,9 +8,7 @@ import dataclasses
 import functools
 import inspect
 import json
-import re
 import socket
-from http import HTTPStatus
 from pathlib import Path
 from typing import get_args
 
@@ -69,6 +67,8 @@ from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.importing.collected import Cluster as CollectedCluster
 from lab.topology.topology import builtin_names, topology_schema
 from lab.winrm.inventory import Connection, build_inventory
+from protocol.error_codes import OTHER_STATUSES, ErrorCode
+from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
 from tests.compatibility.pins import HERE, leaves
@@ -112,10 +112,6 @@ CSV_ERRORS = (
     "ForeignContent MediumError NoSuchFile NoSuchGrant NotMountable StaleEpoch VolumeError "
     "VolumeFull VolumeReadOnly WrongKind NoSpace BadParent"
 )
-CODE = re.compile(r"[a-z]+(-[a-z]+)*")
-INDIRECT_CODES = ("store-access-denied", "tls-required")
-"""API error codes that the source does not write next to their status."""
-
 LEVELS = ("info", "warning", "error", "critical")
 
 
@@ -183,23 +179,20 @@ def _literal(node):
     match node:
         case ast.Constant(value):
             return value
-        case ast.Attribute(ast.Name("HTTPStatus"), name):
-            return HTTPStatus[name].value
+        case ast.Attribute(ast.Name("EventId"), name):
+            return EventId[name].value
         case ast.IfExp(body=body):
             return _literal(body)
     return None
 
 
 def api_errors():
-    """Most refusals need a rare situation, so read them from the source instead of a live lab."""
-    for arguments in _coordinator_literals()[1]:
-        match arguments:
-            case [int(status), str(code), *_] if 400 <= status < 600 and CODE.fullmatch(code):
-                yield f"{code} has status {status}"
-        for code in arguments:
-            if isinstance(code, str) and re.fullmatch(r"unknown(-[a-z]+)+", code):
-                yield code
-    yield from _coordinator_literals()[0].intersection(INDIRECT_CODES)
+    """`tests/protocol/test_error_codes.py` shows that the source uses all that is declared."""
+    for code in ErrorCode:
+        yield code.value
+        yield f"{code} has status {code.status}"
+    for code, status in OTHER_STATUSES.items():
+        yield f"{code} has status {status}"
 
 
 def event_ids():

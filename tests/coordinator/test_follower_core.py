@@ -4,6 +4,7 @@ from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
 from coordinator.leadership.candidacy import Candidate
 from coordinator.requests import Declined
 from coordinator.store.interface import Row
+from protocol.error_codes import ErrorCode
 from tests.coordinator.builders import config
 from tests.coordinator.driver import World, formed, with_vm
 
@@ -48,7 +49,7 @@ def test_follower_names_leader_and_its_api() -> None:
     assert (seen.status["leader"], seen.status["leader_api"]) == (leader.name, leader.api)
     assert leader.name in seen.waiting
     assert leader.api in seen.waiting
-    assert follower.refusal() == Declined(421, "not-leader", seen.waiting)
+    assert follower.refusal() == Declined(ErrorCode.NOT_LEADER, seen.waiting)
     assert follower.rejection_reason() == f"The leader is {leader.name}."
 
 

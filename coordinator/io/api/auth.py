@@ -3,13 +3,13 @@
 import stat
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from http import HTTPStatus
 from pathlib import Path
 
 from aiohttp import hdrs, web
 
 from coordinator.access import Tokens, Verdict, authorize
 from coordinator.io.api.route import Reply, error
+from protocol.error_codes import ErrorCode
 from protocol.io.peer_owner import PeerOwners
 from protocol.io.text_file import read_text_file
 from protocol.tokens import TOKEN_VARIABLE, parse_token
@@ -23,16 +23,14 @@ REMEDY = (
 WRONG_TOKEN = f"it sent a token that is not valid for this cluster: check its {TOKEN_VARIABLE}"
 REFUSALS = {
     Verdict.NO_TOKEN: error(
-        HTTPStatus.UNAUTHORIZED,
-        "token-required",
+        ErrorCode.TOKEN_REQUIRED,
         f"This connection is not known to come from the lab's owner, so it needs a token: {REMEDY}",
     ),
     Verdict.WRONG_TOKEN: error(
-        HTTPStatus.UNAUTHORIZED, "invalid-token", f"The token is not valid for this lab: {REMEDY}"
+        ErrorCode.INVALID_TOKEN, f"The token is not valid for this lab: {REMEDY}"
     ),
     Verdict.READ_ONLY: error(
-        HTTPStatus.FORBIDDEN,
-        "read-only-token",
+        ErrorCode.READ_ONLY_TOKEN,
         "The token is read-only and allows only GET requests: use the full token, which hvlab "
         "token prints.",
     ),

@@ -24,6 +24,7 @@ from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, StartGroup
 from coordinator.vms.lifecycle import StartVm
 from coordinator.vms.reconfigure import MoveStoppedVm
+from protocol.error_codes import ErrorCode
 from protocol.names import VmName
 from protocol.suggestions import unknown_name_message
 from protocol.vm_settings.drives import iso_path_problem
@@ -92,21 +93,21 @@ class CoreClient:
 
     def check_running(self) -> Reply | None:
         """Return the error that Windows gives a client of a cluster that is not running."""
-        snapshot, unavailable = self.snapshot, HTTPStatus.SERVICE_UNAVAILABLE
+        snapshot = self.snapshot
         status = snapshot.overview
         if status["cluster"] is None:
-            return self.not_found("no-cluster", "There is no cluster yet: form one first.")
+            return self.no_cluster()
         if status["state"] != RunState.RUNNING.value:
-            return error(unavailable, "cluster-stopped", STOPPED_MESSAGE)
+            return error(ErrorCode.CLUSTER_STOPPED, STOPPED_MESSAGE)
         if status["leader"] is None or not status["quorum"]["has_quorum"]:
-            return error(unavailable, "no-quorum", snapshot.waiting or snapshot.quorum["outlook"])
+            return error(ErrorCode.NO_QUORUM, snapshot.waiting or snapshot.quorum["outlook"])
         return None
 
     def unknown_attempt(self, number: str) -> Reply:
         message = f"There is no migration attempt {number!r}: check the attempt number."
         if not migration_retention(self.snapshot.state.cache).keeps_all:
             message += " Old ones are deleted, as the MigrationRetention properties ask."
-        return self.not_found("unknown-attempt", message)
+        return self.not_found(ErrorCode.UNKNOWN_ATTEMPT, message)
 
     def unknown_vm(self, name: str) -> Reply:
         return self._unknown("VM", name, vms_near(self.snapshot, name))
@@ -123,7 +124,8 @@ class CoreClient:
         return self._unknown("group", name, (*core, *vms_near(self.snapshot, name, CLUSTERED)))
 
     def unknown_resource(self, name: str) -> Reply:
-        snapshot, ending = self.snapshot, name
+        snapshot = self.snapshot
+        ending = name
         for kind in sorted(KINDS.values(), key=len, reverse=True):
             ending = ending.removeprefix(f"{kind} ")
         vms = vms_near(snapshot, ending, CLUSTERED)
@@ -146,11 +148,17 @@ class CoreClient:
         message = unknown_name_message(kind, name, known, hint)
         return self.not_found(f"unknown-{kind.split()[-1].lower()}", message)
 
+    def no_cluster(self) -> Reply:
+        message = "There is no cluster yet: form one first."
+        return self._check_leads() or error(ErrorCode.NO_CLUSTER, message, other_status=404)
+
     def not_found(self, code: str, message: str) -> Reply:
-        """Return 404, or 503 if this coordinator is not leading and so may have stale data."""
-        if waiting := self.snapshot.waiting:
-            return error(HTTPStatus.SERVICE_UNAVAILABLE, "no-quorum", waiting)
-        return error(HTTPStatus.NOT_FOUND, code, message)
+        return self._check_leads() or error(HTTPStatus.NOT_FOUND, code, message)
+
+    def _check_leads(self) -> Reply | None:
+        """Return 503 if this coordinator is not leading: what it lacks may exist all the same."""
+        waiting = self.snapshot.waiting
+        return error(ErrorCode.NO_QUORUM, waiting) if waiting else None
 
 
 def is_success(reply: Reply) -> bool:

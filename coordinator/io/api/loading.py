@@ -5,10 +5,10 @@ Before that its cache is empty, and an answer from it would say that there is no
 
 import asyncio
 from dataclasses import replace
-from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.route import Call, Reply, Route, error
+from protocol.error_codes import ErrorCode
 
 LOAD_TIMEOUT_S = 3.0
 POLL_INTERVAL_S = 0.01
@@ -39,4 +39,4 @@ def _unavailable(out_of_space: list[str]) -> Reply:
     message = (
         f"The coordinator cannot read its store, so the state of the cluster is unknown. {remedy}"
     )
-    return error(HTTPStatus.SERVICE_UNAVAILABLE, "store-unavailable", message)
+    return error(ErrorCode.STORE_UNAVAILABLE, message)

@@ -14,6 +14,7 @@ from pydantic import BaseModel
 from pydantic.alias_generators import to_camel
 
 from coordinator.requests import Accepted, Declined, Response, Unknown
+from protocol.error_codes import ErrorCode
 from protocol.windows.errors import format_hresult, to_hresult
 
 BASE = "/api/v1"
@@ -133,4 +134,4 @@ def to_reply(response: Response, status: int) -> Reply:
         case Declined():
             return refusal_reply(response)
         case Unknown(message):
-            return error(HTTPStatus.GATEWAY_TIMEOUT, "unknown-outcome", message)
+            return error(ErrorCode.UNKNOWN_OUTCOME, message)

@@ -10,6 +10,8 @@ import socket
 import ssl
 from collections.abc import Callable
 
+from coordinator.io.api.route import error
+from protocol.error_codes import ErrorCode
 from protocol.io.tls import CA_VARIABLE, is_certificate_alert, reason_of
 
 HANDSHAKE_TIMEOUT_S = 15.0
@@ -26,8 +28,8 @@ NOT_TRUSTED = (
     "certificate is still valid and lists the address in its URL"
 )
 
-_ERROR = {"code": "tls-required", "message": "This API uses TLS: use an https:// URL."}
-_BODY = json.dumps({"error": _ERROR})
+_REPLY = error(ErrorCode.TLS_REQUIRED, "This API uses TLS: use an https:// URL.")
+_BODY = json.dumps(_REPLY.data)
 PLAIN_RESPONSE = (
     "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nConnection: close\r\n"
     f"Content-Length: {len(_BODY)}\r\n\r\n{_BODY}"

@@ -53,7 +53,7 @@ class ClusterHandlers:
         """Get the cluster and its nodes' validation results."""
         cluster = from_status.cluster(self._core.snapshot)
         if cluster is None:
-            return self._core.not_found("no-cluster", "There is no cluster yet: form one first.")
+            return self._core.no_cluster()
         return Reply(OK, cluster)
 
     @route("POST", "/cluster", Status, CREATED, body=FormBody, errors=(CONFLICT,))

@@ -10,6 +10,7 @@ from coordinator.membership.io.schemas import Cluster, WindowsRelease
 from coordinator.membership.upgrades import UpdateFunctionalLevel, UpdateVmVersion
 from coordinator.status.io import from_status
 from coordinator.vms.io.schemas import Vm
+from protocol.error_codes import ErrorCode
 from protocol.installation import Edition, Management
 from protocol.names import NodeName, VmName
 from protocol.windows.personalities import Personality
@@ -74,7 +75,7 @@ class InstallationHandlers:
         installation = from_status.find(self._core.snapshot.installations, "node", name)
         if installation is None:
             message = f"Node {name!r} is not connected: start its agent, or check the name."
-            return self._core.not_found("unknown-node", message)
+            return self._core.not_found(ErrorCode.UNKNOWN_NODE, message)
         return Reply(OK, installation)
 
     @route(

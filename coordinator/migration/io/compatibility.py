@@ -4,7 +4,7 @@ from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.models import Answered, Name, Query, VhdPath
-from coordinator.io.api.route import INVALID, NOT_FOUND, OK, Call, Reply, error, route
+from coordinator.io.api.route import NOT_FOUND, OK, Call, Reply, error, route
 from coordinator.migration import compatibility
 from coordinator.networks import switches
 from coordinator.requests import Declined
@@ -12,6 +12,7 @@ from coordinator.status.io import from_status
 from coordinator.store.rows import VmRow
 from coordinator.vms.io.schemas import Vm
 from coordinator.vms.io.transfers import ImportBody, import_request
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.naming import resolve, spellings
 from protocol.vm_settings.adapter_list import adapters_of
@@ -60,7 +61,7 @@ class CompatibilityHandlers:
         if isinstance(request, Reply):
             return request
         if request.create.node is None:
-            return error(INVALID, "bad-request", "Name the node to compare the export with.")
+            return error(ErrorCode.BAD_REQUEST, "Name the node to compare the export with.")
         if isinstance(node := self._node(request.create.node), Reply):
             return node
         vm, refusals = compatibility.of_import(self._core.snapshot.state, request, node)
@@ -83,6 +84,6 @@ class CompatibilityHandlers:
         rows = [
             {"code": refusal.code.value, "message": refusal.message, "adapter": number}
             for refusal in refusals
-            for number in (cut_off if refusal.code == "no-switch" and cut_off else [None])
+            for number in (cut_off if refusal.code == ErrorCode.NO_SWITCH and cut_off else [None])
         ]
         return Reply(OK, {"vm": from_status.vm(snapshot.vm_of(vm)), "incompatibilities": rows})

@@ -28,6 +28,7 @@ from coordinator.store.interface import Store
 from coordinator.store.neighbours import Neighbours, collect_neighbours
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.store.validation_row import ValidationRow
+from protocol.error_codes import ErrorCode
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.link import Link
 from protocol.messages import Hello
@@ -159,7 +160,7 @@ class ClusterHost(SlotHost):
             try:
                 other_clusters = await self._neighbours(slot)
             except (StoreError, StoreIndefinite) as exc:
-                return Declined(503, "store-failed", str(exc))
+                return Declined(ErrorCode.STORE_FAILED, str(exc))
             assert isinstance(slot.backend, StandaloneDriver), (
                 "coordinators that share a store have only one slot"
             )

@@ -2,7 +2,7 @@
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.models import DryRunQuery
-from coordinator.io.api.route import CREATED, INVALID, NOT_FOUND, OK, Call, Reply, error, route
+from coordinator.io.api.route import CREATED, NOT_FOUND, OK, Call, Reply, error, route
 from coordinator.networks.io.adapter_schemas import (
     NO_CHANGE,
     AdapterBody,
@@ -22,6 +22,7 @@ from coordinator.networks.switch_plans import (
 )
 from coordinator.preconditions import unknown_node
 from coordinator.status.adapters import node_switches_data
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 from protocol.naming import same_name
 
@@ -37,7 +38,7 @@ class SwitchHandlers:
         """List the virtual switches of a node; none while it is not connected."""
         state, node = self._core.snapshot.state, NodeName(call.path_params["node"])
         if node not in state.cache.nodes:
-            return error(NOT_FOUND, "unknown-node", unknown_node(state, node).message)
+            return error(ErrorCode.UNKNOWN_NODE, unknown_node(state, node).message)
         return Reply(OK, node_switches_data(state, node))
 
     @route("POST", "/nodes/{node}/switches", NodeSwitch, CREATED, body=VirtualSwitchBody)
@@ -51,7 +52,7 @@ class SwitchHandlers:
         """Change or rename a virtual switch."""
         node, name = NodeName(call.path_params["node"]), call.path_params["switch"]
         if not (changes := call.body.changes()):
-            return error(INVALID, "bad-request", NO_CHANGE)
+            return error(ErrorCode.BAD_REQUEST, NO_CHANGE)
         return await self._change_switch(SetSwitch(node, name, changes), OK)
 
     async def _change_switch(self, request: SetSwitch, status: int) -> Reply:
@@ -81,7 +82,7 @@ class SwitchHandlers:
     async def set_host_adapter(self, call: Call) -> Reply:
         """Change a node's virtual adapter, given by its number."""
         if not (changes := call.body.changes()):
-            return error(INVALID, "bad-request", NO_CHANGE)
+            return error(ErrorCode.BAD_REQUEST, NO_CHANGE)
         return await self._change_host_adapter(call, changes, OK)
 
     @route("DELETE", HOST_ADAPTERS + "/{adapter}", NodeSwitch)

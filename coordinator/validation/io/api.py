@@ -17,6 +17,7 @@ from coordinator.validation.io.schemas import (
 )
 from coordinator.validation.reservations import ClearReservation
 from coordinator.validation.runner import CancelValidation, ValidateNodes
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 
 
@@ -61,7 +62,7 @@ class ValidationHandlers:
             message = (
                 f"Validation {row['validation']} is still running: request the report when it ends."
             )
-            return error(CONFLICT, "validation-runs", message)
+            return error(ErrorCode.VALIDATION_RUNS, message)
         from coordinator.validation.report import render_report  # lazy: imports jinja2
 
         return Reply(OK, {"report": row["report"], "html": render_report(row)})
@@ -80,7 +81,7 @@ class ValidationHandlers:
         row = next((row for row in rows if str(row["validation"]) == number), None)
         if row is None:
             message = f"There is no validation {number!r}: check the validation number."
-            return self._core.not_found("unknown-validation", message)
+            return self._core.not_found(ErrorCode.UNKNOWN_VALIDATION, message)
         return row
 
     @route(

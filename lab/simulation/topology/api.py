@@ -31,6 +31,7 @@ from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Store
 from lab.simulation.cluster import SimCluster
 from lab.simulation.world import World
+from protocol.error_codes import ErrorCode
 
 ANSWER_STEP_S = 0.002
 
@@ -99,7 +100,7 @@ class _Transport(Http):
             except ValidationError as exc:
                 assert model is not None
                 message = describe_error(exc, model)
-                return error(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", message)
+                return error(ErrorCode.BAD_REQUEST, message)
         names = {key: unquote(name) for key, name in match.groupdict().items()}
         return await route.handle(Call(names, *parsed))
 

@@ -1,4 +1,5 @@
 import ast
+import functools
 import inspect
 import re
 from collections.abc import Iterator
@@ -8,6 +9,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 from coordinator.eventlog import entries, reconciliation
 from coordinator.eventlog.entries import LogEntry, MemoryFate
+from protocol.event_ids import EventId
 from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.plan_harness import member
@@ -59,13 +61,16 @@ def test_every_log_entry_has_known_level_and_well_formed_text() -> None:
 
 
 def constants(node: ast.expr) -> set[Any]:
-    """Return the possible values of a constant or conditional expression."""
+    """Return the possible values of a constant, an `EventId` or a conditional expression."""
     if isinstance(node, ast.IfExp):
         return constants(node.body) | constants(node.orelse)
+    if isinstance(node, ast.Attribute):
+        return {EventId[node.attr].value}
     assert isinstance(node, ast.Constant), ast.unparse(node)
     return {node.value}
 
 
+@functools.cache
 def raised() -> dict[int, set[str]]:
     """Return every event id that the coordinator can log, with its levels."""
     by_id: dict[int, set[str]] = {}
@@ -82,6 +87,10 @@ def test_documented_event_ids_and_levels_match_the_code() -> None:
 
     assert len(rows) == len({number for number, _, _ in rows}), "an id has two rows"
     assert {int(number): {level} for number, level, _ in rows} == raised()
+
+
+def test_declared_event_ids_are_those_that_are_logged() -> None:
+    assert set(EventId) == raised().keys()
 
 
 def test_log_entry_has_exactly_the_public_fields() -> None:

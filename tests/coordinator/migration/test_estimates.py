@@ -10,6 +10,7 @@ from coordinator.migration.estimates import EstimateDrain, EstimateVm
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.vms.lifecycle import StopVm
+from protocol.error_codes import ErrorCode
 from protocol.messages import SampleWrites
 from protocol.names import AttemptId, NodeName, Verify, VmName
 from tests.coordinator.builders import SQL, A, B, spec
@@ -118,7 +119,7 @@ def test_sampling_failure_is_returned_with_the_nodes_reason() -> None:
 
     says(world, "a", windows=(), forecasts=(), reason="The guest stands still.")
 
-    assert last(world) == Declined(409, "not-sampled", "The guest stands still.")
+    assert last(world) == Declined(ErrorCode.NOT_SAMPLED, "The guest stands still.")
 
 
 def test_estimate_times_out_if_node_does_not_answer() -> None:

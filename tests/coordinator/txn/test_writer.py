@@ -11,11 +11,12 @@ from coordinator.store.interface import Applied, Indefinite, StaleTerm
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Committed, Dropped, TermLost, TxnWriter, WriteSet
 from lab.simulation.store import MemoryStore
+from protocol.error_codes import ErrorCode
 from protocol.names import Term
 from tests.coordinator.builders import config
 
 NOTE = LogEntry(1, "info", "something happened")
-NO = Declined(409, "no", "It cannot be done: do something else.")
+NO = Declined(ErrorCode.AS_IT_WAS, "It cannot be done: do something else.")
 
 
 @dataclass(frozen=True)
