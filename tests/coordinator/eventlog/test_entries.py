@@ -21,6 +21,7 @@ FIELDS = {
 VOTES = VoteConfig(1, ((NodeName("a"), 1), (NodeName("b"), 0)), witness_votes=1)
 SAMPLES = {str: "because", int: 3, float: 1.0, bool: True, VoteConfig: VOTES, Member: member("a")}
 SAMPLES[MemoryFate] = MemoryFate.LOST
+SAMPLES[LogEntry] = entries.space_available("The store")
 ROOT = Path(__file__).parents[3]
 DOCUMENT = ROOT / "docs/reference/events.md"
 
