@@ -22,6 +22,18 @@ FILE_NAME_BYTES_MAX = 192
 
 NOT_IN_FILE_NAMES = '<>:"/\\|?*'
 
+_CASED_AFTER_UNICODE_14 = frozenset(
+    map(
+        chr,
+        (
+            *(0x019B, 0x0264, 0x1C8A, 0xA7CD, 0xA7CF, 0xA7D3, 0xA7D5, 0xA7DB),
+            *range(0x10D70, 0x10D86),
+            *range(0x16EBB, 0x16ED4),
+        ),
+    )
+)
+"""The letters to which Python gives an upper case only from 3.14 or 3.15 on."""
+
 
 @functools.lru_cache(maxsize=2**16)
 def name_key(name: str) -> str:
@@ -44,11 +56,17 @@ def file_key(path: str) -> str:
 
     Each character is replaced by its upper case if that is one character. Nothing is normalised.
     So ß and ss name different files, as do a composed and a decomposed accent. Volumes hold such
-    pairs, so the rule cannot change.
+    pairs, so the rule cannot change, not even with the Python version.
+    `cli/pwsh/base/Files/FileNameComparer.cs` has the same rule.
     """
     if path.isascii():
         return path.upper()
-    return "".join(upper if len(upper := char.upper()) == 1 else char for char in path)
+    return "".join(map(_upper_case, path))
+
+
+def _upper_case(char: str) -> str:
+    upper = char.upper()
+    return upper if len(upper) == 1 and char not in _CASED_AFTER_UNICODE_14 else char
 
 
 def same_file(path: str, other: str) -> bool:

@@ -3,6 +3,7 @@
 The user has an empty cache, no capabilities, and a module with a Get-VM of its own, as PowerCLI is.
 """
 
+import hashlib
 import json
 import os
 import shutil
@@ -14,6 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from hvlab._paths import ROOT
+from protocol.naming import file_key
 from tests.live.winrm_clients import invoke, runspace_pool
 from tests.support import other_versions
 from tests.support.needs import needs_program
@@ -30,6 +32,12 @@ DEBIAN_GOPATH = Path("/usr/share/gocode")
 OTHER_MODULE = "function Get-VM { }; function Get-Cluster { }; function Get-Other { 'other' }"
 LOOKUPS = "(Get-Command Get-VM).ModuleName; (Get-Command Get-Cluster).ModuleName; Get-Other"
 LOOKUP_RESULTS = ["Hyper-V", "FailoverClusters", "other"]
+DIGEST_OF_FILE_KEYS = """
+import hashlib
+from protocol.naming import file_key
+characters = "".join(map(chr, range(0x110000)))
+print(hashlib.sha256(file_key(characters).encode(errors="ignore")).hexdigest())
+"""
 DRAIN = r"""
 $ErrorActionPreference = 'Stop'
 $volume = 'C:\ClusterStorage\Volume1'
@@ -129,6 +137,13 @@ def test_doctor_compiles_every_module_and_names_the_versions(user):
     assert checks["pwsh"]["problem"] is None
     assert f"PowerShell {OLDEST_POWERSHELL}." in checks["pwsh"]["detail"]
     assert not checks["network namespaces"]["available"]
+
+
+def test_file_names_fold_as_with_this_python(user):
+    characters = "".join(map(chr, range(0x110000)))
+    expected = hashlib.sha256(file_key(characters).encode(errors="ignore"))
+
+    assert user.run("python", "-c", DIGEST_OF_FILE_KEYS).strip() == expected.hexdigest()
 
 
 def test_script_creates_a_vm_and_drains_its_node(user, node1):
