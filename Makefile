@@ -110,10 +110,11 @@ soak: $(INSTALLED) ## migrate for MINUTES (60) in a lab with a SAN; check that n
 explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 15 minutes each
 	@.venv/bin/python -m lab.exploration --minutes 15
 
-fuzz: $(INSTALLED) ## fuzz the page receiver and the VHD reader, for five minutes each
+fuzz: $(INSTALLED) ## fuzz the page receiver, the VHD reader and Windows paths, for five minutes each
 	@$(PIP) install --require-hashes -r requirements-fuzz.lock
 	@.venv/bin/python -m tests.fuzz -max_total_time=300 -max_len=4096
 	@.venv/bin/python -m tests.fuzz vhds -max_total_time=300 -max_len=64
+	@.venv/bin/python -m tests.fuzz.paths 300
 
 ##@ Linux guests
 

@@ -23,6 +23,7 @@ networks:
   storage: {subnet: 10.0.8.0/24, role: None}
 nodes:
   node1: {memory: 128MiB}
+  node2: {memory: 32MiB}
 coordinator: {networks: [management]}
 san:
   luns: [{name: data1, size: 128MiB, use: volume}, {name: data2, size: 64MiB, use: volume}]
@@ -85,8 +86,12 @@ def files(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def ps(tmp_path_factory, files):
-    lab = Cli(tmp_path_factory.mktemp("lab"), TOPOLOGY)
+def lab(tmp_path_factory):
+    return Cli(tmp_path_factory.mktemp("lab"), TOPOLOGY)
+
+
+@pytest.fixture(scope="module")
+def ps(lab, files):
     try:
         api = lab.data("up", str(lab.topology), apart=True)["api"]
         with PowerShell(api, default_node="node1", drives=files / "c", environ=lab.env) as ps:
@@ -226,10 +231,119 @@ def test_unusable_real_disk_is_refused_with_its_cause(ps, files, make, extension
 
 @needs_qemu_img
 def test_real_disk_is_adopted_only_when_it_is_used(ps, files):
-    real_disks.intact(files / "c/nodes/node1/Temp/intact.vhdx")
+    content = real_disks.intact(files / "c/nodes/node1/Temp/intact.vhdx")
 
     assert ps(r"""
         Resize-VHD C:\Temp\intact.vhdx 1GB -WhatIf
         Add-VMHardDiskDrive frozen -Path C:\Temp\intact.vhdx -WhatIf
-        @(Get-VHD C:\Temp\intact.*).Count; (Get-VHD C:\Temp\intact.vhdx).Size
-    """) == [0, 8 << 20]
+        (Get-VHD C:\Temp\intact.vhdx).Size; Test-VHD C:\Temp\intact.vhdx
+        Convert-VHD C:\Temp\intact.vhdx C:\Temp\from-intact.vhdx
+        @(Get-VHD C:\Temp\intact.*).Count
+    """) == [8 << 20, True, 0]
+    assert (files / "c/nodes/node1/Temp/intact.vhdx").read_bytes() == content
+
+    ps(r"Resize-VHD C:\Temp\intact.vhdx 16MB")
+    assert ps(r"(Get-VHD C:\Temp\intact.*).Size") == [16 << 20]
+
+
+@pytest.fixture(scope="module")
+def export(ps):
+    """The export of a VM with one disk, which no longer exists."""
+    ps(rf"""
+        $null = New-VM app 1MB -Path {V1} -NewVHDPath {V1}\app\disk1.vhd -NewVHDSizeBytes 1MB
+        Export-VM app {V2}; Remove-VM app -Force; Remove-Item {V1}\app\disk1.vhd
+    """)
+    return rf"{V2}\app"
+
+
+def test_refused_request_leaves_a_real_disk_as_it_was(ps, files, export):
+    disk = r"C:\Temp\mine.vhd"
+    ps(rf"Copy-Item {export}\disk1.vhd {disk}")
+    before = state_of(ps, files)
+    for command in (
+        f"Add-VMHardDiskDrive running -ControllerType IDE -Path {disk}",
+        f"Get-VMHardDiskDrive running | Set-VMHardDiskDrive -Path {disk}",
+        f"New-VM second 1MB -Generation 2 -VHDPath {disk}",
+        f"New-VM running 1MB -VHDPath {disk}",
+        rf"New-VHD {V1}\free.vhd -ParentPath {disk}",
+        f"Resize-VHD {disk} 1001",
+        rf"Merge-VHD {V1}\child.vhd {disk}",
+        rf"Convert-VHD {disk} {V1}\free.vhd -DeleteSource",
+    ):
+        (error,) = ps.run(command).errors
+        assert error["code"] != "partly-done", command
+        assert state_of(ps, files) == before, command
+
+    ps(f"$null = New-VM second 1MB -VHDPath {disk}")
+    assert ps(r"(Get-VHD C:\Temp\mine.*).Size") == [1 << 20]
+
+
+def test_import_beside_its_export_takes_other_names_and_leaves_the_export_whole(ps, export):
+    exported = rf"Get-ChildItem {export} -Recurse -File | Get-FileHash | ForEach-Object Hash"
+    before = ps(exported)
+
+    disk = ps.one(rf"""
+        (Import-VM {export} -Copy -VirtualMachinePath {V2} | Get-VMHardDiskDrive).Path
+    """)
+    ps(f"$null = Test-Path {disk}; Remove-VM app -Force; Remove-Item {disk}")
+
+    assert disk == rf"{export}\app-disk1.vhd"
+    assert ps(exported) == before
+
+
+def test_no_move_or_export_puts_a_disk_and_a_file_at_one_path(ps, files):
+    ps(rf"""
+        $null = New-VM mover 1MB -Path {V1} -NewVHDPath {V1}\mover\os.vhd -NewVHDSizeBytes 1MB
+        $null = New-Item {V2}\MOVER\OS.vhd, C:\VMs\mover\os.vhd -Value keep -Force
+    """)
+    before = state_of(ps, files)
+    for command in (
+        f"Move-VMStorage mover {V2}",
+        r"Move-VMStorage mover C:\VMs",
+        r"Move-VMStorage mover C:\VMs\mover",
+        f"Export-VM mover {V1}",
+    ):
+        assert "already exists" in refusal_of(ps, command), command
+    assert state_of(ps, files) == before
+
+
+def test_move_that_its_target_refuses_leaves_the_files_where_they_are(ps):
+    ps(rf"$null = New-VM big 48MB -Path {V1} -NewVHDPath {V1}\big\os.vhd -NewVHDSizeBytes 1MB")
+
+    (error,) = ps.run(f"Move-VM big node2 -IncludeStorage -DestinationStoragePath {V2}").errors
+
+    assert error["code"] == "no-memory"
+    assert ps("(Get-VMHardDiskDrive big).Path") == [rf"{V1}\big\os.vhd"]
+
+
+def test_path_of_both_a_disk_and_a_file_is_an_error_until_one_has_gone(ps, lab):
+    both = rf"{V1}\both\a.vhd"
+    ps(f"$null = New-Item {both} -Value keep -Force")
+    lab.data("vhd", "create", "Volume1/both/a.vhd", "1MiB", apart=True)
+    for command in (
+        "Get-Content $both",
+        "Set-Content $both new",
+        "Remove-Item $both",
+        r"Copy-Item $both C:\Temp\copy.vhd",
+        r"Move-Item $both C:\Temp\copy.vhd",
+        rf"Copy-Item {V1}\free.vhd $both",
+        rf"Rename-Item {V1}\both renamed",
+        "Get-VHD $both",
+        "Resize-VHD $both 2MB",
+        "Add-VMHardDiskDrive frozen -Path $both",
+    ):
+        message = refusal_of(ps, f"$both = '{both}'; {command}")
+        assert "Volume1/both/a.vhd" in message, command
+        assert "file of 4 bytes" in message, command
+
+    ps(rf"Push-Location {V1}\both; /bin/mv a.vhd a.txt; Pop-Location")
+    assert ps(rf"Get-Content {V1}\both\a.txt; (Get-VHD {both}).Size") == ["keep", 1 << 20]
+
+
+def test_names_that_differ_in_more_than_case_are_two_files(ps):
+    assert ps(rf"""
+        $composed, $decomposed = "{V1}\n\`u{{e9}}.vhd", "{V1}\n\e`u{{301}}.vhd"
+        $null = New-VHD $composed 1MB; Move-Item $composed $decomposed
+        Test-Path $composed; $null = New-VHD $composed 2MB
+        (Get-VHD $composed.ToUpper()).Size; (Get-VHD $decomposed.ToUpper()).Size
+    """) == [False, 2 << 20, 1 << 20]

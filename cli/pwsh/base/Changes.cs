@@ -66,6 +66,15 @@ public sealed class Changes
         }
     }
 
+    /// <summary>Send writes that the cmdlet makes for its own use, and accounts for itself.</summary>
+    internal static void Untracked(Action writes)
+    {
+        var changes = current;
+        current = null;
+        try { writes(); }
+        finally { current = changes; }
+    }
+
     /// <summary>Send a write, such as "POST /vms", and note it if it is accepted.</summary>
     internal static JsonNode Send(string request, string? body, Func<JsonNode> send)
     {

@@ -57,6 +57,13 @@ static class Internals
     /// <summary>Assign to a public property whose setter is not public.</summary>
     public static void SetProperty<T>(T owner, string name, object value) => Property(typeof(T), name).SetValue(owner, value);
 
+    /// <summary>Make a drive that need not be in the session's list that of the current location.</summary>
+    public static void SetCurrentDrive(SessionState session, PSDriveInfo drive)
+    {
+        var state = Get(session, "Internal");
+        Property(state.GetType(), "CurrentDrive").SetValue(state, drive);
+    }
+
     public static void SetParameterSet(Cmdlet cmdlet, string name) => Method(typeof(Cmdlet), "SetParameterSetName").Invoke(cmdlet, [name]);
 
     /// <summary>Add a session to those that Get-PSSession lists.</summary>
@@ -138,7 +145,7 @@ static class Internals
 
     public static void DiscardOutput(Cmdlet cmdlet, Action action) => RedirectOutput(cmdlet, action, (_, _) => { });
 
-    static void RedirectOutput(Cmdlet cmdlet, Action action, Action<PSObject, Action<object>> forward)
+    public static void RedirectOutput(Cmdlet cmdlet, Action action, Action<PSObject, Action<object>> forward)
     {
         var pipe = Property(cmdlet.CommandRuntime.GetType(), "OutputPipe");
         var real = pipe.GetValue(cmdlet.CommandRuntime);

@@ -27,11 +27,12 @@ public static class Names
 
     /// <summary>The items with this name, or else those that match it as a wildcard pattern.</summary>
     /// <exception cref="HvlabException">A name without wildcards matches nothing.</exception>
-    public static List<T> Select<T>(IEnumerable<T> all, Func<T, string> nameOf, string pattern, string code, string kind)
+    public static List<T> Select<T>(IEnumerable<T> all, Func<T, string> nameOf, string pattern, string code, string kind,
+        Func<string, string, bool> isSame = null)
     {
         var items = all.ToList();
         if (IsAll(pattern)) return items;
-        var named = Named(items, nameOf, pattern);
+        var named = Named(items, nameOf, pattern, isSame);
         var matching = Wildcard(pattern) is { } wildcard ? items.FindAll(one => wildcard.IsMatch(nameOf(one))) : null;
         if (named.Count == 0) return matching ?? throw HvlabException.Unknown(code, kind, pattern, items.Select(nameOf));
         if (pattern.AsSpan().ContainsAny('*', '?') && matching?.Except(named).Any() == true)
@@ -40,8 +41,8 @@ public static class Names
     }
 
     /// <summary>The items with this name, which is never a pattern. The exact spelling has precedence.</summary>
-    public static List<T> Named<T>(List<T> items, Func<T, string> nameOf, string name) =>
-        items.FindAll(one => nameOf(one) == name) is { Count: > 0 } exact ? exact : items.FindAll(one => Same(nameOf(one), name));
+    public static List<T> Named<T>(List<T> items, Func<T, string> nameOf, string name, Func<string, string, bool> isSame = null) =>
+        items.FindAll(one => nameOf(one) == name) is { Count: > 0 } exact ? exact : items.FindAll(one => (isSame ?? Same)(nameOf(one), name));
 
     /// <summary>The text as a pattern, or null if it has no wildcards or is malformed, as with an unclosed bracket.</summary>
     public static WildcardPattern Wildcard(string text)

@@ -38,6 +38,9 @@ static class Boundary
     {
         Try("errors name Linux paths", () => Internals.SetValue(session.PSVariable.Get("Error"), new ErrorList(session.PSVariable.GetValue("Error"))));
         session.InvokeCommand.LocationChangedAction += (_, change) => CorrectCase(change.NewPath);
+        void LimitLocation() => Try(".. may lead out of a share", () => ParentFolders.LimitLocation(session));
+        session.InvokeCommand.LocationChangedAction += (_, _) => LimitLocation();
+        Try(".. may lead out of the start folder's drive", () => Internals.WhenOpen(session, _ => LimitLocation()));
         session.InvokeCommand.PostCommandLookupAction += (_, lookup) =>
         {
             if (((lookup.Command as AliasInfo)?.ResolvedCommand ?? lookup.Command) is CmdletInfo cmdlet)

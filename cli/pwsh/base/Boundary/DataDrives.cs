@@ -6,7 +6,8 @@ namespace Hvlab.Windows;
 /// <remarks>The cluster and the DriveFilter know only that mount path, so all that holds for drive C: holds for the others.</remarks>
 public static class DataDrives
 {
-    const string Folder = "hvlab-drives", MountPrefix = $@"C:\{Folder}\";
+    internal const string Folder = "hvlab-drives";
+    const string MountPrefix = $@"C:\{Folder}\";
 
     public static char[] Letters(string node) => FileCalls.Untranslated(() =>
     {
@@ -22,7 +23,7 @@ public static class DataDrives
 
     /// <summary>The reverse of ToMountPath.</summary>
     public static string Show(string path) =>
-        path?.StartsWith(MountPrefix, StringComparison.OrdinalIgnoreCase) == true && path[MountPrefix.Length..] is ([_] or [_, '\\', ..]) and var rest
+        path != null && FileNameComparer.IsBelow(path, MountPrefix) && path[MountPrefix.Length..] is ([_] or [_, '\\', ..]) and var rest
             ? $@"{rest[0]}:\{rest[1..].TrimStart('\\')}"
             : path;
 }

@@ -60,6 +60,26 @@ public static partial class SystemDrive
     /// <summary>Whether a Linux path is on the drive of some node.</summary>
     internal static bool Contains(string path) => RootOf(path) != null;
 
+    /// <summary>A node on whose drive a Linux path is, and the path on its C:, or null.</summary>
+    internal static (string Node, string Path)? OnDrive(string path)
+    {
+        if (RootOf(path) is not { } root) return null;
+        var node = root == sharedFolder ? Node.Current : Uri.UnescapeDataString(Path.GetFileName(root));
+        return (node, $"C:{path[root.Length..]}".Replace('/', '\\'));
+    }
+
+    /// <summary>The beginning of a Linux path that stands for the root of a drive or share, or null.</summary>
+    internal static string TopOf(string path)
+    {
+        // pwsh -File C:\a.ps1 puts the current folder before the script's path.
+        if (Current != null && path is ['/', ..] && DrivePath(path) is { } typed) return path[..(path.Length - typed.Length + 2)];
+        var aliased = Below(NetworkFolder, path);
+        if (aliased != null) return string.Join('/', aliased.Split('/', '\\').Take(2).Prepend(NetworkFolder)).TrimEnd('/');
+        if (RootOf(path) is not { } root) return null;
+        var isOnDataDrive = Below(root, path).Split('/', '\\') is [DataDrives.Folder, [>= 'D' and <= 'Z'], ..];
+        return isOnDataDrive ? path[..$"{root}/{DataDrives.Folder}/D".Length] : root;
+    }
+
     /// <summary>Look up a Linux path on a drive without regard to case. Throws if a link leads off the drive.</summary>
     internal static string Find(string path, bool followsLink) => FileCalls.Untranslated(() =>
     {
@@ -89,7 +109,7 @@ public static partial class SystemDrive
     {
         var exact = Path.Join(folder, name);
         if (Path.Exists(exact) || !Directory.Exists(folder)) return exact;
-        return Directory.EnumerateFileSystemEntries(folder).FirstOrDefault(entry => entry.Equals(exact, StringComparison.OrdinalIgnoreCase)) ?? exact;
+        return Directory.EnumerateFileSystemEntries(folder).FirstOrDefault(entry => FileNameComparer.Same(entry, exact)) ?? exact;
     }
 
     /// <summary>The path from its drive letter on, or null. .NET takes such a path for relative, and puts the current folder before it.</summary>

@@ -11,14 +11,32 @@ public sealed class JoinPathCommand : Builtin.JoinPathCommand
     protected override void ProcessRecord()
     {
         Path = Array.ConvertAll(Path, NetworkPaths.AliasText);
-        PathCmdlets.Translate(this, base.ProcessRecord, Path);
+        var mayLeaveDrive = Resolve && Array.Exists(Path, path => SystemDrive.TopOf(path) != null);
+        PathCmdlets.Translate(this, mayLeaveDrive ? JoinAndResolve : base.ProcessRecord, Path);
+    }
+
+    void JoinAndResolve()
+    {
+        var joined = new List<string>();
+        Resolve = false;
+        try { Internals.RedirectOutput(this, base.ProcessRecord, (path, _) => joined.Add(ParentFolders.Resolve($"{path}"))); }
+        finally { Resolve = true; }
+        foreach (var path in joined)
+        {
+            try { WriteObject(SessionState.Path.GetResolvedPSPathFromPSPath(path).Select(found => found.Path), enumerateCollection: true); }
+            catch (ItemNotFoundException error) { WriteError(new ErrorRecord(error.ErrorRecord, error)); }
+        }
     }
 }
 
 [Cmdlet(VerbsCommon.Split, "Path", DefaultParameterSetName = "ParentSet"), OutputType(typeof(string), typeof(bool))]
 public sealed class SplitPathCommand : Builtin.SplitPathCommand
 {
-    protected override void ProcessRecord() => PathCmdlets.Translate(this, base.ProcessRecord, Path);
+    protected override void ProcessRecord()
+    {
+        if (Resolve) Path = Array.ConvertAll(Path, path => ParentFolders.Resolve(NetworkPaths.ToAlias(path)));
+        PathCmdlets.Translate(this, base.ProcessRecord, Path);
+    }
 }
 
 [Cmdlet(VerbsData.Convert, "Path", DefaultParameterSetName = "Path"), OutputType(typeof(string))]
@@ -36,7 +54,11 @@ public sealed class GetItemCommand : Builtin.GetItemCommand
 [Cmdlet(VerbsCommon.New, "Item", DefaultParameterSetName = "pathSet", SupportsShouldProcess = true)]
 public sealed class NewItemCommand : Builtin.NewItemCommand
 {
-    protected override void ProcessRecord() => Internals.MapOutput(this, base.ProcessRecord, PathCmdlets.TranslateItem);
+    protected override void ProcessRecord()
+    {
+        PathCmdlets.RequireOnDrive(this, Path, Name);
+        Internals.MapOutput(this, base.ProcessRecord, PathCmdlets.TranslateItem);
+    }
 }
 
 [Cmdlet(VerbsCommon.Get, "ChildItem", DefaultParameterSetName = "Items")]
@@ -46,6 +68,7 @@ public sealed class GetChildItemCommand : Builtin.GetChildItemCommand
 
     protected override void ProcessRecord()
     {
+        PathCmdlets.RequireOnDrive(this, Path, Filter);
         string[] patterns = [Filter, .. Path ?? [], .. Include ?? []];
         foreach (var extension in StrictExtensions)
         {
@@ -77,6 +100,19 @@ static class PathCmdlets
     public static void Translate(Cmdlet cmdlet, Action process, string[] paths) => Internals.MapOutput(cmdlet, process, result =>
         result.BaseObject is not string path ? result
         : Array.TrueForAll(paths, one => one is ['\\', '\\', ..]) ? path.Replace('/', '\\') : Boundary.Show(path));
+
+    /// <summary>Refuse a name or filter that leads out of a folder's drive or share. The provider would just append it.</summary>
+    public static void RequireOnDrive(PSCmdlet cmdlet, string[] folders, string name)
+    {
+        if (!ParentFolders.AreIn(name)) return;
+        foreach (var folder in folders is { Length: > 0 } ? folders : ["."])
+        {
+            var path = $"{cmdlet.GetUnresolvedProviderPathFromPSPath(folder)}/{name.Replace('\\', '/')}";
+            if (SystemDrive.TopOf(path) == null || ParentFolders.Resolve(path).TrimEnd('/') == Path.GetFullPath(path).TrimEnd('/')) continue;
+            var message = $"{name} leads out of the drive or share of {SystemDrive.ToShown(folder)}: remove a .. from it";
+            cmdlet.ThrowTerminatingError(new HvlabException("bad-path", message, ErrorCategory.InvalidArgument, name).ToErrorRecord());
+        }
+    }
 
     /// <summary>Change what PathProperties cannot: "$file", and the heading of a listing. PSPath stays, because pipelines bind it.</summary>
     public static object TranslateItem(PSObject item)

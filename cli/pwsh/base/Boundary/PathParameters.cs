@@ -3,6 +3,7 @@ using System.Collections;
 namespace Hvlab.Windows;
 
 /// <summary>Gives PowerShell's own cmdlets the alias of a network path, as their arguments are bound. See NetworkPaths.</summary>
+/// <remarks>It also resolves .. where PowerShell would not know the root of the drive. See ParentFolders.</remarks>
 static class PathParameters
 {
     const string Provider = "FileSystem::";
@@ -26,14 +27,15 @@ static class PathParameters
         {
             if (Unwrap(inputData) is not IList list) return Translate(inputData);
             var items = list.Cast<object>().ToArray();
-            return Array.Exists(items, item => NetworkPathIn(item) != null) ? Array.ConvertAll(items, Translate) : inputData;
+            return Array.Exists(items, item => Translated(item) != null) ? Array.ConvertAll(items, Translate) : inputData;
         }
 
         static object Unwrap(object value) => (value as PSObject)?.BaseObject ?? value;
 
-        static object Translate(object value) => NetworkPathIn(value) is { } path ? NetworkPaths.ToAlias(path) : value;
+        static object Translate(object value) => Translated(value) ?? value;
 
-        static string NetworkPathIn(object value)
+        /// <summary>The path to use in place of an argument, or null.</summary>
+        static string Translated(object value)
         {
             var path = Unwrap(value) switch
             {
@@ -41,8 +43,13 @@ static class PathParameters
                 System.IO.FileSystemInfo or PathInfo => SystemDrive.ToWindows(value.ToString()),
                 _ => "",
             };
-            if (path.IndexOf(Provider, StringComparison.OrdinalIgnoreCase) is >= 0 and var start) path = path[(start + Provider.Length)..];
-            return NetworkPaths.IsNetworkPath(path) ? path : null;
+            var start = path.IndexOf(Provider, StringComparison.OrdinalIgnoreCase);
+            if (start >= 0) path = path[(start + Provider.Length)..];
+            if (NetworkPaths.IsNetworkPath(path)) return NetworkPaths.ToAlias(path);
+            if (!ParentFolders.AreIn(path)) return null;
+            // After the provider's name, PowerShell takes C: for a folder and not for its drive.
+            var resolved = start >= 0 ? StandIns.Argument(path) : ParentFolders.Resolve(path);
+            return resolved == path ? null : resolved;
         }
     }
 }

@@ -39,7 +39,8 @@ public static class PathProperties
     public static string Path(PSObject item) => Boundary.Show((string)item.BaseObject.GetType().GetProperty("Path").GetValue(item.BaseObject));
     public static string ToString(PSObject item) => Boundary.Show(item.BaseObject.ToString());
 
-    static bool IsRoot(PSObject item) => FullName(item) is [_, ':', '\\'];
+    static bool IsRoot(PSObject item) => FullName(item) is var path && (path is [_, ':', '\\']
+        || NetworkPaths.IsNetworkPath(path) && WindowsPath.GetPathRoot(path) == path.TrimEnd('\\'));
 
     /// <summary>An object that compiled code made from C:\a\b takes all of that for one name in the current folder.</summary>
     static string LinuxPath(PSObject item)

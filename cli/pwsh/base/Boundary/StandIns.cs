@@ -76,7 +76,7 @@ public static class StandIns
     {
         if (SystemDrive.Current == null) return path;
         var translated = DataDrives.ToMountPath(Node.Current, NetworkPaths.ToAlias(path));
-        return translated is ['C' or 'c', ':', ..] ? SystemDrive.Expand(translated) : translated;
+        return translated is ['C' or 'c', ':', ..] ? SystemDrive.Expand(translated) : ParentFolders.Resolve(translated);
     }
 
     public static string Result(string path) => SystemDrive.ToShown(path);

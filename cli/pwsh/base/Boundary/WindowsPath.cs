@@ -44,7 +44,7 @@ public static class WindowsPath
         left == "" || Slashes.Contains(left[^1]) || Slashes.Contains(right[0]) ? left + right : left + (IsWindows(left) ? '\\' : '/') + right);
 
     public static string GetFullPath(string path) => HasDrive(path) ? $@"{path[..2]}{Path.GetFullPath("/" + path[2..].Replace('\\', '/'))}".Replace('/', '\\')
-        : path is ['\\', '\\', ..] ? path : SystemDrive.ToShown(Path.GetFullPath(path));
+        : path is ['\\', '\\', ..] ? path : SystemDrive.ToShown(Path.GetFullPath(ParentFolders.Resolve(path)));
 
     public static string GetFullPath(string path, string basePath) =>
         HasDrive(path) || HasDrive(basePath) ? GetFullPath(Combine(basePath, path)) : Path.GetFullPath(path, basePath);
@@ -53,7 +53,7 @@ public static class WindowsPath
     {
         if (!HasDrive(relativeTo) || !HasDrive(path)) return Path.GetRelativePath(relativeTo, path);
         var (from, to) = (Parts(relativeTo), Parts(path));
-        var common = from.Zip(to).TakeWhile(pair => pair.First.Equals(pair.Second, StringComparison.OrdinalIgnoreCase)).Count();
+        var common = from.Zip(to).TakeWhile(pair => FileNameComparer.Same(pair.First, pair.Second)).Count();
         return common == 0 ? path : string.Join('\\', from[common..].Select(_ => "..").Concat(to[common..]).DefaultIfEmpty("."));
 
         static string[] Parts(string path) => GetFullPath(path).Split('\\', StringSplitOptions.RemoveEmptyEntries);

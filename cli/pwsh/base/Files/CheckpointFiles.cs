@@ -12,7 +12,7 @@ public static class CheckpointFiles
 
     /// <summary>The file at a path of a node, or null.</summary>
     public static JsonNode At(Api api, string path) => !path.Contains(".avhd", StringComparison.OrdinalIgnoreCase) ? null
-        : api.List($"/vms").SelectMany(Of).FirstOrDefault(file => Names.Same(file.Str("full_path"), path.Replace('/', '\\')));
+        : api.List($"/vms").SelectMany(Of).FirstOrDefault(file => FileNameComparer.Same(file.Str("full_path"), path.Replace('/', '\\')));
 
     /// <summary>Windows lets a script change or copy such a file, even if that breaks the checkpoints.</summary>
     public static HvlabException Refusal(JsonNode file) => new("not-supported",

@@ -55,7 +55,7 @@ sealed class DiskFiles : DriveFilter
             return false;
         }
         Transfer($"/vhds/move", disk, to, replaces);
-        if (Names.Same(from, to)) return false; // only the case changes, so the placeholder is renamed
+        if (FileNameComparer.Same(from, to)) return false; // only the case changes, so the placeholder is renamed
         File.Delete(from);
         ShowDisk(to);
         return true;
@@ -91,17 +91,18 @@ sealed class DiskFiles : DriveFilter
         Expire();
         Update();
         if (Volumes.TryGetValue(from, out var volume)) return RenameVolume(volume, from, to);
-        if (Volumes.Keys.Concat(Configurations.Keys).FirstOrDefault(path => IsBelow(path, from)) is { } held) throw InUse(from, $"It holds {held}.");
-        if (IsBelow(to, from) || File.Exists(to) || !HasFolder(to)) return false; // which fails, as it should
-        var moves = Disks.Where(disk => IsBelow(disk.Key, from)).Select(disk => (Disk: disk.Value, To: to + disk.Key[from.Length..])).ToList();
-        var changesOnlyCase = Names.Same(from, to);
+        if (Volumes.Keys.Concat(Configurations.Keys).FirstOrDefault(path => FileNameComparer.IsBelow(path, from)) is { } held) throw InUse(from, $"It holds {held}.");
+        if (FileNameComparer.IsBelow(to, from) || File.Exists(to) || !HasFolder(to)) return false; // which fails, as it should
+        var moves = Disks.Where(disk => FileNameComparer.IsBelow(disk.Key, from)).Select(disk => (Disk: disk.Value, To: to + disk.Key[from.Length..])).ToList();
+        var changesOnlyCase = FileNameComparer.Same(from, to);
         if (moves.Count > 0 && !changesOnlyCase && Directory.Exists(to))
             throw Unsupported($"Cannot create '{to}' because a file or directory with the same name already exists.");
+        foreach (var move in moves) DiskAt(PathOf(move.Disk));
         foreach (var move in moves) Transfer($"/vhds/move", move.Disk, move.To, isDryRun: true);
         BeginMove(from, to);
         MoveAllOrNone(moves);
         if (moves.Count == 0 || changesOnlyCase) return false;
-        Merge(SystemDrive.ToReal(from), SystemDrive.ToReal(to));
+        MoveOtherFiles(from, to, done: $"The virtual disks of {from} were moved to {to}");
         VolumeSpace.Touch(from);
         VolumeSpace.Touch(to);
         return true;
@@ -130,10 +131,19 @@ sealed class DiskFiles : DriveFilter
     /// <summary>As on Windows, a volume is renamed by renaming its folder.</summary>
     static bool RenameVolume(JsonNode volume, string from, string to)
     {
-        if (!Names.Same(WindowsPath.GetDirectoryName(from), WindowsPath.GetDirectoryName(to))) throw InUse(from, "It is a shared volume.");
+        if (!FileNameComparer.Same(WindowsPath.GetDirectoryName(from), WindowsPath.GetDirectoryName(to))) throw InUse(from, "It is a shared volume.");
         Post(from, $"/volumes/{volume.Str("name")}/rename", new { name = WindowsPath.GetFileName(to) });
-        Merge(SystemDrive.ToReal(from), SystemDrive.ToReal(to));
+        MoveOtherFiles(from, to, done: $"The volume {from} was renamed to {to}");
         return true;
+    }
+
+    static void MoveOtherFiles(string from, string to, string done)
+    {
+        try { Merge(SystemDrive.ToReal(from), SystemDrive.ToReal(to)); }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            throw new IOException($"{done}, but not all other files followed: {error.Message}", NotSupported);
+        }
     }
 
     /// <summary>Move a folder, although another session may just have made the new one for its placeholders.</summary>
@@ -187,10 +197,10 @@ sealed class DiskFiles : DriveFilter
     /// <summary>The disk at a path as it is now, or null. A stray placeholder is one that a program has copied.</summary>
     static JsonNode DiskAt(string path, bool mayBeStray = false)
     {
-        if (!IsPlaceholder(path)) return null;
-        Expire();
-        Update();
-        if (Disks.TryGetValue(path, out var disk) || IsCurrent && (mayBeStray || !File.Exists(path))) return disk;
+        PathTarget target;
+        try { target = PathTarget.InSession(path); }
+        catch (HvlabException conflict) { throw new IOException(conflict.Message, NotSupported); }
+        if (target.Disk != null || !IsPlaceholder(path) || IsCurrent && mayBeStray) return target.Disk;
         throw Unsupported($"{path} is the placeholder of a virtual disk that this node cannot reach now.");
     }
 

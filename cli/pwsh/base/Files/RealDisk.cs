@@ -8,6 +8,7 @@ namespace Hvlab.Windows;
 public sealed class RealDisk
 {
     const int FooterBytes = 512, RegionTableAt = 192 << 10, TableBytes = 64 << 10, EntryBytes = 32;
+    const int FirstHeaderAt = 64 << 10, SecondHeaderAt = 128 << 10, LogSectorBytes = 4096;
     const int FixedVhd = 2, DynamicVhd = 3, DifferencingVhd = 4, VhdxIsAllocated = 1, VhdxHasParent = 2;
 
     static readonly Guid MetadataRegion = new("8B7CA206-4790-4B9A-B8FE-575F050F886E"), FileParameters = new("CAA16737-FA36-4D43-B3B6-33F0AA44E76B"),
@@ -25,7 +26,7 @@ public sealed class RealDisk
         row["format"] = format;
         row["file_bytes"] = RandomAccess.GetLength(file);
         Row = JsonNode.Parse(row.ToJsonString()); // only a parsed number converts to any integer type
-        if (!Names.Same(Path.GetExtension(real), $".{format}"))
+        if (!FileNameComparer.Same(Path.GetExtension(real), $".{format}"))
             throw new HvlabException("bad-path", $"{shown} is a {format.ToUpperInvariant()} file: give it the extension .{format}", ErrorCategory.InvalidArgument, shown);
     }
 
@@ -35,25 +36,52 @@ public sealed class RealDisk
     /// <summary>Whether it is part of an export, which a cmdlet that only reads must leave as it is.</summary>
     public bool IsExported => ExportFolder.IsExport(Path.GetDirectoryName(real)) || ExportFolder.IsSecondName(real);
 
-    /// <summary>Whether a file has content of its own, and so is no disk of the lab.</summary>
-    public static bool Exists(string real) => FileCalls.Unfiltered(() => VolumeMirror.LengthOf(real) > 0 && !VolumeMirror.HasNotice(real));
-
-    /// <summary>The real disk at a Linux path, or null. Throws, naming the file as `shown`, if hvlab cannot use it.</summary>
-    public static RealDisk At(string real, string shown) => Exists(real) ? FileCalls.Unfiltered(() => new RealDisk(real, shown)) : null;
+    /// <summary>The ordinary file of a path as a disk, or null. Throws, naming the file as `shown`, if hvlab cannot use it.</summary>
+    public static RealDisk At(PathTarget target, string shown) =>
+        FileCalls.Unfiltered(() => File.Exists(target.OrdinaryFile) ? new RealDisk(target.OrdinaryFile, shown) : null);
 
     /// <summary>Create a disk of the lab with its content. `location` is a path for the API.</summary>
     public JsonNode CopyTo(Api api, string location, string kind = null) =>
         api.Post($"/vhds/import", new { path = location, file = real, size = Row.Long("size_bytes"), kind = kind ?? Row.Str("kind") });
 
-    /// <summary>Replace the file with a disk of the lab that has its content.</summary>
-    public void Adopt(Api api, string location) => FileCalls.Tell(() =>
+    /// <summary>Run a request on a copy in the lab, which replaces the file only if the request succeeds and `adopts` is set.</summary>
+    public T WithCopy<T>(Api api, string location, Func<T> request, bool adopts)
     {
-        if (ExportFolder.IsExport(Path.GetDirectoryName(real)))
+        if (FileCalls.Unfiltered(() => ExportFolder.IsExport(Path.GetDirectoryName(real))))
             throw new HvlabException("bad-path", $"{shown} belongs to an export: use a copy, or the file in {VMLayout.HardDisks}");
-        CopyTo(api, location);
+        Changes.Untracked(() => CopyTo(api, location));
+        T result;
+        try { result = request(); }
+        catch (Exception error)
+        {
+            DeleteCopy(api, location, outcome: error.Message);
+            throw;
+        }
+        if (adopts) FileCalls.Tell(DeleteFile);
+        else DeleteCopy(api, location, outcome: $"{shown} was read.");
+        return result;
+    }
+
+    void DeleteFile()
+    {
         File.Delete(real);
         VolumeSpace.Touch(SystemDrive.ToWindows(real));
-    });
+        VolumeMirror.Expire();
+    }
+
+    void DeleteCopy(Api api, string location, string outcome)
+    {
+        try
+        {
+            api.Check("DELETE", $"/vhds?path={location}"); // a request whose outcome is unknown may have given it to a VM
+            Changes.Untracked(() => api.Post($"/vhds/delete", new { path = location })); // unlike DELETE, this frees the path at once
+        }
+        catch (HvlabException error)
+        {
+            var message = $"{outcome} The file {shown} is unchanged, but the lab still has a copy of it as the disk {location}: {error.Message}";
+            throw new HvlabException("partly-done", message, error.Category, shown);
+        }
+    }
 
     JsonObject DescribeVhd(SafeFileHandle file)
     {
@@ -76,6 +104,8 @@ public sealed class RealDisk
 
     JsonObject DescribeVhdx(SafeFileHandle file)
     {
+        if (HasLogToReplay(file)) throw Damaged("its log must be replayed", remedy: "Run qemu-img check -r all on it.");
+
         // Both tables of a VHDX have entries that begin with an id and an offset.
         byte[] Entry(long tableAt, int first, Guid id) =>
             Read(file, tableAt + first, TableBytes).Chunk(EntryBytes).FirstOrDefault(entry => new Guid(entry[..16]) == id)
@@ -96,6 +126,22 @@ public sealed class RealDisk
         };
     }
 
+    /// <summary>Whether the log has an entry with the id that the newer header gives it, as after a power cut.</summary>
+    static bool HasLogToReplay(SafeFileHandle file)
+    {
+        var header = new[] { Read(file, FirstHeaderAt, 80), Read(file, SecondHeaderAt, 80) }
+            .Where(one => one.AsSpan().StartsWith("head"u8)).MaxBy(one => BitConverter.ToUInt64(one, 8));
+        var id = header == null ? Guid.Empty : new Guid(header[48..64]);
+        if (id == Guid.Empty) return false;
+        var (length, start) = (BitConverter.ToUInt32(header, 68), BitConverter.ToInt64(header, 72));
+        for (long at = 0; at < length; at += LogSectorBytes)
+        {
+            var entry = Read(file, start + at, 48);
+            if (entry.AsSpan().StartsWith("loge"u8) && new Guid(entry[32..]) == id) return true;
+        }
+        return false;
+    }
+
     /// <summary>What lies outside the file reads as zeros.</summary>
     static byte[] Read(SafeFileHandle file, long offset, int length)
     {
@@ -104,8 +150,8 @@ public sealed class RealDisk
         return bytes;
     }
 
-    HvlabException Damaged(string cause) =>
-        new("damaged-vhd", $"{shown} is not a usable virtual disk: {cause}. Restore it from an export or a copy.", ErrorCategory.InvalidData, shown);
+    HvlabException Damaged(string cause, string remedy = "Restore it from an export or a copy.") =>
+        new("damaged-vhd", $"{shown} is not a usable virtual disk: {cause}. {remedy}", ErrorCategory.InvalidData, shown);
 
     HvlabException Differencing() => new("not-supported",
         $"{shown} is a differencing disk from outside the lab, which hvlab cannot open: make one disk of it and its parents, with Convert-VHD on Windows.",

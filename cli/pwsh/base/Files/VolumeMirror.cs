@@ -48,8 +48,6 @@ static class VolumeMirror
     /// <summary>A disk's path as the API takes it.</summary>
     public static string Location(JsonNode disk) => $"{disk.Str("volume")}/{disk.Str("path")}";
 
-    public static bool IsBelow(string path, string folder) => path.StartsWith(folder.TrimEnd('\\') + '\\', StringComparison.OrdinalIgnoreCase);
-
     /// <summary>Only a file with a name like a.vhd, a.vhdx, a.avhd or a.vhd.old is opened to find out.</summary>
     public static bool IsPlaceholder(string path) => WindowsPath.GetFileName(path).Contains("vhd", StringComparison.OrdinalIgnoreCase) && HasNotice(path);
 
@@ -65,7 +63,7 @@ static class VolumeMirror
 
     static void Read(string node, Api api)
     {
-        bool IsHere(string volume) => !volume.Contains(':') || volume.StartsWith($"{node}:");
+        bool IsHere(string volume) => PathTarget.IsVisibleOn(node, volume);
         var present = api.ListOnce($"/vhds").Where(disk => !disk.Bool("missing")).ToList();
         var disks = present.Where(disk => IsHere(disk.Str("volume")));
         VMs = api.ListOnce($"/vms").ToList();
@@ -93,7 +91,7 @@ static class VolumeMirror
         {
             foreach (var file in VMLayout.Configurations(api, vm)) Configurations[$@"{share}{VMLayout.Folder(vm)[2..]}\{file}"] = vm;
         }
-        var paths = Disks.Keys.Concat(Configurations.Keys).Where(path => IsBelow(path, share));
+        var paths = Disks.Keys.Concat(Configurations.Keys).Where(path => FileNameComparer.IsBelow(path, share));
         Show(paths, $"local-{Uri.EscapeDataString(api.Cluster)}@{Uri.EscapeDataString(node)}.txt", root: share);
     }
 
@@ -104,8 +102,8 @@ static class VolumeMirror
 
     /// <summary>A path on a VM's dedicated disk has no drive letter, and is left out.</summary>
     static Dictionary<string, JsonNode> ByPath(IEnumerable<(string Path, JsonNode Row)> entries) =>
-        entries.Where(entry => entry.Path.StartsWith(@"C:\")).DistinctBy(entry => entry.Path, StringComparer.OrdinalIgnoreCase)
-            .ToDictionary(entry => entry.Path, entry => entry.Row, StringComparer.OrdinalIgnoreCase);
+        entries.Where(entry => entry.Path.StartsWith(@"C:\")).DistinctBy(entry => entry.Path, FileNameComparer.Instance)
+            .ToDictionary(entry => entry.Path, entry => entry.Row, FileNameComparer.Instance);
 
     /// <summary>Create what is wanted, and remove the rest of what the file `indexName` lists.</summary>
     static void Show(IEnumerable<string> wanted, string indexName, string root = "C:")
@@ -125,7 +123,7 @@ static class VolumeMirror
         if (Configurations.TryGetValue(path, out var vm))
         {
             var text = VMLayout.Configuration(vm);
-            if (length == 0 || File.ReadAllText(real) != text) File.WriteAllText(real, text);
+            if (length == 0 || File.ReadAllText(real) != text && IsLabFile(real)) File.WriteAllText(real, text);
         }
         else if (Disks.TryGetValue(path, out var disk))
         {
@@ -137,12 +135,24 @@ static class VolumeMirror
     /// <summary>What a script has written stays.</summary>
     static void Remove(string real)
     {
-        if (IsPlaceholder(real) || VMLayout.IsConfiguration(real)) File.Delete(real);
-        else if (Directory.Exists(real) && !Directory.EnumerateFiles(real, "*", SearchOption.AllDirectories).Any(IsScriptFile))
-            Directory.Delete(real, recursive: true); // a volume that has gone
+        if (IsLabFile(real)) File.Delete(real);
+        else if (Directory.Exists(real) && Directory.EnumerateFiles(real, "*", SearchOption.AllDirectories).All(IsLabFile)) RemoveVolume(new(real));
     }
 
-    static bool IsScriptFile(string real) => !IsPlaceholder(real) && !VMLayout.IsConfiguration(real);
+    /// <summary>Each file is checked as it is deleted, because another session may be writing to the folder.</summary>
+    static void RemoveVolume(DirectoryInfo folder)
+    {
+        foreach (var entry in folder.GetFileSystemInfos().Where(entry => entry.LinkTarget == null))
+        {
+            if (entry is DirectoryInfo inner) RemoveVolume(inner);
+            else if (IsLabFile(entry.FullName)) entry.Delete();
+        }
+        folder.Delete();
+    }
+
+    /// <summary>An export has configuration files too, also where a VM that was imported beside it has its own.</summary>
+    static bool IsLabFile(string real) =>
+        IsPlaceholder(real) || VMLayout.IsConfiguration(real) && !ExportFolder.IsExport(Path.GetDirectoryName(Path.GetDirectoryName(real)));
 
     static void Measure(JsonNode disk)
     {

@@ -46,7 +46,7 @@ public static class VolumeSpace
         }
     }
 
-    internal static string VolumeOf(string path) => VolumeMirror.Volumes.Keys.FirstOrDefault(volume => VolumeMirror.IsBelow(path, volume));
+    internal static string VolumeOf(string path) => VolumeMirror.Volumes.Keys.FirstOrDefault(volume => FileNameComparer.IsBelow(path, volume));
 
     internal static long Blocks(long bytes) => (bytes + BlockBytes - 1) / BlockBytes * BlockBytes;
 

@@ -98,6 +98,7 @@ public sealed class NewDirectoryCommand : PSCmdlet
 
     protected override void ProcessRecord()
     {
+        PathCmdlets.RequireOnDrive(this, Path, Name);
         foreach (var path in Path.Where(path => ShouldProcess(path, "Create Directory")))
         {
             try { WriteObject(InvokeProvider.Item.New([path], Name, "Directory", null, Force).Select(PathCmdlets.TranslateItem), enumerateCollection: true); }

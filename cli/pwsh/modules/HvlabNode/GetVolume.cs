@@ -50,7 +50,7 @@ public sealed class GetVolumeCommand : StorageCommand
     {
         var volumes = new Machine(node).Volumes().ToList();
         var mountPoints = DriveLetter?.Select(letter => $@"{letter}:\").ToArray() ?? (FilePath == null ? null
-            : [volumes.FindLast(volume => (FilePath.Replace('/', '\\') + '\\').StartsWith(volume.MountPoint, StringComparison.OrdinalIgnoreCase))?.MountPoint ?? FilePath]);
+            : [volumes.FindLast(volume => FileNameComparer.IsBelow(FilePath.Replace('/', '\\') + '\\', volume.MountPoint))?.MountPoint ?? FilePath]);
         volumes = Having(volumes, volume => volume.MountPoint, mountPoints, "volume");
         volumes = Having(volumes, volume => volume.UniqueId, Path?.Select(path => path.TrimEnd('\\') + '\\').ToArray(), "volume");
         return Having(volumes, volume => volume.Label, FileSystemLabel, "volume")

@@ -425,6 +425,66 @@ def test_no_share_leads_out_of_the_lab(ps, drives, outside):
 
 
 @pytest.mark.parametrize(
+    "folder", [r"C:\Temp", r"\\node1\c$\Temp", r"\\node2\admin$", "{drives}/nodes/node1/Temp"]
+)
+def test_dots_do_not_leave_the_drive_or_share_of_any_folder(ps, drives, outside, folder):
+    (outside / "run.ps1").write_text("'outside'")
+    up = f"{'../' * 20}{str(outside)[1:]}"
+    for script in (
+        "Get-Content $up/secret",
+        "Get-Content a/$up/secret",
+        "Get-Content $folder/$up/secret",
+        "Get-Content FileSystem::$folder/$up/secret",
+        "Get-Content (Join-Path $folder $up/secret -Resolve)",
+        "Split-Path $folder/$up/secret -Resolve -Leaf",
+        "(Get-ChildItem $folder -Filter $up/*).Name",
+        '[IO.File]::ReadAllText("$folder/$up/secret")',
+        r"""Remove-Item "$up/secret".Replace('/', '\')""",
+        "Set-Location $up; Get-Content secret",
+        "New-Item $folder -Name $up/new",
+        "mkdir $folder -Name $up/new",
+        "'text' > $up/new",
+        "& $up/run.ps1",
+    ):
+        result = ps.run(f"""
+            $folder, $up = '{folder.format(drives=drives)}', '{up}'; Push-Location $folder
+            try {{ {script} }} finally {{ Pop-Location }}
+        """)
+        assert result.errors, script
+        assert not any(result.output), script
+    assert sorted(path.name for path in outside.iterdir()) == ["run.ps1", "secret"]
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        ("$PWD.Path", r"\\node1\c$\Temp\Sub"),
+        ("(Resolve-Path F*).Path", r"\\node1\c$\Temp\Sub\File.txt"),
+        (r"(dir ..\*\*.txt).FullName", r"\\node1\c$\Temp\Sub\File.txt"),
+        (r"Get-Content (Resolve-Path ..\Sub\File.txt -Relative)", "text"),
+        (r"Get-Content ..\..\..\..\Temp\Sub\File.txt", "text"),
+        (r"Join-Path $PWD ..\..\..\Temp\S* -Resolve", r"\\node1\c$\Temp\Sub"),
+        (r"cd ..\..\..; cd Temp; $PWD.Path", r"\\node1\c$\Temp"),
+        (r"Push-Location C:\; Pop-Location; cd ..\..\..\Temp; $PWD.Path", r"\\node1\c$\Temp"),
+        ("cd /usr; cd ..; $PWD.Path", "/"),
+        (r"$null -eq (Get-Item ..\..).Parent", True),
+        ("@(Get-PSDrive | Where-Object Name -like *node1*).Count", 0),
+    ],
+)
+def test_relative_paths_on_a_share_stop_at_its_root(ps, script, expected):
+    start = r"Push-Location \\node1\c$\Temp\Sub"
+
+    assert ps(f"{start}; try {{ {script} }} finally {{ Pop-Location }}") == [expected]
+
+
+def test_dots_after_a_scripts_folder_or_in_a_nested_shell_stop_at_the_root(ps):
+    assert ps(r"""
+        'cat $PSScriptRoot\..\..\Temp\Sub\File.txt; cat ..\..\Temp\Sub\File.txt' > C:\Temp\a.ps1
+        Push-Location C:\Temp; powershell -NoProfile -File C:\Temp\a.ps1; Pop-Location
+    """) == ["text", "text"]
+
+
+@pytest.mark.parametrize(
     ("script", "expected"),
     [
         ("Set-ExecutionPolicy Bypass -Scope Process -Force; Get-ExecutionPolicy", ["Bypass"]),

@@ -121,7 +121,7 @@ sealed class Connection
         var path = name.Replace('/', '\\').TrimEnd('\\');
         return rows.Find(row => Names.Same(row.Str("disk"), name))
             ?? rows.Find(row => Names.Same(NameOf(row), name))
-            ?? rows.Find(row => Names.Same(ClusterSharedVolume.PathOf(row), path))
+            ?? rows.Find(row => Hvlab.Windows.FileNameComparer.Same(ClusterSharedVolume.PathOf(row), path))
             ?? rows.Find(row => Names.Same(ClusterSharedVolume.DeviceOf(row), path + '\\'))
             ?? rows.Find(row => Names.Same(row.Str("path"), name))
             ?? throw HvlabException

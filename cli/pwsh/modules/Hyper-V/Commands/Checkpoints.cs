@@ -149,7 +149,7 @@ public abstract class ExportVMSnapshotBody : SnapshotCmdlet
 
     protected override void Process(VMSnapshot snapshot)
     {
-        var folder = Paths.OnMachine(SessionState, snapshot.ComputerName, Path);
+        var folder = Paths.OfExport(SessionState, snapshot.Owner, Path);
         if (!ShouldProcess(snapshot.Name, "Export-VMSnapshot")) return;
         Run(snapshot.VMName, operation =>
         {

@@ -1,5 +1,5 @@
 using Microsoft.Vhd.PowerShell;
-using CheckpointFiles = Hvlab.Windows.CheckpointFiles;
+using Hvlab.Windows;
 
 namespace Microsoft.HyperV.PowerShell.Commands;
 
@@ -17,9 +17,11 @@ public abstract class NewVHDBody : ComputerCmdlet
         ForEachComputer(computer => ForEach(Path.Select(path => Paths.OfNewVhd(computer, path)).ToList(), path =>
         {
             if (!ShouldProcess(path, "New-VHD")) return;
-            var parent = ParentPath == null ? null : Paths.OfVhd(computer, ParentPath);
-            var body = new { path, parent, size = parent != null && SizeBytes == 0 ? null : (ulong?)SizeBytes, kind = parent != null ? null : Fixed ? "fixed" : "dynamic" };
-            Run(path, operation => new VirtualHardDisk(computer, operation.PostWhenFree(computer.Cluster, $"/vhds", body), false), isOutput: true);
+            var parentPath = ParentPath;
+            var size = parentPath != null && SizeBytes == 0 ? null : (ulong?)SizeBytes;
+            var kind = parentPath != null ? null : Fixed ? "fixed" : "dynamic";
+            JsonNode Create(Operation operation, string parent) => operation.PostWhenFree(computer.Cluster, $"/vhds", new { path, parent, size, kind });
+            Run(path, operation => new VirtualHardDisk(computer, Paths.WithVhd(computer, parentPath, parent => Create(operation, parent)), false), isOutput: true);
         }));
     }
 }
@@ -39,13 +41,11 @@ public abstract class GetVHDBody : ComputerCmdlet
 
     void WriteAt(Computer computer, string path)
     {
-        var real = Paths.RealDiskAt(computer, path);
-        if (real is { IsExported: true })
+        if (Paths.RealDiskAt(computer, path) is { } real)
         {
             WriteObject(new VirtualHardDisk(computer, real));
             return;
         }
-        real?.Adopt(computer.Cluster, Paths.Location(computer, path));
         var (disks, vms) = List(computer);
         var layers = vms.SelectMany(vm => CheckpointFiles.Of(vm.Row));
         ForEach(Select(computer, [.. disks, .. layers], path), row => Write(computer, row, vms.Find(vm => vm.Name == row.Str("vm"))));
@@ -70,11 +70,12 @@ public abstract class GetVHDBody : ComputerCmdlet
 
     static List<JsonNode> Select(Computer computer, List<JsonNode> disks, string path)
     {
-        disks = disks.FindAll(row => Paths.IsVisibleOn(computer.Name, row.Str("volume")) && !row.Bool("missing"));
+        disks = disks.FindAll(row => PathTarget.IsPresentOn(computer.Name, row));
         // The path of a disk on a dedicated cluster disk has no drive letter.
         var exact = disks.FindAll(row => row.Str("full_path") == path);
-        return exact.Count > 0 ? exact
-            : Names.Select(disks, row => row.Str("full_path"), Paths.FullVhdPath(computer, path).Replace('/', '\\'), "unknown-vhd", "virtual disk");
+        if (exact.Count > 0) return exact;
+        var full = Paths.FullVhdPath(computer, path).Replace('/', '\\');
+        return Names.Select(disks, row => row.Str("full_path"), full, "unknown-vhd", "virtual disk", FileNameComparer.Same);
     }
 }
 
@@ -85,7 +86,7 @@ public abstract class VHDCmdlet : ComputerCmdlet
 
     /// <summary>Run `change` with the location of each disk.</summary>
     private protected void Change(string[] paths, Func<Computer, string, JsonNode> change) =>
-        ForEachPath(paths, (computer, path) => change(computer, Paths.OfVhd(computer, path)));
+        ForEachPath(paths, (computer, path) => Paths.WithVhd(computer, path, location => change(computer, location)));
 
     /// <summary>Run `work` with each path as it was typed.</summary>
     private protected void ForEachPath(string[] paths, Func<Computer, string, JsonNode> work) => ForEachComputer(computer => ForEach(paths, path =>
@@ -123,12 +124,12 @@ public abstract class MergeVHDBody : VHDCmdlet
     public string DestinationPath { get; set; }
     public SwitchParameter Force { get; set; }
 
-    protected override void Process() => Change([Path], (computer, path) =>
+    protected override void Process() => Change([Path], (computer, path) => Paths.WithVhd(computer, DestinationPath, into =>
     {
-        var into = DestinationPath == null ? VirtualHardDisk.Details(computer, path).Str("parent") : Paths.OfVhd(computer, DestinationPath);
+        into ??= VirtualHardDisk.Details(computer, path).Str("parent");
         computer.Cluster.Post($"/vhds/merge", new { path, into });
         return VirtualHardDisk.Details(computer, into);
-    });
+    }));
 }
 
 public abstract class ConvertVHDBody : VHDCmdlet
@@ -146,14 +147,18 @@ public abstract class ConvertVHDBody : VHDCmdlet
         ForEachPath([Path], (computer, typed) =>
         {
             var to = Paths.OfNewVhd(computer, DestinationPath);
-            if (!DeleteSource && Paths.ExportedDisk(computer, typed) is { } exported) return exported.CopyTo(computer.Cluster, to, kind);
-            var path = Paths.OfVhd(computer, typed, onlyReads: !DeleteSource);
-            if (DeleteSource) computer.Cluster.Check("DELETE", $"/vhds?path={path}");
-            // Where checkpoints have files of their own, a disk's path no longer stands for its present state.
-            var copy = computer.Cluster.Post($"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
-            if (DeleteSource) computer.Cluster.Delete($"/vhds?path={path}");
-            return copy;
+            if (!DeleteSource && Paths.RealDiskAt(computer, typed) is { } real) return real.CopyTo(computer.Cluster, to, kind);
+            return Paths.WithVhd(computer, typed, path => Convert(computer, path, to, kind), onlyReads: !DeleteSource);
         });
+    }
+
+    JsonNode Convert(Computer computer, string path, string to, string kind)
+    {
+        if (DeleteSource) computer.Cluster.Check("DELETE", $"/vhds?path={path}");
+        // Where checkpoints have files of their own, a disk's path no longer stands for its present state.
+        var copy = computer.Cluster.Post($"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
+        if (DeleteSource) computer.Cluster.Delete($"/vhds?path={path}");
+        return copy;
     }
 }
 
@@ -164,7 +169,8 @@ public abstract class SetVHDBody : VHDCmdlet
 
     protected override void Process()
     {
-        Change([Path], (computer, path) => computer.Cluster.Post($"/vhds/set-parent", new { path, parent = Paths.OfVhd(computer, ParentPath) }));
+        Change([Path], (computer, path) =>
+            Paths.WithVhd(computer, ParentPath, parent => computer.Cluster.Post($"/vhds/set-parent", new { path, parent })));
     }
 }
 
@@ -183,7 +189,8 @@ public abstract class TestVHDBody : ComputerCmdlet
     {
         try
         {
-            if (Paths.ExportedDisk(computer, path) == null) return VirtualHardDisk.Details(computer, Paths.OfVhd(computer, path, onlyReads: true), "true").Str("problem");
+            if (Paths.RealDiskAt(computer, path) is not { IsExported: true })
+                return Paths.WithVhd(computer, path, location => VirtualHardDisk.Details(computer, location, "true").Str("problem"), onlyReads: true);
             WriteWarning($"{path} belongs to an export, so only its headers were checked. Test a copy to check its block table too.");
             return null;
         }

@@ -66,12 +66,21 @@ public abstract class HardDiskSettingsCmdlet : HardDiskDriveCmdlet
     public ulong? MinimumIOPS { get; set; }
     public string QoSPolicyID { get; set; }
 
-    /// <summary>The request for a drive at this place, or null if no parameter asks for anything.</summary>
-    private protected Dictionary<string, object> Body(VirtualMachine vm, (ControllerType? Type, int? Number, int? Location) place, string currentPath = null)
+    /// <summary>Send the request for a drive at this place, unless no parameter asks for anything.</summary>
+    private protected void Send(VirtualMachine vm, (ControllerType? Type, int? Number, int? Location) place, string currentPath, Action<Dictionary<string, object>> send)
     {
         if (Given("Path") is "" || (Path ?? currentPath) == null)
             throw Unsupported("hvlab has neither empty drives nor pass-through disks: pass only the -Path of a virtual disk", vm);
-        var path = Path == null || Names.Same(Path, currentPath ?? "") ? null : Paths.OfVhd(new(vm.ComputerName, vm.Api), Path);
+        var newPath = Hvlab.Windows.FileNameComparer.Same(Path, currentPath) ? null : Path;
+        Paths.WithVhd(new(vm.ComputerName, vm.Api), newPath, path =>
+        {
+            if (Body(path, place) is { } body) send(body);
+            return path;
+        });
+    }
+
+    Dictionary<string, object> Body(string path, (ControllerType? Type, int? Number, int? Location) place)
+    {
         var body = new Dictionary<string, object>
         {
             ["path"] = path, ["controller_type"] = place.Type?.ToString(), ["controller_number"] = place.Number, ["controller_location"] = place.Location,
@@ -89,8 +98,7 @@ public abstract class AddVMHardDiskDriveBody : HardDiskSettingsCmdlet
     protected override void Process(VirtualMachine vm)
     {
         if (!ShouldChange(vm)) return;
-        var body = Body(vm, Place);
-        WithController(vm, () => vm.Api.Post($"/vms/{vm.CurrentName}/disks", body));
+        Send(vm, Place, currentPath: null, body => WithController(vm, () => vm.Api.Post($"/vms/{vm.CurrentName}/disks", body)));
         if (Given("Passthru") is true) WriteObject(DriveBase.All(vm).OfType<HardDiskDrive>().LastOrDefault());
     }
 
@@ -129,8 +137,7 @@ public abstract class SetVMHardDiskDriveBody : HardDiskSettingsCmdlet
     protected override void Process(HardDiskDrive drive)
     {
         if (!ShouldChange(drive)) return;
-        var body = Body(drive.Owner, (ToControllerType, ToControllerNumber, ToControllerLocation), drive.Path);
-        if (body != null) drive.Change(body);
+        Send(drive.Owner, (ToControllerType, ToControllerNumber, ToControllerLocation), drive.Path, body => drive.Change(body));
         PassThrough(drive);
     }
 }

@@ -55,7 +55,12 @@ public abstract class NewVMBody : ComputerCmdlet
     protected override void Process() => ForEachComputer(computer =>
     {
         var files = Array.ConvertAll(new[] { KernelPath, InitrdPath, DiskImagePath }, path => path == null ? null : Paths.OnMachine(SessionState, computer.Name, path));
-        if (ShouldProcess(Name, "New-VM")) Run(Name, operation => Create(operation, computer, files), isOutput: true);
+        if (!ShouldProcess(Name, "New-VM")) return;
+        Run(Name, operation =>
+        {
+            Generations.CheckNew(operation, computer.Cluster, Generation, BootDevice, NewVHDPath ?? VHDPath);
+            return Paths.WithVhd(computer, VHDPath, _ => Create(operation, computer, files));
+        }, isOutput: true);
     });
 
     /// <summary>-Version, which is ignored under the personalities that have only one.</summary>
@@ -71,10 +76,9 @@ public abstract class NewVMBody : ComputerCmdlet
     {
         var api = computer.Cluster;
         var folder = Path ?? new VMHost(computer).VirtualMachinePath;
-        var vhd = NewVHDPath != null ? Paths.OfNewVhd(computer, NewVHDPath) : VHDPath != null ? Paths.OfVhd(computer, VHDPath) : null;
+        var vhd = NewVHDPath != null ? Paths.OfNewVhd(computer, NewVHDPath) : VHDPath != null ? Paths.Location(computer, VHDPath) : null;
         var volume = VolumePath.Parse(api, folder)?.Volume ?? (vhd == null ? null : VolumePath.Parse(api, vhd)?.Volume)
             ?? Paths.LocalHome(computer, folder, hasDisks: (vhd ?? DiskImagePath) != null);
-        Generations.CheckNew(operation, api, Generation, BootDevice, vhd);
         var features = api.Get($"/cluster").Strings("features");
         var takesLargerDefault = features.Contains("default_memory_1_gib") && !MyInvocation.BoundParameters.ContainsKey(nameof(MemoryStartupBytes));
         var memory = takesLargerDefault ? 1L << 30 : MemoryStartupBytes;

@@ -11,7 +11,7 @@ namespace Microsoft.HyperV.PowerShell.Commands;
 static class Mounts
 {
     /// <summary>For each read-only mount, whether the cluster has locked the disk.</summary>
-    static readonly ConcurrentDictionary<string, bool> readOnlyMounts = new(StringComparer.OrdinalIgnoreCase);
+    static readonly ConcurrentDictionary<string, bool> readOnlyMounts = new(Hvlab.Windows.FileNameComparer.Instance);
 
     public static JsonNode Mount(Computer computer, string path, bool isReadOnly)
     {

@@ -1,4 +1,5 @@
 using System.Collections;
+using Hvlab.Windows;
 
 namespace Microsoft.HyperV.PowerShell.Commands;
 
@@ -16,8 +17,8 @@ public abstract class MoveCmdlet : VMOperationCmdlet
             throw new HvlabException("bad-request", "-DestinationStoragePath cannot be combined with -VirtualMachinePath or -Vhds", ErrorCategory.InvalidArgument);
         var volume = VirtualMachinePath == null ? null : Paths.OfFolder(vm.Api, node, VirtualMachinePath);
         bool IsMovedAlong(HardDiskDrive disk) => (Vhds ?? []).Any(pair =>
-            Names.Same(pair["SourceFilePath"]?.ToString().Replace('/', '\\'), disk.Path)
-            && $"{Paths.OfFolder(vm.Api, node, $"{pair["DestinationFilePath"]}")}/".StartsWith($"{volume.TrimEnd('/')}/", StringComparison.OrdinalIgnoreCase));
+            FileNameComparer.Same(pair["SourceFilePath"]?.ToString().Replace('/', '\\'), disk.Path)
+            && FileNameComparer.IsBelow($"{Paths.OfFolder(vm.Api, node, $"{pair["DestinationFilePath"]}")}/", volume, slash: '/'));
         return volume != null && vm.HardDrives.All(IsMovedAlong) ? VirtualMachinePath
             : throw Unsupported($"hvlab moves all files of VM {vm.Name} together: use -DestinationStoragePath", vm);
     }
@@ -26,6 +27,7 @@ public abstract class MoveCmdlet : VMOperationCmdlet
     {
         var (name, volume) = (vm.CurrentName, Paths.OfFolder(vm.Api, node, destination));
         var wasAvailable = vm.Refresh().Bool("highly_available");
+        RequireNoFiles(vm, node, volume);
         var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/move-storage", new { to = volume }).Long("move");
         var move = operation.Follow(vm.Api, () => vm.Refresh()["storage_move"], row =>
         {
@@ -37,18 +39,30 @@ public abstract class MoveCmdlet : VMOperationCmdlet
         Finish(operation, vm, destination, wasAvailable);
     }
 
+    /// <summary>Refuse to move a disk to the path of an ordinary file. A disk keeps its path below the volume or local folder.</summary>
+    private protected static void RequireNoFiles(VirtualMachine vm, string node, string storage)
+    {
+        var isLocal = storage.Contains(':');
+        var root = isLocal ? storage[(storage.IndexOf(':') + 1)..]
+            : vm.Api.List($"/volumes").FirstOrDefault(volume => volume.Str("name") == storage).Str("path");
+        var endsInOwnFolder = isLocal && FileNameComparer.Same(WindowsPath.GetFileName(root), WindowsPath.GetFileName(vm.Row.Str("path")));
+        if (endsInOwnFolder) root = WindowsPath.GetDirectoryName(root);
+        foreach (var disk in vm.Row.Rows("disks"))
+            Paths.RequireNoFile(new(node, vm.Api), WindowsPath.GetFullPath($"C:/{root}/{disk.Str("path")}"));
+    }
+
     private protected void Finish(Operation operation, VirtualMachine vm, string destination, bool wasAvailable)
     {
         // On Windows the configuration goes to the destination itself, not to a folder with the VM's name.
         var row = vm.Refresh();
-        var isInParent = row.Str("home").Contains(':') && !Names.Same(row.Str("path"), destination.Replace('/', '\\').TrimEnd('\\'));
+        var isInParent = row.Str("home").Contains(':') && !FileNameComparer.Same(row.Str("path"), destination.Replace('/', '\\').TrimEnd('\\'));
         if (isInParent != row.Bool("configuration_in_parent")) vm.Change(more: new Dictionary<string, object> { ["configuration_in_parent"] = isInParent });
         if (wasAvailable && !vm.Row.Bool("highly_available"))
             operation.Warn($"VM {vm.Name} cannot fail over until its files are on a shared volume.");
         VMFolders.Place(operation, vm, destination);
         if (Vhds == null) VMFolders.CheckDisks(operation, vm, destination);
         var wanted = (Vhds ?? []).Select(pair => $"{pair["DestinationFilePath"]}".Replace('/', '\\'));
-        foreach (var path in wanted.Where(path => !vm.HardDrives.Any(disk => Names.Same(disk.Path, path))))
+        foreach (var path in wanted.Where(path => !vm.HardDrives.Any(disk => FileNameComparer.Same(disk.Path, path))))
             operation.WarnOfGap("VM folder", $"No disk was moved to {path}: disks keep their names and folders.");
     }
 }
@@ -111,13 +125,24 @@ public abstract class MoveVMBody : MoveToNodeCmdlet
             if (storage == row.Str("home")) storage = null;
             if (storage != null && (isOff || (!storage.Contains(':') && !vm.Api.Supports("shared_nothing_migration"))))
             {
+                if (!storage.Contains(':')) CheckMoveAfterStorage(vm, target.Name, storage, isOff);
                 MoveStorage(operation, vm, target.Name, destination);
                 storage = null;
             }
+            if (storage != null) RequireNoFiles(vm, target.Name, storage);
             if (!isOff) Migrate(operation, vm, target.Name, storage);
             else if (vm.Refresh().Str("node") != target.Name) vm.Api.Post($"/vms/{vm.CurrentName}/move", new { to = target.Name });
             if (storage != null) Finish(operation, vm, destination, row.Bool("highly_available"));
         });
+    }
+
+    /// <summary>Throw the refusal that the VM's own move would get once its files are on a shared volume.</summary>
+    static void CheckMoveAfterStorage(VirtualMachine vm, string target, string volume, bool isOff)
+    {
+        var refusals = vm.Api.Get($"/vms/{vm.CurrentName}/compatibility?to={target}&storage={volume}").Rows("incompatibilities");
+        // The report is stricter than the move of a VM that is off, which needs no switch yet. MoveStorage waits for old files.
+        if (refusals.FirstOrDefault(row => row.Str("code") != "files-remain" && !(isOff && row.Str("code") == "no-switch")) is { } refusal)
+            throw new HvlabException(refusal.Str("code"), refusal.Str("message"), target: vm);
     }
 
     static void Migrate(Operation operation, VirtualMachine vm, string target, string storage)

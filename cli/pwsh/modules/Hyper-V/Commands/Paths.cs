@@ -10,10 +10,10 @@ sealed record VolumePath(string Volume, string Rest)
     /// <summary>Parse a path with either kind of slash. Returns null if it is not under the root of the shared volumes.</summary>
     public static VolumePath Parse(Api api, string path)
     {
-        var parts = path.Split(['\\', '/'], StringSplitOptions.RemoveEmptyEntries);
-        if (parts.Length < 2 || !Names.Same(parts[0], "C:")) return null;
+        var parts = Paths.Normalize(path).Split(['\\', '/'], StringSplitOptions.RemoveEmptyEntries);
+        if (parts.Length < 2 || !FileNameComparer.Same(parts[0], "C:")) return null;
         var volumes = api.RequiringQuorum.List($"/volumes").ToList();
-        if (!Names.Same(parts[1], volumes.FirstOrDefault()?.Str("path").Split('/')[0] ?? "ClusterStorage")) return null;
+        if (!FileNameComparer.Same(parts[1], volumes.FirstOrDefault()?.Str("path").Split('/')[0] ?? "ClusterStorage")) return null;
         var (name, names) = (parts.ElementAtOrDefault(2) ?? "", volumes.ConvertAll(row => row.Str("name")));
         var volume = names.Find(one => Names.Same(one, name)) ?? throw HvlabException.Unknown("unknown-volume", "shared volume", name, names);
         return new(volume, string.Join('\\', parts[3..]));
@@ -30,17 +30,18 @@ static class Paths
     /// <summary>The local folder for a new VM that was asked to be in `path`, or null if it gets none or the default.</summary>
     /// <remarks>A VM without disks has a folder only where that does not keep it from being made highly available.</remarks>
     public static string LocalHome(Computer computer, string path, bool hasDisks) =>
-        !Names.Same(path, VMHost.LocalVirtualMachinePath) && Regex.IsMatch(OnDriveC(computer.Name, path), @"^[Cc]:([\\/]+(?![ .])[^<>:""/\\|?*]{1,100}(?<![ .])){0,32}[\\/]*$")
+        !FileNameComparer.Same(path, VMHost.LocalVirtualMachinePath) && Regex.IsMatch(OnDriveC(computer.Name, path), @"^[Cc]:([\\/]+(?![ .])[^<>:""/\\|?*]{1,100}(?<![ .])){0,32}[\\/]*$")
         && (hasDisks || computer.Cluster.List($"/volumes").Any()) ? OnNode(computer.Name, OnDriveC(computer.Name, path)) : null;
 
     /// <summary>The path on a node's C: of a path on one of its further drives or its own shares. Other paths stay as they are.</summary>
     public static string OnDriveC(string node, string path) =>
-        NetworkPaths.IsNetworkPath(path) && NetworkPaths.Locate(path) is var (host, local) && host == node ? local : DataDrives.ToMountPath(node, path);
+        NetworkPaths.IsNetworkPath(path) && NetworkPaths.Locate(path) is var (host, local) && host == node ? local : Normalize(DataDrives.ToMountPath(node, path));
+
+    /// <summary>Resolve . and .. in a path that has a drive. As on Windows, .. stops at the root.</summary>
+    public static string Normalize(string path) =>
+        Regex.IsMatch(path, @"^[A-Za-z]:([\\/].*)?[\\/]\.\.?([\\/]|$)") && !path.Contains('\0') ? WindowsPath.GetFullPath(path) : path;
 
     static string OnNode(string node, string path) => Regex.IsMatch(path, @"^[Cc]:([\\/]|$)") ? $"{node}:/{path[2..].Replace('\\', '/').Trim('/')}" : null;
-
-    /// <summary>Whether a row's `volume` is a shared volume, or local to this node.</summary>
-    public static bool IsVisibleOn(string node, string volume) => !volume.Contains(':') || volume.StartsWith($"{node}:");
 
     /// <summary>The path of a virtual disk as the API takes it. One on the node's own drive C: is like hv1:/VMs/web.vhdx.</summary>
     public static string Location(Computer computer, string path)
@@ -49,29 +50,45 @@ static class Paths
         return VolumePath.Parse(computer.Cluster, full) == null ? OnNode(computer.Name, full) ?? full : full;
     }
 
-    /// <summary>The location of a disk that is about to be used. A real VHD or VHDX file there first becomes a disk of the lab.</summary>
-    public static string OfVhd(Computer computer, string path, bool onlyReads = false)
+    /// <summary>Send a request with the location of a disk. A real VHD or VHDX file there becomes a disk of the lab if it succeeds.</summary>
+    /// <param name="path">If it is null, so is the location.</param>
+    /// <param name="onlyReads">Whether to leave a real file as it is in any case, and to accept the file of a checkpoint.</param>
+    public static T WithVhd<T>(Computer computer, string path, Func<string, T> request, bool onlyReads = false)
     {
+        if (path == null) return request(null);
+        var real = RealDiskAt(computer, path);
         if (CheckpointFiles.At(computer.Cluster, FullVhdPath(computer, path)) is { } layer)
-            return onlyReads ? $"{layer.Str("volume")}/{layer.Str("path")}" : throw CheckpointFiles.Refusal(layer);
+            return onlyReads ? request($"{layer.Str("volume")}/{layer.Str("path")}") : throw CheckpointFiles.Refusal(layer);
         var location = Location(computer, path);
-        RealDiskAt(computer, path)?.Adopt(computer.Cluster, location);
-        return location;
+        return real == null ? request(location) : real.WithCopy(computer.Cluster, location, () => request(location), adopts: !onlyReads);
     }
 
     /// <summary>The location of a disk that is to be created. The coordinator does not know the files of scripts, so they are checked here.</summary>
-    public static string OfNewVhd(Computer computer, string path) => FileOf(computer, path) is { } real && RealDisk.Exists(real)
-        ? throw new HvlabException("file-exists", $"{path} already exists: choose another path", ErrorCategory.ResourceExists, path)
-        : Location(computer, path);
+    public static string OfNewVhd(Computer computer, string path)
+    {
+        RequireNoFile(computer, path);
+        return Location(computer, path);
+    }
 
-    /// <summary>The real disk at a path if it is part of an export, or null.</summary>
-    public static RealDisk ExportedDisk(Computer computer, string path) => RealDiskAt(computer, path) is { IsExported: true } disk ? disk : null;
+    public static void RequireNoFile(Computer computer, string path)
+    {
+        if (Resolve(computer, path).OrdinaryFile == null) return;
+        throw new HvlabException("file-exists", $"{DataDrives.Show(path)} already exists: choose another path", ErrorCategory.ResourceExists, path);
+    }
 
-    public static RealDisk RealDiskAt(Computer computer, string path) =>
-        FileOf(computer, path) is { } real ? RealDisk.At(real, shown: FullVhdPath(computer, path).Replace('/', '\\')) : null;
+    public static RealDisk RealDiskAt(Computer computer, string path) => RealDisk.At(Resolve(computer, path), shown: FullVhdPath(computer, path).Replace('/', '\\'));
 
-    static string FileOf(Computer computer, string path) =>
-        FullVhdPath(computer, path) is var full && OnNode(computer.Name, full) != null ? OnMachine(null, computer.Name, full) : null;
+    public static PathTarget Resolve(Computer computer, string path) => PathTarget.OnNode(computer.Cluster, computer.Name, FullVhdPath(computer, path));
+
+    /// <summary>The folder of this machine that is to get the export of a VM. The node refuses other files in its way, but sees no disks there.</summary>
+    public static string OfExport(SessionState session, VirtualMachine vm, string path)
+    {
+        var folder = OnMachine(session, vm.ComputerName, path);
+        var export = Path.Join(folder, VMLayout.FileName(vm.Name));
+        if (PathTarget.DiskBelow(vm.Api, export) is not { } disk) return folder;
+        var message = $"{SystemDrive.ToWindows(export)} already exists, and has the virtual disk {disk.Str("full_path")}: choose another folder";
+        throw new HvlabException("export-failed", message, ErrorCategory.OperationStopped, vm.Name);
+    }
 
     /// <summary>The path of a virtual disk as its node shows it. A relative one is in the node's VirtualHardDiskPath.</summary>
     public static string FullVhdPath(Computer computer, string path) => OnDriveC(computer.Name, IsWindowsPath(path) || path.StartsWith('/') ? path
@@ -82,19 +99,10 @@ static class Paths
     {
         if (NetworkPaths.IsNetworkPath(path) && NetworkPaths.Locate(path) is var (host, local)) return OnMachine(session, host, local);
         path = DataDrives.ToMountPath(node, path);
-        var isOnDrive = path.StartsWith("C:", StringComparison.OrdinalIgnoreCase);
-        if (!isOnDrive && IsWindowsPath(path))
+        if (path.StartsWith("C:", StringComparison.OrdinalIgnoreCase)) return PathTarget.RealPath(node, path);
+        if (IsWindowsPath(path))
             throw new HvlabException("bad-path", $"{node} cannot reach {path}: the lab has no such drive or share", ErrorCategory.InvalidArgument, path);
-        var typed = isOnDrive ? Path.Join(Hvlab.Windows.SystemDrive.Root(node), Path.GetFullPath("/" + path[2..].Replace('\\', '/')))
-            : session.Path.GetUnresolvedProviderPathFromPSPath(path);
-        try
-        {
-            return Hvlab.Windows.SystemDrive.ToReal(typed, followsLink: true).TrimEnd('/'); // the node would follow any link
-        }
-        catch (Hvlab.Windows.OutsideDriveException error)
-        {
-            throw new HvlabException("bad-path", error.Message, ErrorCategory.InvalidArgument, path);
-        }
+        return PathTarget.FollowLinks(session.Path.GetUnresolvedProviderPathFromPSPath(ParentFolders.Resolve(path)));
     }
 
     static bool IsWindowsPath(string path) => Regex.IsMatch(path, @"^([A-Za-z]:|\\\\)");

@@ -52,14 +52,7 @@ sealed class PlannedVM
         RequireNotImported();
         VM.Become(importer.Import(operation, computer, request));
         isImported = true;
-        try
-        {
-            foreach (var change in driveChanges) change(computer.Cluster, VM.CurrentName);
-        }
-        catch (HvlabException error)
-        {
-            throw new HvlabException("partly-done", $"VM {VM.Name} was imported, but not all of its drives were changed: {error.Message}", error.Category, VM);
-        }
+        foreach (var change in driveChanges) change(computer.Cluster, VM.CurrentName); // these need the files, so they cannot be checked first
         return VM;
     }
 

@@ -37,7 +37,7 @@ public abstract class ExportVMBody : VMOperationCmdlet
 
     protected override void Process(VirtualMachine vm)
     {
-        var folder = Paths.OnMachine(SessionState, vm.ComputerName, Path);
+        var folder = Paths.OfExport(SessionState, vm, Path);
         Run(vm, operation =>
         {
             vm.Refresh();
@@ -114,7 +114,7 @@ sealed class Importer
     {
         var path = Paths.OnMachine(session, computer.Name, Path);
         if (File.Exists(path)) path = System.IO.Path.GetDirectoryName(path);
-        var body = ReadExport(Names.Same(System.IO.Path.GetFileName(path), VMLayout.Machines) ? System.IO.Path.GetDirectoryName(path) : path);
+        var body = ReadExport(FileNameComparer.Same(System.IO.Path.GetFileName(path), VMLayout.Machines) ? System.IO.Path.GetDirectoryName(path) : path);
         exportedName = body.Str("name");
         return body;
     }
@@ -184,7 +184,7 @@ sealed class Importer
         if (diskFolder != null) body["disk_folder"] = diskFolder;
         try
         {
-            Transfer.Follow(operation, api, Start(operation, api, body), "import");
+            Transfer.Follow(operation, api, Start(operation, computer, body), "import");
         }
         catch (HvlabException error) when (error.Code == "import-failed")
         {
@@ -210,25 +210,48 @@ sealed class Importer
         return true;
     }
 
-    static JsonNode Post(Api api, JsonObject body)
+    static JsonNode Post(Computer computer, JsonObject body)
     {
-        try { return api.Post($"/imports", body); }
+        try { return computer.Cluster.Post($"/imports", AvoidingFiles(computer, body)); }
         catch (HvlabException error) when (error.Code is "file-exists" or "files-remain" or "bad-path" && body.ContainsKey("disk_folder"))
         {
             Personality.Refuse("Import-VM", error);
             body.Remove("disk_folder"); // the VM's own folder always has free names
-            return api.Post($"/imports", body);
+            return computer.Cluster.Post($"/imports", AvoidingFiles(computer, body));
         }
     }
 
-    JsonNode Start(Operation operation, Api api, JsonObject body)
+    /// <summary>The request, with other names for the disks if ordinary files have theirs, as when the VM's folder is its export.</summary>
+    static JsonObject AvoidingFiles(Computer computer, JsonObject body)
+    {
+        var disks = PlannedDisks(computer, body);
+        if (!body.ContainsKey("disk_folder") && disks.Find(disk => Paths.Resolve(computer, disk.Str("full_path")).OrdinaryFile != null) is { } taken)
+        {
+            body = body.DeepClone().AsObject();
+            body["disk_folder"] = System.IO.Path.GetDirectoryName(taken.Str("path")); // in a named folder, the names begin with the VM's
+            disks = PlannedDisks(computer, body);
+        }
+        foreach (var disk in disks) Paths.RequireNoFile(computer, disk.Str("full_path"));
+        return body;
+    }
+
+    /// <summary>The disks that an import would create. Those of an import that the cluster refuses have no place.</summary>
+    static List<JsonNode> PlannedDisks(Computer computer, JsonObject body)
+    {
+        if (!body.Rows("disks").Any()) return [];
+        var report = computer.Cluster.Ask($"/imports/compatibility", body);
+        if (report.Rows("incompatibilities").Any(row => row.Str("code") == "vm-exists")) return [];
+        return report["vm"].Rows("disks").Where(disk => disk.Str("path") != "" && disk.Str("full_path") is { Length: > 0 }).ToList();
+    }
+
+    JsonNode Start(Operation operation, Computer computer, JsonObject body)
     {
         JsonNode started;
-        try { started = Post(api, body); }
+        try { started = Post(computer, body); }
         catch (HvlabException error) when (error.Code == "vm-exists")
         {
             if (!TryNameAsCopy(body)) throw;
-            started = Post(api, body);
+            started = Post(computer, body);
         }
         if (body.Str("name") == copyName)
             operation.WarnOfGap("Import-VM", $"VM {exportedName} exists, and names are unique in hvlab: the copy is named {copyName}. Rename-VM changes that.");

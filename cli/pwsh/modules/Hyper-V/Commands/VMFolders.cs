@@ -1,3 +1,5 @@
+using Hvlab.Windows;
+
 namespace Microsoft.HyperV.PowerShell.Commands;
 
 /// <summary>Puts a VM into the folder that a script asks for.</summary>
@@ -16,7 +18,7 @@ static class VMFolders
         {
             // A lenient lab keeps the folders that it has always given for the top of a volume.
             var keepsOwn = !Personality.IsStrict && IsFolderOrParent(wanted, row.Str("path"));
-            var folder = keepsOwn ? "" : "/" + $"{place.Rest.Replace('\\', '/')}/{(hasSubfolder ? Hvlab.Windows.VMLayout.FileName(vm.Name) : "")}".Trim('/');
+            var folder = keepsOwn ? "" : "/" + $"{place.Rest.Replace('\\', '/')}/{(hasSubfolder ? VMLayout.FileName(vm.Name) : "")}".Trim('/');
             if (folder != row.Str("configuration_folder")) vm.Change(more: new Dictionary<string, object> { ["configuration_folder"] = folder });
             vm.Refresh();
         }
@@ -27,22 +29,22 @@ static class VMFolders
 
     /// <summary>The folder of a volume for an import's disks, or null for the VM's own.</summary>
     public static string OfImportedDisks(Api api, string volume, string vm, string wanted) =>
-        VolumePath.Parse(api, wanted) is { Rest: not "" } place && place.Volume == volume && !Names.Same(place.Rest, vm) ? place.Rest.Replace('\\', '/') : null;
+        VolumePath.Parse(api, wanted) is { Rest: not "" } place && place.Volume == volume && !FileNameComparer.Same(place.Rest, vm) ? place.Rest.Replace('\\', '/') : null;
 
     /// <summary>Warn of each disk that an import or a move has not put below `wanted`.</summary>
     public static void CheckDisks(Operation operation, VirtualMachine vm, string wanted)
     {
-        foreach (var path in vm.Row.Rows("disks").Select(disk => Hvlab.Windows.DataDrives.Show(disk.Str("full_path"))))
+        foreach (var path in vm.Row.Rows("disks").Select(disk => DataDrives.Show(disk.Str("full_path"))))
         {
-            if (!path.StartsWith($@"{Normalize(wanted)}\", StringComparison.OrdinalIgnoreCase))
+            if (!FileNameComparer.IsBelow(path, Normalize(wanted)))
                 Warn(operation, $"A disk of VM {vm.Name} is {path}, and not in {wanted}: an import takes free names on one volume, and a move keeps a disk's folders.");
         }
     }
 
     static bool IsFolderOrParent(string wanted, string folder) =>
-        Names.Same(Normalize(wanted), folder) || Names.Same(Normalize(wanted), folder[..folder.LastIndexOf('\\')]);
+        FileNameComparer.Same(Normalize(wanted), folder) || FileNameComparer.Same(Normalize(wanted), folder[..folder.LastIndexOf('\\')]);
 
-    static string Normalize(string path) => string.Join('\\', path.Split(['\\', '/'], StringSplitOptions.RemoveEmptyEntries));
+    static string Normalize(string path) => string.Join('\\', Paths.Normalize(path).Split(['\\', '/'], StringSplitOptions.RemoveEmptyEntries));
 
     static void Warn(Operation operation, string message) => operation.WarnOfGap("VM folder", message);
 }
