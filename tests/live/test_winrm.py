@@ -51,8 +51,10 @@ vms: {sql01: {memory: 4MiB, node: node1}, web01: {memory: 4MiB, node: node1}}
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    with winrm_lab(tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY) as lab:
-        yield lab
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("HVLAB_ALLOW_PROGRAMS", "clip.exe")
+        with winrm_lab(tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY) as lab:
+            yield lab
 
 
 @pytest.fixture(scope="module")
@@ -86,20 +88,20 @@ def test_silenced_gaps_reach_the_labs_journal(lab, node2):
     assert gaps == [("Get-Unheard", 2, "node2"), ("unheard.exe", 1, "node2")]
 
 
-def test_program_of_a_real_windows_does_not_run(lab, node2, tmp_path):
+def test_program_of_a_real_windows_runs_only_if_the_lab_allows_it(lab, node2, tmp_path):
     windows = StubWindows(tmp_path)
     program = windows.system32 / "sc.exe"
     journal = JournalReader(lab.logs, "gaps")
     journal.read()
 
     with pywinrm(node2) as session:
-        session.run_ps(f"& '{program}' stop clussvc")
+        session.run_ps(f"& '{program}' stop clussvc; & '{windows.system32}/clip.exe'")
         shell = session.protocol.open_shell(env_vars={"HVLAB_ALLOW_PROGRAMS": "sc.exe"})
         command = session.protocol.run_command(shell, str(program))
         session.protocol.get_command_output(shell, command)
         session.protocol.close_shell(shell, close_session=False)
 
-    assert windows.take_runs() == []
+    assert windows.take_runs() == ["clip.exe"]
     assert [gap["name"] for gap in journal.read()] == ["sc.exe", str(program)]
 
 

@@ -50,7 +50,9 @@ static class WindowsPrograms
     {
         var isOfSystem = !command.AsSpan().ContainsAny('/', '\\')
             || command.Replace('/', '\\').StartsWith(@"C:\Windows\", StringComparison.OrdinalIgnoreCase);
-        return isOfSystem && StandInFor(command) is { } name ? Path.Join(StandInFolder, name) : null;
+        // With .exe, so that a call of an undefined function Reboot does not find the stand-in for Linux's reboot.
+        var program = HasWindowsExtension(command) ? command : $"{command}.exe";
+        return isOfSystem && StandInFor(program) is { } name ? Path.Join(StandInFolder, name) : null;
     }
 
     public static bool HasWindowsExtension(string path) =>

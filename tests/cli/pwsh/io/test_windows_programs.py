@@ -130,6 +130,10 @@ def test_stand_in_runs_for_any_spelling(ps, windows, code):
     assert result.gaps == []
 
 
+def test_only_programs_of_windows_are_found_in_any_case(ps):
+    assert [gap["name"] for gap in ps.run("Halt /unknown").gaps] == ["Halt"]
+
+
 @pytest.mark.parametrize(
     ("code", "name"),
     [
