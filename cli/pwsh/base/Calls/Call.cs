@@ -24,6 +24,9 @@ sealed class Call
     /// <summary>The bound parameters of the cmdlet whose work is on the stack, or null.</summary>
     public static Dictionary<string, object> RunningArguments => started.Value?.boundParameters;
 
+    /// <summary>Mask the secrets of the cmdlet whose work is on the stack.</summary>
+    public static string Redact(string text) => started.Value?.arguments.Secrets.Redact(text) ?? text;
+
     public Call(string name, object boundArguments)
     {
         this.name = name;
@@ -80,12 +83,14 @@ sealed class Call
         RunAndLog(work);
     }
 
-    /// <summary>Log the call's first error.</summary>
+    /// <summary>Take the call's secrets out of an error, and log it if it is the first.</summary>
     public void Fail(Exception error)
     {
+        var message = arguments.Secrets.Redact(error.Message);
+        if (message != error.Message) Internals.SetMessage(error, message);
         if (hasFailed) return;
         hasFailed = true;
-        Log(new() { ["error_code"] = HvlabException.Find(error)?.Code ?? error.GetType().Name, ["error"] = arguments.Redact(error.Message) });
+        Log(new() { ["error_code"] = HvlabException.Find(error)?.Code ?? error.GetType().Name, ["error"] = CallArguments.Shorten(message) });
     }
 
     public void NoteWrite(string request)

@@ -24,8 +24,8 @@ public static class Gaps
         if (gap == null || IsToolingAtWork() || IsGatheringFacts()) return;
         gap = gap with
         {
-            Name = Shorten(gap.Name),
-            Message = Shorten(gap.Message),
+            Name = Shorten(Call.Redact(gap.Name ?? "")),
+            Message = Shorten(Call.Redact(gap.Message ?? "")),
             Place = gap.Place ?? ScriptPlace.Current,
             Node = Environment.GetEnvironmentVariable("HVLAB_NODE") ?? "",
         };
@@ -66,7 +66,7 @@ public static class Gaps
     /// <summary>Ansible's setup module reads all that a host may have before each play, whether or not the play uses it.</summary>
     static bool IsGatheringFacts() => Journal.Run == "" && ScriptPlace.WholeText(ScriptPlace.RunningStatement()).Contains("$ansibleFacts.ansible_");
 
-    static string Shorten(string text) => text?.Length > TextLengthMax ? text[..TextLengthMax] : text ?? "";
+    static string Shorten(string text) => text.Length > TextLengthMax ? text[..TextLengthMax] : text;
 
     /// <summary>Skip what earlier runs have left in the journal.</summary>
     internal static void BeginRun() => offset = Journal.Length(Stream);
