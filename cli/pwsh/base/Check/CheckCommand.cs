@@ -7,12 +7,11 @@ static class CheckCommand
 {
     const string Limits = "Only a run shows what depends on values, on the lab's release, or on objects whose type the text does not give.";
 
-    public static int Run(Shell.Request request)
+    public static int Run(ScriptBlockAst script, bool asJson)
     {
-        var script = Parser.ParseInput(request.Text, request.File, out _, out _);
         var check = new ScriptCheck(script, new InstalledCommands());
         var gaps = check.Gaps().Where(gap => gap != null).Distinct().OrderBy(gap => gap.Place.Line).ToList();
-        if (request.AsJson)
+        if (asJson)
         {
             var commands = check.Commands().Select(call => new JsonObject { ["name"] = call.Name, ["line"] = call.Line });
             Shell.Report.Print(new JsonObject

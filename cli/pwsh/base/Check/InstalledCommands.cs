@@ -12,6 +12,7 @@ sealed class InstalledCommands
     readonly CommandInvocationIntrinsics commands = Internals.RunningSession().InvokeCommand;
     readonly Dictionary<string, CommandInfo> known = new(StringComparer.OrdinalIgnoreCase);
     List<PSModuleInfo> modules;
+    HashSet<string> exported;
 
     public InstalledCommands() => commands.InvokeScript(Setup, ModulePath.Folders[0]);
 
@@ -30,5 +31,6 @@ sealed class InstalledCommands
 
     public bool HasModule(string name) => Available.Exists(module => Names.Same(module.Name, name));
 
-    public bool IsInOtherModule(string command) => Available.Exists(module => module.ExportedCommands.ContainsKey(command));
+    public bool IsInOtherModule(string command) =>
+        (exported ??= new(Available.SelectMany(module => module.ExportedCommands.Keys), StringComparer.OrdinalIgnoreCase)).Contains(command);
 }

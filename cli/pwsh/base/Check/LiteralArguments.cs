@@ -18,7 +18,7 @@ sealed class LiteralArguments
     public LiteralArguments(CommandAst call)
     {
         Call = call;
-        var binding = StaticParameterBinder.BindCommand(call);
+        var binding = CallBinding.Of(call);
         foreach (var (name, bound) in binding.BoundParameters)
         {
             if (bound.Value is VariableExpressionAst { Splatted: true } || char.IsDigit(name[0])) continue;
@@ -42,7 +42,7 @@ sealed class LiteralArguments
     void Read(VariableExpressionAst splat)
     {
         var name = splat.VariablePath.UserPath;
-        var uses = splat.Root().All<VariableExpressionAst>().Where(use => !use.Splatted && Names.Same(use.VariablePath.UserPath, name)).ToList();
+        var uses = VariableUses.Of(splat).Take(2).ToList();
         if (uses is not [{ Parent: AssignmentStatementAst { Right: CommandExpressionAst { Expression: HashtableAst table } } }]
             || table.KeyValuePairs.Any(pair => pair.Item1 is not StringConstantExpressionAst))
         {

@@ -8,10 +8,23 @@ sealed class PropertyCheck(InstalledCommands installed)
 {
     const BindingFlags AnyCase = BindingFlags.Public | BindingFlags.Instance | BindingFlags.IgnoreCase;
 
+    /// <summary>A value may come through any number of variables or commands, however flat the syntax tree is.</summary>
+    const int StepsMax = 2000;
+
     readonly Dictionary<string, Type> variableTypes = new(StringComparer.OrdinalIgnoreCase);
+    readonly Dictionary<Ast, Type> nodeTypes = [];
+    readonly Dictionary<Ast, Ast> inputs = [];
+    int steps;
+
+    /// <summary>The first value whose origin was not followed to its end.</summary>
+    Ast abandoned;
 
     public IEnumerable<Gap> Gaps(Ast script)
     {
+        foreach (var pipeline in script.All<PipelineAst>())
+        {
+            foreach (var (input, element) in pipeline.PipelineElements.Zip(pipeline.PipelineElements.Skip(1))) inputs[element] = input;
+        }
         var added = script.All<CommandAst>().Where(call => CommandOf(call)?.Name == "Add-Member").SelectMany(call => call.Words())
             .Concat(["PSObject", "PSBase", "PSTypeNames"]).ToHashSet(StringComparer.OrdinalIgnoreCase);
         foreach (var access in script.All<MemberExpressionAst>().Where(access => access is not InvokeMemberExpressionAst))
@@ -30,6 +43,8 @@ sealed class PropertyCheck(InstalledCommands installed)
             foreach (var name in names.OfType<string>().Where(name => MemberWatch.CouldBeName(name) && !added.Contains(name)))
                 yield return OfProperty(type, name, isAssigned: false).At(call);
         }
+        if (abandoned == null) yield break;
+        yield return ScriptCheck.Unchecked("a value's properties", "it passes through too many variables or commands").At(abandoned);
     }
 
     static Gap OfProperty(Type type, string property, bool isAssigned)
@@ -55,7 +70,21 @@ sealed class PropertyCheck(InstalledCommands installed)
     CommandInfo CommandOf(CommandAst call) => ScriptCheck.NameOf(call) is { } name ? installed.Find(name) : null;
 
     /// <summary>The type of hvlab's that a value has, or that its items have. Null if the text does not show one.</summary>
-    Type TypeOf(Ast node) => node switch
+    Type TypeOf(Ast node)
+    {
+        if (nodeTypes.TryGetValue(node, out var type)) return type;
+        if (steps == StepsMax)
+        {
+            abandoned ??= node;
+            return null;
+        }
+        steps++;
+        type = InferType(node);
+        steps--;
+        return nodeTypes[node] = type;
+    }
+
+    Type InferType(Ast node) => node switch
     {
         CommandAst call when CommandOf(call)?.Name is "Where-Object" or "Sort-Object" => InputOf(call),
         CommandAst call => CommandOf(call) is CmdletInfo { OutputType: [var only] } ? Ours(only.Type) : null,
@@ -67,14 +96,13 @@ sealed class PropertyCheck(InstalledCommands installed)
         MemberExpressionAst { Member: StringConstantExpressionAst name } access =>
             Ours(TypeOf(access.Expression)?.GetMember(name.Value, AnyCase).OfType<PropertyInfo>().FirstOrDefault()?.PropertyType),
         VariableExpressionAst { VariablePath.UserPath: "_" or "PSItem" } => TypeOfCurrentItem(node),
-        VariableExpressionAst variable => TypeOfVariable(variable.VariablePath.UserPath, node.Root()),
+        VariableExpressionAst variable => TypeOfVariable(variable),
         _ => null,
     };
 
     static Type Ours(Type type) => (type?.GetElementType() ?? type) is { } item && MemberWatch.IsOurs(item) ? item : null;
 
-    Type InputOf(CommandAst call) =>
-        call.Parent is PipelineAst { PipelineElements: var elements } && elements.IndexOf(call) is > 0 and var index ? TypeOf(elements[index - 1]) : null;
+    Type InputOf(CommandAst call) => inputs.TryGetValue(call, out var input) ? TypeOf(input) : null;
 
     Type TypeOfCurrentItem(Ast node) => node switch
     {
@@ -84,10 +112,11 @@ sealed class PropertyCheck(InstalledCommands installed)
     };
 
     /// <summary>The type on which all assignments to a variable agree.</summary>
-    Type TypeOfVariable(string name, Ast script)
+    Type TypeOfVariable(VariableExpressionAst variable)
     {
+        var name = variable.VariablePath.UserPath;
         if (!variableTypes.TryAdd(name, null)) return variableTypes[name]; // the null ends a cycle
-        var sources = script.All<VariableExpressionAst>().Where(use => Names.Same(use.VariablePath.UserPath, name)).Select(use => use.Parent switch
+        var sources = VariableUses.Of(variable).Select(use => use.Parent switch
         {
             AssignmentStatementAst assignment => assignment.Right,
             ForEachStatementAst loop => loop.Condition,

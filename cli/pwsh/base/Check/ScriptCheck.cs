@@ -15,6 +15,10 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
     readonly bool loadsScripts = script.All<CommandAst>().Any(call => call.InvocationOperator == TokenKind.Dot)
         || CallsOf(script, "Import-Module", "ipmo").Any(ImportsFile);
 
+    readonly bool addsTypes = CallsOf(script, "Add-Type").Any();
+    readonly HashSet<string> ownTypes = new(script.All<TypeDefinitionAst>().Select(type => type.Name), StringComparer.OrdinalIgnoreCase);
+    readonly Dictionary<string, Gap> gapsByType = [];
+
     /// <summary>The result may contain nulls, for what is no gap.</summary>
     public IEnumerable<Gap> Gaps()
     {
@@ -113,13 +117,21 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
 
     IEnumerable<Gap> OfRequiredModules()
     {
+        var lineByWord = new Dictionary<string, int>();
         var lines = script.Extent.Text.Split('\n');
+        for (var index = 0; index < lines.Length; index++)
+        {
+            if (!lines[index].Contains("#requires", StringComparison.OrdinalIgnoreCase)) continue;
+            foreach (var word in Words(lines[index])) lineByWord.TryAdd(word, index + 1);
+        }
         foreach (var module in script.ScriptRequirements?.RequiredModules.Where(module => !installed.HasModule(module.Name)) ?? [])
         {
-            var index = Array.FindIndex(lines, line => line.Contains("#requires", StringComparison.OrdinalIgnoreCase) && line.Contains(module.Name));
+            var line = Words(module.Name).Select(word => lineByWord.GetValueOrDefault(word)).DefaultIfEmpty().Max();
             var gap = CommandGaps.OfUnknownModule(module.Name) ?? Unchecked(module.Name, "the module is a file");
-            yield return gap with { Place = new(script.Extent.File, index + 1) };
+            yield return gap with { Place = new(script.Extent.File, line) };
         }
+
+        static IEnumerable<string> Words(string text) => Regex.Matches(text, @"[\w.-]+").Select(word => word.Value);
     }
 
     IEnumerable<Gap> OfTypes()
@@ -133,16 +145,17 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
         }
     }
 
-    Gap OfType(string name)
+    Gap OfType(string name) => gapsByType.TryGetValue(name, out var gap) ? gap : gapsByType[name] = JudgeType(name);
+
+    Gap JudgeType(string name)
     {
         var parts = name.Split('[', ']', ',');
-        if (Names.Same(name, "ordered") || script.All<TypeDefinitionAst>().Any(own => parts.Contains(own.Name, StringComparer.OrdinalIgnoreCase))) return null;
+        if (Names.Same(name, "ordered") || parts.Any(ownTypes.Contains)) return null;
         var namespaces = script.UsingStatements.Where(line => line.UsingStatementKind == UsingStatementKind.Namespace).Select(line => $"{line.Name.Value}.");
         foreach (var prefix in namespaces.Prepend(""))
         {
             if (LanguagePrimitives.TryConvertTo(prefix + name, out Type type)) return HostCheck.WorksOnlyOnWindows(type) ? ErrorWatch.OfType(name) : null;
         }
-        var mayBeAdded = loadsScripts || CallsOf(script, "Add-Type").Any();
-        return mayBeAdded ? Unchecked($"[{name}]", "hvlab has no such type, but the script may add it") : ErrorWatch.OfType(name);
+        return loadsScripts || addsTypes ? Unchecked($"[{name}]", "hvlab has no such type, but the script may add it") : ErrorWatch.OfType(name);
     }
 }

@@ -7,6 +7,12 @@ static class Syntax
 {
     public static IEnumerable<T> All<T>(this Ast tree) where T : Ast => tree.FindAll(node => node is T, searchNestedScriptBlocks: true).Cast<T>();
 
+    /// <summary>The first syntax error, or null. A type that is not found is none: a module may yet define it.</summary>
+    public static ParseError FirstError(ParseError[] errors) => Array.Find(errors, error => error.ErrorId != "TypeNotFound");
+
+    public static string Describe(this ParseError error) =>
+        $"line {error.Extent.StartLineNumber}, column {error.Extent.StartColumnNumber}: {error.Message}";
+
     public static Ast Root(this Ast node) => node.Parent?.Root() ?? node;
 
     /// <summary>The names of a call's parameters as they are written, perhaps abbreviated.</summary>

@@ -109,7 +109,7 @@ static class WindowsPowerShell
 
     static bool JoinsSeveral(CommandAst call) =>
         call.CommandElements.Count(element => element is not CommandParameterAst) > 3
-        && StaticParameterBinder.BindCommand(call).BoundParameters.ContainsKey("AdditionalChildPath");
+        && CallBinding.Of(call).BoundParameters.ContainsKey("AdditionalChildPath");
 
     static Gap Lacks(string name, string noun) =>
         new(GapKind.PowerShell7, name, $"Windows PowerShell 5.1 lacks the {noun} '{name}': avoid it, or add #Requires -Version 7.");

@@ -20,22 +20,29 @@ static class Program
         var report = new Report(request.AsJson);
         if (request.AsJson) Environment.SetEnvironmentVariable("HVLAB_JSON", "1");
         Gaps.BeginRun();
+        if (request.Mode == "check") return RunCheck(report, request);
         // The parser is slow to start, and so is the runspace.
         var syntaxError = System.Threading.Tasks.Task.Run(() => SyntaxError(request.Text, request.File));
         using var runner = new Runner(report, entersSessions: request.Mode == "stdin") { IgnoresLastError = request.Mode == "unattended" };
         return request.Mode switch
         {
             "script" or "unattended" => RunScript(runner, report, request, syntaxError.Result),
-            "check" when syntaxError.Result is { } error => report.Refuse("bad-script", Describe(error), HvlabException.ExitUsage),
-            "check" => Check.CheckCommand.Run(request),
             "stdin" => RunInput(runner, report),
             _ => Serve(runner, report),
         };
     }
 
+    static int RunCheck(Report report, Request request)
+    {
+        using var runner = new Runner(report, entersSessions: false);
+        var (script, problem) = Check.ScriptParser.Parse(request.Text, request.File);
+        if (problem != null) return report.Refuse("bad-script", problem, HvlabException.ExitUsage);
+        return Check.CheckCommand.Run(script, request.AsJson);
+    }
+
     static int RunScript(Runner runner, Report report, Request request, ParseError error)
     {
-        if (error != null) return report.Refuse("bad-script", Describe(error), HvlabException.ExitUsage);
+        if (error != null) return report.Refuse("bad-script", error.Describe(), HvlabException.ExitUsage);
         var code = request.File == null ? runner.RunText(request.Text) : runner.RunFile(request.File, request.Text, request.Arguments);
         if (runner.Interrupted) return report.Refuse("interrupted", "interrupted before completion", HvlabException.ExitFailed);
         return report.Finish(code);
@@ -56,7 +63,7 @@ static class Program
             if (more && error is { IncompleteInput: true }) continue;
             if (error != null)
             {
-                report.Error(new ErrorRecord(new ParseException(Describe(error)), "bad-script", ErrorCategory.ParserError, null));
+                report.Error(new ErrorRecord(new ParseException(error.Describe()), "bad-script", ErrorCategory.ParserError, null));
                 code = HvlabException.ExitUsage;
             }
             else if (!string.IsNullOrWhiteSpace(pending)) code = runner.RunText(pending);
@@ -76,12 +83,9 @@ static class Program
         return 0;
     }
 
-    /// <summary>The first syntax error. A type that is not found is none: a module may yet define it.</summary>
     static ParseError SyntaxError(string text, string file)
     {
         Parser.ParseInput(text, file, out _, out var errors);
-        return Array.Find(errors, error => error.ErrorId != "TypeNotFound");
+        return Syntax.FirstError(errors);
     }
-
-    static string Describe(ParseError error) => $"line {error.Extent.StartLineNumber}, column {error.Extent.StartColumnNumber}: {error.Message}";
 }

@@ -94,6 +94,42 @@ def test_exit_code_without_a_gap(api, tmp_path, text, code):
     assert check(api, tmp_path, text, encoding="cp1252").code == code
 
 
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "$vm" + ".Name" * 50_000,
+        "&{" * 1000 + "}" * 1000,
+        "(" * 100_000 + "1" + ")" * 100_000,
+        '"$(' * 20_000 + ')"' * 20_000,
+        "[" + "List[" * 20_000 + "int" + "]" * 20_001,
+    ],
+    ids=["members", "blocks", "parentheses", "strings", "types"],
+)
+def test_nesting_that_the_check_cannot_follow_is_refused(api, tmp_path, statement):
+    result = check(api, tmp_path, f"Get-VM\n{statement}", "--json")
+
+    assert result.code == EXIT_USAGE
+    assert "bad-script" in result.out
+
+
+def test_value_that_passes_through_too_many_variables_is_unchecked(api, tmp_path):
+    copies = [f"$vm{number + 1} = $vm{number}" for number in range(20_000)]
+
+    result = check(api, tmp_path, "\n".join(["$vm0 = Get-VM", *copies, "$vm20000.Name"]), "--json")
+
+    assert [gap["kind"] for gap in result.data["gaps"]] == ["unchecked"]
+
+
+def test_long_script_is_judged_to_its_end(api, tmp_path):
+    """If each line caused a walk of the whole tree, this would take minutes."""
+    line = "$splat# = @{Name = [string]1}; $vm# = Get-VM @splat#; $vm#.Name"
+    lines = [line.replace("#", str(number)) for number in range(3000)]
+
+    result = check(api, tmp_path, "\n".join([*lines, "$vm2999.Unheard"]), "--json")
+
+    assert [gap["line"] for gap in result.data["gaps"]] == [3001]
+
+
 @pytest.mark.parametrize("arguments", [("/nothing.ps1",), ("/",), (__file__, "-Command", "1")])
 def test_bad_arguments_are_refused(api, arguments):
     assert call(api.url, "shell", "--check", *arguments).code == EXIT_USAGE
