@@ -1,5 +1,7 @@
 """Lints C#, JavaScript and shell for `make check`, except the files of `older_files.txt`.
 
+C# also has a line limit and null checks, except in the files of `older_csharp_style.txt`.
+
 A linter is installed from conda-forge into the user's cache when a file first needs it.
 `python -m tests.lint.linters --install` installs Biome and ShellCheck in advance.
 """
@@ -23,9 +25,20 @@ from tests.test_rules import GENERATED
 VERSIONS = {"biome": "2.4.10", "shellcheck": "0.11.0"}
 CACHE = cache_folder(os.environ)
 OLDER_FILES = Path(__file__).with_name("older_files.txt")
+OLDER_CSHARP_STYLE = Path(__file__).with_name("older_csharp_style.txt")
+CSHARP_COLUMNS_MAX = 120
+NULLABLE = "#nullable enable"
+NULLABLE_OFF = re.compile(
+    r"\s*#\s*(nullable\s+(disable|restore)|pragma\s+warning\s+disable\s*(nullable|.*CS8[67]\d\d|$))"
+)
 SHELL_SHEBANG = re.compile(rb"#!.*\b(ba|da|a)?sh\b")
 BASE, MODULES = Path("cli/pwsh/base"), Path("cli/pwsh/modules")
 TIMEOUT_S = 600
+
+
+def read_list(file: Path) -> set[Path]:
+    lines = file.read_text().splitlines()
+    return {Path(line) for line in lines if line and not line.startswith("#")}
 
 
 def prefix_of(linter: str) -> Path:
@@ -61,7 +74,33 @@ def lint_shell(root: Path, files: Sequence[Path]) -> bool:
     return succeeds([require("shellcheck"), "--norc", *files], root)
 
 
+def csharp_style_problems(text: str) -> Iterator[tuple[int, str]]:
+    """Yield each line that is too long, or that keeps the compiler from checking for null."""
+    lines = text.splitlines()
+    if lines[:1] != [NULLABLE]:
+        yield 1, f"the first line must be {NULLABLE}"
+    for number, line in enumerate(lines, start=1):
+        if len(line) > CSHARP_COLUMNS_MAX:
+            yield number, f"{len(line)} columns, but at most {CSHARP_COLUMNS_MAX} are allowed"
+        if NULLABLE_OFF.match(line):
+            yield number, "null checks must stay on"
+
+
+def lint_csharp_style(root: Path, files: Sequence[Path]) -> bool:
+    is_clean = True
+    for path in sorted(set(files) - read_list(OLDER_CSHARP_STYLE)):
+        for number, problem in csharp_style_problems((root / path).read_text("utf-8-sig")):
+            print(f"{path}:{number}: {problem}")
+            is_clean = False
+    return is_clean
+
+
 def lint_csharp(root: Path, files: Sequence[Path]) -> bool:
+    has_style = lint_csharp_style(root, files)
+    return compiles_without_warnings(root, files) and has_style
+
+
+def compiles_without_warnings(root: Path, files: Sequence[Path]) -> bool:
     """Compile the base assembly, and each module that has one of the files."""
     modules = set()
     for path in files:
@@ -145,9 +184,7 @@ def main() -> int:
         for linter in VERSIONS:
             require(linter)
         return 0
-    lines = OLDER_FILES.read_text().splitlines()
-    older = {Path(line) for line in lines if line and not line.startswith("#")}
-    return 0 if lint(ROOT, older) else 1
+    return 0 if lint(ROOT, read_list(OLDER_FILES)) else 1
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lint.linters import BASE, MODULES, VERSIONS, is_installed, lint
+from tests.lint.linters import BASE, MODULES, VERSIONS, csharp_style_problems, is_installed, lint
 from tests.support.pwsh import needs_pwsh
 
 needs_linters = pytest.mark.skipif(
@@ -12,7 +12,8 @@ needs_linters = pytest.mark.skipif(
 )
 
 # The compiler asks a base assembly for each module's generated declarations.
-SAMPLE_BASE = """namespace Hvlab;
+SAMPLE_BASE = """#nullable enable
+namespace Hvlab;
 public class Base {}
 public static class ModuleSource { public static string Of(string module, string release) => ""; }
 """
@@ -48,12 +49,31 @@ def test_flaw_fails_only_in_a_new_script(name, flawed, clean, rule, tmp_path, ca
 def test_compiler_warning_fails_only_in_a_new_file(tmp_path, capfd):
     flawed = MODULES / "Sample/Flawed.cs"
     write(tmp_path / BASE / "Base.cs", SAMPLE_BASE)
-    write(tmp_path / MODULES / "Sample/Clean.cs", "class Clean : Hvlab.Base {}")
-    write(tmp_path / flawed, "class Flawed { void Run() { int unused; } }")
+    write(tmp_path / MODULES / "Sample/Clean.cs", "#nullable enable\nclass Clean : Hvlab.Base {}")
+    code = "class Flawed { string Run() { int unused; return null; } }"
+    write(tmp_path / flawed, f"#nullable enable\n{code}\n// {'long ' * 24}")
 
     assert lint(tmp_path, older={flawed})
     assert not lint(tmp_path, older=set())
-    assert "CS0168" in capfd.readouterr().err
+    printed = capfd.readouterr()
+    assert "CS0168" in printed.err  # an unused variable
+    assert "CS8603" in printed.err  # a null where none may be
+    assert "Flawed.cs:3: 123 columns" in printed.out
+
+
+@pytest.mark.parametrize(
+    ("text", "lines"),
+    [
+        ("#nullable enable\n" + "x" * 120, []),
+        ("#nullable enable\n" + "x" * 121, [2]),
+        ("class Unchecked {}", [1]),
+        ("#nullable enable\n#nullable disable", [2]),
+        ("#nullable enable\n#pragma warning disable CS8602", [2]),
+    ],
+    ids=["longest", "too-long", "no-null-checks", "turned-off", "silenced"],
+)
+def test_new_csharp_has_short_lines_and_null_checks(text, lines):
+    assert [number for number, _ in csharp_style_problems(text)] == lines
 
 
 def test_listed_file_must_exist(tmp_path, capsys):
