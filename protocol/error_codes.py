@@ -26,7 +26,8 @@ LASTING = Cause.LASTING
 class ErrorCode(enum.StrEnum):
     """A code, its HTTP status, its kind of cause, and the error that Windows gives, if known.
 
-    Codes and their statuses are public: add to them, and change none.
+    Codes and their statuses are public: add to them, and change none. `local-disk`,
+    `no-other-node` and `no-storage` appear only in the findings of `hvlab whatif`.
     """
 
     status: int

@@ -15,14 +15,13 @@ from lab.polling import until
 from lab.process.procfs import descendants
 from lab.recording.worker_probe import cpu_s, pss_bytes
 from lab.selftest.bench.cluster.scale import (
-    NODE_REMOVED,
-    QUORUM_LOST,
     Size,
     create_idle_vms,
     create_vms,
     large_cluster,
     vm_name,
 )
+from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 
 FULL = Size(real=64, synthetic=0, vms=8000, networks=3, seconds=600.0, slices=5)
@@ -151,7 +150,7 @@ async def measure_largest(size: Size, folder: Path, note: Note) -> Largest:
         note(f"migrating for {size.seconds:g} s")
         soak = await _soak(cluster, size)
         events = Counter(event["id"] for event in await cluster.events())
-        losses = max(events[QUORUM_LOST], await _term(cluster) - term)
+        losses = max(events[EventId.QUORUM_LOST], await _term(cluster) - term)
         failovers, small_failovers = [], []
         for number in range(size.slices):
             note(f"failover, round {number + 1} of {size.slices}")
@@ -160,7 +159,7 @@ async def measure_largest(size: Size, folder: Path, note: Note) -> Largest:
                 await create_idle_vms(other, small.vms, lambda _: None)
                 small_failovers.append(await _fail_over(other, size.vms // size.real))
     first, last = slices_s[: size.slices], slices_s[-size.slices :]
-    downs = events[NODE_REMOVED]
+    downs = events[EventId.NODE_REMOVED]
     return Largest(size, first, last, soak, downs, losses, failovers, small_failovers)
 
 
