@@ -1,5 +1,6 @@
 """Converts a collected cluster into the text of a topology."""
 
+import random
 import re
 from typing import Any
 
@@ -36,6 +37,10 @@ WITNESS_NAME = "quorum"
 ROUNDS_MAX = 20
 """How often an import begins again without the VMs that the topology has refused."""
 
+SAMPLE_VMS = 500
+SAMPLE_MARGIN = 1.25
+"""A sample decides only if it puts the VMs this far above a topology's limits."""
+
 
 def import_cluster(
     cluster: Cluster, source: str, *, strict: bool = False
@@ -54,14 +59,15 @@ def import_cluster(
 def _import_valid_part(cluster: Cluster, *, strict: bool) -> tuple[str, Topology, Report]:
     day = f" on {cluster.collected_on}" if cluster.collected_on else ""
     heading = f"# The cluster {escape_controls(cluster.name)}, as it was collected{day}.\n"
+    _check_sample(cluster, strict=strict)
     refused: dict[str, str] = {}
     for _ in range(ROUNDS_MAX):
         report = Report()
         data = _convert(cluster, report, refused, strict=strict)
-        text = heading + yaml.safe_dump(
-            data, sort_keys=False, allow_unicode=True, default_flow_style=None, width=1000
-        )
-        problems = find_problems(data) if len(text) <= FILE_CHARS_MAX else []
+        text = heading + _as_yaml(data)
+        if (share := _share_of_limits(data, text)) > 1:
+            raise _too_large(data, len(cluster.vms), int(len(cluster.vms) / share))
+        problems = find_problems(data)
         of_vms = {
             str(place[1]): reason
             for place, reason in problems
@@ -71,6 +77,52 @@ def _import_valid_part(cluster: Cluster, *, strict: bool) -> tuple[str, Topology
             break
         refused |= of_vms
     return text, parse_topology(text), report
+
+
+def _check_sample(cluster: Cluster, *, strict: bool) -> None:
+    """Refuse a cluster that has clearly too many VMs, without the time to convert them all."""
+    count = len(cluster.vms)
+    if count <= 2 * SAMPLE_VMS:
+        return
+    vms = tuple(random.Random(0).sample(cluster.vms, SAMPLE_VMS))
+    sample = cluster.model_copy(update={"vms": vms, "affinity_rules": (), "group_sets": ()})
+    data = _convert(sample, Report(), {}, strict=strict)
+    only_vms = {"vms": data.get("vms")}
+    if _share_of_limits(only_vms, _as_yaml(only_vms)) * count / SAMPLE_VMS > SAMPLE_MARGIN:
+        raise _too_large(data, count, int(SAMPLE_VMS / _share_of_limits(data, _as_yaml(data))))
+
+
+def _as_yaml(data: dict[str, Any]) -> str:
+    return yaml.safe_dump(
+        data, sort_keys=False, allow_unicode=True, default_flow_style=None, width=1000
+    )
+
+
+def _share_of_limits(data: dict[str, Any], text: str) -> float:
+    """Return the size of a topology as a share of the largest one that can be read."""
+    return max(len(text) / FILE_CHARS_MAX, _count_entries(data) / ENTRIES_MAX)
+
+
+def _count_entries(data: object) -> int:
+    """Count the keys and list items at all levels."""
+    if isinstance(data, dict):
+        data = list(data.values())
+    return len(data) + sum(map(_count_entries, data)) if isinstance(data, list | tuple) else 0
+
+
+def _too_large(data: dict[str, Any], vms: int, vms_that_fit: int) -> TopologyError:
+    """Blame the largest section of the topology."""
+    section = max(data, key=lambda key: len(str(data[key])))
+    if section != "vms":
+        return TopologyError(
+            f"its topology would be too large, mostly in {section}: the limits are "
+            f"{FILE_CHARS_MAX:,} characters and {ENTRIES_MAX:,} entries; remove some from the file"
+        )
+    rounded_down = vms_that_fit // 100 * 100 or vms_that_fit
+    return TopologyError(
+        f"it has {vms:,} VMs, and a topology has room for about {rounded_down:,} such VMs: "
+        "remove some from the file"
+    )
 
 
 def _convert(
