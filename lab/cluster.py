@@ -10,10 +10,9 @@ from agent.vm.qemu.io.probe import probe_linux
 from cli.errors import NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
-from lab.deploy.form_cluster import form, provision
-from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
+from lab.deploy.provisioning import Provisioner
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
@@ -202,16 +201,16 @@ async def running_cluster(
     try:
         api = Client(await leading_api(record), timeout_s=10.0)
         luns = record.san.ready["luns"] if record.sans else {}
-        if has_vms:
-            await provision(api, topology, lambda _message: None, record.state_dir, luns)
-        else:
-            await form(api, topology, lambda _message: None, record.state_dir, luns, spares)
+        provisioner = Provisioner(
+            api, topology, lambda _message: None, record.state_dir, luns, () if has_vms else spares
+        )
+        await (provisioner.provision() if has_vms else provisioner.form())
         cluster = Cluster(record, api)
         for node in topology.members_up:
             if node not in (*spares, *topology.condition.paused):
                 await cluster.wait_for_node(node, "Up")
         if topology.members and not has_vms:
-            await add_disks(api, topology, luns, lambda _message: None)
+            await provisioner.add_disks()
         yield cluster
     finally:
         with uninterrupted():

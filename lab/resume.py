@@ -16,10 +16,9 @@ from lab.deploy import supervisor
 from lab.deploy.capacity import find_overload
 from lab.deploy.differences import differences
 from lab.deploy.fabrics import FABRICS
-from lab.deploy.form_cluster import Note, create_vms, form, pause_nodes
-from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Launch
 from lab.deploy.leaders import leading_api
+from lab.deploy.provisioning import Note, Provisioner
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
 from lab.faults import witness_folders
@@ -189,14 +188,7 @@ async def _finish_provisioning(topology: Topology, record: LabRecord, note: Note
     await _wait_for_recovery(record)
     api = Client(await leading_api(record))
     luns = record.san.ready["luns"] if record.sans else {}
-    if (await api.get("/status"))["cluster"] is None:
-        await form(api, topology, note, record.state_dir, luns)
-    elif topology.properties:
-        await api.patch("/cluster/properties", dict(topology.properties))
-    if topology.members:
-        await add_disks(api, topology, luns, note)
-        await create_vms(api, topology, note)
-        await pause_nodes(api, topology)
+    await Provisioner(api, topology, note, record.state_dir, luns).provision()
     (record.state_dir / PROVISIONING).unlink()
 
 

@@ -138,12 +138,16 @@ def form(
             metavar="TIME", help="How long to wait for coordinators and nodes that are starting."
         ),
     ] = None,
+    resume: Annotated[
+        bool,
+        typer.Option("--resume", help="After an interruption: add what an existing cluster lacks."),
+    ] = False,
     api: ApiUrl = None,
     as_json: Json = False,
 ) -> None:
     """Form a cluster from nodes that are already running, in containers or on other hosts.
 
-    Also creates the topology's disks and VMs. An existing cluster is left unchanged.
+    Also creates the topology's disks, VMs and rules. Only --resume changes an existing cluster.
     """
     from lab.containers.bootstrap import form_at
     from lab.topology.topology import find_topology
@@ -153,7 +157,8 @@ def form(
         wait_s = 0.0 if wait is None else parse_seconds(wait)
     except ValueError as exc:
         raise UsageError(f"--wait: {exc}") from exc
-    formed = run(form_at(url, find_topology(topology), progress_printer(as_json), wait_s))
+    note = progress_printer(as_json)
+    formed = run(form_at(url, find_topology(topology), note, wait_s, resume=resume))
     if as_json:
         print_json({"api": url, "formed": formed})
     else:

@@ -1,19 +1,18 @@
 """Form a cluster from programs that are already running, given their API URL."""
 
-from collections.abc import Callable
+import hashlib
 from pathlib import Path
 
 from cli.errors import CliError, NoApi, RequestRefused
 from cli.io.client import Client
 from lab.containers.addressing import STATE
-from lab.deploy.form_cluster import create_vms, form, pause_nodes
-from lab.deploy.form_disks import add_disks
+from lab.deploy.form_vms import Journal
+from lab.deploy.provisioning import Note, Provisioner, has_cluster
 from lab.deploy.san import lun_ids
 from lab.errors import LabError
 from lab.polling import Poll, until
 from lab.topology.topology import Topology
-
-Note = Callable[[str], None]
+from protocol.naming import is_file_name
 
 API_TIMEOUT_S = 30.0
 START_POLL_INTERVAL_S = 0.25
@@ -21,21 +20,39 @@ OTHER_CALLER_TIMEOUT_S = 120.0
 STARTED, FINISHED = "started", "finished"
 
 
-async def form_at(url: str, topology: Topology, note: Note, wait_s: float = 0.0) -> bool:
-    """Form the cluster and return True, or return False without changes if it already exists.
+class FolderJournal:
+    """A journal that has an empty file for each entry."""
 
-    `wait_s` is the time allowed for the programs to start.
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+
+    def __contains__(self, entry: str) -> bool:
+        return self._file(entry).exists()
+
+    def add(self, entry: str) -> None:
+        self._file(entry).touch()
+
+    def _file(self, entry: str) -> Path:
+        name = entry if is_file_name(entry) else hashlib.sha256(entry.encode()).hexdigest()
+        return self._folder / name
+
+
+async def form_at(
+    url: str, topology: Topology, note: Note, wait_s: float = 0.0, *, resume: bool = False
+) -> bool:
+    """Form the cluster and return True, or return False if it already exists.
+
+    `wait_s` is the time allowed for the programs to start. An existing cluster is left unchanged,
+    except that with `resume` it gets what it lacks of the topology.
     """
     if wait_s:
         await _until_started(url, topology, wait_s)
     api = Client(url, timeout_s=API_TIMEOUT_S) if wait_s else Client(url)
-    if await _has_cluster(api) or not await _create_cluster(api, topology, note):
-        return False
-    await _configure(api, topology, note)
-    if topology.members:
-        await create_vms(api, topology, note)
-        await pause_nodes(api, topology)
-    return True
+    provisioner = _provisioner(api, topology, note, set())
+    is_new = not await has_cluster(api) and await _create_cluster(provisioner)
+    if (is_new or resume) and topology.members:
+        await provisioner.provision()
+    return is_new
 
 
 async def form_once(url: str, topology: Topology, note: Note, progress: Path) -> None:
@@ -44,25 +61,24 @@ async def form_once(url: str, topology: Topology, note: Note, progress: Path) ->
     The existing folder `progress` gets a file for each finished step. None is repeated, so what the
     user has since deleted, be it a VM or the cluster, stays deleted.
     """
-    if (progress / FINISHED).exists():
+    journal = FolderJournal(progress)
+    if FINISHED in journal:
         return
     api = Client(url, timeout_s=API_TIMEOUT_S)
-    if await _has_cluster(api):
-        is_ours = (progress / STARTED).exists()
+    provisioner = _provisioner(api, topology, note, journal)
+    if await has_cluster(api):
+        is_ours = STARTED in journal
     else:
-        (progress / STARTED).touch()
-        is_ours = await _create_cluster(api, topology, note)
+        journal.add(STARTED)
+        is_ours = await _create_cluster(provisioner)
     if is_ours and topology.members:
-        if not (progress / "configured").exists():
-            await _configure(api, topology, note)
-            (progress / "configured").touch()
-        existing = {row["name"] for row in await api.get("/vms")}
-        for name, vm in topology.vms.items():
-            if name not in existing and not (progress / f"vm {name}").exists():
-                await create_vms(api, topology.model_copy(update={"vms": {name: vm}}), note)
-            (progress / f"vm {name}").touch()
-        await pause_nodes(api, topology)
-    (progress / FINISHED).touch()
+        await provisioner.provision()
+    journal.add(FINISHED)
+
+
+def _provisioner(api: Client, topology: Topology, note: Note, journal: Journal) -> Provisioner:
+    luns = lun_ids(topology)
+    return Provisioner(api, topology, note, STATE, luns, is_remote=True, journal=journal)
 
 
 async def _until_started(url: str, topology: Topology, wait_s: float) -> None:
@@ -86,17 +102,14 @@ async def _until_started(url: str, topology: Topology, wait_s: float) -> None:
     raise problem
 
 
-async def _has_cluster(api: Client) -> bool:
-    return (await api.get("/status"))["cluster"] is not None
-
-
-async def _create_cluster(api: Client, topology: Topology, note: Note) -> bool:
+async def _create_cluster(provisioner: Provisioner) -> bool:
     """Create the cluster. If another caller is faster, wait until it is done and return False."""
+    api = provisioner.api
+    topology = provisioner.topology
     try:
-        bare = topology.model_copy(update={"properties": {}})
-        await form(api, bare, note, STATE, lun_ids(topology))
+        await provisioner.create_cluster()
     except (RequestRefused, LabError):
-        if not await _has_cluster(api):
+        if not await has_cluster(api):
             raise
     else:
         return True
@@ -110,14 +123,3 @@ async def _create_cluster(api: Client, topology: Topology, note: Note) -> bool:
     failure = "another command is forming the cluster, and did not add its volumes and VMs"
     await until(failure, is_done, OTHER_CALLER_TIMEOUT_S, every_s=0.2)
     return False
-
-
-async def _configure(api: Client, topology: Topology, note: Note) -> None:
-    """Set the cluster's properties and add its disks. Idempotent."""
-    if not topology.members:
-        return
-    if topology.properties:
-        await api.patch("/cluster/properties", dict(topology.properties))
-    if topology.condition.has_faults:
-        note(f"{topology.name}: its witness and links work: only hvlab up makes them fail")
-    await add_disks(api, topology, lun_ids(topology), note)

@@ -17,8 +17,8 @@ from cli.io.event_loop import run
 from cli.pwsh.io.launch import prepare
 from lab.cluster import ANY_PORT, Cluster, prepare_linux_guests
 from lab.deploy.capacity import check_heartbeat_load, find_overload, usable_processors
-from lab.deploy.form_cluster import provision
 from lab.deploy.leaders import leading_api
+from lab.deploy.provisioning import Provisioner
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
 from lab.faults.condition import apply_faults
@@ -136,7 +136,7 @@ async def new_cluster(topology: Topology, home: Home) -> AsyncIterator[Cluster]:
         record = await start_lab(topology, home, ANY_PORT)
         api = Client(await leading_api(record), timeout_s=API_TIMEOUT_S)
         luns = record.san.ready["luns"] if record.sans else {}
-        await provision(api, topology, lambda _message: None, record.state_dir, luns)
+        await Provisioner(api, topology, lambda _message: None, record.state_dir, luns).provision()
         await apply_faults(record, topology)
         yield Cluster(record, api)
     finally:

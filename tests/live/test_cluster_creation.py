@@ -47,6 +47,12 @@ async def test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms(tmp_pat
         ]
 
         assert not await form_at(record.api, topology, notes.append), "it had formed before"
+
+        for names in (["one"], ["one", "two"]):  # as if the first run had been interrupted
+            longer = parse_topology(LAB.replace("16MiB}}", f"16MiB, checkpoints: {names}}}}}"))
+            await form_at(record.api, longer, notes.append, resume=True)
+        tree = await api.get("/vms/idler/checkpoints")
+        assert [checkpoint["name"] for checkpoint in tree["checkpoints"]] == ["one", "two"]
     finally:
         await stop_lab(record)
 

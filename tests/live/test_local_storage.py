@@ -3,7 +3,7 @@
 import pytest
 
 from lab.cluster import running_cluster
-from lab.deploy.form_cluster import create_vms
+from lab.deploy.form_vms import create_vms
 from lab.faults import process_ops
 from lab.home import Home
 from lab.polling import until
@@ -60,7 +60,7 @@ class Lab:
 async def test_guest_keeps_every_write_through_moves_that_succeed_and_fail(tmp_path):
     topology = parse_topology(TOPOLOGY)
     async with running_cluster(topology, Home(tmp_path)) as cluster:
-        await create_vms(cluster.api, topology, lambda _: None)
+        await create_vms(cluster.api, topology, lambda _: None, set())
         lab = Lab(cluster, tmp_path)
         assert await lab.outcome(await lab.migrate("node2")) == "completed"
         await lab.check("node2")

@@ -8,10 +8,9 @@ from typing import Any
 from cli.io.client import Client
 from coordinator.validation.storage import LATENCY_WARNING_S
 from lab.cluster import ANY_PORT
-from lab.deploy.form_cluster import form
-from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
+from lab.deploy.provisioning import Provisioner
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
 from lab.polling import until
@@ -94,8 +93,9 @@ async def test_nodes_are_validated_before_and_after_they_are_a_cluster(
         assert before == after, "the disks hold what they held"
 
         luns = lab.san.ready["luns"]
-        await form(api, topology, lambda _: None, lab.state_dir, luns)
-        await add_disks(api, topology, luns, lambda _: None)
+        provisioner = Provisioner(api, topology, lambda _: None, lab.state_dir, luns)
+        await provisioner.form()
+        await provisioner.add_disks()
         row = await validated(api)
         assert not lines(row, "Failed", "Canceled")
         assert results(row, *TRIED) == {"Success"}

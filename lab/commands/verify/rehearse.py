@@ -94,6 +94,7 @@ def rehearse(
     from lab.rehearsal.trial import Setup
     from lab.report.page import Machine
     from lab.scenarios.results import EXIT_CODES
+    from lab.topology.effects import unused_keys
     from lab.topology.topology import find_topology
 
     setup = Setup(
@@ -118,6 +119,8 @@ def rehearse(
     results, machine = Results(subject=setup.subject, options=options), Machine.current()
     selection = Selection(names=names or (), every_call=every_call, cases_max=max_cases)
     fitting = labs.count_fitting(setup.topology)
+    for message in unused_keys(setup.topology):
+        typer.echo(f"{setup.topology.name}: {message}", err=True)
     _warn(setup.subject, may_ask=not as_json)
     os.environ.pop("HVLAB_TOKEN", None)  # it is another lab's, and the new labs would refuse it
     note = progress_printer(as_json)

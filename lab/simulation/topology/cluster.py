@@ -7,9 +7,10 @@ from agent.__main__ import parse_args
 from agent.config import AgentConfig
 from agent.io.program import build_config
 from agent.vm.io.isos import IsoFiles
+from cli.io.client import Client
 from coordinator.config import Network
-from lab.deploy.form_cluster import cluster_request, provision
 from lab.deploy.launch import ROLE_NUMBERS, Programs
+from lab.deploy.provisioning import Provisioner, cluster_request
 from lab.deploy.san import lun_ids
 from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
@@ -76,15 +77,21 @@ class TopologyCluster(SimCluster):
 
     def start(self, coordinator: str = "c1") -> None:
         """Start all programs and provision the lab. Raises CliError if the cluster refuses."""
-        self.coordinators[coordinator].start()
-        for machine in self.machines.values():
-            machine.start()
-        part, luns = simulated_part(self.topology), self._luns
-        run_client(self, lambda api: provision(api, part, self.log_verbose, STATE_DIR, luns))
+        self.start_programs(coordinator)
+        run_client(self, lambda api: self.provisioner(api).provision())
         self.checker.expected_members -= set(self.topology.condition.down)
         self.settle(LEASES_TO_SETTLE * self.config.timing.grant_s)  # Online is reported earlier
         if self.topology.condition.has_faults:
             self._apply_faults()
+
+    def start_programs(self, coordinator: str = "c1") -> None:
+        self.coordinators[coordinator].start()
+        for machine in self.machines.values():
+            machine.start()
+
+    def provisioner(self, api: Client) -> Provisioner:
+        part = simulated_part(self.topology)
+        return Provisioner(api, part, self.log_verbose, STATE_DIR, self._luns)
 
     def _apply_faults(self) -> None:
         """Inject the faults of the topology's condition, and let the cluster notice them."""

@@ -1,6 +1,6 @@
 """Creating a topology's VMs, on a simulated cluster."""
 
-from lab.deploy.form_cluster import create_vms
+from lab.deploy.form_vms import create_vms
 from lab.simulation.topology.api import run_client
 from lab.simulation.topology.cluster import TopologyCluster
 from lab.topology.topology import parse_topology
@@ -39,7 +39,7 @@ def test_vm_whose_creation_was_interrupted_is_finished():
     cluster = started("  sql: {memory: 1GiB, start: false, disks: [{size: 1MiB}]}")
     whole = "  sql: {memory: 1GiB, disks: [{size: 1MiB}, {size: 2MiB}], group: {Priority: 3000}}"
 
-    run_client(cluster, lambda api: create_vms(api, parse_topology(NODES + whole), print))
+    run_client(cluster, lambda api: create_vms(api, parse_topology(NODES + whole), print, set()))
 
     cache = cluster.core.snapshot().state.cache
     assert [disk.size_bytes >> 20 for disk in cache.vms["sql"].spec.disks] == [1, 2]

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lab.deploy import san as san_launching
-from lab.deploy.form_cluster import cluster_request
 from lab.deploy.launch import Programs
+from lab.deploy.provisioning import cluster_request
 from lab.errors import StartFailed
 from lab.home import SanRecord
 from lab.net.fabric.layout import Ports

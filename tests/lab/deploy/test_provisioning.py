@@ -1,0 +1,219 @@
+"""Provisioning gives the same cluster wherever it is interrupted, on a simulated cluster."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from cli.io.client import Client
+from cli.paths import path
+from lab.simulation.topology.api import run_client
+from lab.simulation.topology.cluster import TopologyCluster
+from lab.simulation.topology.model import left_out
+from lab.topology.topology import Topology, parse_topology
+from tests.compatibility.pins import leaves
+
+EVERYTHING = r"""
+name: office
+personality: 2022
+strict: true
+timing: {delay: 1s, threshold: 5}
+properties: {AutoBalancerMode: 0, DrainOnShutdown: 0}
+networks:
+  lan: {subnet: 10.0.1.0/24, gateway: true, display_name: Clients}
+  csv: {subnet: 10.0.3.0/24}
+migration_networks: {order: [csv], exclude: [lan]}
+sites: {east: , west: }
+quorum: {witness: {share: vote}}
+san:
+  luns:
+    - {name: data, size: 1GiB, use: volume, folder: Data}
+    - {name: more, size: 1GiB, use: volume}
+    - {name: plain, size: 1GiB, use: disk}
+isos: {'C:\ISO\setup.iso': }
+nodes:
+  hv1: {memory: 8GiB, site: east, switches: [dmz], switch_types: {dmz: Private}}
+  hv2: {memory: 3GiB, site: west, migrations_max: 4}
+  hv3: {memory: 8GiB, site: west, weight: 0}
+  hv4: {memory: 8GiB, site: east, switches: [dmz], switch_types: {dmz: Internal}, migrations_max: 3}
+vhds: {Data/base.vhd: {size: 4MiB, kind: dynamic}, Data/spare.vhd: {size: 1MiB}}
+vms:
+  web: {memory: 1GiB, node: hv1, switch: dmz, iso: 'C:\ISO\setup.iso', volume: Data}
+  clone: {memory: 1GiB, node: hv1, parents: [Data/base.vhd], volume: Data}
+  sql:
+    memory: 1GiB
+    node: hv3
+    volume: Data
+    disk: 1MiB
+    disks: [{size: 2MiB}, {size: 3MiB}]
+    group: {Priority: 3000, PersistentState: 0}
+    resource: {RestartThreshold: 3}
+    configuration: {PossibleOwners: [hv1, hv3]}
+  spare: {memory: 1GiB, node: hv1, volume: Data, start: false, group: {Priority: 1000}}
+  loose: {memory: 1GiB, node: hv1, volume: Data, ha: false}
+  small: &dynamic
+    memory: 2GiB
+    node: hv2
+    volume: Data
+    dynamic_memory: true
+    memory_in_use: 2MiB
+    memory_demand: 600MiB
+  tight: *dynamic
+affinity_rules:
+  apart: {type: DifferentNode, groups: [web, sql]}
+  together: {type: SameFaultDomain, groups: [web, clone]}
+group_sets: {front: {groups: [web], providers: [back]}, back: {groups: [sql]}}
+condition: {down: [hv4], paused: [hv3]}
+"""
+NOT_PROVISIONED = {
+    "coordinator",
+    "coordinators",
+    "hosts",
+    "not_carried_over",
+    "policies",
+    "relay",
+    "store",
+    "winrm",
+}
+"""The keys that only say which programs are started, and how."""
+
+LISTS = """cluster/properties quorum nodes switches networks migration-networks disks volumes vhds
+vms groups resources sites affinity-rules group-sets"""
+HISTORY = ("_at", "_s", ".epoch", ".guid", ".steps", ".revision", ".index")
+"""The ends of the keys whose values depend on when things happened."""
+
+
+class Interrupted(Exception):
+    pass
+
+
+class InterruptingClient(Client):
+    """Loses the answer to every request that it sends for the first time."""
+
+    def __init__(self, api):
+        self._api = api
+        self.sent = set()
+
+    async def _request(self, method, route, **options):
+        answer = await self._api._request(method, route, **options)
+        request = (method, route, json.dumps(options, default=str))
+        if request not in self.sent:
+            self.sent.add(request)
+            raise Interrupted
+        return answer
+
+
+def provisioned(text, work):
+    """Return the facts about a cluster once `work(cluster, provisioner)` has run."""
+    cluster = TopologyCluster(0, parse_topology(text))
+    cluster.start_programs()
+    facts = {}
+
+    async def provision_and_read(api):
+        await work(cluster, cluster.provisioner(api))
+        cluster.run(30.0)
+        for route in LISTS.split():
+            facts[route] = await api.get(path(*route.split("/")))
+
+    run_client(cluster, provision_and_read)
+    return facts
+
+
+def lasting(facts):
+    return {leaf for leaf in leaves(facts) if not leaf.partition(" = ")[0].endswith(HISTORY)}
+
+
+@pytest.fixture(scope="module")
+def uninterrupted():
+    return provisioned(EVERYTHING, lambda _, provisioner: provisioner.provision())
+
+
+def test_topology_uses_every_key():
+    unused = Topology.model_fields.keys() - parse_topology(EVERYTHING).model_fields_set
+
+    assert unused == NOT_PROVISIONED
+
+
+def test_rules_sites_and_condition_take_effect(uninterrupted):
+    states = {node["name"]: node["state"] for node in uninterrupted["nodes"]}
+
+    assert states == {"hv1": "Up", "hv2": "Up", "hv3": "Paused", "hv4": "Down"}
+    assert [rule["name"] for rule in uninterrupted["affinity-rules"]] == ["apart", "together"]
+    assert [group_set["name"] for group_set in uninterrupted["group-sets"]] == ["back", "front"]
+    assert uninterrupted["sites"]["sites"]["hv2"] == "west"
+
+
+@pytest.mark.parametrize("pause_s", [0.0, 2.0])
+def test_interruption_after_each_request_changes_nothing(pause_s, uninterrupted):
+    interruptions = []
+
+    async def start_until_done(cluster, provisioner):
+        provisioner = replace(provisioner, api=InterruptingClient(provisioner.api))
+        while True:
+            try:
+                return await provisioner.provision()
+            except Interrupted as interruption:
+                interruptions.append(interruption)
+                cluster.run(pause_s)
+
+    facts = provisioned(EVERYTHING, start_until_done)
+
+    assert len(interruptions) > 50
+    assert lasting(facts) == lasting(uninterrupted)
+
+
+def test_deleted_vm_of_the_journal_is_left_out_of_its_rules():
+    def without_web(_, provisioner):
+        return replace(provisioner, journal={"vm web"}).provision()
+
+    facts = provisioned(EVERYTHING, without_web)
+
+    assert "web" not in {vm["name"] for vm in facts["vms"]}
+    assert [rule["groups"] for rule in facts["affinity-rules"]] == [["sql"], ["clone"]]
+
+
+THREE_NODES = """\
+name: three
+networks: {lan: {subnet: 10.0.1.0/24}}
+nodes: {hv1: , hv2: , hv3: }
+quorum: {witness: {share: vote}}
+"""
+
+
+def formed(text):
+    """Return the quorum of a new cluster, and what the user was told."""
+    cluster = TopologyCluster(0, parse_topology(text))
+    cluster.start_programs()
+    notes = []
+    quorum = {}
+
+    async def form(api):
+        await replace(cluster.provisioner(api), note=notes.append).provision()
+        quorum.update(await api.get("/quorum"))
+
+    run_client(cluster, form)
+    return quorum, "\n".join(notes)
+
+
+@pytest.mark.parametrize("personality", ["2012r2", "2022"])
+def test_odd_number_of_nodes_gets_a_dynamic_witness(personality):
+    quorum, notes = formed(f"{THREE_NODES}personality: {personality}\n")
+
+    assert quorum["mode"] == "NodeAndFileShareMajority"
+    assert quorum["witness"]["name"] == "vote"
+    assert "no effect" not in notes
+
+
+def test_witness_that_an_older_cluster_does_not_use_is_reported():
+    quorum, notes = formed(THREE_NODES)
+
+    assert quorum["witness"] is None
+    assert "quorum.witness has no effect" in notes
+    assert "mode: NodeAndFileShareMajority" in notes
+    assert any("quorum.witness" in line for line in left_out(parse_topology(THREE_NODES)))
+
+
+def test_settings_of_a_node_outside_the_cluster_are_reported():
+    _, notes = formed(THREE_NODES.replace("hv3: ", "hv3: {failover_clustering: false, weight: 0}"))
+
+    assert "nodes.hv3.weight has no effect" in notes
