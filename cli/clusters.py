@@ -51,7 +51,7 @@ async def with_validation_override(
             or not session.stderr.is_terminal
         ):
             raise
-        session.stderr.print(str(exc), markup=False, highlight=False, soft_wrap=True)
+        session.stderr.print(str(exc), soft_wrap=True)
         answer = await session.ask("Continue anyway? [y/N]")
         if answer is None or answer.strip().lower() not in ("y", "yes"):
             raise

@@ -94,7 +94,7 @@ async def wait_for_vm(
         line = now.get("reason") or f"{now['state']} on {now.get('node') or 'no node'}"
         if line != last_line and not session.options.as_json:
             last_line = line
-            session.stderr.print(f"{vm}: {line}", markup=False, highlight=False)
+            session.stderr.print(f"{vm}: {line}")
         await session.sleep()
 
 
@@ -278,8 +278,8 @@ async def follow(
 
 async def cancel(session: Session, cancel_path: str) -> None:
     """Request cancellation. A refusal is only printed, since the row reports the outcome."""
-    session.stderr.print("Cancelling. Press Ctrl-C again to stop waiting.", markup=False)
+    session.stderr.print("Cancelling. Press Ctrl-C again to stop waiting.")
     try:
         await session.api.post(cancel_path)
     except (RequestRefused, Inconclusive) as exc:
-        session.stderr.print(str(exc), markup=False, highlight=False, soft_wrap=True)
+        session.stderr.print(str(exc), soft_wrap=True)

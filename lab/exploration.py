@@ -6,9 +6,9 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from rich.console import Console
 from rich.table import Table
 
+from cli.io.terminal import Terminal
 from lab.selftest.exploration.deviations import Budget
 from lab.selftest.exploration.parallel import explore, find_scenario
 from lab.selftest.exploration.stories import SCENARIOS, Scenario
@@ -21,7 +21,7 @@ def explore_and_print(
 
     Return True if no invariant was violated.
     """
-    console = Console()
+    console = Terminal()
     table = Table("deviations", "complete", "states", "executions", "events", "longest outage")
     table.title = f"{scenario.name}: {scenario.description}"
     violations: list[tuple[str, tuple[str, ...]]] = []
@@ -41,9 +41,9 @@ def explore_and_print(
             break
     console.print(table)
     for text, trail in violations[:5]:
-        console.print(f"violation: {text}", markup=False)
+        console.print(f"violation: {text}")
         for line in trail:
-            console.print(f"    {line}", markup=False)
+            console.print(f"    {line}")
     return not violations
 
 

@@ -253,6 +253,20 @@ def vague_names(module: Module) -> Iterator[str]:
                     yield f"{module.path}:{node.lineno} name `{name}` for what it holds"
 
 
+def markup_readers(module: Module) -> Iterator[str]:
+    """Rich reads `[old]` as markup and `:zap:` as an emoji, unless it is told not to."""
+    if module.package == "tests":
+        return
+    for node in module.nodes:
+        match node:
+            case ast.Call(ast.Name(name) | ast.Attribute(_, name), _, keywords):
+                place = f"{module.path}:{node.lineno}"
+                if name in ("Console", "from_markup"):
+                    yield f"{place} reads text as markup: use cli.io.terminal"
+                elif name == "TextColumn" and "markup=False" not in map(ast.unparse, keywords):
+                    yield f"{place} reads text as markup: pass markup=False"
+
+
 def addresses_in_locks(root: Path) -> list[str]:
     """Lock files contain no address: each machine configures its own package index."""
     return [
@@ -310,6 +324,7 @@ MODULE_RULES = (
     missing_assertions,
     searched_messages,
     vague_names,
+    markup_readers,
 )
 REPOSITORY_RULES = (addresses_in_locks, loose_pins, undocumented)
 RULES = (*MODULE_RULES, *REPOSITORY_RULES)
@@ -375,6 +390,8 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (vague_names, "agent/core.py", "names = [one.name for one in vms]"),
     (vague_names, "lab/home.py", "def f():\n    found: list[str] = []"),
     (vague_names, "cli/results.py", "def f(told): ..."),
+    (markup_readers, "lab/commands/labs.py", "console = rich.console.Console()"),
+    (markup_readers, "cli/render/progress.py", "column = TextColumn('{task.description}')"),
     (addresses_in_locks, "requirements.lock", "rich @ https://example.org/rich.whl"),
     (addresses_in_locks, "requirements.lock", "# from file:///wheels"),
     (addresses_in_locks, "tools/uv.lock", 'source = "git@example.org:rich.git"'),

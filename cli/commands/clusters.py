@@ -45,7 +45,7 @@ async def create(
     created = await clusters.with_validation_override(session, ask, force)
     row = await created.api.get("/cluster")
     if not session.options.as_json and (warning := clusters.validation_warning(row)):
-        session.stderr.print(warning, markup=False, highlight=False, soft_wrap=True)
+        session.stderr.print(warning, soft_wrap=True)
     members = ", ".join(node["name"] for node in row["nodes"])
     session.show(row, lambda: [f"Created cluster {row['name']} with {members}."])
     return EXIT_OK

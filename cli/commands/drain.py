@@ -114,7 +114,7 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
     }
     failure = _drain_failure(node, status, left)
     if left and status.get("drain_reason") and not session.options.as_json:
-        session.stderr.print(status["drain_reason"], markup=False, highlight=False, soft_wrap=True)
+        session.stderr.print(status["drain_reason"], soft_wrap=True)
     error = OperationFailed("drain-failed", failure) if failure else None
     return await watch.show(data, lambda: _render_drain(data, failure), error)
 

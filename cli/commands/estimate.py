@@ -55,9 +55,7 @@ def estimate(
 
     async def command(session: Session) -> int:
         if not session.options.as_json:
-            session.stderr.print(
-                f"Sampling the memory writes of {name}.", markup=False, highlight=False
-            )
+            session.stderr.print(f"Sampling the memory writes of {name}.")
         data = await session.api.post(path("vms", name, "estimate"), body)
         session.show(data, lambda: forecasts.estimate(data))
         return EXIT_OK

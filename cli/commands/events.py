@@ -85,7 +85,7 @@ async def print_log(session: Session, after: int, follow: bool, only: Filter = A
     if follow:
         async for event in session.api.events(last):
             if event.event == "gap":
-                session.stderr.print(GAP_WARNING, markup=False, highlight=False, soft_wrap=True)
+                session.stderr.print(GAP_WARNING, soft_wrap=True)
             row = json.loads(event.data) if event.event == "event" else {}
             if row and only.matches(row):
                 print_event(session, row)

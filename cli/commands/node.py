@@ -119,7 +119,7 @@ async def stop_or_start(
             if exc.code != ALREADY_DONE_CODES[action]:
                 raise
         for warning in warnings:
-            session.stderr.print(warning, markup=False, highlight=False)
+            session.stderr.print(warning)
         if warnings and await _is_cluster_stopped(session):
             state = ()  # the node stays Joining until enough others are started
         row = await (

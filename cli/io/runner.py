@@ -17,6 +17,7 @@ from cli.io.client import Client
 from cli.io.event_loop import STOPPED
 from cli.io.event_loop import run as run
 from cli.io.session import POLL_INTERVAL_S, LiveSession
+from cli.io.terminal import Terminal
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
 from hvlab.io.client import RETRY_TIMEOUT_S
@@ -64,8 +65,8 @@ class LiveRunner:
         """Returns the folder of the lab with this API, if it is on this machine."""
 
         self.read_answer = read_answer
-        self.out = out or rich.console.Console()
-        self.stderr = stderr or rich.console.Console(stderr=True)
+        self.out = out or Terminal()
+        self.stderr = stderr or Terminal(stderr=True)
         self.timeout_s, self.poll_interval_s = timeout_s, look_every_s
         self._cluster = ""
 
@@ -174,7 +175,7 @@ def _report_error(runner: LiveRunner, args: Sequence[str], error: Exception, cod
         runner.out.file.write(json.dumps(error_json(error)) + "\n")
         runner.out.file.flush()
     else:
-        runner.stderr.print(f"hvlab: {error}", markup=False, highlight=False, soft_wrap=True)
+        runner.stderr.print(f"hvlab: {error}", soft_wrap=True)
     return code
 
 

@@ -86,7 +86,7 @@ class LiveSession:
             self.out.file.flush()
             return
         for part in people():
-            self.out.print(part, markup=False, highlight=False, soft_wrap=isinstance(part, str))
+            self.out.print(part, soft_wrap=isinstance(part, str))
 
     def live_view(self) -> contextlib.AbstractContextManager[UpdateView]:
         from cli.io.live_view import live_view  # rarely needed
@@ -133,11 +133,11 @@ class LiveSession:
         answer = ""
         with interruptible_read():
             try:
-                self.out.print(question, end=" ", markup=False, highlight=False, soft_wrap=True)
+                self.out.print(question, end=" ", soft_wrap=True)
                 answer = _read_stdin()
             finally:
                 if not (answer and sys.stdin.isatty()):  # a terminal has already echoed it
-                    self.out.print(answer.strip(), markup=False, highlight=False, soft_wrap=True)
+                    self.out.print(answer.strip(), soft_wrap=True)
         return answer or None
 
     @contextlib.contextmanager

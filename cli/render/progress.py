@@ -133,4 +133,4 @@ class MigrationProgress:
         key, line = attempt["attempt"], f"{title(attempt)}: {status_line(attempt)}"
         if self._last_lines.get(key) != line:
             self._last_lines[key] = line
-            self._console.print(line, markup=False, highlight=False, soft_wrap=True)
+            self._console.print(line, soft_wrap=True)

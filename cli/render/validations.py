@@ -54,7 +54,7 @@ class ValidationProgress:
             )
         elif activity not in ("", self._last_line) and not self._silent:
             self._last_line = activity
-            self._console.print(activity, markup=False, highlight=False, soft_wrap=True)
+            self._console.print(activity, soft_wrap=True)
 
 
 async def run_validation(session: Session, body: Data) -> Data:

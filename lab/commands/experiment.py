@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 from typing import Annotated
 
-import rich.console
 import typer
 
+from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from lab.errors import LabError
 
@@ -37,7 +37,7 @@ def experiment(
 
     wanted = design.load_experiment(file)
     folder = output or Path(f"{file.stem}-{'predicted' if predict else 'results'}")
-    progress = rich.console.Console(stderr=True, markup=False, emoji=False, highlight=False)
+    progress = Terminal(stderr=True)
     try:
         data = runner.run_experiment(wanted, folder, progress.out, predict=predict)
     except OSError as error:
@@ -47,8 +47,8 @@ def experiment(
     else:
         if isinstance(sys.stdout, io.TextIOWrapper):
             sys.stdout.reconfigure(errors="backslashreplace")  # names may not suit the locale
-        width = None if rich.get_console().is_terminal else 150
-        out = rich.console.Console(markup=False, emoji=False, highlight=False, width=width)
+        width = None if Terminal().is_terminal else 150
+        out = Terminal(width=width)
         out.print(as_rich(results.summary(wanted, data["migrations"])))
         out.out(f"Failed runs: {data['failed']}. Report: {folder / 'report.html'}")
     if not results.can_plot():

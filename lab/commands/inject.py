@@ -10,6 +10,7 @@ import typer
 
 from cli.errors import UsageError
 from cli.io.runner import run
+from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from lab.commands.faults import fault
 from lab.commands.labs import LabName, as_in_lab, enter_lab, find_api, print_json, progress_printer
@@ -56,12 +57,12 @@ def list_faults(
     for name, entry in CATALOG.items():
         if name not in TIMED_FAULTS:
             others.add_row(name, entry.summary, _other_use(entry))
-    console = rich.console.Console()
+    console = Terminal()
     console.print("Faults for hvlab fault inject and hvlab fault arm:", table)
     console.print("\nOther faults:", others)
     console.print("\nA target is a name or one of these roles:")
     for role, description in ROLES.items():
-        console.print(f"  {role:<9} {description}", highlight=False)
+        console.print(f"  {role:<9} {description}")
 
 
 def _table(*headings: str) -> rich.table.Table:

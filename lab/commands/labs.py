@@ -15,11 +15,11 @@ from pathlib import Path
 from subprocess import PIPE
 from typing import TYPE_CHECKING, Annotated, Any
 
-import rich.console
 import typer
 
 from cli.docker_commands import NeedsEngine, compose_command, compose_project
 from cli.io.runner import LiveRunner, run
+from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._paths import child_environment
 from lab.errors import LabError
@@ -142,11 +142,11 @@ def print_json(data: Any) -> None:
 
 def progress_printer(as_json: bool) -> Callable[[str], None]:
     """Return a function that prints progress to stderr, or nothing with --json."""
-    console = rich.console.Console(stderr=True)
+    console = Terminal(stderr=True)
 
     def note(line: str) -> None:
         if not as_json:
-            console.print(line, markup=False, highlight=False, soft_wrap=True)
+            console.print(line, soft_wrap=True)
 
     return note
 

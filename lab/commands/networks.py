@@ -2,11 +2,11 @@
 
 from typing import TYPE_CHECKING, Annotated
 
-import rich.console
 import typer
 
 from cli.commands.networks import network as group
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
+from cli.io.terminal import Terminal
 from cli.render.tables import table
 from cli.session import Json, examples
 from lab.commands.labs import LabName, as_in_lab, enter_lab, print_json, progress_printer
@@ -65,7 +65,7 @@ def probe(
 def _show(rows: "list[LinkMeasurement]") -> None:
     columns = ("network", "from", "to", ">Mbit/s", ">ms", ">lost", ">MB out, in", "verdict")
     cells = [_cells(row) for row in rows]
-    console = rich.console.Console()
+    console = Terminal()
     title = f"Measured as {rows[0].kind.value} traffic (configured values in parentheses)"
     console.print(table(title, columns, cells))
     if late := sorted({host for row in rows for host in row.late}):

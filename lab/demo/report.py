@@ -5,13 +5,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import rich.console
-import rich.markup
+from rich.text import Text
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.render import tables
 from lab.demo.checks import Check
 
-MARKS = {True: "[green]✓[/]", False: "[red]✗[/]", None: "[yellow]?[/]"}
+MARKS = {True: ("✓", "green"), False: ("✗", "red"), None: ("?", "yellow")}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,11 +63,11 @@ class Report:
 
     def title(self, number: int, title: str) -> None:
         if not self.silent:
-            self.console.print(f"\n[bold]{number}. {title}[/]")
+            self.console.print(Text(f"\n{number}. {title}", "bold"))
 
     def note(self, line: str) -> None:
         if not self.silent:
-            self.console.print(f"   {line}", markup=False, highlight=False, soft_wrap=True)
+            self.console.print(f"   {line}", soft_wrap=True)
 
     def detail(self, line: str) -> None:
         """Print a note that only --verbose shows."""
@@ -79,16 +79,14 @@ class Report:
         if self.shows_details:
             for part in tables.record(record):
                 is_text = isinstance(part, str)
-                self.console.print(part, highlight=False, markup=False, soft_wrap=is_text)
+                self.console.print(part, soft_wrap=is_text)
         elif show_rounds and record["rounds"] and not self.silent:
-            self.console.print(tables.rounds(record["rounds"]), highlight=False)
+            self.console.print(tables.rounds(record["rounds"]))
 
     def verdict(self, result: Result) -> None:
         if not self.silent:
-            message = rich.markup.escape(result.check.message)
-            self.console.print(
-                f"   {MARKS[result.check.ok]} {message}", highlight=False, soft_wrap=True
-            )
+            line = Text.assemble("   ", MARKS[result.check.ok], f" {result.check.message}")
+            self.console.print(line, soft_wrap=True)
 
     def end(self, code: int, seconds: float, logs: str) -> None:
         if self.silent:
@@ -99,6 +97,4 @@ class Report:
             EXIT_INCONCLUSIVE: "A step was inconclusive",
         }
         more = f" (logs: {logs})" if logs else ""
-        self.console.print(
-            f"\n{outcomes[code]} after {seconds:.0f} s{more}.", highlight=False, soft_wrap=True
-        )
+        self.console.print(f"\n{outcomes[code]} after {seconds:.0f} s{more}.", soft_wrap=True)

@@ -20,12 +20,12 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-import rich.console
 import typer
 
 from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
+from cli.io.terminal import Terminal
 from cli.render.progress import current_step
 from lab.cluster import Data, prepare_linux_guests
 from lab.console.launch import listen, start_console
@@ -322,7 +322,7 @@ def run_demo(
     *, keep: bool, console: bool, as_json: bool, linux: bool = False, verbose: bool = False
 ) -> int:
     """Run the demo in a dedicated lab and return the exit code."""
-    report = Report(rich.console.Console(), silent=as_json, verbose=verbose)
+    report = Report(Terminal(), silent=as_json, verbose=verbose)
     if linux:
         prepare_linux_guests(report.note)
     topology = builtin("two-nodes") if linux else with_switch(builtin("demo"))

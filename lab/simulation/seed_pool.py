@@ -70,7 +70,12 @@ def run_with_progress(
 ) -> list[T]:
     """Run all cases in a process pool with a progress bar, and return the results in order."""
     wanted, outcomes = list(cases), list[T]()
-    columns = (TextColumn(label), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
+    columns = (
+        TextColumn(label, markup=False),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeElapsedColumn(),
+    )
     with Progress(*columns, console=console) as bar, worker_pool(processes) as pool:
         task = bar.add_task(label, total=len(wanted))
         for outcome in pool.imap(run, wanted, chunksize=4):
@@ -84,7 +89,12 @@ def collect_reports(reports: Iterable[R], total: int, command: str, console: Con
     arrives.
     """
     collected = []
-    columns = (TextColumn("seeds"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
+    columns = (
+        TextColumn("seeds", markup=False),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeElapsedColumn(),
+    )
     with Progress(*columns, console=console) as bar:
         task = bar.add_task("seeds", total=total)
         for report in reports:
@@ -108,9 +118,9 @@ def print_verdict(
     """
     if report.failure:
         for line in report.log[-LOG_LINES:] if with_log else ():
-            console.print(line, highlight=False, markup=False, soft_wrap=True)
-        console.print(f"seed {report.seed}: {report.failure}", markup=False, soft_wrap=True)
-        console.print(f"replay: {command} --seed {report.seed}", markup=False)
+            console.print(line, soft_wrap=True)
+        console.print(f"seed {report.seed}: {report.failure}", soft_wrap=True)
+        console.print(f"replay: {command} --seed {report.seed}")
     elif report.inconclusive_reason:
         console.print(f"seed {report.seed} is inconclusive: {report.inconclusive_reason}")
     else:

@@ -6,12 +6,12 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-import rich.console
 import uvloop
 
 from cli.app import build
 from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
+from cli.io.terminal import Terminal
 
 # The first loop of a process opens a pipe for all of them, which is no leak of any test.
 uvloop.new_event_loop().close()
@@ -42,8 +42,8 @@ def call(url: str, *args: str, timeout_s: float = 0.0, types: str | None = None)
 
     runner = LiveRunner(
         find_api,
-        out=rich.console.Console(file=out, width=160),
-        stderr=rich.console.Console(file=err, width=160),
+        out=Terminal(file=out, width=160),
+        stderr=Terminal(file=err, width=160),
         timeout_s=timeout_s,
         look_every_s=0.001,
         read_answer=lambda question: types,

@@ -3,10 +3,9 @@
 import io
 from typing import Any
 
-import rich.console
-
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from cli.io.runner import LiveRunner, invoke
+from cli.io.terminal import Terminal
 from tests.cli.commands.test_nodes import node
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.invocation import PROGRAM, call
@@ -106,7 +105,7 @@ def test_cluster_option_does_not_carry_over_to_the_next_line_of_a_batch(api):
     api.respond("GET /clusters/C2/nodes", (200, [node(name="node7")]))
     api.respond("GET /nodes", (200, [node(name="node1")]))
     out = io.StringIO()
-    runner = LiveRunner(lambda name: api.url, out=rich.console.Console(file=out, width=160))
+    runner = LiveRunner(lambda name: api.url, out=Terminal(file=out, width=160))
 
     assert invoke(PROGRAM, ["--cluster", "C2", "node", "list"], runner) == EXIT_OK
     assert invoke(PROGRAM, ["node", "list"], runner) == EXIT_OK

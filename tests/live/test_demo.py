@@ -2,8 +2,7 @@
 
 import io
 
-import rich.console
-
+from cli.io.terminal import Terminal
 from lab.demo.report import Report
 from lab.demo.steps import QUICK_TIMING, STEPS, run_on_lab, with_switch
 from lab.home import Home
@@ -13,7 +12,7 @@ from lab.topology.topology import builtin
 async def test_every_step_passes_and_the_output_is_short(tmp_path):
     topology = with_switch(builtin("demo")).model_copy(update={"timing": QUICK_TIMING})
     out = io.StringIO()
-    report = Report(rich.console.Console(file=out, width=120), silent=False)
+    report = Report(Terminal(file=out, width=120), silent=False)
 
     code, data = await run_on_lab(topology, Home(tmp_path), report, keep=False)
 

@@ -42,7 +42,7 @@ async def _follow_transfer(session: Session, name: str, number: int, kind: str) 
             return True
         if (progress := _format_progress(row)) != last_line and not session.options.as_json:
             last_line = progress
-            session.stderr.print(f"{name}: {progress}", markup=False, highlight=False)
+            session.stderr.print(f"{name}: {progress}")
         return False
 
     url_path, cancel_path = path("vms", name), path("vms", name, "cancel-transfer")

@@ -29,6 +29,7 @@ from coordinator.io.api.validation_errors import describe_error
 from coordinator.status.io.metrics_page import MetricsPage
 from coordinator.status.io.schemas import Status, StatusSummary
 from coordinator.store.io.etcd_gateway import AccessDenied
+from protocol.checkpoints.tree import NAME_CHARS_MAX as CHECKPOINT_CHARS_MAX
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.naming import VM_NAME_CHARS_MAX, is_printable
 
@@ -38,6 +39,7 @@ WHOLE_BODY_BYTES_MAX = 256 * 1024
 
 LONGER_NAMES = {
     **dict.fromkeys(("vm", "group", "rule"), VM_NAME_CHARS_MAX),
+    "checkpoint": CHECKPOINT_CHARS_MAX,
     "resource": len("Virtual Machine Configuration ") + VM_NAME_CHARS_MAX,
     "job": NAME_CHARS_MAX + VM_NAME_CHARS_MAX,  # an id may end in a VM's name
 }

@@ -245,14 +245,13 @@ def run_simulated(
     seed: int, minutes: float, processes: int | None, as_json: bool
 ) -> "list[ChaosResult]":
     """Run the simulated seeds with a progress bar, since there may be thousands."""
-    from rich.console import Console
-
+    from cli.io.terminal import Terminal
     from lab.chaos import campaign
     from lab.simulation.seed_pool import collect_reports
 
     at_once = processes or len(os.sched_getaffinity(0))
     count, runs = campaign.run_simulated_campaign(seed, minutes, at_once)
-    stderr = Console(stderr=True, quiet=as_json)
+    stderr = Terminal(stderr=True, quiet=as_json)
     return collect_reports(campaign.until_failure(runs), count, "hvlab chaos", stderr)
 
 

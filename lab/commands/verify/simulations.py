@@ -10,6 +10,7 @@ import rich.console
 import typer
 
 from cli.errors import EXIT_FAILED, EXIT_OK
+from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from lab.commands.labs import print_json
 from lab.commands.verify.scenarios import check_folders
@@ -87,7 +88,7 @@ def sim(
         raise typer.Exit(EXIT_OK if _run_matrix(seed, html, as_json) else EXIT_FAILED)
     if storage + rare + lasting > 1:
         raise typer.BadParameter("--storage, --rare and --lasting are mutually exclusive")
-    console = rich.console.Console(stderr=as_json)
+    console = Terminal(stderr=as_json)
     exhaustive_ok = not tables or _run_exhaustive(console)
     kind = "storage" if storage else "rare" if rare else "lasting" if lasting else ""
     passed = _run_seeds(seed, seeds, kind, record, console) and exhaustive_ok
@@ -138,7 +139,7 @@ def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     from lab.selftest.matrix.runner import all_passed, run_matrix
 
     machine, began = Machine.current(), time.monotonic()
-    seed_count = run_matrix(seed, console=rich.console.Console(stderr=as_json))
+    seed_count = run_matrix(seed, console=Terminal(stderr=as_json))
     if html is not None:
         page = report.html(machine, shlex.join(sys.argv), seed_count, time.monotonic() - began)
         html.write_text(page, encoding="utf-8")

@@ -13,6 +13,7 @@ import rich.table
 import typer
 import uvloop
 
+from cli.io.terminal import Terminal
 from lab.process.interrupts import interrupt_on_termination
 from lab.report.page import Machine, Section, as_rich, render_page
 from lab.selftest.bench import Part
@@ -65,7 +66,7 @@ def show_list() -> None:
 
 
 def _console(*, quiet: bool = False) -> rich.console.Console:
-    return rich.console.Console(quiet=quiet, width=None if sys.stdout.isatty() else WIDTH)
+    return Terminal(quiet=quiet, width=None if sys.stdout.isatty() else WIDTH)
 
 
 def listing() -> rich.table.Table:
@@ -109,7 +110,7 @@ def run(
     only: str = "",
 ) -> None:
     """Run the named benchmarks, print their tables and write the requested files."""
-    progress, out = rich.console.Console(stderr=True), _console(quiet=as_json)
+    progress, out = Terminal(stderr=True), _console(quiet=as_json)
     memory_bytes, machine = parse_memory(memory), Machine.current()
     data: dict[str, object] = {"memory_bytes": memory_bytes, "rounds": rounds}
     data["machine"], data["command"] = str(machine), shlex.join(sys.argv)

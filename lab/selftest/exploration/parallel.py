@@ -55,7 +55,7 @@ def explore(
         for at in range(-(-len(branches) // BATCH_SIZE))
     ]
     bar = Progress(
-        TextColumn(f"{scenario.name}, {plural(budget.total, 'deviation')}"),
+        TextColumn(f"{scenario.name}, {plural(budget.total, 'deviation')}", markup=False),
         BarColumn(),
         MofNCompleteColumn(),
         TimeElapsedColumn(),

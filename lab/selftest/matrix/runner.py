@@ -6,6 +6,7 @@ from functools import partial
 
 from rich.console import Console
 
+from cli.io.terminal import Terminal
 from lab.report.page import as_rich
 from lab.selftest.matrix import report
 from lab.selftest.matrix.cell_runner import SEED, CellResult, Verdict, run_cell
@@ -17,7 +18,7 @@ def run_matrix(
     seed: int | None = None, processes: int = 2, console: Console | None = None
 ) -> list[CellResult]:
     """Run every cell and print the tables. Another `seed` runs the same cells with other timing."""
-    console, started_s = console or Console(), time.monotonic()
+    console, started_s = console or Terminal(), time.monotonic()
     cell_result = partial(run_cell, seed=SEED if seed is None else seed)
     results = run_with_progress("cells", cell_result, CELLS, processes, console)
     by_cell = {finished.cell: finished for finished in results}
@@ -26,8 +27,8 @@ def run_matrix(
         rich_table.box, rich_table.padding, rich_table.pad_edge = None, (0, 0, 0, 1), False
         console.print(rich_table)
     for message in report.failure_messages(results):
-        console.print(message, markup=False, highlight=False, soft_wrap=True)
-    console.print(report.summary(results, time.monotonic() - started_s), highlight=False)
+        console.print(message, soft_wrap=True)
+    console.print(report.summary(results, time.monotonic() - started_s))
     return results
 
 

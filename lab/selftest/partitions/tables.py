@@ -18,7 +18,7 @@ def run_partitions(processes: int, console: Console) -> bool:
     results = run_with_progress("shapes", _run_case, cases, processes, console)
     failed = [result for result in results if result.failure]
     for result in failed:
-        console.print(f"{result.name}: {result.failure}", markup=False, soft_wrap=True)
+        console.print(f"{result.name}: {result.failure}", soft_wrap=True)
     max_nodes = max(partition_runner.SIZES)
     sizes, with_failover = (
         partition_runner.SIZES,
@@ -28,7 +28,6 @@ def run_partitions(processes: int, console: Console) -> bool:
         f"{len(results)} partitions of {', '.join(map(str, sizes))} nodes in {len(QuorumMode)} "
         f"quorum modes, {with_failover} with a side that must run all VMs, in "
         f"{time.monotonic() - started_s:.0f} s; failed: {len(failed) or 'none'}",
-        highlight=False,
     )
     timing = partition_runner.TIMING
     for mode in QuorumMode:
@@ -39,7 +38,6 @@ def run_partitions(processes: int, console: Console) -> bool:
             f"{failover_max_s(timing, max_nodes, mode):.1f} s), slowest recovery "
             f"{max(result.recovery_s for result in mode_results):.1f} s (limit "
             f"{heal_max_s(timing, max_nodes, mode):.1f} s)",
-            highlight=False,
         )
     return not failed
 

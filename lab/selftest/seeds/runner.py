@@ -169,7 +169,6 @@ def simulate(
         f"{totals}, in {time.monotonic() - started_s:.0f} s\n"
         f"slowest recovery: {slowest_s:.0f} s\n"
         f"failed: {failed or 'none'}; inconclusive: {inconclusive or 'none'}",
-        highlight=False,
     )
     return all(map(has_passed, reports))
 
@@ -183,6 +182,6 @@ def replay(
     hook(seed_run.cluster)
     report = seed_run.run()
     for line in seed_run.cluster.world.log:
-        console.print(line, highlight=False, markup=False, soft_wrap=True)
+        console.print(line, soft_wrap=True)
     print_verdict(report, profile.command, console, with_log=False)
     return has_passed(report)

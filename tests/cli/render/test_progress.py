@@ -1,8 +1,7 @@
 import io
 from typing import Any
 
-import rich.console
-
+from cli.io.terminal import Terminal
 from cli.render.progress import (
     MigrationProgress,
     fraction,
@@ -93,7 +92,7 @@ def test_status_line_names_step_round_bytes_and_rate() -> None:
 
 def test_piped_output_has_one_line_per_status_change() -> None:
     out = io.StringIO()
-    with MigrationProgress(rich.console.Console(file=out, width=200)) as bars:
+    with MigrationProgress(Terminal(file=out, width=200)) as bars:
         for _ in range(3):
             bars.update([attempt(live=live("S4"))])
         bars.update([attempt(outcome="completed", ended_at=1.0)])
@@ -107,7 +106,7 @@ def test_piped_output_has_one_line_per_status_change() -> None:
 def test_progress_bar_is_shown_on_a_terminal_unless_silent() -> None:
     shown, silent = io.StringIO(), io.StringIO()
     for out, is_silent in ((shown, False), (silent, True)):
-        console = rich.console.Console(file=out, width=120, force_terminal=True)
+        console = Terminal(file=out, width=120, force_terminal=True)
         with MigrationProgress(console, silent=is_silent) as bars:
             bars.update([attempt(live=live("S5", 500))])
 

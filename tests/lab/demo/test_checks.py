@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-import rich.console
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
+from cli.io.terminal import Terminal
 from lab.demo import checks
 from lab.demo.checks import Check, Sample
 from lab.demo.report import Report, Result, exit_code, to_json
@@ -288,7 +288,7 @@ def test_report_prints_steps_unless_silent() -> None:
     said = []
     for silent in (False, True):
         out = io.StringIO()
-        report = Report(rich.console.Console(file=out, width=120), silent=silent, verbose=True)
+        report = Report(Terminal(file=out, width=120), silent=silent, verbose=True)
         report.title(1, "A step")
         report.note("a [remark]")
         report.record(record())
@@ -309,7 +309,7 @@ def test_demo_step_names_are_unique() -> None:
 
 def test_report_without_verbose_shows_only_the_chosen_rounds() -> None:
     out = io.StringIO()
-    report = Report(rich.console.Console(file=out, width=120), silent=False)
+    report = Report(Terminal(file=out, width=120), silent=False)
 
     report.detail("a remark")
     report.record(record())
