@@ -281,7 +281,8 @@ def test_a_cancel_that_comes_too_late_shows_how_it_ended() -> None:
 
         result = call(api.url, "migrate", "sql01", "--to", "node2")
 
-    assert (result.code, "It is committed." in result.err) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "It is committed." in result.err
 
 
 def node(draining: bool) -> dict[str, Any]:

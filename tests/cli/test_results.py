@@ -63,7 +63,8 @@ def test_discarded_memory_is_named_and_is_no_failure(api, args, route, row):
 
     result = call(api.url, *args.split())
 
-    assert (result.code, "memory of sql01 was discarded" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "memory of sql01 was discarded" in result.out
 
 
 def test_interrupted_save_fails_and_gives_the_cause(api):
@@ -72,7 +73,8 @@ def test_interrupted_save_fails_and_gives_the_cause(api):
 
     result = call(api.url, "vm", "save", "sql01")
 
-    assert (result.code, LOST in result.err) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert LOST in result.err
 
 
 def test_stop_of_a_saved_vm_says_that_the_saved_state_is_kept(api):
@@ -81,7 +83,8 @@ def test_stop_of_a_saved_vm_says_that_the_saved_state_is_kept(api):
 
     result = call(api.url, "vm", "stop", "sql01")
 
-    assert (result.code, "discard-state sql01" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "discard-state sql01" in result.out
 
 
 def test_maintenance_waits_for_the_vms_of_the_volume_and_names_only_those(api):
@@ -147,7 +150,8 @@ def test_volume_move_without_a_target_fails_if_the_chosen_node_does_not_get_it(a
 
     result = call(api.url, "csv", "move", "Volume1")
 
-    assert (result.code, "node1 instead of node2" in result.err) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert "node1 instead of node2" in result.err
 
 
 def test_disk_remove_waits_until_the_disk_has_left_the_cluster(api):

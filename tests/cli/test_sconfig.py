@@ -74,7 +74,8 @@ def test_refusal_is_printed_and_sets_the_exit_code(
 
     result = typed(api, monkeypatch, "11\ny\n15\n", failover_clustering=True)
 
-    assert (result.code, "Evict it first.\n" in result.out) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert "Evict it first.\n" in result.out
     assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": False}]
 
 

@@ -111,7 +111,8 @@ def test_refusal_names_its_cause_and_changes_nothing(lab, requests, cause):
     before = row(world)
     for request in requests:
         refusal = refuse(world, request)
-        assert (refusal.code, cause in refusal.message) == ("vm-on", True), refusal
+        assert refusal.code == "vm-on", refusal
+        assert cause in refusal.message
         assert refusal.is_lab_limit == (cause == "Linux")
     assert row(world) == before
 

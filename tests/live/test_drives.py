@@ -56,7 +56,8 @@ def test_iso_on_one_node_refuses_the_migration_until_it_is_ejected_or_copied(lab
     lab.data("vm", "insert", "vm1", own)
 
     code, out, err = lab.call("migrate", "vm1", "--to", "node2")
-    assert (code != 0, own in out + err) == (True, True)
+    assert code != 0
+    assert own in out + err
     assert own in lab.call("why", "vm1")[1]
 
     lab.data("vm", "eject", "vm1")

@@ -86,5 +86,6 @@ def test_estimate_is_refused_for_an_offline_vm(cli: Cli) -> None:
 
     code, _, err = cli.call("estimate", "wave01")
 
-    assert (code, "is Offline, so it has no writes" in err) == (EXIT_FAILED, True)
+    assert code == EXIT_FAILED
+    assert "is Offline, so it has no writes" in err
     assert code != EXIT_OK

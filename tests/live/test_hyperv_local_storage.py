@@ -37,7 +37,8 @@ def test_vm_on_drive_c_is_not_highly_available_and_moves_with_its_storage(ps):
         Test-Path C:\VMs\web\web.vhdx""",
     ) == [r"C:\VMs\web", 4 << 20, True]
     code, message = error_of(ps, "Add-ClusterVirtualMachineRole -VMName web")
-    assert (code, r"C:\VMs\web\web.vhdx" in message) == ("local-storage", True)
+    assert code == "local-storage"
+    assert r"C:\VMs\web\web.vhdx" in message
     assert "-IncludeStorage" in error_of(ps, "Move-VM web node2")[1]
     assert quiet(
         ps,

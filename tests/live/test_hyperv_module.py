@@ -96,7 +96,8 @@ def test_unknown_names_are_errors_with_a_hint(ps):
     assert error_of(ps, "New-VM '..' 1MB")[0] == "bad-name"
     assert error_of(ps, rf"Get-VHD {V1}\none.vhd")[0] == "unknown-vhd"
     code, message = error_of(ps, "Get-VM vm1 | Enable-VMTPM -Passthru")[:2]
-    assert (code, "shielding" in message) == ("not-supported", True)
+    assert code == "not-supported"
+    assert "shielding" in message
     assert quiet(ps, "Get-VM none*") == []
 
 
@@ -114,7 +115,8 @@ def test_unknown_names_are_errors_with_a_hint(ps):
 def test_unmodelled_feature_warns(ps, script, name):
     result = ps.run(script)
     (warning,) = result.warnings
-    assert (result.errors, name in warning) == ([], True)
+    assert result.errors == []
+    assert name in warning
 
 
 def test_what_if_changes_nothing(ps):
@@ -214,7 +216,8 @@ def test_local_vm_is_saved_exported_and_imported_to_the_default_path(ps):
     ):
         quiet(ps, rf"Set-Content C:\Temp\local\local.json $manifest.Replace('{old}', '{new}')")
         code, message = error_of(ps, r"Import-VM C:\Temp\local -Copy")
-        assert (code, cause in message) == ("bad-path", True), message
+        assert code == "bad-path", message
+        assert cause in message
 
 
 def test_migration_settings_belong_to_their_host(ps):

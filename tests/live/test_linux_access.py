@@ -182,11 +182,13 @@ def test_other_user_exchanges_no_data_with_forwarded_ports(loopback):
 def test_ssh_or_console_to_a_non_linux_or_stopped_vm_is_refused_with_a_remedy(loopback, command):
     loopback.data("vm", "create", f"plain-{command}", "--memory", "16MiB", "--off")
     code, _, err = loopback.call("vm", command, f"plain-{command}")
-    assert (code, "--guest linux" in err) == (1, True)
+    assert code == 1
+    assert "--guest linux" in err
     off = f"off-{command}"
     loopback.data("vm", "create", off, "--guest", "linux", "--memory", "128MiB", "--off")
     code, _, err = loopback.call("vm", command, off)
-    assert (code, f"hvlab vm start {off}" in err) == (1, True)
+    assert code == 1
+    assert f"hvlab vm start {off}" in err
 
 
 @on_both_fabrics

@@ -324,7 +324,8 @@ def test_xpath_selects_events(ps, condition, is_listed):
             ForEach-Object {{ ([xml]$_.ToXml()).Event.EventData.Data.'#text' }}
     """)
 
-    assert ("vm1" in result.output, result.warnings) == (is_listed, [])
+    assert ("vm1" in result.output) == is_listed
+    assert result.warnings == []
     assert codes(result) == ([] if is_listed else ["NoMatchingEventsFound"])
 
 
@@ -433,7 +434,8 @@ def test_remote_session_shuts_its_own_node_down(ps, lab):
     assert ps("(Test-NetConnection node3 -Port 5985).TcpTestSucceeded") == [False]
     assert ps("[Net.NetworkInformation.Ping]::new().Send('node3').Status") == ["TimedOut"]
     lookup = ps.run("[Net.Dns]::GetHostEntry('node3')")
-    assert (codes(lookup), "is off" in lookup.warnings[0]) == (["SocketException"], True)
+    assert codes(lookup) == ["SocketException"]
+    assert "is off" in lookup.warnings[0]
     assert ps("$null = ping -n 1 node3; $LASTEXITCODE") == [1]
     assert codes(ps.run("Restart-Computer node3, nod9")) == ["node-unreachable", "unknown-node"]
     lab.data("power", "on", "node3", apart=True)

@@ -240,7 +240,8 @@ def test_property_of_a_later_release_is_neither_listed_nor_settable(strict, earl
     listing = early.run("Get-Cluster | Format-List * | Out-String")
     (error,) = early.run("(Get-Cluster).QuarantineThreshold = 9").errors
 
-    assert ("DrainOnShutdown" in listing.output[0], listing.gaps) == (True, [])
+    assert "DrainOnShutdown" in listing.output[0]
+    assert listing.gaps == []
     assert "QuarantineThreshold" not in listing.output[0]
     assert error["code"] == "unknown-property"
     assert strict("(Get-Cluster).QuarantineThreshold") == [3]

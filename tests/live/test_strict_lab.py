@@ -148,4 +148,5 @@ def test_lab_is_still_strict_when_it_resumes(lab):
     lab.data("up", "--name", "strict", apart=True)
     assert lab.data("cluster", "show")["properties"]["QuorumGraceTime"] == 0
     code, _, error = lab.run("shell", "-c", "New-VM odd 33MB -ErrorAction Stop")
-    assert (code, "multiple of 2MB" in error) == (1, True)
+    assert code == 1
+    assert "multiple of 2MB" in error

@@ -66,7 +66,8 @@ def test_recording_of_a_replay_writes_only_the_pages_of_its_trace(cli, tmp_path)
 
     row = cli.data("trace", "record", "app", str(file), "--duration", "1s", "--interval", "20ms")
 
-    assert (row["reason"], row["duration_s"] >= 1) == ("", True)
+    assert row["reason"] == ""
+    assert row["duration_s"] >= 1
     assert pages_written(FIXTURE) | {0} >= pages_written(file) > {0}
 
 
@@ -74,7 +75,9 @@ def test_recording_of_a_replay_writes_only_the_pages_of_its_trace(cli, tmp_path)
 def test_recording_with_an_invalid_time_is_refused(cli, tmp_path, option):
     code, _, err = cli.call("trace", "record", "app", str(tmp_path / "a.json"), *option)
 
-    assert (code, option[0][2:] in err, list(tmp_path.iterdir())) == (EXIT_USAGE, True, [])
+    assert code == EXIT_USAGE
+    assert option[0][2:] in err
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_migration_is_aborted_if_the_target_cannot_read_the_trace(cli):
@@ -84,7 +87,8 @@ def test_migration_is_aborted_if_the_target_cannot_read_the_trace(cli):
     code, out, err = cli.call("migrate", "app", "--json")
     shutil.copy(FIXTURE, file)
 
-    assert (code, "Cannot read the trace" in out + err) == (EXIT_FAILED, True)
+    assert code == EXIT_FAILED
+    assert "Cannot read the trace" in out + err
     assert wait_for_steps(cli, before["steps"])["node"] == before["node"]
 
 
@@ -100,7 +104,8 @@ def test_saved_replay_continues(cli):
 def test_vm_is_refused_if_its_trace_is_missing_or_does_not_fit(cli, file, named):
     code, _, err = cli.call("vm", "create", "x", "--memory", "1MiB", "--workload", f"trace:{file}")
 
-    assert (code, named in err) == (EXIT_USAGE, True)
+    assert code == EXIT_USAGE
+    assert named in err
 
 
 def test_import_keeps_an_existing_file_unless_forced(cli, tmp_path):

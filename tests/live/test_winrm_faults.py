@@ -213,7 +213,8 @@ def test_endpoints_are_added_kept_and_removed(tmp_path, monkeypatch):
         with socket.create_server((node1.host, node1.port)):
             assert f"port {node1.port} is in use" in cli.run(*up)[2]
         moved = read_endpoint(cli.data("inventory"))
-        assert (moved.port != node1.port, hostname(moved)) == (True, "node1")
+        assert moved.port != node1.port
+        assert hostname(moved) == "node1"
 
         assert cli.data(*up, "--no-winrm", apart=True)["nodes"] == resumed["nodes"]
         assert_refuses_connections(moved)
@@ -231,5 +232,6 @@ def test_lab_that_cannot_have_endpoints_says_why(tmp_path):
 
     assert "--no-winrm" in no_pwsh["error"]["message"]
     assert "rootless lab cannot have WinRM" in rootless["error"]["message"]
-    assert (code, "no WinRM endpoints" in containers) == (1, True)
+    assert code == 1
+    assert "no WinRM endpoints" in containers
     assert cli.home.labs() == ()

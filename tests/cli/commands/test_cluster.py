@@ -62,7 +62,8 @@ def test_get_of_an_unknown_property_is_a_usage_error(api: FakeApi) -> None:
 
     result = call(api.url, "cluster", "get", "Delay")
 
-    assert (result.code, "unknown property 'Delay'" in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert "unknown property 'Delay'" in result.err
 
 
 def test_set_sends_all_properties_in_one_request(api: FakeApi) -> None:
@@ -91,7 +92,8 @@ def test_invalid_assignments_are_usage_errors(
 ) -> None:
     result = call(api.url, "cluster", "set", *args)
 
-    assert (result.code, expected_text in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert expected_text in result.err
     assert api.asked == []
 
 

@@ -129,5 +129,6 @@ def test_follow_applies_the_same_filters(api: FakeApi) -> None:
 def test_invalid_filter_is_a_usage_error(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, "events", *args)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert api.asked == []

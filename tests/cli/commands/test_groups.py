@@ -77,10 +77,8 @@ def test_a_move_that_ends_failed_is_exit_code_1(api: FakeApi) -> None:
 
     result = call(api.url, "group", "move", "sql01")
 
-    assert (result.code, "sql01 is Failed instead of Online (No memory)" in result.err) == (
-        EXIT_FAILED,
-        True,
-    )
+    assert result.code == EXIT_FAILED
+    assert "sql01 is Failed instead of Online (No memory)" in result.err
 
 
 @pytest.mark.parametrize(
@@ -98,7 +96,8 @@ def test_reset_failures_reports_the_counts_as_zero(api: FakeApi) -> None:
 
     result = call(api.url, "group", "reset-failures", "sql01")
 
-    assert (result.code, "counts of sql01 are 0" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "counts of sql01 are 0" in result.out
 
 
 def test_fail_targets_the_vm_resource_by_default(api: FakeApi) -> None:
@@ -118,7 +117,8 @@ def test_resources_are_listed_shown_and_set(api: FakeApi, args: list[str]) -> No
 
     result = call(api.url, "resource", *args)
 
-    assert (result.code, VM in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert VM in result.out
 
 
 def test_possible_owners_are_a_list(api: FakeApi) -> None:

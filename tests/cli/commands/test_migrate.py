@@ -49,7 +49,8 @@ def test_request_contains_only_given_options_and_defaults(
 def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, "migrate", "sql01", *args)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert api.asked == []
 
 
@@ -81,7 +82,8 @@ def test_network_set_rate_limits_migrations(api: FakeApi) -> None:
 
     result = call(api.url, "network", "set", "csv", "--rate", "10MB/s")
 
-    assert (result.code, "at most 10MB/s" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "at most 10MB/s" in result.out
     assert api.bodies("PATCH /networks/csv") == [{"migration_rate": 10**7}]
 
 

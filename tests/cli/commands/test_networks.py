@@ -56,7 +56,8 @@ def test_set_sends_only_the_given_options(
 def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, "network", "set", *args)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert api.asked == []
 
 

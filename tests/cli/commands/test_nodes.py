@@ -24,9 +24,9 @@ def test_list_shows_state_and_memory(api: FakeApi) -> None:
 
     result = call(api.url, "node", "list")
 
-    assert (result.code, "Down, stopped" in result.out, "2,048 MiB of 4,096 MiB" in result.out) == (
-        *(EXIT_OK, True, True),
-    )
+    assert result.code == EXIT_OK
+    assert "Down, stopped" in result.out
+    assert "2,048 MiB of 4,096 MiB" in result.out
 
 
 def test_show_prints_lease_addresses_and_routes(api: FakeApi) -> None:
@@ -118,7 +118,8 @@ def test_evict_without_confirmation_sends_no_request(
 ) -> None:
     result = call(api.url, "node", "evict", "node3", *args, types=types)
 
-    assert (result.code, fragment in result.out + result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.out + result.err
     assert api.asked == []
 
 

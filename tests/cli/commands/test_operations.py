@@ -29,7 +29,8 @@ def test_cluster_start_passes_its_option_and_waits_for_the_nodes(api):
 
     result = call(api.url, "cluster", "start", "--ignore-persistent-state")
 
-    assert (result.code, "node1 Up" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "node1 Up" in result.out
     assert api.asked[0] == ("POST /cluster/start", {"ignore_persistent_state": True})
 
 
@@ -50,7 +51,8 @@ def test_a_drain_passes_its_target_and_need_not_wait(api):
 
     result = call(api.url, "drain", "node1", "--to", "node2", "--force", "--no-wait")
 
-    assert (result.code, "InProgress" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "InProgress" in result.out
     assert api.asked[0][1] == {"drain": True, "to": "node2", "force": True}
 
 

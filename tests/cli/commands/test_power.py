@@ -41,4 +41,5 @@ def test_shut_down_fails_if_the_guest_had_to_be_turned_off(api):
 
     result = call(api.url, "vm", "shut-down", "web", "--timeout", "5")
 
-    assert (result.code, "it hung" in result.err) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert "it hung" in result.err

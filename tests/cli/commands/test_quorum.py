@@ -78,7 +78,8 @@ def test_mode_without_its_witness_is_a_usage_error(
 ) -> None:
     result = call(api.url, "quorum", "set", *args)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert result.err.count("\n") == 1
     assert api.asked == []
 
@@ -138,7 +139,8 @@ def test_force_prompts_for_confirmation(api: FakeApi) -> None:
 
     result = call(api.url, "quorum", "force", "node1", types=QUORUM_PHRASE)
 
-    assert (result.code, "FORCED" in result.out) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "FORCED" in result.out
 
 
 @pytest.mark.parametrize(
@@ -156,7 +158,8 @@ def test_force_without_confirmation_sends_no_request(
 ) -> None:
     result = call(api.url, "quorum", "force", "node1", *args, types=types)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert api.asked == []
 
 

@@ -40,7 +40,8 @@ def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> 
 
     result = call(api.url, "vm", "save", "sql01")
 
-    assert (result.code, "still running" in result.err) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert "still running" in result.err
 
 
 def test_export_shows_progress_and_result(api: FakeApi) -> None:
@@ -66,8 +67,11 @@ def test_import_sends_the_manifest_and_reports_failure(api: FakeApi, tmp_path: P
 
     ((body),) = api.bodies("POST /imports")
     assert (body["folder"], body["volume"], body["memory"]) == (str(folder), "Volume2", 1 << 20)
-    assert (body["saved"], body["disks"], "processor" in body) == (3, [512], False)
-    assert (result.code, "a disk is damaged" in result.out) == (EXIT_FAILED, True)
+    assert body["saved"] == 3
+    assert body["disks"] == [512]
+    assert "processor" not in body
+    assert result.code == EXIT_FAILED
+    assert "a disk is damaged" in result.out
 
 
 @pytest.mark.parametrize(
@@ -83,7 +87,9 @@ def test_invalid_folder_is_a_usage_error(
 ) -> None:
     result = call(api.url, "vm", *args)
 
-    assert (result.code, fragment in result.err, api.asked) == (EXIT_USAGE, True, [])
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
+    assert api.asked == []
 
 
 def test_import_finds_the_only_manifest_of_a_renamed_folder(api: FakeApi, tmp_path: Path) -> None:

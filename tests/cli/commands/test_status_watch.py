@@ -42,7 +42,8 @@ def test_watch_prints_changes_survives_an_outage_and_ends_with_ctrl_c(api, as_js
 def test_invalid_interval_is_a_usage_error(api, interval):
     refused = call(api.url, "status", "--interval", interval)
 
-    assert (refused.code, interval in refused.err) == (EXIT_USAGE, True)
+    assert refused.code == EXIT_USAGE
+    assert interval in refused.err
 
 
 def test_watch_fails_at_once_if_there_never_was_an_api():

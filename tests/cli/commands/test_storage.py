@@ -37,7 +37,8 @@ def test_disks_are_listed_and_shown_with_their_paths(api: FakeApi) -> None:
 
     assert "Cluster Disk 1" in call(api.url, "disk", "list").out
     free = call(api.url, "disk", "list", "--available").out
-    assert ("6002" in free, "6001" in free) == (True, False)
+    assert "6002" in free
+    assert "6001" not in free
     assert "2 of 2" in call(api.url, "disk", "show", "Cluster Disk 1").out
 
 
@@ -75,7 +76,8 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
 
     assert "ClusterStorage" in call(api.url, "csv", "show").out
     shown = call(api.url, "csv", "show", "Volume1").out
-    assert ("redirected" in shown, "it has no path" in shown) == (True, True)
+    assert "redirected" in shown
+    assert "it has no path" in shown
 
 
 @pytest.mark.parametrize(
@@ -131,14 +133,16 @@ def test_csv_check_with_findings_exits_with_code_1(api: FakeApi) -> None:
 
     assert call(api.url, "csv", "check", "Volume1").code == EXIT_OK
     result = call(api.url, "csv", "check", "Volume1")
-    assert (result.code, "two files" in result.out) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert "two files" in result.out
 
 
 def test_api_refusal_message_is_printed(api: FakeApi) -> None:
     api.respond(f"DELETE {AT}", (409, error("volume-in-use", "Volume1 has files of sql01 (5947).")))
 
     result = call(api.url, "csv", "remove", "Volume1")
-    assert (result.code, "5947" in result.err) == (EXIT_FAILED, True)
+    assert result.code == EXIT_FAILED
+    assert "5947" in result.err
 
 
 @pytest.mark.parametrize(
@@ -155,7 +159,8 @@ def test_api_refusal_message_is_printed(api: FakeApi) -> None:
 def test_invalid_arguments_send_no_request(api: FakeApi, args: list[str], fragment: str) -> None:
     result = call(api.url, *args)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert api.asked == []
 
 
@@ -183,7 +188,8 @@ def test_disk_force_without_its_confirmation_sends_no_request(
 ) -> None:
     result = call(api.url, "disk", "force", "Cluster Disk 1", *args, types=types)
 
-    assert (result.code, fragment in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert fragment in result.err
     assert api.asked == []
 
 
@@ -220,7 +226,8 @@ def test_storage_move_waits_through_a_coordinator_outage(api: FakeApi) -> None:
 
     result = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
-    assert (result.code, "10 % of" in result.err) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "10 % of" in result.err
 
 
 class Impatient(FakeApi):
@@ -245,7 +252,8 @@ def test_ctrl_c_that_is_too_late_for_a_move_of_storage_shows_how_it_ended() -> N
 
         result = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
-    assert (result.code, "It is decided." in result.err) == (EXIT_OK, True)
+    assert result.code == EXIT_OK
+    assert "It is decided." in result.err
     assert "Moved the files of sql01 to Volume2" in result.out
 
 

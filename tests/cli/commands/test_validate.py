@@ -96,8 +96,6 @@ def test_api_refusal_and_unwritable_report_are_one_line_errors(validated: FakeAp
     validated.respond("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
     unknown = call(validated.url, "validate", "--include", "x")
 
-    assert (nowhere.code, "cannot write /no/such/folder/x.html" in nowhere.err) == (
-        EXIT_USAGE,
-        True,
-    )
+    assert nowhere.code == EXIT_USAGE
+    assert "cannot write /no/such/folder/x.html" in nowhere.err
     assert (unknown.code, unknown.err) == (EXIT_USAGE, "hvlab: There is no test 'x'.\n")

@@ -63,8 +63,6 @@ def test_make_ha_prints_the_warnings_of_its_report(api):
         "POST /vms/sql01/make-ha", (200, {"vm": "sql01", "result": "Warning", "checks": [check]})
     )
     result = call(api.url, "vm", "make-ha", "sql01")
-    assert (result.code, "node2" in result.out, "with warnings" in result.out) == (
-        EXIT_OK,
-        True,
-        True,
-    )
+    assert result.code == EXIT_OK
+    assert "node2" in result.out
+    assert "with warnings" in result.out

@@ -60,7 +60,8 @@ def test_import_refuses_an_unknown_or_empty_setting(api, tmp_path, settings, nam
 
     result = call(api.url, "vm", "import", str(tmp_path / "sql01"))
 
-    assert (result.code, named in result.err) == (EXIT_USAGE, True)
+    assert result.code == EXIT_USAGE
+    assert named in result.err
 
 
 @pytest.mark.parametrize(

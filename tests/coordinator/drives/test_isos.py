@@ -52,7 +52,8 @@ def migrate(target):
 )
 def test_move_is_refused_by_the_name_of_the_iso_until_it_is_ejected(world, move):
     refusal = world.ask(move)
-    assert (refusal.code, ISO in refusal.message) == ("no-iso", True)
+    assert refusal.code == "no-iso"
+    assert ISO in refusal.message
 
     assert isinstance(world.ask(EJECT), Accepted)
     assert isinstance(world.ask(move), Accepted)
@@ -101,7 +102,8 @@ def test_vm_does_not_start_after_its_iso_was_deleted(world, sizes):
 
     refusal = world.ask(StartVm(SQL))
 
-    assert (refusal.code, ISO in refusal.message) == ("no-iso", True)
+    assert refusal.code == "no-iso"
+    assert ISO in refusal.message
 
 
 def test_iso_that_the_node_cannot_open_is_inserted_only_unverified_and_off(world, sizes):

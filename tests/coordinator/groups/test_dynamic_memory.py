@@ -237,4 +237,5 @@ def test_new_vm_with_minimum_above_startup_memory_is_refused():
 
     declined = refusal(formed(), CreateVm("web", DYNAMIC, "a", True, settings=limits))
 
-    assert (declined.code, "512MiB" in declined.message) == ("bad-memory", True)
+    assert declined.code == "bad-memory"
+    assert "512MiB" in declined.message

@@ -124,7 +124,8 @@ def test_cpu_compatibility_mode_changes_only_while_vm_is_off() -> None:
     harness = harness_of(NEW, OLD)
 
     refusal = harness.declined(SetVmPlan(ASKER, SetVm(SQL, {"compatible": True})))
-    assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
+    assert refusal.code == "vm-on"
+    assert "stop it before" in refusal.message
     assert (
         harness.declined(SetVmPlan(ASKER, SetVm(VmName("x"), {"compatible": True}))).code
         == "unknown-vm"

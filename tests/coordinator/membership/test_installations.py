@@ -55,7 +55,8 @@ def test_forming_is_refused_until_clustering_feature_is_installed() -> None:
 
     code, message = refusal(world, FormCluster("lab", (A, NodeName("b")), TIMING))
 
-    assert (code, "node b" in message) == ("feature-missing", True)
+    assert code == "feature-missing"
+    assert "node b" in message
     assert world.ask(SetInstallation(NodeName("b"), clustering=True)) == Accepted({"node": "b"})
     assert isinstance(world.ask(FormCluster("lab", (A, NodeName("b")), TIMING)), Accepted)
 

@@ -54,12 +54,14 @@ def test_invalid_pause_or_resume_is_refused() -> None:
     harness.node("a", paused=True, draining=True)
     for drain in (False, True):
         again = harness.declined(PauseNodePlan(ASKER, PauseNode(A, drain)))
-        assert (again.code, "resume it first" in again.message) == ("node-paused", True)
+        assert again.code == "node-paused"
+        assert "resume it first" in again.message
 
     harness.node("a")
     harness.die("a")
     down = harness.declined(PauseNodePlan(ASKER, PauseNode(A, drain=True)))
-    assert (down.code, "is Down" in down.message) == ("node-down", True)
+    assert down.code == "node-down"
+    assert "is Down" in down.message
 
 
 def test_ending_drain_keeps_node_paused_and_logs_remaining_vms() -> None:
@@ -69,10 +71,8 @@ def test_ending_drain_keeps_node_paused_and_logs_remaining_vms() -> None:
     harness.vm()
 
     write_set = harness.write(EndDrain(A))
-    assert (ids_of(write_set), "sql01 could not be moved" in write_set.log_entries[0].text) == (
-        [1677],
-        True,
-    )
+    assert ids_of(write_set) == [1677]
+    assert "sql01 could not be moved" in write_set.log_entries[0].text
     assert (harness.state.cache.nodes[A].paused, harness.state.cache.nodes[A].draining) == (
         True,
         False,

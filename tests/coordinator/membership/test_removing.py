@@ -82,7 +82,8 @@ def test_removal_is_refused_while_groups_remain() -> None:
 
     refusal = world.ask(RemoveCluster())
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "sql01" in refusal.message) == ("groups-remain", True)
+    assert refusal.code == "groups-remain"
+    assert "sql01" in refusal.message
     assert world.running()["a"] == ["sql01"]
 
     world.ask(StopVm(VmName("sql01")))

@@ -56,7 +56,8 @@ def test_forming_after_failed_validation_requires_force() -> None:
 
     refusal = form(world, A, B)
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "use force" in refusal.message) == ("validation-failed", True)
+    assert refusal.code == "validation-failed"
+    assert "use force" in refusal.message
     assert world.core.snapshot().status["cluster"] is None
 
     form(world, A, B, force=True)

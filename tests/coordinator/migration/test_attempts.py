@@ -226,7 +226,8 @@ def test_decided_attempt_cannot_be_cancelled(
     assert f"Attempt 1 was already {word}" in refusal.message
     assert Abort(FIRST, "it broke").prepare(harness.state) is None, "nobody asked, nobody is told"
     unknown = harness.declined(Abort(AttemptId(9), "", request=ASKER))
-    assert (unknown.status, "attempt 9" in unknown.message) == (404, True)
+    assert unknown.status == 404
+    assert "attempt 9" in unknown.message
 
 
 # ---- the end

@@ -108,7 +108,8 @@ def test_a_drain_fails_if_an_offline_group_stays():
     pin(world, "stays", "a")
     accepted(world, PauseNode("a", True))
 
-    assert (status(world), "stays is off" in world.node("a")["drain_reason"]) == ("Failed", True)
+    assert status(world) == "Failed"
+    assert "stays is off" in world.node("a")["drain_reason"]
 
 
 def test_a_drain_fails_if_its_vms_leave_because_the_node_died():

@@ -104,7 +104,8 @@ def test_maximum_parallel_migrations_overrides_the_hosts():
 def test_limit_above_one_needs_2012():
     declined = refusal(formed_as(Personality.R2008), SetHostSettings("a", {"migrations_max": 2}))
 
-    assert (declined.code, "2012" in declined.message) == ("personality", True)
+    assert declined.code == "personality"
+    assert "2012" in declined.message
 
 
 @pytest.mark.parametrize(
@@ -168,7 +169,8 @@ def test_storage_migrations_beyond_the_limit_wait_from_2012(personality, at_once
     def ordered():
         return {action.message.vm for action in world.sent(MoveStorage)}
 
-    assert (len(ordered()), "vm1" in ordered()) == (at_once, at_once == 3)
+    assert len(ordered()) == at_once
+    assert ("vm1" in ordered()) == (at_once == 3)
     assert ("waits" in world.vm("vm1")["storage_move"]["reason"]) == (at_once == 2)
     accepted(world, CancelStorageMove("vm3"), 2)
     assert len(ordered()) == 3

@@ -53,7 +53,8 @@ def test_default_move_type_needs_2012():
 
     declined = refusal(world, SetResource("Virtual Machine vm", (("DefaultMoveType", 1),)))
 
-    assert (declined.code, "2012" in declined.message) == ("personality", True)
+    assert declined.code == "personality"
+    assert "2012" in declined.message
 
 
 def test_vm_without_shared_storage_is_live_migrated():

@@ -125,7 +125,8 @@ def test_migration_to_a_node_without_the_link_is_refused():
     codes = [refusal(world, MigrateVm("vm", to, "", Verify.OFF)).code for to in ("b", None)]
     accepted(world, PauseNode("a", True), 10)
 
-    assert (codes, 21145 in world.events()) == (["switch-disconnected"] * 2, True)
+    assert codes == ["switch-disconnected"] * 2
+    assert 21145 in world.events()
     assert "node b has no link" in world.node("a")["drain_reason"]
 
 

@@ -62,7 +62,8 @@ def test_queued_migration_reserves_slots_on_both_its_nodes() -> None:
     assert isinstance(first, Declined)
     assert "attempt 7" in first.message
     assert isinstance(second, Declined)
-    assert (second.code, "ahead in the queue" in second.message) == ("node-busy", True)
+    assert second.code == "node-busy"
+    assert "ahead in the queue" in second.message
 
 
 def test_migration_on_other_nodes_overtakes_blocked_one() -> None:

@@ -17,7 +17,8 @@ def test_node_rate_limit_can_be_set_and_removed() -> None:
 
     write_set = harness.write(LimitNodePlan(ASKER, LimitNode(A, 118_000_000)))
     assert harness.state.cache.nodes[A].migration_rate_bytes_per_s == 118_000_000
-    assert (ids_of(write_set), "to 118MB/s" in write_set.log_entries[0].text) == ([9052], True)
+    assert ids_of(write_set) == [9052]
+    assert "to 118MB/s" in write_set.log_entries[0].text
 
     write_set = harness.write(LimitNodePlan(ASKER, LimitNode(A, 0)))
     assert harness.state.cache.nodes[A].migration_rate_bytes_per_s == 0

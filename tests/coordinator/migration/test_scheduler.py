@@ -76,7 +76,8 @@ def test_migration_with_priority_is_queued_and_starts_when_node_is_free() -> Non
     world.ask(CancelAttempt(AttemptId(1)))
     world.after(5.0)
     record = shown(world, 2)
-    assert (record["outcome"], record["queued_s"] > 4.0) == ("completed", True)
+    assert record["outcome"] == "completed"
+    assert record["queued_s"] > 4.0
     assert record["total_s"] < record["queued_s"]
     assert world.store.range("queued/") == ()
 
@@ -90,7 +91,8 @@ def test_cancelling_queued_migration_sends_no_orders() -> None:
 
     record = shown(world, 2)
     assert (record["outcome"], record["state"]) == ("cancelled", "Closed")
-    assert (attempts_of(world, "b"), 9040 in world.events()) == (before, True)
+    assert attempts_of(world, "b") == before
+    assert 9040 in world.events()
     again = world.ask(CancelAttempt(AttemptId(2)))
     assert isinstance(again, Declined)
     assert again.code == "attempt-decided"
@@ -117,7 +119,8 @@ def test_duplicate_or_invalid_request_is_refused_instead_of_queued() -> None:
 
     twice = ask(world, priority=HIGH)
     assert isinstance(twice, Declined)
-    assert (twice.code, "attempt 2" in twice.message) == ("vm-queued", True)
+    assert twice.code == "vm-queued"
+    assert "attempt 2" in twice.message
     unknown = ask(world, Vm("none"))
     assert isinstance(unknown, Declined)
     assert unknown.code == "unknown-vm"
@@ -206,7 +209,8 @@ def test_node_with_two_slots_runs_two_migrations_and_queues_third() -> None:
     assert asked[:2] == [Accepted({"attempt": 1}), Accepted({"attempt": 2})]
     assert asked[2] == Accepted({"attempt": 3})
     third = world.attempt(3)
-    assert (third["state"], "limit is 2 at a time" in third["reason"]) == ("Queued", True)
+    assert third["state"] == "Queued"
+    assert "limit is 2 at a time" in third["reason"]
     orders = [order for order in world["a"].received if isinstance(order, Migrate)]
     assert [order.max_concurrent for order in orders] == [2, 2]
     open_rows = [AttemptRow.read(row.value or {}) for row in world.store.range("attempt/")[:2]]

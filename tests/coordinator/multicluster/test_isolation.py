@@ -59,7 +59,8 @@ def test_node_of_another_cluster_cannot_join() -> None:
     refusal = JoinNodePlan(RequestId(1), JoinNode(D)).prepare(harness.state)
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "cluster test" in refusal.message) == ("node-taken", True)
+    assert refusal.code == "node-taken"
+    assert "cluster test" in refusal.message
 
 
 def test_disk_of_another_cluster_cannot_be_added_tested_or_made_witness() -> None:

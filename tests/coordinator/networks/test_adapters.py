@@ -75,7 +75,8 @@ def macs(world, vm=VM):
 def test_missing_switch_of_second_adapter_blocks_migration_until_it_is_repaired(world, repair):
     do(world, StartVm(VM))
     refusal = world.ask(migrate("b"))
-    assert (refusal.code, "'backup'" in refusal.message) == ("no-switch", True)
+    assert refusal.code == "no-switch"
+    assert "'backup'" in refusal.message
     assert (
         "'backup'" in explain_network(state(world), state(world).cache.vms[VM]).causes[0].sentence
     )
@@ -187,7 +188,9 @@ def test_start_order_of_a_plain_vm_has_only_released_fields(world):
     do(world, CreateVm("plain", replace(spec(), switch="lan"), "a", True))
 
     sent = decode(encode(world.sent(messages.StartVm)[-1].message)).spec
-    assert (sent.adapters, sent.mac, macs(world, "plain") != [NO_MAC]) == (None, "", True)
+    assert sent.adapters is None
+    assert sent.mac == ""
+    assert macs(world, "plain") != [NO_MAC]
 
 
 def test_released_agent_gets_no_vm_with_a_list_of_adapters(world):

@@ -80,7 +80,8 @@ def test_node_death_logs_no_network_fault() -> None:
     world.die("c")
     world.after(5 * LASTING_S)
 
-    assert (1135 in world.events(), logged_events(world)) == (True, [])
+    assert 1135 in world.events()
+    assert logged_events(world) == []
 
 
 def test_member_reconnect_after_long_gap_is_logged() -> None:

@@ -113,7 +113,8 @@ REFUSED = [
 def test_invalid_network_change_is_refused(plan: Any, code: str, fragment: str) -> None:
     refusal = PlanHarness().declined(plan)
 
-    assert (refusal.code, fragment in refusal.message) == (code, True), refusal
+    assert refusal.code == code, refusal
+    assert fragment in refusal.message
 
 
 @pytest.mark.parametrize("metric", [1, METRIC_MAX])
@@ -303,7 +304,8 @@ def test_forming_is_refused_if_all_networks_have_role_0() -> None:
     refusal = world.ask(FormCluster("test", (NodeName("a"), NodeName("b")), TIMING))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "1569" in refusal.message) == ("no-cluster-network", True)
+    assert refusal.code == "no-cluster-network"
+    assert "1569" in refusal.message
 
 
 def test_migration_uses_role_0_network_if_listed_in_order() -> None:

@@ -109,7 +109,8 @@ def test_unknown_resource_error_suggests_nearest_name():
     world, _ = clustered()
 
     declined = refusal(world, SwitchResource("Cluster Dsk 2", online=True))
-    assert (declined.code, "Cluster Disk 2" in declined.message) == ("unknown-resource", True)
+    assert declined.code == "unknown-resource"
+    assert "Cluster Disk 2" in declined.message
 
 
 def test_a_refresh_names_the_possible_owner_that_cannot_reach_the_files():

@@ -93,7 +93,8 @@ def test_vm_fails_over_in_cluster_without_shared_volumes() -> None:
     world.after(2 * DETECTED_S)
 
     row = world.row("vm/sql01")
-    assert (row["owner"] != "a", row["live"]) == (True, True)
+    assert row["owner"] != "a"
+    assert row["live"] is True
 
 
 def test_drain_ends_and_logs_local_vm_that_stays() -> None:

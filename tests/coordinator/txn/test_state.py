@@ -16,9 +16,11 @@ def test_cache_tracks_latest_row_and_revision() -> None:
     row = harness.vm()
     newest = cache.revision("vm/sql01")
 
-    assert (cache.vms[SQL], newest > 0) == (row, True)
+    assert cache.vms[SQL] == row
+    assert newest > 0
     harness.put("vm/sql01", None)
-    assert (SQL in cache.vms, cache.revision("vm/sql01")) == (False, 0)
+    assert SQL not in cache.vms
+    assert cache.revision("vm/sql01") == 0
 
 
 def test_an_attempt_is_unclosed_until_it_has_ended() -> None:

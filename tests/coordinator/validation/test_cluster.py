@@ -39,7 +39,8 @@ def test_quorum_configuration_verdict_depends_on_votes(
 ) -> None:
     result = found("Validate Quorum Configuration", cluster(**votes))
 
-    assert (result.verdict, message in result.lines[0].text) == (verdict, True)
+    assert result.verdict == verdict
+    assert message in result.lines[0].text
 
 
 def test_a_failed_resource_is_a_warning_with_its_reason() -> None:

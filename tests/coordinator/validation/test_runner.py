@@ -78,7 +78,8 @@ def test_cluster_tests_alone_are_refused_for_unclustered_nodes() -> None:
     refusal = waiting().ask(ValidateNodes((A, B), include=("Cluster Configuration",)))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "need a cluster" in refusal.message) == ("no-tests", True)
+    assert refusal.code == "no-tests"
+    assert "need a cluster" in refusal.message
 
 
 def test_validating_one_member_validates_all_members() -> None:
@@ -159,7 +160,8 @@ def test_invalid_node_or_test_selection_is_refused_before_measuring(
     refusal = world.ask(ValidateNodes(**fields))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, fragment in refusal.message) == (code, True), refusal
+    assert refusal.code == code, refusal
+    assert fragment in refusal.message
     assert not world.sent(Measure)
 
 

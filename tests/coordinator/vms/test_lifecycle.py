@@ -104,7 +104,8 @@ def test_create_without_memory_or_cluster_suggests_remedy() -> None:
     for number, owner in enumerate("abc"):
         harness.vm(VmName(f"vm{number}"), owner=owner)
     full = harness.declined(create(size=spec(NODE_BYTES)))
-    assert (full.code, "add a node" in full.message) == ("no-memory", True)
+    assert full.code == "no-memory"
+    assert "add a node" in full.message
 
     harness.put(CLUSTER, None)
     assert "form one first" in harness.declined(create()).message
@@ -179,7 +180,8 @@ def test_start_is_refused_if_no_node_has_enough_memory() -> None:
     harness.vm(on=False, live=False, memory_bytes=128 * MIB)
 
     refusal = harness.declined(StartVmPlan(ASKER, StartVm(SQL)))
-    assert (refusal.code, "128 MiB" in refusal.message) == ("no-memory", True)
+    assert refusal.code == "no-memory"
+    assert "128 MiB" in refusal.message
     assert harness.declined(StartVmPlan(ASKER, StartVm(VmName("nope")))).status == 404
 
 
@@ -200,7 +202,8 @@ def test_start_of_stopping_vm_is_accepted_without_new_epoch() -> None:
 
     assert (harness.row().on, harness.row().live, harness.row().epoch) == (True, True, 2)
     again = harness.declined(StartVmPlan(ASKER, StartVm(SQL)))
-    assert (again.status, "already on" in again.message) == (409, True)
+    assert again.status == 409
+    assert "already on" in again.message
 
 
 # ---- stopping
@@ -224,4 +227,5 @@ def test_a_vm_is_not_stopped_in_the_middle_of_its_migration() -> None:
     harness.attempt()
 
     refusal = harness.declined(StopVmPlan(ASKER, StopVm(SQL)))
-    assert (refusal.code, "attempt 1" in refusal.message) == ("vm-busy", True)
+    assert refusal.code == "vm-busy"
+    assert "attempt 1" in refusal.message

@@ -109,7 +109,8 @@ def test_a_downtime_begins_when_the_node_was_last_heard() -> None:
 
     received, removed = silent.evidence
     assert received.at == pytest.approx(killed_at, abs=1.1)
-    assert (removed.event, "removed from the active membership" in removed.text) == (1135, True)
+    assert removed.event == 1135
+    assert "removed from the active membership" in removed.text
     assert silent.seconds == pytest.approx((removed.at or 0.0) - (received.at or 0.0), abs=0.1)
 
 

@@ -104,7 +104,8 @@ def test_a_manifest_of_version_1_is_read():
 def test_a_refused_init_writes_nothing(tmp_path, topology, options, code, named):
     exit_code, error = init(tmp_path, *options, topology=topology)
 
-    assert (exit_code, named in error) == (code, True), error
+    assert exit_code == code, error
+    assert named in error
     assert not (tmp_path / "my site").exists()
 
 
@@ -129,4 +130,5 @@ def test_start_reports_an_invalid_manifest(tmp_path, content, named):
 
     code, _, error = Cli(tmp_path, "").call("hosts", "start", str(tmp_path))
 
-    assert (code, named in error) == (EXIT_FAILED, True), error
+    assert code == EXIT_FAILED, error
+    assert named in error

@@ -73,7 +73,8 @@ def test_ctrl_c_to_the_process_group_prints_one_line(program) -> None:
         _, err = process.communicate(timeout=60)
 
     (line,) = err.splitlines()
-    assert (process.returncode, "interrupted" in line) == (1, True)
+    assert process.returncode == 1
+    assert "interrupted" in line
 
 
 @pytest.mark.live

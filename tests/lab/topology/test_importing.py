@@ -77,10 +77,8 @@ def test_vms_keep_their_sizes_and_placement_rules(convert, data):
         "PreferredOwners": ["HV-A"],
         "AntiAffinityClassNames": ["SQL"],
     }
-    assert ("PossibleOwners" in vm.resource, vm.configuration) == (
-        False,
-        {"PossibleOwners": ["HV-A"]},
-    )
+    assert "PossibleOwners" not in vm.resource
+    assert vm.configuration == {"PossibleOwners": ["HV-A"]}
     assert list(topology.isos[vm.iso]) == ["HV-A"]
     assert topology.group_sets["Databases"].groups == (SQL,)
     assert (old.start, old.ha, old.local, old.node) == (False, False, True, "HV-B")
@@ -214,7 +212,8 @@ def test_invalid_item_is_listed_and_the_rest_is_imported(convert, data, key, cha
     topology, _ = convert(data)
 
     (entry,) = (entry for entry in topology.not_carried_over if entry.unknown == "everything")
-    assert (len(topology.vms), word in entry.message) == (2, True)
+    assert len(topology.vms) == 2
+    assert word in entry.message
 
 
 def test_large_cluster_with_an_iso_on_a_shared_volume_is_imported_whole(convert, data):
@@ -308,7 +307,8 @@ def test_command_writes_the_topology_and_replaces_a_file_only_with_force(tmp_pat
 
     assert (result["vms"], len(load_topology(output).vms)) == (2, 2)
     assert {"message": "renamed to HV-A", "subjects": ["node HV_A"]} in result["differences"]
-    assert (code, "--force" in error) == (2, True)
+    assert code == 2
+    assert "--force" in error
     assert cli.call(*command, "--force")[0] == 0
     assert cli.call(*command[:3])[1] == output.read_text(encoding="utf-8")
     assert "\nstrict: true\n" in cli.call(*command[:3], "--strict")[1]

@@ -126,7 +126,8 @@ def start_build(folder, command="protocol.linux_image.io.cache"):
 def expect_failure(build, folder):
     """Return the error, after checking that the build left nothing behind."""
     *_, errors = build.communicate(timeout=TIMEOUT_S)
-    assert (build.returncode, "Traceback" in errors) == (1, False)
+    assert build.returncode == 1
+    assert "Traceback" not in errors
     assert [path.name for path in folder.iterdir()] == ["build.lock"]
     return errors.splitlines()[-1]
 

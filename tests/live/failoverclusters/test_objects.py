@@ -248,7 +248,8 @@ def test_network_that_the_order_omits_is_banned_only_by_the_hvlab_command(lab, p
     banned = ps.run(f"({VM_TYPE} | Get-ClusterParameter MigrationExcludeNetworks).Value").output
     lab.data("network", "order", "--default")
 
-    assert (effective[0], "csv" in effective) == ("management", True)
+    assert effective[0] == "management"
+    assert "csv" in effective
     assert set(banned[0].split(";")) == set(effective[1:])
 
 

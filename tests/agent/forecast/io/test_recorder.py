@@ -123,7 +123,8 @@ async def test_migration_has_the_tracker_to_itself_from_its_first_round(tmp_path
         client = await send_first_round_while_recording(source, other)
 
         trace, reason = await client.finish()
-        assert ("migration" in reason, len(trace.writes) > 2) == (True, True)
+        assert "migration" in reason
+        assert len(trace.writes) > 2
 
 
 @pytest.mark.parametrize("cause", ["estimate", "stopped"])
@@ -141,7 +142,8 @@ async def test_estimate_or_stop_ends_the_recording(tmp_path, cause):
             await machine.vms.destroy(VM)
 
         trace, reason = await client.finish()
-        assert (cause in reason, len(trace.writes) > 2) == (True, True)
+        assert cause in reason
+        assert len(trace.writes) > 2
 
 
 async def test_no_scan_starts_during_a_blackout(tmp_path):

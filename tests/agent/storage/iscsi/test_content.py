@@ -30,10 +30,12 @@ def test_volume_with_two_bad_superblocks_or_truncated_disk_is_damaged() -> None:
     for place in SUPERBLOCK_LOCATIONS:
         head[place * BLOCK_BYTES + 100] ^= 1
     content = classify_content(bytes(head), NO_TAIL, BLOCKS)
-    assert (content.kind, "both superblocks" in content.reason) == (DiskContent.DAMAGED, True)
+    assert content.kind == DiskContent.DAMAGED
+    assert "both superblocks" in content.reason
 
     content = classify_content(bytes(volume()), NO_TAIL, BLOCKS - 1)
-    assert (content.kind, "its original size" in content.reason) == (DiskContent.DAMAGED, True)
+    assert content.kind == DiskContent.DAMAGED
+    assert "its original size" in content.reason
 
 
 def test_only_a_disk_that_is_empty_at_both_ends_is_blank() -> None:

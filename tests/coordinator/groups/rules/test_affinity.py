@@ -69,7 +69,8 @@ def test_group_without_a_free_node_waits_and_starts_when_one_returns(apart):
 def test_move_to_a_conflicting_node_is_refused(apart, move):
     refused = refusal(apart(), move)
 
-    assert (refused.code, "dc2" in refused.message) == ("affinity-conflict", True)
+    assert refused.code == "affinity-conflict"
+    assert "dc2" in refused.message
 
 
 @hard

@@ -68,7 +68,8 @@ async def test_invalid_property_update_is_refused_and_changes_nothing(
 
         got, reply = await bench.call("PATCH", "/cluster/properties", json=body)
 
-        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+        assert got == status, reply
+        assert wrong in reply["error"]["message"]
         assert reply["error"]["message"].endswith(".")
         assert await bench.get("/cluster/properties") == before
 

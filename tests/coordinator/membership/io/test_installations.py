@@ -64,7 +64,8 @@ async def test_invalid_installation_update_is_refused_and_changes_nothing() -> N
 
         for body, wrong in WRONG:
             status, reply = await bench.call("PATCH", WHERE, json=body)
-            assert (status, wrong in reply["error"]["message"]) == (422, True), reply
+            assert status == 422, reply
+            assert wrong in reply["error"]["message"]
 
         assert await bench.get(WHERE) == before
 

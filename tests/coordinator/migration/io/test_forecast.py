@@ -85,5 +85,6 @@ async def test_invalid_estimate_request_is_refused(
 
         got, reply = await bench.call("POST", path, json=body)
 
-        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+        assert got == status, reply
+        assert wrong in reply["error"]["message"]
         assert reply["error"]["message"].endswith(".")

@@ -57,7 +57,8 @@ async def test_invalid_migration_option_is_refused(fields: dict[str, Any], fragm
 
         status, body = await bench.post("/vms/sql01/migrate", to="node2", **fields)
 
-        assert (status, fragment in body["error"]["message"]) == (422, True), body
+        assert status == 422, body
+        assert fragment in body["error"]["message"]
         assert (await bench.get("/vms/sql01"))["attempt"] is None
 
 

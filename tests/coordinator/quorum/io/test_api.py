@@ -96,7 +96,8 @@ async def test_invalid_quorum_mode_or_witness_is_refused(
 
         got, reply = await bench.call("PUT", "/quorum", json=body)
 
-        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+        assert got == status, reply
+        assert wrong in reply["error"]["message"]
         assert await bench.get("/quorum") == before
 
 
@@ -140,4 +141,5 @@ async def test_force_quorum_requires_nodes_confirmation_and_lost_quorum(
 
         got, reply = await bench.call("POST", "/quorum/force", json=body)
 
-        assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+        assert got == status, reply
+        assert wrong in reply["error"]["message"]

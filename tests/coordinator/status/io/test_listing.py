@@ -226,7 +226,8 @@ async def test_bad_filters_name_the_cause():
         ):
             async with http.get(f"/api/v1/{query}") as answer:
                 message = (await answer.json())["error"]["message"]
-                assert (answer.status, named in message) == (status, True), message
+                assert answer.status == status, message
+                assert named in message
 
 
 async def test_long_answers_arrive_whole_over_http():

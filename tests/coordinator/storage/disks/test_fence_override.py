@@ -51,7 +51,8 @@ def test_confirmed_override_fails_over_disk_and_vm_and_is_logged() -> None:
 
     assert owner_of(world, disk) != owner
     vm = world.row("vm/sql01")
-    assert (vm["owner"] != owner, vm["live"]) == (True, True)
+    assert vm["owner"] != owner
+    assert vm["live"] is True
     assert world.events().count(9075) == 1
 
 
@@ -74,5 +75,6 @@ def test_override_is_refused_for_node_that_is_alive() -> None:
     refusal = world.ask(ForceDisk("Volume1", True))
 
     assert isinstance(refusal, Declined)
-    assert (refusal.code, world[owner].incarnation in refusal.message) == ("node-lives", True)
+    assert refusal.code == "node-lives"
+    assert world[owner].incarnation in refusal.message
     assert disk_row(world, disk)["state"] == "Offline"

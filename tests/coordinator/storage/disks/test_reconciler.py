@@ -293,7 +293,8 @@ def test_new_leader_completes_disk_failover() -> None:
     second.after(2 * DETECTED_S)
 
     row = second.row(f"disk/{disk}")
-    assert (row["state"], row["owner"] != owner) == ("Online", True)
+    assert row["state"] == "Online"
+    assert row["owner"] != owner
     assert san.fences
 
 

@@ -266,7 +266,8 @@ def test_disk_that_may_hold_a_lost_parent_is_not_formatted(lab):
 
     refusal = lab.world.ask(AddSharedVolume("Cluster Disk 2", force=True))
 
-    assert (refusal.code, "Volume1/clone.vhd" in refusal.message) == (UNKNOWN, True)
+    assert refusal.code == UNKNOWN
+    assert "Volume1/clone.vhd" in refusal.message
     lab.ask(AddSharedVolume("Cluster Disk 2"))
     lab.ask(DeleteVhd(LOOSE))
 

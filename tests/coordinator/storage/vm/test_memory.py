@@ -84,7 +84,8 @@ def test_failed_save_loses_the_memory_only_if_the_vm_must_stop(operation, is_los
     intercept(world["a"], SaveVm, lambda head, to: VmNotSaved(*head, to.vm, to.epoch, "no space"))
     accepted(world, operation, 5)
 
-    assert (("vm", "lost") in fates(world), "vm" not in world["a"].vms) == (is_lost, is_lost)
+    assert (("vm", "lost") in fates(world)) == is_lost
+    assert ("vm" not in world["a"].vms) == is_lost
     assert group(world, "vm")["wish"] == resource(world, "Virtual Machine vm")["wish"] == "on"
 
 

@@ -148,7 +148,9 @@ def test_failover_during_move_uses_the_committed_volume() -> None:
         world.after(10)
 
         after = row(world)
-        assert (after.owner != A, after.live, after.spec.volumes) == (True, True, (volume,))
+        assert after.owner != A
+        assert after.live is True
+        assert after.spec.volumes == (volume,)
         assert not after.is_moving_storage
         left = disks[0] if requests_commit else disks[1]
         assert {disk for _, disk, _, _ in san.removed} == {left}

@@ -122,7 +122,8 @@ def test_a_disk_exists_only_once_its_job_has_succeeded(lab):
 def test_a_failed_job_changes_no_row_and_unlocks_its_files(lab):
     refusal = lab.run(ResizeVhd(OWN, 2 * MIB), "the volume is full")
 
-    assert (refusal.code, "the volume is full" in refusal.message) == ("vhd-job-failed", True)
+    assert refusal.code == "vhd-job-failed"
+    assert "the volume is full" in refusal.message
     assert lab.disks()[OWN]["size_bytes"] == MIB
     assert lab.do(ResizeVhd(OWN, 2 * MIB))["size_bytes"] == 2 * MIB
     assert lab.world.vm(SQL)["disks"][0]["size_bytes"] == 2 * MIB
@@ -291,7 +292,8 @@ def test_a_vm_whose_disk_is_a_parent_cannot_write_to_it_and_leaves_it_behind(lab
 
     for request in (StartVm(SQL), MoveVmStorage(SQL, "Volume2"), RemoveVmDisk(SQL, 1, True)):
         refusal = lab.run(request)
-        assert (refusal.code, "Volume2/child.vhd" in refusal.message) == ("vhd-has-children", True)
+        assert refusal.code == "vhd-has-children"
+        assert "Volume2/child.vhd" in refusal.message
     lab.do(DeleteVm(SQL))
 
     assert lab.removed() == {SQL}

@@ -123,7 +123,8 @@ def test_moving_a_shared_volume_as_a_disk_names_the_right_command() -> None:
 
     refusal = world.ask(MoveClusterDisk("Cluster Disk 1", None))
     assert isinstance(refusal, Declined)
-    assert (refusal.code, "5948" in refusal.message) == ("use-csv", True)
+    assert refusal.code == "use-csv"
+    assert "5948" in refusal.message
 
 
 def test_volume_maintenance_is_refused_for_plain_disk() -> None:

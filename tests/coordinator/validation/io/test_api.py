@@ -54,7 +54,8 @@ async def test_invalid_validation_request_is_refused() -> None:
             ("POST", "/validations", {"nodes": "node1"}, 422, "Invalid field 'nodes'"),
         ):
             got, reply = await bench.call(method, path, json=body)
-            assert (got, wrong in reply["error"]["message"]) == (status, True), reply
+            assert got == status, reply
+            assert wrong in reply["error"]["message"]
 
 
 def test_html_report_escapes_text_from_nodes() -> None:

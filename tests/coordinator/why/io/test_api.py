@@ -31,4 +31,5 @@ async def test_why_of_unknown_vm_or_attempt_returns_404(path: str) -> None:
 
         status, body = await bench.call("GET", f"{path}/why")
 
-    assert (status, repr(path.rpartition("/")[2]) in body["error"]["message"]) == (404, True)
+    assert status == 404
+    assert repr(path.rpartition("/")[2]) in body["error"]["message"]

@@ -135,7 +135,8 @@ def test_action_is_none_before_2016_and_pause_is_refused():
     lab = Lab(Personality.R2012)
     assert lab.vm("busy")["critical_error_action"] == "None"
     refusal = lab.ask(SetVm("busy", {"critical_error_action": "Pause"}))
-    assert (refusal.code, "2016" in refusal.message) == ("personality", True)
+    assert refusal.code == "personality"
+    assert "2016" in refusal.message
 
 
 def preempted_key(lab):

@@ -23,7 +23,8 @@ async def test_rules_and_sets_are_created_changed_listed_and_deleted():
         check_shape(AffinityRuleData, changed)
         check_shape(list[GroupSetData], await bench.get("/group-sets"))
         assert (web["providers"], web["startup_delay"]) == (["db"], 20)
-        assert (invalid, "Delay or Online" in problem["error"]["message"]) == (422, True)
+        assert invalid == 422
+        assert "Delay or Online" in problem["error"]["message"]
         assert await bench.call("DELETE", "/group-sets/web") == (200, {"name": "web"})
         assert (await bench.call("GET", "/group-sets/web"))[0] == 404
         assert await bench.get("/sites") == {"sites": {"node1": "east"}}
