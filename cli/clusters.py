@@ -6,11 +6,10 @@ from typing import TypeVar
 from cli.cluster_status import get_summary
 from cli.errors import Inconclusive, RequestRefused
 from cli.session import Data, Session
-from protocol.error_codes import clears_by_itself
+from protocol.error_codes import ErrorCode, clears_by_itself
 
 T = TypeVar("T")
 
-VALIDATION_FAILED = "validation-failed"
 REMOVE_TIMEOUT_S = 60.0
 FREE_TIMEOUT_S = 20.0
 
@@ -46,7 +45,7 @@ async def with_validation_override(
         return await request(force)
     except RequestRefused as exc:
         if (
-            exc.code != VALIDATION_FAILED
+            exc.code != ErrorCode.VALIDATION_FAILED
             or session.options.as_json
             or not session.stderr.is_terminal
         ):
@@ -100,9 +99,9 @@ async def _clear_blocker(session: Session, code: str) -> bool:
     """Try to clear the cause of refusal `code`. Return False if only the user can clear it."""
     try:
         match code:
-            case "witness-remains":
+            case ErrorCode.WITNESS_REMAINS:
                 await session.api.put("/quorum", {"mode": "NodeMajority"})
-            case "disks-remain":
+            case ErrorCode.DISKS_REMAIN:
                 await _release_disks(session)
             case _:
                 return clears_by_itself(code)

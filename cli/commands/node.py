@@ -18,14 +18,15 @@ from cli.render import cluster, quorum
 from cli.results import watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import wait_for_node
+from protocol.error_codes import ErrorCode
 from protocol.units import parse_rate
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.windows.personalities import Personality
 
 ALREADY_DONE_CODES = {
-    "clear-quarantine": "node-not-stopped",
-    "stop": "node-stopped",
-    "start": "node-not-stopped",
+    "clear-quarantine": ErrorCode.NODE_NOT_STOPPED,
+    "stop": ErrorCode.NODE_STOPPED,
+    "start": ErrorCode.NODE_NOT_STOPPED,
 }
 
 node = typer.Typer(

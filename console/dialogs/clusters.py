@@ -22,10 +22,10 @@ from console.model.panes import Note
 from console.model.scripts.lines import SHELLS, Line, ps, sh_remark
 from console.model.state import CLUSTER, PROPERTIES, Data
 from console.server import preview
+from protocol.error_codes import ErrorCode
 from protocol.naming import same_name
 from protocol.units import plural
 
-VALIDATION_FAILED = "validation-failed"
 OVERRIDE = "Continue although the validation failed"
 TAKE_WITNESS = "Use the smallest blank disk as the witness, if the cluster needs one"
 ADD_WITNESS = (
@@ -109,7 +109,7 @@ async def create(page: Page) -> None:
         try:
             status = await page.lab_api.post("/clusters", body)
         except RequestRefused as exc:
-            force.visible |= exc.code == VALIDATION_FAILED
+            force.visible |= exc.code == ErrorCode.VALIDATION_FAILED
             raise
         await _show_cluster(page, status["cluster"])
         nodes = len(status["nodes"])
@@ -192,7 +192,7 @@ async def add_node(page: Page) -> None:
         try:
             await preview.in_turn(partial(add, name) for name in picker.require())
         except RequestRefused as exc:
-            force.visible |= exc.code == VALIDATION_FAILED
+            force.visible |= exc.code == ErrorCode.VALIDATION_FAILED
             raise
 
     with Dialog(page, "Add Node", submit, "Add", style="hv-wide") as dialog:

@@ -94,7 +94,8 @@ class DrainController(Component):
             self._context.writer.put(MigrateVmPlan(None, request, because=because))
 
     def _advance(self, row: NodeRow) -> None:
-        state, writer = self._context.state, self._context.writer
+        state = self._context.state
+        writer = self._context.writer
         if is_any_under_way(state):
             return
         move = next_to_move(state, row, self._tries, self.tried_offline)
@@ -104,16 +105,15 @@ class DrainController(Component):
             writer.put(move)
         elif move is not None:
             because = f"node {row.name} is being drained"
-            target, policy = _target(row), state.config.policy
-            writer.put(
-                MigrateVmPlan(None, MigrateVm(move, target, policy, Verify.OFF), because=because)
-            )
+            request = MigrateVm(move, _target(row), state.config.policy, Verify.OFF)
+            writer.put(MigrateVmPlan(None, request, because=because))
         elif not state.cache.unclosed:
             self._count_stuck(row)
 
     def _obstacles(self, row: NodeRow) -> tuple[str, ...]:
         """Say why the first few VMs that remain could not leave."""
-        state, obstacles = self._context.state, []
+        state = self._context.state
+        obstacles = []
         for vm in remaining_vms(state, row.name)[:OBSTACLES_MAX]:
             checked = migration_target(state, vm, _target(row))
             latest = state.cache.attempts.latest(vm)
