@@ -68,7 +68,8 @@ check: $(INSTALLED) ## check lint, formatting, types and the repository rules
 	.venv/bin/mypy --num-workers 2
 	.venv/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
 
-docs: $(INSTALLED) ## regenerate the command reference, the state diagrams, the guide's claims and the cmdlet tables
+docs: $(INSTALLED) ## regenerate the types of settings, the command reference, the state diagrams, the guide's claims and the cmdlet tables
+	.venv/bin/python -m tests.support.setting_types
 	.venv/bin/python -m tests.support.command_index
 	.venv/bin/python -m lab.settings_reference docs/reference/vm-settings.md
 	.venv/bin/python -m lab.incidents.library docs/reference/incidents.md

@@ -14,9 +14,12 @@ from coordinator.store import ids
 from coordinator.store.rows import NodeRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.host_settings import effective_settings
+from protocol import processors
+from protocol.api.fields import typed_settings
+from protocol.api.nodes import Node, NodeFacts, NodeLine, Processor, WindowsRelease
+from protocol.api.settings import HostSettings
 from protocol.installation import Management
 from protocol.names import NodeName, NodeState
-from protocol.records import record_data
 from protocol.windows.personalities import Personality
 
 Data = dict[str, Any]
@@ -25,19 +28,20 @@ EARLY_ROUTES_S = 3.0
 """A waiting node repeats its routes every second. Older ones are those of a frozen node."""
 
 
-def node_states(state: CoreState) -> list[Data]:
+def node_states(state: CoreState) -> list[NodeLine]:
     """Return each node's line in the cluster status, without its VMs."""
     votes = _votes(state)
-    return [
-        {
-            "name": node,
-            "state": shown_state(state, node).value,
-            "votes": votes.get(node, 0),
-            "status_information": flags.node_flags(row),
-            "join_reason": joining.wait_reason(state, node),
-        }
-        for node, row in sorted(state.cache.nodes.items())
-    ]
+    return [_line(state, row, votes) for _, row in sorted(state.cache.nodes.items())]
+
+
+def _line(state: CoreState, row: NodeRow, votes: dict[NodeName, int]) -> NodeLine:
+    return {
+        "name": row.name,
+        "state": shown_state(state, row.name).value,
+        "votes": votes.get(row.name, 0),
+        "status_information": flags.node_flags(row),
+        "join_reason": joining.wait_reason(state, row.name),
+    }
 
 
 def _votes(state: CoreState) -> dict[NodeName, int]:
@@ -66,45 +70,51 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
     return state.node_state(node)
 
 
-def with_lists(state: CoreState, facts: Data) -> Data:
+def with_lists(state: CoreState, facts: NodeFacts) -> Node:
     """Add a node's VMs and routes to the result of `node_facts`."""
-    agent = state.agents.by_node(facts["name"])
+    name = NodeName(facts["name"])
+    agent = state.agents.by_node(name)
     routes = () if agent is None else agent.routes
     if agent and not agent.has_reported and state.now - agent.early_routes_at < EARLY_ROUTES_S:
         routes = agent.early_routes
-    vms = sorted(state.cache.ownership.owned_by(facts["name"]).groups)
+    vms = sorted(state.cache.ownership.owned_by(name).groups)
     return {
         **facts,
-        "vms": vms,
+        "vms": list(vms),
         "running_vms": [vm for vm in vms if state.cache.vms[vm].live],
         "routes": [{"node": r.node, "network": r.network, "up": r.up} for r in routes],
     }
 
 
-def node_facts(state: CoreState, name: NodeName) -> Data:
+def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
     row, agent = state.cache.nodes[name], state.agents.by_node(name)
     memory_bytes = node_memory_bytes(state, name)
     endpoint = None if agent is None else agent.hello.endpoint
+    personality = release_of(state, name)
+    mac_minimum, mac_maximum = mac_range(row)
+    drain = row.drain if row.paused else None
+    is_returning = row.drain is not None and bool(row.drain.failback)
     return {
-        "name": name,
-        "state": shown_state(state, name).value,
-        "votes": _votes(state).get(name, 0),
-        "status_information": flags.node_flags(row),
-        "join_reason": joining.wait_reason(state, name),
+        **_line(state, row, _votes(state)),
         "quarantined_until": row.quarantined_until,
         "id": row.id,
         "guid": ids.guid(state.cache, "node", f"{name}/{row.joined_at!r}"),
         "weight": row.weight,
-        **release_data(release_of(state, name)),
+        "personality": personality.value,
+        "release": release_data(personality),
         "vm_path": row.vm_path,
         "vhd_path": row.vhd_path,
-        **effective_settings(state.cache, row),
+        **typed_settings(HostSettings, effective_settings(state.cache, row)),
         "migration_slots": slots_per_node(state.cache, name),
-        **dict(zip(("mac_minimum", "mac_maximum"), mac_range(row), strict=True)),
+        "mac_minimum": mac_minimum,
+        "mac_maximum": mac_maximum,
         "stopped": row.stopped,
         "stopped_without_quorum": service.is_stopped(state, name),
         "draining": row.draining,
-        **_drain(row),
+        "drain_status": row.drain_status,
+        "drain_target": None if drain is None else drain.target,
+        "drain_reason": "" if drain is None else drain.failure,
+        "failback_status": "InProgress" if is_returning else row.failback_result or "NotInitiated",
         "paused": row.paused,
         "validation": {"report": row.validation, "result": row.approval} if row.approval else None,
         "migration_rate_bytes_per_s": row.migration_rate_bytes_per_s,
@@ -117,7 +127,7 @@ def node_facts(state: CoreState, name: NodeName) -> Data:
         "lease_s": None if agent is None else agent.lease_s,
         "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
         "tracker": None if agent is None else agent.hello.tracker,
-        "processor": None if agent is None else record_data(agent.hello.processor),
+        "processor": None if agent is None else processor_data(agent.hello.processor),
         "linux_guests": None if agent is None else agent.hello.linux_problem == "",
         "linux_problem": None if agent is None else agent.hello.linux_problem or None,
         "addresses": {} if endpoint is None else dict(endpoint.addresses),
@@ -130,26 +140,24 @@ def _has_joined(state: CoreState, agent: Agent) -> bool:
     return is_in_view and state.regroup.is_confirmed(agent.incarnation)
 
 
-def release_data(personality: Personality) -> Data:
+def processor_data(processor: processors.Processor) -> Processor:
+    return {
+        "name": processor.name,
+        "maker": processor.maker.value,
+        "family": processor.family,
+        "model": processor.model,
+        "features": list(processor.features),
+    }
+
+
+def release_data(personality: Personality) -> WindowsRelease:
     release = personality.release
-    facts = {
-        key: getattr(release, key)
-        for key in ("title", "version", "service_pack", "functional_level")
-    }
     return {
-        "personality": personality.value,
-        "release": facts | {"vm_versions": list(release.vm_versions)},
-    }
-
-
-def _drain(row: NodeRow) -> Data:
-    drain = row.drain if row.paused else None
-    is_returning = row.drain is not None and bool(row.drain.failback)
-    return {
-        "drain_status": row.drain_status,
-        "drain_target": None if drain is None else drain.target,
-        "drain_reason": "" if drain is None else drain.failure,
-        "failback_status": "InProgress" if is_returning else row.failback_result or "NotInitiated",
+        "title": release.title,
+        "version": release.version,
+        "service_pack": release.service_pack,
+        "functional_level": release.functional_level,
+        "vm_versions": list(release.vm_versions),
     }
 
 
@@ -169,7 +177,8 @@ def _installation(state: CoreState, agent: Agent) -> Data:
     return {
         "node": agent.node,
         "member": agent.node in state.cache.nodes,
-        **release_data(release),
+        "personality": release.value,
+        "release": release_data(release),
         "strict": state.config.strict,
         "features": release.features(strict=state.config.strict),
         "edition": installation.edition.in_release(release).value,

@@ -24,6 +24,7 @@ from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import CoreState
+from protocol.api.nodes import Node, NodeFacts, NodeInStatus, NodeLine
 from protocol.names import AttemptId, NodeName, VmName
 
 VALIDATION_ABANDONED = "The coordinator that ran this validation lost leadership: run it again."
@@ -124,12 +125,13 @@ class StatusSnapshot:
     def status(self) -> Data:
         """The status, with a line for every VM."""
         table = self.table
+        node_lines: list[NodeInStatus] = [
+            {**node, "vms": list(table.names(vm_table.on_node(node["name"])))}
+            for node in self._node_states
+        ]
         return {
             **self.overview,
-            "nodes": [
-                {**node, "vms": list(table.names(vm_table.on_node(node["name"])))}
-                for node in self._node_states
-            ],
+            "nodes": node_lines,
             "networks": self._network_states,
             "groups": table.summaries(vm_table.CLUSTERED),
             "unclustered": table.summaries(vm_table.UNCLUSTERED),
@@ -198,25 +200,25 @@ class StatusSnapshot:
         return sorted(self.state.cache.nodes)
 
     @cached_property
-    def node_facts(self) -> tuple[Data, ...]:
+    def node_facts(self) -> tuple[NodeFacts, ...]:
         """The nodes without their lists of VMs and routes."""
         return tuple(self._node_facts(name) for name in self.node_names)
 
     @cached_property
-    def nodes(self) -> tuple[Data, ...]:
+    def nodes(self) -> tuple[Node, ...]:
         return tuple(nodes.with_lists(self.state, facts) for facts in self.node_facts)
 
-    def node(self, name: str) -> Data | None:
+    def node(self, name: str) -> Node | None:
         if name not in self.state.cache.nodes:
             return None
         return nodes.with_lists(self.state, self._node_facts(NodeName(name)))
 
-    def _node_facts(self, name: NodeName) -> Data:
+    def _node_facts(self, name: NodeName) -> NodeFacts:
         facts = nodes.node_facts(self.state, name)
         return facts | {"connected": False, "silent_s": None} if self._following else facts
 
     @cached_property
-    def _node_states(self) -> list[Data]:
+    def _node_states(self) -> list[NodeLine]:
         return nodes.node_states(self.state)
 
     @cached_property

@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from coordinator.eventlog.io.event_stream import EventStream
+from coordinator.io.api.derived_models import with_models
 from coordinator.io.api.error_schema import Error
 from coordinator.io.api.registry import Handlers, routes
 from coordinator.io.api.route import Route
@@ -46,7 +47,7 @@ def violations(request: str, status: int, body: Any) -> list[str]:
         return ["no such route"]
     is_error = status >= HTTPStatus.BAD_REQUEST
     problems = [] if is_error or status == route.status else [f"the status is {route.status:d}"]
-    model = _adapter(Error if is_error else route.response_type)
+    model = _adapter(Error if is_error else with_models(route.response_type))
     try:
         model.validate_json(json.dumps(body), strict=True, extra="forbid")
     except ValidationError as exc:

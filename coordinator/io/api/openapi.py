@@ -1,4 +1,4 @@
-"""The OpenAPI document, generated from the route table and the models."""
+"""The OpenAPI document, generated from the route table, the models and the response types."""
 
 import re
 from collections.abc import Collection
@@ -9,6 +9,7 @@ from pydantic import BaseModel
 from pydantic.json_schema import JsonSchemaMode, models_json_schema
 
 from coordinator.eventlog.io.schemas import FeedQuery
+from coordinator.io.api.derived_models import with_models
 from coordinator.io.api.error_schema import Error
 from coordinator.io.api.route import BASE, EVENT_STREAM, Route
 
@@ -92,12 +93,13 @@ def _operation(route: Route) -> dict[str, Any]:
         *route.error_statuses,
         *(WRITE_ERRORS if route.method != "GET" else ()),
     }
+    success = with_models(route.response_type)
     operation: dict[str, Any] = {
         "operationId": route.name,
         "summary": route.summary,
         "parameters": _path_parameters(route.path) + _query_parameters(route.query),
         "responses": {
-            str(int(route.status)): _response(route.status, _schema_ref(route.response_type)),
+            str(int(route.status)): _response(route.status, _schema_ref(success)),
             **{str(int(s)): _response(s, _schema_ref(Error)) for s in sorted(statuses)},
         },
     }
@@ -166,7 +168,7 @@ def _schemas(routes: Collection[Route]) -> dict[str, Any]:
     for route in routes:
         if route.body is not None:
             used[route.body, "validation"] = None
-        kind = route.response_type
+        kind = with_models(route.response_type)
         used[kind if isinstance(kind, type) else kind.__args__[0], "serialization"] = None
     _, schemas = models_json_schema(list(used), ref_template=REFS)
     defined: dict[str, Any] = schemas["$defs"]

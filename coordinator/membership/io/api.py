@@ -15,7 +15,6 @@ from coordinator.membership.io.schemas import (
     ClusterNamed,
     FormBody,
     JoinBody,
-    Node,
     NodeNamed,
     PauseBody,
     PropertiesBody,
@@ -35,6 +34,7 @@ from coordinator.status.io.list_schemas import NodesQuery
 from coordinator.status.io.listing import list_nodes
 from coordinator.status.io.schemas import Status
 from coordinator.status.snapshot import StatusSnapshot
+from protocol.api.nodes import Node
 from protocol.names import NodeName, Timing
 from protocol.windows.personalities import Feature, Personality
 

@@ -1,15 +1,19 @@
 """Routes and handlers for the installations of nodes, also outside a cluster, and upgrades."""
 
+from typing import Annotated
+
 from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered, Body
 from coordinator.io.api.route import CONFLICT, OK, Call, Reply, route
 from coordinator.membership.installations import SetInstallation
-from coordinator.membership.io.schemas import Cluster, WindowsRelease
+from coordinator.membership.io.schemas import Cluster
 from coordinator.membership.upgrades import UpdateFunctionalLevel, UpdateVmVersion
 from coordinator.status.io import from_status
 from coordinator.vms.io.schemas import Vm
+from protocol.api.nodes import WindowsRelease
 from protocol.error_codes import ErrorCode
 from protocol.installation import Edition, Management
 from protocol.names import NodeName, VmName
@@ -44,7 +48,7 @@ class Installation(Answered):
     personality: Personality
     strict: bool = Field(description="it follows Windows also where hvlab is otherwise lenient")
     features: list[str] = Field(description="what its personality has and 2008r2 lacks")
-    release: WindowsRelease
+    release: Annotated[WindowsRelease, DERIVED]
     edition: str = Field(description=", ".join(edition.value for edition in Edition))
     failover_clustering: bool = Field(description="the Failover Clustering feature is installed")
     remote_management: dict[str, bool] = Field(

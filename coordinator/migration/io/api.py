@@ -5,7 +5,6 @@ from typing import Any
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import ACCEPTED, CONFLICT, NOT_FOUND, OK, Call, Reply, route, to_reply
 from coordinator.membership.io.api import node_reply
-from coordinator.membership.io.schemas import Node
 from coordinator.migration.attempts import CancelAttempt, already_decided
 from coordinator.migration.io.attempt_query import AttemptFilter, AttemptQuery
 from coordinator.migration.io.options import option_overrides
@@ -23,6 +22,7 @@ from coordinator.migration.rate_limit import LimitNode
 from coordinator.requests import Declined, Response
 from coordinator.status.attempts import stored_attempt_data
 from coordinator.status.io import from_status
+from protocol.api.nodes import Node
 from protocol.names import AttemptId, NodeName, VmName
 
 

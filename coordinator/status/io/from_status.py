@@ -48,17 +48,20 @@ def cluster(snapshot: StatusSnapshot) -> Data | None:
     status = snapshot.overview
     if status["cluster"] is None:
         return None
-    keys = ("name", "state", "validation")
     personality = Personality(snapshot.quorum["personality"])
     return {
         "name": status["cluster"],
         "id": status["cluster_id"],
         **snapshot.identity,
         "state": status["state"],
-        **release_data(personality),
+        "personality": personality.value,
+        "release": release_data(personality),
         "features": personality.features(strict=snapshot.identity["strict"]),
         "has_quorum": status["quorum"]["has_quorum"],
-        "nodes": [{key: node[key] for key in keys} for node in snapshot.node_facts],
+        "nodes": [
+            {"name": node["name"], "state": node["state"], "validation": node["validation"]}
+            for node in snapshot.node_facts
+        ],
     }
 
 

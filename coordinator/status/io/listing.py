@@ -39,9 +39,9 @@ class _Page:
     def is_full(self) -> bool:
         return self._left == 0
 
-    def add(self, batches: Iterable[Sequence[Data]]) -> None:
+    def add(self, batches: Iterable[Sequence[object]]) -> None:
         """Add one step's rows, consuming `batches` no further than the page needs."""
-        rows: list[Data] = []
+        rows: list[object] = []
         for some in () if self.is_full else filter(None, batches):
             rows += some
             if self._left is not None:

@@ -19,6 +19,7 @@ from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.summary import vm_counts
 from coordinator.status.vms import vm_activity
 from coordinator.store.rows import VmRow
+from protocol.api.nodes import NodeFacts
 from protocol.names import PAGE_BYTES, NodeState, Outcome
 
 Samples = Iterable[tuple[Sequence[str], float]]
@@ -75,7 +76,7 @@ def _quorum_metrics(snapshot: StatusSnapshot) -> Iterator[Metric]:
     )
 
 
-def _node_metrics(nodes: Sequence[Data]) -> Iterator[Metric]:
+def _node_metrics(nodes: Sequence[NodeFacts]) -> Iterator[Metric]:
     states = Counter(node["state"] for node in nodes)
     yield _gauges(
         "hvlab_nodes",
@@ -84,23 +85,30 @@ def _node_metrics(nodes: Sequence[Data]) -> Iterator[Metric]:
         (([state.value], states[state.value]) for state in NodeState),
     )
     connected = [node for node in nodes if node["silent_s"] is not None]
-    for name, help_text, key, rows in (
-        ("hvlab_node_memory_bytes", "Total node memory for VMs.", "memory_bytes", nodes),
-        (
-            "hvlab_node_memory_free_bytes",
-            "Node memory available for VMs.",
-            "memory_free_bytes",
-            nodes,
-        ),
-        ("hvlab_node_lease_seconds", "Time left on the node's lease.", "lease_s", connected),
-        (
-            "hvlab_node_silent_seconds",
-            "Time since a connected node last reported.",
-            "silent_s",
-            connected,
-        ),
-    ):
-        yield _gauges(name, help_text, ("node",), (([node["name"]], node[key]) for node in rows))
+    yield _gauges(
+        "hvlab_node_memory_bytes",
+        "Total node memory for VMs.",
+        ("node",),
+        (([node["name"]], node["memory_bytes"]) for node in nodes),
+    )
+    yield _gauges(
+        "hvlab_node_memory_free_bytes",
+        "Node memory available for VMs.",
+        ("node",),
+        (([node["name"]], node["memory_free_bytes"]) for node in nodes),
+    )
+    yield _gauges(
+        "hvlab_node_lease_seconds",
+        "Time left on the node's lease.",
+        ("node",),
+        (([node["name"]], node["lease_s"] or 0) for node in connected),
+    )
+    yield _gauges(
+        "hvlab_node_silent_seconds",
+        "Time since a connected node last reported.",
+        ("node",),
+        (([node["name"]], node["silent_s"] or 0) for node in connected),
+    )
 
 
 def _route_metric(snapshot: StatusSnapshot) -> Metric:

@@ -1,15 +1,16 @@
 """Response models for the cluster status."""
 
-from typing import Any
+from typing import Annotated, Any
 
 from pydantic import BaseModel, Field
 
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered
-from coordinator.membership.io.schemas import NodeInStatus
 from coordinator.networks.io.schemas import NetworkInStatus
 from coordinator.quorum.io.schemas import Quorum
 from coordinator.storage.io.schemas import VolumeInStatus
 from coordinator.vms.io.group_schemas import GroupInStatus
+from protocol.api.nodes import NodeInStatus
 from protocol.names import NodeState, ResourceState
 
 
@@ -76,7 +77,7 @@ class _StatusFields(BaseModel):
 
 
 class Status(_StatusFields, Answered):
-    nodes: list[NodeInStatus]
+    nodes: Annotated[list[NodeInStatus], DERIVED]
     groups: list[GroupInStatus]
     unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
     waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")

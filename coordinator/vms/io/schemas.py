@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import (
     PATH_CHARS_MAX,
     Answered,
@@ -17,8 +18,8 @@ from coordinator.io.api.setting_fields import response_field, with_settings
 from coordinator.networks.io.adapter_schemas import NetworkAdapter
 from coordinator.storage.io.vhd_schemas import CheckpointFile, VhdType
 from coordinator.storage.vm.memory import SHUTDOWN_TIMEOUT_S
+from protocol.api.nodes import Processor
 from protocol.names import Outcome, ResourceState
-from protocol.processors import Maker
 from protocol.vm_settings.table import GENERATED_SETTINGS, SETTINGS
 
 
@@ -75,14 +76,6 @@ class HighAvailabilityReport(Answered):
 @with_settings(SETTINGS.values(), optional_field)
 class VmSettingsBody(Body):
     """The settings to change. One that is missing or null keeps its value."""
-
-
-class Processor(Answered):
-    name: str
-    maker: Maker
-    family: int = Field(description="as reported by CPUID, like `model`")
-    model: int
-    features: list[str] = Field(description="CPU flags by their Linux names")
 
 
 class VmDisk(VhdType):
@@ -171,7 +164,7 @@ class Vm(Answered):
     created_at: float | None = Field(description="null if version 0.1.0 created it")
     uptime_s: float | None = Field(description="null if it is off, or version 0.1.0 started it")
     compatible: bool = Field(description="limited to the features common to a vendor's processors")
-    processor: Processor | None = Field(
+    processor: Annotated[Processor | None, DERIVED] = Field(
         description="the processor presented to the guest; null if the VM is off"
     )
     switch: str = Field(description="the virtual switch of its first adapter; empty for none")

@@ -23,7 +23,7 @@ def state_of(personality, **arguments):
         {
             CLUSTER: {
                 "features": personality.features(),
-                "release": release_data(personality)["release"],
+                "release": release_data(personality),
             }
         }
     )

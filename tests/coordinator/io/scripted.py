@@ -13,6 +13,7 @@ from pydantic import TypeAdapter
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.eventlog.io.event_stream import EventStream
+from coordinator.io.api.derived_models import with_models
 from coordinator.io.api.registry import Handlers, routes
 from coordinator.io.api.server import application
 from coordinator.io.driver import Driver
@@ -334,7 +335,7 @@ async def coordinator(
 
 def check_shape(kind: Any, body: Any) -> None:
     """Assert that `body` matches its documented schema and has no extra fields."""
-    adapter: TypeAdapter[Any] = TypeAdapter(kind)
+    adapter: TypeAdapter[Any] = TypeAdapter(with_models(kind))
     assert adapter.dump_python(adapter.validate_python(body), mode="json") == body
 
 

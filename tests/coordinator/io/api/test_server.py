@@ -9,21 +9,22 @@ from openapi_spec_validator import OpenAPIV31SpecValidator
 from pydantic import TypeAdapter
 
 from coordinator.eventlog.io.schemas import LogEvent
+from coordinator.io.api.derived_models import with_models
 from coordinator.io.api.error_schema import Error
 from coordinator.io.api.models import Answered
 from coordinator.io.api.server import BODY_BYTES_MAX
-from coordinator.membership.io.schemas import Node
 from coordinator.migration.io import schemas as attempts
 from coordinator.networks.io.schemas import Network
 from coordinator.status.io.schemas import Status
 from coordinator.vms.io.group_schemas import Group
 from coordinator.vms.io.schemas import Vm
+from protocol.api.nodes import Node
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
 
 def check_shape(kind: Any, body: Any, absent: Any = None) -> None:
     """Assert that `body` matches its documented schema and has no extra fields."""
-    adapter: TypeAdapter[Any] = TypeAdapter(kind)
+    adapter: TypeAdapter[Any] = TypeAdapter(with_models(kind))
     assert adapter.dump_python(adapter.validate_python(body), mode="json", exclude=absent) == body
 
 
