@@ -21,6 +21,9 @@ public static class ExportFolder
     internal static bool IsSecondName(string real) =>
         Path.GetDirectoryName(real) is var folder && Path.GetFileName(folder) == VMLayout.HardDisks && IsExport(Path.GetDirectoryName(folder));
 
+    /// <summary>Whether a configuration file is an export's. Beside a VM's own, FOLDER.json may be any file of a script.</summary>
+    internal static bool HasConfiguration(string real) => Manifests(Path.GetDirectoryName(Path.GetDirectoryName(real))).Any(IsManifest);
+
     static bool IsManifest(string file)
     {
         try

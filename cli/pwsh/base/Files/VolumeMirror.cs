@@ -152,7 +152,7 @@ static class VolumeMirror
 
     /// <summary>An export has configuration files too, also where a VM that was imported beside it has its own.</summary>
     static bool IsLabFile(string real) =>
-        IsPlaceholder(real) || VMLayout.IsConfiguration(real) && !ExportFolder.IsExport(Path.GetDirectoryName(Path.GetDirectoryName(real)));
+        IsPlaceholder(real) || VMLayout.IsConfiguration(real) && !ExportFolder.HasConfiguration(real);
 
     static void Measure(JsonNode disk)
     {

@@ -34,3 +34,23 @@ def test_every_character_has_the_file_key_that_python_gives_it(node, tmp_path):
 @pytest.mark.parametrize("seed", range(3))
 def test_any_spelling_of_a_path_means_the_same_disk_file_or_nothing(node, seed):
     paths.check_seed(node, seed)
+
+
+def test_folder_of_a_removed_volume_goes_only_if_it_has_nothing_of_a_script(node, tmp_path):
+    names = ("Empty", "Used", "Linked")
+    volumes = [{"name": name, "path": f"ClusterStorage/{name}"} for name in names]
+    refresh = r"try { [IO.File]::OpenRead('C:\none.vhd') } catch { }"
+    storage = node.drives / "shared/ClusterStorage"
+    node.api.respond("GET /volumes", (200, volumes))
+    node.ps(refresh)
+    (storage / "Empty/web").mkdir()
+    (storage / "Used/notes.txt").write_text("keep")
+    (tmp_path / "folder").mkdir()
+    (storage / "Linked/link").symlink_to(tmp_path)
+
+    node.api.respond("GET /volumes", (200, []))
+    node.ps(refresh)
+
+    assert sorted(path.name for path in storage.iterdir()) == ["Linked", "Used"]
+    assert (storage / "Used/notes.txt").read_text() == "keep"
+    assert (tmp_path / "folder").is_dir()
