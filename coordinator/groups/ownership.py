@@ -123,15 +123,14 @@ def explain_unplaced(state: CoreState, vm: VmRow) -> tuple[str, Rejection | None
         )
     if waits.are_nodes_joining(state):
         return waits.NODES_JOINING, None
+    if shortage := candidates.memory_shortage():
+        # The usual case has one sentence, which stays the same while nodes go down and join.
+        size = format_size(vm.counted_bytes)
+        return f"no node that is Up has {size} of memory free for it", shortage
     rejections = candidates.explain()
     cause = rejections[0]
     if cause.rule.check is placement_rules.keeps_anti_affinity:
         return candidates.need.barred_nodes[cause.node], cause
-    checks = {rejection.rule.check for rejection in rejections} - {placement_rules.is_in_service}
-    if checks == {placement_rules.has_memory}:
-        # The usual case has one sentence, which stays the same while nodes go down and join.
-        size = format_size(vm.counted_bytes)
-        return f"no node that is Up has {size} of memory free for it", cause
     return describe(rejections), cause
 
 

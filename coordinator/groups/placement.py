@@ -223,6 +223,21 @@ class Candidates:
             return (1, position), main
         return (2, -position), main
 
+    def memory_shortage(self) -> Rejection | None:
+        """Return a node's lack of memory if all nodes in service share it, and it alone stops one.
+
+        This is quicker than `explain`, which matters when a node of a full cluster fails.
+        """
+        state = self.need.state
+        in_service = [node for node in self.nodes() if capacity.accepts_groups(state, node)]
+        if not all(self.need.lacking_bytes(node) > 0 for node in in_service):
+            return None
+        for node in in_service:
+            rejection = next(self.rejections(node))
+            if rejection.rule.check is placement_rules.has_memory:
+                return rejection
+        return None
+
     def refusal(self) -> Declined:
         """Return the refusal of a request for which `best_node` found no node."""
         name = self.need.vm.name

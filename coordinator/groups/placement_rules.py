@@ -164,6 +164,8 @@ def is_in_service(need: Need, node: NodeName) -> Obstacle | None:
         remedy = f"resume node {node}"
     elif node_state is not NodeState.UP:
         reason = "is not Up"  # one reason for Down and Joining, so that a return logs no failure
+        if node_state is NodeState.JOINING:
+            remedy = f"wait until node {node} is Up"
     elif agent is not None and state.lacks_lease(agent):
         reason = "has no lease"
     else:
