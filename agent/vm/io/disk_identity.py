@@ -28,7 +28,7 @@ def identities_of(disks: Sequence[VmDisk], opened: Sequence[VirtualDisk]) -> Ide
 
 
 def check_identities(
-    vm: VmName, disks: Sequence[VmDisk], recorded: Identities, found: Identities
+    vm: VmName, disks: Sequence[VmDisk], recorded: Identities, of_files: Identities
 ) -> None:
     """Raise `WrongDisk` if a file is another than the one that was recorded."""
     for disk in disks:
@@ -36,7 +36,7 @@ def check_identities(
         if not disk.must_exist:
             continue
         expected = recorded.get(identity_key(disk))
-        actual = found.get(identity_key(disk))
+        actual = of_files.get(identity_key(disk))
         if expected and actual and expected != actual:
             raise WrongDisk(
                 f"{path_of(disk)} is not the disk that {vm} had: its identifier is {actual}, not "
