@@ -34,9 +34,9 @@ class Result:
 
     @property
     def is_misuse(self) -> bool:
-        """Whether a step gave an invalid command. Steps may mix VHD and VHDX, which is refused."""
-        mixes_formats = "VHDX" in self.message or "format a disk has" in self.message
-        return self.code == EXIT_USAGE and not mixes_formats
+        """Whether a step gave an invalid command. Paths may be invalid, or mix VHD and VHDX."""
+        has_bad_path = self.error_code in ("bad-path", "bad-parent") or "VHDX" in self.message
+        return self.code == EXIT_USAGE and not has_bad_path
 
     @property
     def error_code(self) -> str:

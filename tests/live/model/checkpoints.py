@@ -1,9 +1,10 @@
 """What the checkpoints on the volumes hold, and the invariant that it never changes."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from tests.live.model.lists import Lists, Row
+from tests.live.model.file_names import ByPath, file_key
+from tests.live.model.lists import Lists, Row, location
 
 
 def tree_of(vm: Row, files: dict) -> dict:
@@ -15,19 +16,36 @@ def names_of(vm: Row, files: dict) -> list[str]:
     return [checkpoint["name"] for checkpoint in tree_of(vm, files).get("checkpoints", ())]
 
 
+def layers_over(vm: Row, disk: dict, files: Mapping) -> dict[str, str]:
+    """Return the location of each layer that checkpoints have put over a disk, by its name."""
+    return {
+        layer["name"]: f"{vm.home}/{vm.folder}/checkpoints/{layer['name']}"
+        for layer in tree_of(vm, files).get("layers", ())
+        if layer["disk"] == disk["path"]
+    }
+
+
+def written_file(vm: Row, disk: dict, files: Mapping) -> str:
+    """Return the file into which the guest's writes to a disk go."""
+    active = tree_of(vm, files).get("active", ())
+    tops = (at for name, at in layers_over(vm, disk, files).items() if name in active)
+    return next(tops, location(disk))
+
+
 def _names_on_evicted_nodes(vm: Row, lists: Lists, files: dict) -> Iterator[str]:
     """A VM may have moved to a node that a restored cluster lacks. Its files wait there."""
     for at, tree in files.items():
-        if at.endswith(f"/{vm.folder}/checkpoints/tree.json") and lists.is_evicted(at):
+        is_its_tree = file_key(at).endswith(file_key(f"/{vm.folder}/checkpoints/tree.json"))
+        if is_its_tree and lists.is_evicted(at):
             yield from (checkpoint["name"] for checkpoint in tree.get("checkpoints", ()))
 
 
-def through_layers(lists: Lists, files: dict) -> dict:
+def through_layers(lists: Lists, files: ByPath) -> ByPath:
     """Return `files` with each VM's disks as its guest sees them.
 
     The key `VM@NAME` has the ledgers of a checkpoint, one for each disk that the VM had then.
     """
-    seen = dict(files)
+    seen = ByPath(files)
     for name, vm in lists.vms.items():
         tree = tree_of(vm, files)
         bases = dict(zip((disk["path"] for disk in vm.disks), lists.disks_of(name), strict=True))
@@ -42,9 +60,9 @@ def through_layers(lists: Lists, files: dict) -> dict:
             seen[f"{name}@{checkpoint['name']}"] = [
                 ledger(path, checkpoint.get("layers", ())) for path in paths
             ]
-        seen |= {
-            at: ledger(path, tree.get("active", ())) for path, at in bases.items() if at in files
-        }
+        for disk in vm.disks:
+            if location(disk) in files:
+                seen[location(disk)] = files.get(written_file(vm, disk, files))
     return seen
 
 

@@ -4,9 +4,10 @@ import asyncio
 import contextlib
 import inspect
 import itertools
+import shlex
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -14,12 +15,16 @@ from typing import ClassVar
 
 from cli.errors import EXIT_INCONCLUSIVE, CliError, NoApi
 from cli.io.client import Client
+from cli.paths import path
 from lab.polling import Poll
+from protocol.naming import file_name
 from protocol.windows.personalities import Feature, Personality
+from tests.live.model import names
 from tests.live.model.batch import Batch, Result
 from tests.live.model.checkpoints import Frozen
 from tests.live.model.invariants import INVARIANTS, Files, Promises
 from tests.live.model.lists import Lists
+from tests.live.model.parents import Parents
 from tests.live.model.refusals import Comparison
 from tests.live.model.shell import Shell
 from tests.live.model.snapshots import EXPORTS, STATE_DIR, Snapshot
@@ -53,6 +58,21 @@ class Interruption:
         raise NotImplementedError
 
 
+@dataclass(frozen=True)
+class Export:
+    """`folder` is what the command was given: a folder of this machine, or one on `volume`."""
+
+    vm: str
+    folder: str
+    ledgers: list
+    is_saved: bool
+    volume: str = ""
+
+    @property
+    def path(self) -> str:
+        return f"{self.folder}/{file_name(self.vm)}"
+
+
 class Lab:
     """`snapshot`, `lists` and `files` are as of the last time that the lab had settled."""
 
@@ -67,9 +87,14 @@ class Lab:
         self.commands: list[str] = []
         self.promises = Promises()
         self.frozen = Frozen()
+        self.parents = Parents()
         self.killed: set[str] = set()
-        self.exports: list[tuple[Path, list, bool]] = []
-        """Each export's folder, the ledgers on its disks, and whether the VM was saved."""
+        self.exports: list[Export] = []
+        self.names: Sequence[str] = names.PLAIN
+        """For VMs, folders and disks."""
+
+        self.emphasis: dict[str, float] = {}
+        """Factors for the weights of operations, by module."""
 
         self.backups: list[tuple[str, dict]] = []
         """Each backup's file, and `promises.vms` at the time."""
@@ -174,10 +199,12 @@ class Lab:
             await self._check_unchanged(command, result, before, had_fault)
         return result
 
-    async def run_cmdlet(self, command: str, holds: Claim = lambda now: True) -> Result:
-        """Like `run`, in PowerShell."""
+    async def run_cmdlet(
+        self, command: str, holds: Claim = lambda now: True, is_invalid: bool = False
+    ) -> Result:
+        """Like `run`, in PowerShell. One that `is_invalid` on purpose may end in a usage error."""
         before = await self._begin()
-        result = await self._run(self.shell, command)
+        result = await self._run(self.shell, command, is_invalid=is_invalid)
         self.counts["cmdlets"] += 1
         if result:
             await self._check_claims(command, holds, shows=holds, had_fault=False)
@@ -246,7 +273,8 @@ class Lab:
             if running.done():
                 return running.result()
             now = await self.fetch()
-            is_blocked = now.blocked_vms() & set(command.split()) and not now.unsettled(self.killed)
+            waiting = now.blocked_vms() & set(shlex.split(command))
+            is_blocked = waiting and not now.unsettled(self.killed)
             times_blocked = times_blocked + 1 if is_blocked else 0
         running.cancel()
         await asyncio.wait([running])
@@ -255,15 +283,21 @@ class Lab:
         self.commands.append(f"# stopped waiting for: {command}")
         return Result(EXIT_INCONCLUSIVE, {"error": {"code": "inconclusive"}})
 
-    async def _run(self, runner: Batch | Shell, command: str, background: bool = False) -> Result:
+    async def _run(
+        self,
+        runner: Batch | Shell,
+        command: str,
+        background: bool = False,
+        is_invalid: bool = False,
+    ) -> Result:
         self._is_snapshot_current = False
         line = len(self.commands)
         self.commands.append(f"{runner.program} {command}{' &' if background else ''}")
         result = await runner.run(command)
         if not result:
             self.commands[line] += f"  # exit {result.code}, {result.error_code}: {result.message}"
-            is_bug = result.is_misuse or "internal error" in result.message.lower()
-            assert not is_bug, self.commands[line]
+            assert is_invalid or not result.is_misuse, self.commands[line]
+            assert "internal error" not in result.message.lower(), self.commands[line]
         return result
 
     async def jobs(self) -> list[dict]:
@@ -306,18 +340,21 @@ class Lab:
         raise AssertionError("\n".join(problems))
 
     async def _merging(self, lists: Lists) -> frozenset[str]:
-        trees = [await self._api.get(f"/vms/{name}/checkpoints") for name in lists.vms]
+        trees = [await self._api.get(path("vms", name, "checkpoints")) for name in lists.vms]
         return frozenset(tree["vm"] for tree in trees if tree["merge_pending"] or tree["job"])
 
     async def check(self) -> None:
         """End a step: check the invariants, and make what is there now the next promises."""
-        if not self._is_snapshot_current or any(self._violations(self.snapshot)):
-            await self.settle(self._violations)
+        if not self._is_snapshot_current or any(self.violations(self.snapshot)):
+            await self.settle(self.violations)
         self._regime = self.lists.regime
         self.frozen.record(self.lists, self.files)
+        self.parents.record(self.snapshot)
         self.promises.record(self.lists, self.files)
 
-    def _violations(self, snapshot: Snapshot) -> Iterator[str]:
+    def violations(self, snapshot: Snapshot) -> Iterator[str]:
         for invariant in (*INVARIANTS, self.frozen.changes):
             yield from invariant(self.promises, snapshot.lists, snapshot.files)
+        yield from self.parents.changes(snapshot)
         yield from snapshot.hidden_parents()
+        yield from snapshot.ambiguous_files()

@@ -1,6 +1,7 @@
 """What can happen in the middle of a command. Assign one to `lab.interruption`."""
 
 from dataclasses import dataclass
+from shlex import quote
 
 from lab.polling import until
 from tests.live.model.driver import POLL_INTERVAL_S, SETTLE_TIMEOUT_S, Interruption, Lab
@@ -24,7 +25,8 @@ class Cancel(Interruption):
 
     async def apply(self, lab: Lab) -> None:
         for job in await lab.jobs():
-            lab.counts["jobs cancelled"] += bool(await lab.attempt(f"job cancel {job['id']}"))
+            result = await lab.attempt(f"job cancel {quote(job['id'])}")
+            lab.counts["jobs cancelled"] += bool(result)
 
 
 @dataclass(frozen=True)
@@ -34,7 +36,7 @@ class CancelMove(Interruption):
     vm: str
 
     async def apply(self, lab: Lab) -> None:
-        if await lab.attempt(f"vm move-storage {self.vm} --cancel"):
+        if await lab.attempt(f"vm move-storage {quote(self.vm)} --cancel"):
             before, now = lab.lists.vms[self.vm], (await lab.fetch()).vms[self.vm]
             assert (now.home, now.disks) == (before.home, before.disks), f"{self.vm} has moved"
             lab.counts["jobs cancelled"] += 1

@@ -3,10 +3,12 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from tests.live.model.checkpoints import written_file
+from tests.live.model.file_names import ByPath, file_key, repeated, same_file, starts_with
 from tests.live.model.lists import Lists
 from tests.live.model.luns import Ledger, is_disk
 
-Files = dict[str, Ledger | None]
+Files = ByPath[Ledger | None]
 """The files on all volumes, by location."""
 
 
@@ -14,8 +16,11 @@ Files = dict[str, Ledger | None]
 class Promises:
     """What the user may rely on, from earlier steps. An operation removes what it gives up."""
 
-    ledgers: Files = field(default_factory=dict)
+    ledgers: Files = field(default_factory=ByPath)
     """Each ledger, by the location at which it was last seen."""
+
+    disks: set[str] = field(default_factory=set)
+    """The listed disks that have a file, with or without a ledger."""
 
     vms: dict[float, Ledger | None] = field(default_factory=dict)
     """Each VM by `created_at`, which nothing changes, with the ledger that it must continue."""
@@ -30,7 +35,9 @@ class Promises:
     """The nodes that have not been up since a restore. Removals wait for their drives."""
 
     def give_up(self, disks: list[str]) -> None:
-        self.ledgers = {at: ledger for at, ledger in self.ledgers.items() if at not in disks}
+        for at in disks:
+            self.ledgers.pop(at, None)
+        self.disks = {at for at in self.disks if not any(same_file(at, gone) for gone in disks)}
 
     def give_up_states_on(self, node: str, lists: Lists) -> None:
         """A state that was saved on a node's own storage leaves the cluster with the node."""
@@ -44,7 +51,8 @@ class Promises:
         No storage move is open, so a guest would acknowledge every entry in a chain on its disk.
         """
         self.unread_nodes &= _absent_nodes(lists)
-        self.ledgers = {at: files[at] for at in _listed(self, lists) if files.get(at)}
+        self.ledgers = ByPath((at, files[at]) for at in _listed(self, lists) if files.get(at))
+        self.disks = {at for at in lists.vhds if at in files}
         # A restored row may name a state on an evicted node's drive that was deleted since.
         self.saved = {
             vm.created_at
@@ -77,22 +85,42 @@ def _first_disk(lists: Lists, files: Files, vm: str) -> Ledger | None:
 
 
 def _is_layer_of_a_vm(lists: Lists, at: str) -> bool:
-    return any(at.startswith(f"{vm.home}/{vm.folder}/checkpoints/") for vm in lists.vms.values())
+    return starts_with(at, *(f"{vm.home}/{vm.folder}/checkpoints/" for vm in lists.vms.values()))
 
 
 def lost_entries(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
     """Every ledger is on a listed disk. Copies that an import made count separately."""
     # No VM leads to the checkpoints' layers on a node that a restored cluster lacks.
     layers = [at for at in files if at.endswith(".avhd") and lists.is_evicted(at)]
-    reachable = {at: files[at] for at in (*_listed(promises, lists), *layers) if files.get(at)}
+    candidates = (*_listed(promises, lists), *layers)
+    reachable = ByPath((at, files[at]) for at in candidates if files.get(at))
     for was_at, ledger in sorted(promises.ledgers.items(), key=lambda item: -item[1].end):
         if _is_layer_of_a_vm(lists, was_at) and files.get(was_at):
             reachable[was_at] = files[was_at]  # a restore has brought its VM back
         matches = [at for at, on_disk in reachable.items() if on_disk.continues(ledger)]
         if matches:
-            del reachable[was_at if was_at in matches else matches[0]]
+            del reachable[next((at for at in matches if same_file(at, was_at)), matches[0])]
         else:
             yield f"{ledger}, last seen in {was_at}, is on no disk that vhd list shows"
+
+
+def lost_disks(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    """A disk that had a file still has it. It is listed as missing only if it has none."""
+    for at, vhd in lists.vhds.items():
+        if getattr(vhd, "missing", False):
+            if at in files:
+                yield f"{at} is listed as missing, but its file exists"
+        elif at in promises.disks and at not in files:
+            yield f"{at} is in vhd list, but its file is gone"
+
+
+def shared_files(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    """No two disks have one file, be it their own or a checkpoint's layer."""
+    for at in lists.repeated_vhds:
+        yield f"{at} has several rows in vhd list"
+    written = (written_file(vm, disk, files) for vm in lists.vms.values() for disk in vm.disks)
+    for at in repeated(written):
+        yield f"several disks of VMs write to {at}"
 
 
 def lost_vms(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
@@ -155,11 +183,15 @@ def files_unlike_lists(promises: Promises, lists: Lists, files: Files) -> Iterat
                 yield f"{name} is shown as {vm.power_state}, but {at} does not exist"
 
 
+def _by_key(disks: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    return sorted((file_key(at), vm) for at, vm in disks)
+
+
 def lists_unlike_each_other(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
-    attached = sorted((at, name) for name in lists.vms for at in lists.disks_of(name))
+    attached = [(at, name) for name in lists.vms for at in lists.disks_of(name)]
     attached = [(at, name) for at, name in attached if not lists.is_evicted(at)]
-    listed = sorted((at, vhd.vm) for at, vhd in lists.vhds.items() if vhd.vm)
-    if attached != listed:
+    listed = [(at, vhd.vm) for at, vhd in lists.vhds.items() if vhd.vm]
+    if _by_key(attached) != _by_key(listed):
         yield f"vm list has the disks {attached}, but vhd list has {listed}"
     for name, volume in lists.volumes.items():
         users = {vm for at, vm in attached if at.startswith(f"{name}/")}
@@ -197,6 +229,8 @@ INVARIANTS = (
     wrong_mac_addresses,
     broken_chains,
     lost_entries,
+    lost_disks,
+    shared_files,
     lost_vms,
     lost_saved_states,
     unregistered_vms_that_run,

@@ -7,6 +7,7 @@ from typing import Self
 
 from cli.io.client import Client
 from protocol.vm_files import node_of
+from tests.live.model.file_names import ByPath, repeated, same_file
 
 NODES = ("node1", "node2", "node3")
 FILLER = "filler.vhd"
@@ -27,8 +28,10 @@ class Lists:
     volumes: dict[str, Row]
     disks: dict[str, Row]
     vms: dict[str, Row]
-    vhds: dict[str, Row]
+    vhds: ByPath[Row]
     jobs: list[dict]
+    repeated_vhds: list[str]
+    """The files that have several rows, of which `vhds` has the last."""
 
     @classmethod
     async def fetch(cls, api: Client) -> Self:
@@ -43,8 +46,9 @@ class Lists:
             {row["name"]: Row(**row) for row in volumes},
             {row["id"]: Row(**row) for row in disks if row["clustered"]},
             {row["name"]: Row(**row) for row in vms},
-            {location(row): Row(**row) for row in vhds},
+            ByPath((location(row), Row(**row)) for row in vhds),
             jobs,
+            repeated(map(location, vhds)),
         )
 
     @property
@@ -84,7 +88,7 @@ class Lists:
         return [disk["parent"] for disk in self.vms[vm].disks if disk["parent"]]
 
     def children_of(self, at: str) -> list[str]:
-        return [child for child, vhd in self.vhds.items() if vhd.parent == at]
+        return [child for child, vhd in self.vhds.items() if same_file(vhd.parent or "", at)]
 
     def is_served(self, vm: Row) -> bool:
         """Return whether the VM's node and volumes are in service, so that commands can end."""

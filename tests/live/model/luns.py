@@ -20,6 +20,7 @@ from lab.selftest.storage_chaos.images import (
     files_in,
     read_pieces,
 )
+from tests.live.model.file_names import file_key
 
 DISK_BYTES = 2**19
 """The size of every virtual disk in the test."""
@@ -88,7 +89,7 @@ def files_of_lun(image: Path) -> dict[str, ImageFile]:
 
 def content_of(path: str, file: ImageFile) -> Ledger | dict | None:
     """Return the ledger in a disk or in a checkpoint's layer, or a tree of checkpoints."""
-    if path.endswith("/checkpoints/tree.json"):
+    if file_key(path).endswith("/CHECKPOINTS/TREE.JSON"):
         return json.loads(file.read(0, file.node.size_bytes))
     return ledger_in(file) if is_disk(path) or path.endswith(".avhd") else None
 
@@ -99,9 +100,8 @@ def ledger_in(file: ImageFile) -> Ledger | None:
 
 
 def is_disk(path: str) -> bool:
-    return (
-        path.endswith((".vhd", ".vhdx")) and "/saved/" not in path and "/checkpoints/" not in path
-    )
+    """A disk can be in any folder. No step gives one the name of the file with saved memory."""
+    return path.endswith((".vhd", ".vhdx")) and not path.endswith("/memory.vhd")
 
 
 @functools.lru_cache(maxsize=1024)

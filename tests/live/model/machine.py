@@ -10,6 +10,7 @@ from random import Random
 import hypothesis
 from hypothesis import stateful, strategies
 
+from tests.live.model import names
 from tests.live.model.driver import Lab
 from tests.live.model.interruptions import Kill
 from tests.live.model.operations import (  # noqa: F401
@@ -19,6 +20,7 @@ from tests.live.model.operations import (  # noqa: F401
     checkpoints,
     clones,
     cmdlets,
+    exports,
     files,
     hot_plug,
     jobs,
@@ -26,6 +28,7 @@ from tests.live.model.operations import (  # noqa: F401
     memory,
     moves,
     nodes,
+    parameters,
     resources,
     space,
     states,
@@ -37,6 +40,8 @@ from tests.live.model.operations.registry import choose
 from tests.live.model.operations.subjects import spare_nodes
 
 KILL_PROBABILITY = 0.04
+
+ON_FILES = ("chains", "checkpoints", "cmdlets", "exports", "files", "parameters", "vhds")
 
 
 @contextlib.contextmanager
@@ -56,6 +61,13 @@ def running_lab(
             runner.run(lab.close())
 
 
+def emphasis_of(seed: int) -> dict[str, float]:
+    """Have every second lab prefer a few modules, because a collision takes several such steps."""
+    if seed % 2:
+        return {}
+    return {"vms": 4} | dict.fromkeys(Random(seed).sample(ON_FILES, 2), 15)
+
+
 async def take_step(lab: Lab, outcomes: Counter) -> None:
     operation, subject = choose(lab)
     if operation.killable and lab.random.random() < KILL_PROBABILITY:
@@ -73,6 +85,8 @@ def run_steps(lab: Lab, run: Callable, seed: int, steps: int) -> Counter:
     """Take random steps. Return how often each operation succeeded (True) and failed (False)."""
     outcomes = Counter()
     errors: list[Exception] = []
+    lab.names = names.draw(Random(seed))
+    lab.emphasis = emphasis_of(seed)
 
     class Machine(stateful.RuleBasedStateMachine):
         # Hypothesis has no weights for rules, and its draws must not depend on a lab's timing. So

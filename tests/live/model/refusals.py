@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from protocol.vm_files import node_of
-from tests.live.model.checkpoints import tree_of
+from tests.live.model.checkpoints import written_file
+from tests.live.model.file_names import ByPath, file_key, same_file, starts_with
 from tests.live.model.lists import Row
 from tests.live.model.luns import Ledger, is_disk
 from tests.live.model.snapshots import EXPORTS, Snapshot
@@ -45,6 +46,9 @@ VM_MEASUREMENTS = {
     "uptime_s",
 }
 """What nodes report, and the records of attempts. Every other field of a VM is compared."""
+
+SCRIPTS_SPACE = "/script-files.new"
+"""Stands for the files of scripts on a volume. It follows them with a delay."""
 
 VM_STATE = {"configuration_state", "node", "paused", "processor", "saved", "state", "wish"}
 
@@ -114,9 +118,9 @@ class Comparison:
         caught_up = self.after.current_configurations - self.before.current_configurations
         values: dict[str, object] = {}
         for at, fingerprint in snapshot.fingerprints.items():
-            if at in caught_up:
+            if file_key(at) in caught_up or at.endswith(SCRIPTS_SPACE):
                 continue
-            if at.startswith(in_use) or self._is_leftover(at) or self._is_created_late(at):
+            if starts_with(at, *in_use) or self._is_leftover(at) or self._is_created_late(at):
                 continue
             if isinstance(tree := snapshot.files.get(at), dict):  # a failed job uses up a revision
                 values |= {
@@ -134,14 +138,7 @@ class Comparison:
                 yield from (f"{folder}/checkpoints/", *disks)
             if not self._is_on(vm):
                 continue
-            tree = tree_of(vm, self.before.files)
-            tops = {
-                layer["disk"]: f"{folder}/checkpoints/{layer['name']}"
-                for layer in tree.get("layers", ())
-                if layer["name"] in tree.get("active", ())
-            }
-            for disk, at in zip(vm.disks, disks, strict=True):
-                yield tops.get(disk["path"], at)
+            yield from (written_file(vm, disk, self.before.files) for disk in vm.disks)
             if self._may_restart(vm):
                 earlier = self.before.lists.vms.get(name, vm)
                 yield from (f"{folder}/saved/", f"{_folder(earlier)}/saved/")
@@ -153,8 +150,8 @@ class Comparison:
         if at in self.before.fingerprints:
             return False
         if at in lists.vhds:
-            return self.after.files[at] == self.before.files.get(lists.vhds[at].parent)
-        return any(at == f"{_folder(vm)}/{vm.folder}.json" for vm in lists.vms.values())
+            return self.after.files[at] == self.before.files.get(lists.vhds[at].parent or "")
+        return any(same_file(at, f"{_folder(vm)}/{vm.folder}.json") for vm in lists.vms.values())
 
     def _is_leftover(self, at: str) -> bool:
         """Return whether a file awaits a clean-up that is not this command's to finish."""
@@ -164,16 +161,16 @@ class Comparison:
             return self._is_disturbed and (is_on_dead_node or "/.hvlab-export-" in at)
         if at in self.after.fingerprints or at in lists.vhds or at.startswith(f"{EXPORTS}/"):
             return False
-        return not any(at.startswith(_own_paths(vm)) for vm in lists.vms.values())
+        return not any(starts_with(at, *_own_paths(vm)) for vm in lists.vms.values())
 
     def _changed_ledgers(self) -> Iterator[str]:
         lists = self.after.lists
-        writers = {
-            at: vm
+        writers = ByPath(
+            (at, vm)
             for name, vm in lists.vms.items()
             if self._is_on(vm)
             for at in lists.disks_of(name)
-        }
+        )
         for at, old in self.before.files.items():
             is_checkpoint = isinstance(old, list)
             if not (is_checkpoint or (is_disk(at) and at in self.before.lists.vhds)):

@@ -6,10 +6,22 @@ from pathlib import Path
 
 from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.live.model.batch import Result, environment_in
+from tests.live.model.lists import Row
+from tests.live.model.snapshots import DRIVES
 from tests.support.pwsh import PowerShell
 
 NODE = "node1"
 """The node whose drive C: the session sees."""
+
+
+def literal(text: str) -> str:
+    """Return `text` as a PowerShell string in which nothing is expanded."""
+    return "'" + text.replace("'", "''") + "'"
+
+
+def get_vm(vm: Row) -> str:
+    """Return the start of a pipeline for one VM, whose name may be a wildcard pattern."""
+    return f"Get-VM -Id {vm.guid} -ComputerName {vm.node}"
 
 
 class Shell:
@@ -34,7 +46,7 @@ class Shell:
             session = PowerShell(
                 self._url,
                 default_node=NODE,
-                drives=self._folder / "drives",
+                drives=self._folder / DRIVES,
                 environ=environment_in(self._folder),
             )
             self._session = self._exit_stack.enter_context(session)

@@ -1,7 +1,9 @@
 """Taking, applying, deleting and exporting checkpoints. Their names are unique in the lab."""
 
+from shlex import quote
+
 from tests.live.model.checkpoints import names_of
-from tests.live.model.operations import subjects
+from tests.live.model.operations import exports, subjects
 from tests.live.model.operations.registry import operation
 
 LAYERS_MAX = 6
@@ -22,7 +24,7 @@ async def create(lab, vm):
     name, option = f"c{next(lab.numbers)}", lab.random.choice(("", "", " --no-memory"))
     before = [lab.files.get(at) for at in lab.lists.disks_of(vm.name)]
     if not await lab.run(
-        f"checkpoint create {vm.name} {name}{option}",
+        f"checkpoint create {quote(vm.name)} {name}{option}",
         holds=lambda now: now.vms[vm.name].parent_checkpoint_name == name,
     ):
         return None
@@ -43,7 +45,7 @@ async def apply(lab, subject):
     for promised in (lab.promises.vms, *(vms for _, vms in lab.backups)):
         promised.update({vm.created_at: None} if vm.created_at in promised else {})
     if await lab.run(
-        f"checkpoint apply {vm.name} {name}",
+        f"checkpoint apply {quote(vm.name)} {name}",
         holds=lambda now: now.vms[vm.name].parent_checkpoint_name == name,
     ):
         now = await lab.settle()
@@ -61,7 +63,7 @@ async def delete(lab, subject):
     promised = lab.frozen.names.get(vm.created_at, set())
     promised -= {name} if which == name else set(promised)
     await lab.run(
-        f"checkpoint delete {vm.name} {which}",
+        f"checkpoint delete {quote(vm.name)} {which}",
         holds=lambda now: now.vms[vm.name].checkpoint_count < vm.checkpoint_count,
     )
 
@@ -69,7 +71,7 @@ async def delete(lab, subject):
 @operation(1, on=checkpoints, is_job=True)
 async def export(lab, subject):
     vm, name = subject
-    folder = lab.new_export_folder() / vm.name
+    folder = lab.new_export_folder()
     ledgers = lab.files[f"{vm.name}@{name}"]
-    if await lab.run(f"checkpoint export {vm.name} {name} {folder.parent}"):
-        lab.exports.append((folder, ledgers, (folder / "saved").exists()))
+    if await lab.run(f"checkpoint export {quote(vm.name)} {name} {folder}"):
+        exports.remember(lab, vm, folder, ledgers, is_saved=any(folder.glob("*/saved")))

@@ -1,7 +1,18 @@
 """VMs on differencing disks. Random steps alone would seldom bring these operations together."""
 
+from shlex import quote
+
 from tests.live.model.luns import DISK_BYTES
-from tests.live.model.operations import chains, checkpoints, files, local, moves, subjects, vms
+from tests.live.model.operations import (
+    chains,
+    checkpoints,
+    files,
+    local,
+    moves,
+    places,
+    subjects,
+    vms,
+)
 from tests.live.model.operations.registry import operation
 
 
@@ -21,17 +32,17 @@ async def create(lab, parent):
     seed = ledger.seed if ledger else next(lab.numbers)
     place = chains.place_for_child(lab, parent)
     role = "" if place in lab.lists.volumes else " --no-ha"
-    options = f"{guest} --seed {seed} --parent {parent} --volume {place}{role}"
+    options = f"{guest} --seed {seed} --parent {quote(parent)} --volume {quote(place)}{role}"
     if await vms.create_with(lab, name, options):
         lab.promises.vms[(await lab.settle()).vms[name].created_at] = ledger
 
 
 @operation(5, on=lambda lab: not clones(lab) and vms.new_names(lab), killable=False)
 async def create_with_parent(lab, _):
-    on_node = local.any_folder(lab, subjects.other_node(lab))
-    place = lab.random.choice((on_node, on_node, subjects.any_volume(lab)))
-    parent = f"{place}/base{next(lab.numbers)}.vhd"
-    if await lab.run(f"vhd create {parent} {DISK_BYTES} --dynamic", lambda now: parent in now.vhds):
+    parent = places.any_path(lab, places.any_root(lab, subjects.other_node(lab)))
+    if await lab.run(
+        f"vhd create {quote(parent)} {DISK_BYTES} --dynamic", lambda now: parent in now.vhds
+    ):
         await create(lab, parent)
 
 

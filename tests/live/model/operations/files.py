@@ -1,41 +1,47 @@
 """Virtual disks as files: copying, moving, replacing and deleting."""
 
+from shlex import quote
+
 from protocol.vm_files import node_of
+from tests.live.model.file_names import same_file
 from tests.live.model.luns import is_disk
-from tests.live.model.operations import chains, local, subjects, vhds
+from tests.live.model.operations import chains, places, subjects, vhds
 from tests.live.model.operations.registry import operation
 
 
 def any_path(lab, original):
-    """Return a new path on a volume or on a node, or that of another detached disk."""
+    """Return a path on a volume or on a node, which may be that of another disk."""
     parent = lab.lists.vhds[original].parent or ""
     node = node_of(parent) or node_of(original) or subjects.other_node(lab)
-    on_node = f"{local.any_folder(lab, node)}/copy{next(lab.numbers)}.vhd"
+    on_node = places.any_path(lab, f"{node}:", near=[original])
     others = [at for at in subjects.detached(lab) if at not in (original, parent) and is_disk(at)]
-    elsewhere = [] if node_of(parent) else [chains.new_path(lab), *others[:1]]
+    elsewhere = [] if node_of(parent) else [places.any_path(lab, near=[original]), *others[:1]]
     return lab.random.choice([on_node, *elsewhere])
 
 
 async def transfer(lab, verb, original, at):
-    command = f"vhd {verb} {original} {at} --force"
+    is_attached = at in lab.lists.vhds and lab.lists.vhds[at].vm
+    command = f"vhd {verb} {quote(original)} {quote(at)}{'' if is_attached else ' --force'}"
     await run_transfer(lab, lab.run, command, original, at, is_copy=verb == "copy")
 
 
 async def run_transfer(lab, run, command, original, at, is_copy):
     ledger = lab.files[original]
+    is_in_place = same_file(original, at)
     result = await run(
         command,
         lambda now: (
             now.is_evicted(at)
             or now.is_evicted(original)
-            or (at in now.vhds and (original in now.vhds) == is_copy)
+            or (at in now.vhds and (original in now.vhds) == (is_copy or is_in_place))
         ),
     )
-    if result.may_have_happened:
+    if result.may_have_happened and not is_in_place:
         lab.promises.give_up([at])
     if result:
         await lab.settle()
-        assert lab.files[at] == ledger, f"{at} holds {lab.files[at]}, but {original} had {ledger}"
+        held = lab.files.get(at)
+        assert held == ledger, f"{at} holds {held}, but {original} had {ledger}"
 
 
 def originals(lab):
@@ -59,9 +65,15 @@ async def move(lab, original):
     await transfer(lab, "move", original, any_path(lab, original))
 
 
+@operation(3, on=movable)
+async def respell(lab, original):
+    root, _, path = original.partition("/")
+    await transfer(lab, "move", original, f"{root}/{places.respelled(lab, path)}")
+
+
 @operation(2, on=subjects.detached, is_job=True)
 async def delete(lab, at):
-    result = await lab.run(f"vhd delete {at} --force", lambda now: at not in now.vhds)
+    result = await lab.run(f"vhd delete {quote(at)} --force", lambda now: at not in now.vhds)
     if result.may_have_happened:
         lab.promises.give_up([at])
 
@@ -72,6 +84,7 @@ async def delete(lab, at):
 async def take_from_running_vm(lab, vm):
     """The invariants notice if one of these succeeds."""
     at = lab.lists.disks_of(vm.name)[0]
-    commands = [f"delete {at}", f"move {at} {chains.new_path(lab)}"]
-    commands += [f"copy {other} {at}" for other in chains.bases(lab)[:1]]
+    away = f"{subjects.any_volume(lab)}/away.vhd"
+    commands = [f"delete {quote(at)}", f"move {quote(at)} {away}"]
+    commands += [f"copy {quote(other)} {quote(at)}" for other in chains.bases(lab)[:1]]
     await lab.run(f"vhd {lab.random.choice(commands)} --force")

@@ -1,5 +1,7 @@
 """Changes to running VMs. Most are the steps for VMs that are off, and must not restart a guest."""
 
+from shlex import quote
+
 from protocol.windows.personalities import Feature
 from tests.live.model.luns import DISK_BYTES
 from tests.live.model.operations import adapters, subjects, vhds, vms
@@ -60,7 +62,7 @@ def with_blank_vhdx(lab):
 async def grow_disk(lab, vm):
     at = lab.lists.disks_of(vm.name)[-1]
     size = lab.lists.vhds[at].size_bytes + DISK_BYTES // 4
-    step = lab.run(f"vhd resize {at} {size}", lambda now: now.vhds[at].size_bytes == size)
+    step = lab.run(f"vhd resize {quote(at)} {size}", lambda now: now.vhds[at].size_bytes == size)
     await without_restart(lab, vm, step)
 
 
@@ -75,7 +77,8 @@ async def resize_memory(lab, vm):
     """Grow or shrink by 1 MiB. A guest refuses to give up memory with which it has booted."""
     size = vm.memory_bytes + (MIB if vm.memory_bytes // MIB % 2 else -MIB)
     step = lab.run(
-        f"vm set {vm.name} --memory {size}", lambda now: now.vms[vm.name].memory_bytes == size
+        f"vm set {quote(vm.name)} --memory {size}",
+        lambda now: now.vms[vm.name].memory_bytes == size,
     )
     await without_restart(lab, vm, step)
 

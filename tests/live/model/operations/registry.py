@@ -19,8 +19,12 @@ class Operation:
     takes_space: bool
 
     @property
+    def module(self) -> str:
+        return self.run.__module__.rpartition(".")[2]
+
+    @property
     def name(self) -> str:
-        return f"{self.run.__module__.rpartition('.')[2]}.{self.run.__name__}"
+        return f"{self.module}.{self.run.__name__}"
 
 
 OPERATIONS: list[Operation] = []
@@ -51,5 +55,6 @@ def operation(
 def choose(lab: Lab) -> tuple[Operation, Any]:
     """Return a random operation that applies now, and its subject."""
     possible = [operation for operation in OPERATIONS if operation.subjects(lab)]
-    [chosen] = lab.random.choices(possible, [operation.weight for operation in possible])
+    weights = [one.weight * lab.emphasis.get(one.module, 1) for one in possible]
+    [chosen] = lab.random.choices(possible, weights)
     return chosen, lab.random.choice(chosen.subjects(lab))

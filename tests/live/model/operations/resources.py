@@ -1,11 +1,13 @@
 """Operations on a VM's configuration resource, and renaming of resources."""
 
+from shlex import quote
+
 from tests.live.model.operations import subjects
 from tests.live.model.operations.registry import operation
 
 
 def configuration(vm):
-    return f"'Virtual Machine Configuration {vm.name}'"
+    return quote(f"Virtual Machine Configuration {vm.name}")
 
 
 def groups(lab, *states):
@@ -41,9 +43,9 @@ async def fail_configuration(lab, vm):
 
 @operation(1, on=lambda lab: [vm for vm in subjects.vms(lab) if vm.clustered], killable=False)
 async def rename_vm_resource(lab, vm):
-    if group := await lab.run(f"group show {vm.name}"):
+    if group := await lab.run(f"group show {quote(vm.name)}"):
         old, new = group.answer["resources"][-1]["name"], f"resource{next(lab.numbers)}"
-        if await lab.run(f"resource rename '{old}' {new}"):
+        if await lab.run(f"resource rename {quote(old)} {new}"):
             assert (await lab.require(f"resource show {new}")).answer["group"] == vm.name
 
 
@@ -51,5 +53,6 @@ async def rename_vm_resource(lab, vm):
 async def rename_disk(lab, volume):
     name = f"disk{next(lab.numbers)}"
     await lab.run(
-        f"disk rename '{volume.disk}' {name}", lambda now: now.volumes[volume.name].disk == name
+        f"disk rename {quote(volume.disk)} {name}",
+        lambda now: now.volumes[volume.name].disk == name,
     )

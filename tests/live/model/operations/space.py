@@ -1,6 +1,7 @@
 """Any operation that takes space, while the volumes are nearly full."""
 
 import contextlib
+from shlex import quote
 
 from tests.live.model.lists import FILLER
 from tests.live.model.operations import subjects
@@ -28,7 +29,7 @@ async def nearly_full(lab, free_kib):
     await lab.settle()
     yield
     for at in lab.lists.fillers:
-        await lab.insist(f"vhd delete {at} --force", lambda now, at=at: at not in now.vhds)
+        await lab.insist(f"vhd delete {quote(at)} --force", lambda now, at=at: at not in now.vhds)
     await lab.settle(unreported_space)
 
 

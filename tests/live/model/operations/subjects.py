@@ -2,9 +2,7 @@
 
 from tests.live.model.driver import Lab
 from tests.live.model.lists import FILLER, NODES, Row
-
-VM_NAMES = "abcdefg"
-"""Few, so that names and folders are used again."""
+from tests.live.model.shell import NODE
 
 VMS_MAX = 4
 DISKS_MAX = 10
@@ -27,7 +25,7 @@ def off(lab: Lab) -> list[Row]:
 
 
 def unused_names(lab: Lab) -> list[str]:
-    return [name for name in VM_NAMES if name not in lab.lists.vms]
+    return [name for name in lab.names if name not in lab.lists.vms]
 
 
 def has_room(lab: Lab) -> bool:
@@ -57,6 +55,10 @@ def other_node(lab: Lab, than: str = "") -> str:
 def spare_nodes(lab: Lab) -> list[str]:
     """Return all nodes if all are in service. One at a time is taken out, which keeps quorum."""
     return list(NODES) if len(lab.lists.nodes_in("Up")) == len(NODES) else []
+
+
+def shell_is_usable(lab: Lab) -> bool:
+    return NODE in lab.lists.nodes_in("Up", "Paused") and bool(volumes(lab))
 
 
 def whole_lab(lab: Lab) -> list[None]:
