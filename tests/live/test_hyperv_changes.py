@@ -139,3 +139,14 @@ def test_cmdlet_that_fails_half_way_says_what_it_has_changed(ps):
     assert "VM halfway was turned off" in message
     assert "node1" in message
     assert in_job == "partly-done"
+
+
+def test_conversion_and_import_wait_until_earlier_files_are_gone(ps):
+    assert ps(
+        r"""$base = New-VHD C:\base.vhdx -SizeBytes 8MB
+        $null = New-VHD C:\reused.vhdx -ParentPath $base.Path; Merge-VHD C:\reused.vhdx
+        (Convert-VHD $base.Path C:\reused.vhdx -Passthru).Path
+        $back = New-VM back 4MB -Path C:\Back -VHDPath $base.Path
+        Export-VM $back C:\Exports; Remove-VM $back -Force
+        (Import-VM C:\Exports\back -Copy -VirtualMachinePath C:\Back).Name"""
+    ) == [r"C:\reused.vhdx", "back"]

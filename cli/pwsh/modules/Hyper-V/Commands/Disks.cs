@@ -86,13 +86,13 @@ public abstract class VHDCmdlet : ComputerCmdlet
 
     /// <summary>Run `change` with the location of each disk.</summary>
     private protected void Change(string[] paths, Func<Computer, string, JsonNode> change) =>
-        ForEachPath(paths, (computer, path) => Paths.WithVhd(computer, path, location => change(computer, location)));
+        ForEachPath(paths, (_, computer, path) => Paths.WithVhd(computer, path, location => change(computer, location)));
 
     /// <summary>Run `work` with each path as it was typed.</summary>
-    private protected void ForEachPath(string[] paths, Func<Computer, string, JsonNode> work) => ForEachComputer(computer => ForEach(paths, path =>
+    private protected void ForEachPath(string[] paths, Func<Operation, Computer, string, JsonNode> work) => ForEachComputer(computer => ForEach(paths, path =>
     {
         var location = Paths.Location(computer, path);
-        if (ShouldProcess(location, MyInvocation.MyCommand.Name)) Run(location, _ => new VirtualHardDisk(computer, work(computer, path), false));
+        if (ShouldProcess(location, MyInvocation.MyCommand.Name)) Run(location, operation => new VirtualHardDisk(computer, work(operation, computer, path), false));
     }));
 }
 
@@ -144,19 +144,19 @@ public abstract class ConvertVHDBody : VHDCmdlet
     {
         if (ParentPath != null || VHDType == VhdType.Differencing) throw Unsupported("hvlab converts only to fixed and dynamic disks: omit -ParentPath");
         var kind = VHDType == VhdType.Unknown ? null : VHDType.ToString().ToLowerInvariant();
-        ForEachPath([Path], (computer, typed) =>
+        ForEachPath([Path], (operation, computer, typed) =>
         {
             var to = Paths.OfNewVhd(computer, DestinationPath);
             if (!DeleteSource && Paths.RealDiskAt(computer, typed) is { } real) return real.CopyTo(computer.Cluster, to, kind);
-            return Paths.WithVhd(computer, typed, path => Convert(computer, path, to, kind), onlyReads: !DeleteSource);
+            return Paths.WithVhd(computer, typed, path => Convert(operation, computer, path, to, kind), onlyReads: !DeleteSource);
         });
     }
 
-    JsonNode Convert(Computer computer, string path, string to, string kind)
+    JsonNode Convert(Operation operation, Computer computer, string path, string to, string kind)
     {
         if (DeleteSource) computer.Cluster.Check("DELETE", $"/vhds?path={path}");
         // Where checkpoints have files of their own, a disk's path no longer stands for its present state.
-        var copy = computer.Cluster.Post($"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
+        var copy = operation.PostWhenFree(computer.Cluster, $"/vhds/convert", new { path, to, kind, @base = computer.Cluster.Supports("checkpoint_files") });
         if (DeleteSource) computer.Cluster.Delete($"/vhds?path={path}");
         return copy;
     }

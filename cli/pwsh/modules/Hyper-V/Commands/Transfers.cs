@@ -246,8 +246,8 @@ sealed class Importer
 
     JsonNode Start(Operation operation, Computer computer, JsonObject body)
     {
-        JsonNode started;
-        try { started = Post(computer, body); }
+        JsonNode started = null;
+        try { operation.WhenFree(() => started = Post(computer, body)); }
         catch (HvlabException error) when (error.Code == "vm-exists")
         {
             if (!TryNameAsCopy(body)) throw;
