@@ -319,6 +319,10 @@ def up(
         console_url = run(cancel_on_signals(start_console(record, listener, browser=browser)))
     kept = [row["lab"] for row in _describe_all() if row["state"] == "stopped"]
     if as_json:
+        from lab.topology.effects import unused_keys
+
+        for message in unused_keys(spec):  # they are among the progress lines, which --json omits
+            typer.echo(f"{spec.name}: {message}", err=True)
         print_json({**record.public(), "console": console_url, "resumed": resumes, "kept": kept})
         return
     next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
