@@ -35,6 +35,9 @@ VIOLATION_TIMEOUT_S = 30.0
 """Less than a guest takes to fill its disk, which would hide that it began on a blank one."""
 
 POLL_INTERVAL_S = 0.08
+SETTLE_INTERVAL_S = 0.12
+"""Longer, because each look takes seven requests and may read every file."""
+
 SAN_DELAY = "100ms"
 """Stretches an operation, so that a kill or a cancellation falls inside it."""
 
@@ -321,7 +324,7 @@ class Lab:
         They get time too, because clean-up runs in the background and the reads are not atomic.
         """
         deadline = None
-        async for _ in Poll(SETTLE_TIMEOUT_S, POLL_INTERVAL_S):
+        async for _ in Poll(SETTLE_TIMEOUT_S, SETTLE_INTERVAL_S):
             try:
                 lists = await self.fetch()
                 if problems := lists.unsettled(self.killed):

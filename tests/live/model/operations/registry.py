@@ -54,7 +54,8 @@ def operation(
 
 def choose(lab: Lab) -> tuple[Operation, Any]:
     """Return a random operation that applies now, and its subject."""
-    possible = [operation for operation in OPERATIONS if operation.subjects(lab)]
-    weights = [one.weight * lab.emphasis.get(one.module, 1) for one in possible]
-    [chosen] = lab.random.choices(possible, weights)
-    return chosen, lab.random.choice(chosen.subjects(lab))
+    weights = [one.weight * lab.emphasis.get(one.module, 1) for one in OPERATIONS]
+    while True:  # this is cheaper than to list the subjects of every operation
+        [chosen] = lab.random.choices(OPERATIONS, weights)
+        if subjects := chosen.subjects(lab):
+            return chosen, lab.random.choice(subjects)
