@@ -108,7 +108,7 @@ def _stored_files(
     places = {name: files_of_lun(luns[volume.disk_id]) for name, volume in lists.volumes.items()}
     for node in state_dir.glob("nodes/*"):
         places[f"{node.name}:"] = files_on(node / "C")
-        for saved in node.glob("*/*/saved"):  # of VMs without a home
+        for saved in node.glob("vms/*/saved"):  # of VMs without a home
             places[f"{node.name}/{saved.parent.name}/saved"] = files_on(saved)
     for place, files in places.items():
         for path, file in files.items():

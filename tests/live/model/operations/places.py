@@ -49,7 +49,13 @@ def any_path(lab, root=None, near=()):
 
     `root` is a volume, or a drive such as `node1:`. The disks in `near` are the likeliest models.
     """
-    root = root or subjects.any_volume(lab)
+    at = _any_path(lab, root or subjects.any_volume(lab), near)
+    if getattr(lab.lists.vhds.get(at), "missing", False):  # a new file would become its VM's disk
+        return f"{root_of(at)}/other{next(lab.numbers)}.vhd"
+    return at
+
+
+def _any_path(lab, root, near):
     stem = lab.random.choice((any_name(lab), f"{any_name(lab)[:40]}{next(lab.numbers)}"))
     fresh = f"{any_folder(lab, root)}/{stem}.vhd".lstrip("/")
     models = [at.partition("/")[2] for at in near if is_disk(at)] or _paths_in_use(lab)
