@@ -82,7 +82,8 @@ async def remove(lab, at):
 @operation(1, on=visible, killable=False)
 async def overwrite_plain_file(lab, original):
     """This is refused, because a disk neither leaves drive C: nor changes its format."""
-    target = lab.random.choice((lab.folder / "outside.vhd", "C:\\plain.vhdx"))
+    other_format = "vhd" if original.endswith(".vhdx") else "vhdx"
+    target = lab.random.choice((lab.folder / "outside.vhd", f"C:\\plain.{other_format}"))
     cmdlet = lab.random.choice(("Copy-Item", "Move-Item"))
     assert await lab.run_cmdlet(f"Set-Content '{target}' keep")
     paths = f"-LiteralPath {path_literal(original)} -Destination '{target}'"
