@@ -4,6 +4,7 @@ from typing import Any, NamedTuple
 
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.rows import AttemptRow
+from protocol.api import attempts as api
 from protocol.messages import Figure, Forecast, RoundRecord, Savings, Spread, Window
 from protocol.names import PAGE_BYTES, Outcome
 from protocol.units import format_duration
@@ -22,7 +23,6 @@ MIN_SENT_SHARE = 0.01
 Headers alone take a few thousandths, so a ratio against less is meaningless.
 """
 
-SAVINGS = ("kept_share", "packed_share", "delta_share")
 Data = dict[str, Any]
 
 
@@ -33,14 +33,17 @@ class Cause(NamedTuple):
     is_slower: bool
 
 
-def predicted_data(row: AttemptRow) -> Data | None:
+def predicted_data(row: AttemptRow) -> api.Predicted | None:
     """Return the attempt's prediction. `bounds` are least, most and the policy's limit."""
     if (prediction := row.predicted) is None:
         return None
     predicted, path = prediction.forecast, prediction.way
     return {
         "policy": predicted.policy,
-        **{name: getattr(predicted, name).likely for name in FIGURES},
+        "rounds": predicted.rounds.likely,
+        "wire_bytes": predicted.wire_bytes.likely,
+        "total_s": predicted.total_s.likely,
+        "blackout_s": predicted.blackout_s.likely,
         "bounds": {name: _bounds(getattr(predicted, name)) for name in FIGURES},
         "copy_s": predicted_copy_s(predicted, path.setup_s.likely),
         "setup_s": spread_data(path.setup_s),
@@ -71,7 +74,7 @@ def _bounds(figure: Figure) -> list[float]:
     return [figure.least, figure.most, figure.limit]
 
 
-def explained_data(row: AttemptRow) -> Data | None:
+def explained_data(row: AttemptRow) -> api.Explained | None:
     """Return the prediction error and its causes, or None if there is nothing to compare."""
     prediction = row.predicted
     if prediction is None or row.blackout_s is None:
@@ -240,21 +243,28 @@ def forecast_data(predicted: Forecast) -> Data:
     return {"policy": predicted.policy, **figures, **more}
 
 
-def _figure(figure: Figure) -> Data:
-    return {name: getattr(figure, name) for name in ("likely", "least", "most", "limit")}
+def _figure(figure: Figure) -> api.Figure:
+    return {
+        "likely": figure.likely,
+        "least": figure.least,
+        "most": figure.most,
+        "limit": figure.limit,
+    }
 
 
-def spread_data(spread: Spread) -> Data:
-    return {name: getattr(spread, name) for name in ("likely", "least", "most")}
+def spread_data(spread: Spread) -> api.Spread:
+    return {"likely": spread.likely, "least": spread.least, "most": spread.most}
 
 
-def savings_data(savings: Savings | None) -> Data | None:
+def savings_data(savings: Savings | None) -> api.Savings | None:
     """Return the savings as API data, or None if every page is sent in full."""
     if savings is None:
         return None
-    predicted = {name: getattr(savings, name) for name in SAVINGS}
+    packed = savings.packed_share
     return {
-        name: None if spread is None else spread_data(spread) for name, spread in predicted.items()
+        "kept_share": spread_data(savings.kept_share),
+        "packed_share": None if packed is None else spread_data(packed),
+        "delta_share": spread_data(savings.delta_share),
     }
 
 

@@ -1,17 +1,16 @@
 """The record of a migration attempt, with the field names of the public API."""
 
 from collections.abc import Iterable
-from typing import Any
 
 from coordinator.migration import options
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
+from protocol.api.attempts import AttemptRecord, Round, Travel
 from protocol.error_codes import find_code
 from protocol.failure_causes import CONNECTION_RESET, NO_MIGRATION_NETWORK
 from protocol.messages import BlackoutPart, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Outcome, Verify, VmName
-from protocol.records import record_data
 from protocol.windows.errors import E_FAIL, Win32, format_hresult, to_hresult
 
 PART_ORDER = ("pause", "last pages", "verify", "storage", "commit", "resume", "announce")
@@ -91,7 +90,7 @@ def failure_hresult(row: AttemptRow) -> int | None:
     return E_FAIL if win32 is None else to_hresult(win32)
 
 
-def attempt_record(row: AttemptRow) -> dict[str, Any]:
+def attempt_record(row: AttemptRow) -> AttemptRecord:
     """Return the attempt's record.
 
     None means unknown so far; `blackout_s` is the sum of the parts.
@@ -108,7 +107,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "total_s": row.total_s,
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),
-        "rounds": [record_data(record) for record in row.rounds],
+        "rounds": [_round_data(record) for record in row.rounds],
         "wire_bytes": sum(record.wire_bytes for record in row.rounds),
         "goodput_bytes_per_s": goodput_bytes_per_s(row.rounds),
         "verified": row.verified,
@@ -117,7 +116,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "waited_s": row.waited_s,
         "policy": row.policy,
         "verify": row.verify.value,
-        "travel": {**record_data(row.travel), "rate_bytes_per_s": rate_bytes_per_s(row)},
+        "travel": _options_data(row),
         "priority": None if row.priority is None else row.priority.value,
         "queued_s": row.queued_s,
         "decision": row.decision.value,
@@ -127,4 +126,46 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "steps": dict(row.steps),
         "hresult": None if hresult is None else format_hresult(hresult),
         "memory_lost": row.memory_lost,
+    }
+
+
+def _round_data(record: RoundRecord) -> Round:
+    return {
+        "round": record.round,
+        "pages": record.pages,
+        "zero_pages": record.zero_pages,
+        "wire_bytes": record.wire_bytes,
+        "seconds": record.seconds,
+        "dirty_pages_at_end": record.dirty_pages_at_end,
+        "packed_pages": record.packed_pages,
+        "delta_pages": record.delta_pages,
+        "kept_pages": record.kept_pages,
+        "left_pages": record.left_pages,
+        "cpu_s": record.cpu_s,
+        "throttle": record.throttle,
+        "resumed": record.resumed,
+        "stood_s": record.stood_s,
+        "resumed_over": record.resumed_over,
+        "awaited_pages": record.awaited_pages,
+        "median_wait_s": record.median_wait_s,
+        "p99_wait_s": record.p99_wait_s,
+        "nic_bytes": record.nic_bytes,
+        "compared_pages": record.compared_pages,
+        "compare_s": record.compare_s,
+    }
+
+
+def _options_data(row: AttemptRow) -> Travel:
+    return {
+        "streams": row.travel.streams,
+        "compress": row.travel.compress.value,
+        "level": row.travel.level,
+        "delta_bytes": row.travel.delta_bytes,
+        "kept": row.travel.kept,
+        "checked": row.travel.checked,
+        "stripe": row.travel.stripe,
+        "marking": row.travel.marking.value,
+        "rate_bytes_per_s": rate_bytes_per_s(row),
+        "downtime_s": row.travel.downtime_s,
+        "encrypted": row.travel.encrypted,
     }

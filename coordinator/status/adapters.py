@@ -6,6 +6,9 @@ from coordinator.networks import mac_addresses, switches
 from coordinator.networks.vm_addresses import client_network
 from coordinator.store.rows import NodeRow
 from coordinator.txn.state import CoreState
+from protocol.api.fields import typed_settings
+from protocol.api.settings import AdapterSettings
+from protocol.api.vms import NetworkAdapter
 from protocol.names import NodeName, VmSpec
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS, NO_MAC, adapters_of, macs_of
 from protocol.vm_settings.adapters import Adapter
@@ -14,19 +17,20 @@ from protocol.vm_settings.switches import EXTERNAL, SWITCH_SETTINGS, Switch
 Data = dict[str, Any]
 
 
-def _adapter_data(adapter: Adapter, mac: str, address: str = "") -> Data:
-    settings = {name: getattr(adapter, name) for name in ADAPTER_SETTINGS}
+def _adapter_data(adapter: Adapter, mac: str, address: str = "") -> NetworkAdapter:
+    values = {name: getattr(adapter, name) for name in ADAPTER_SETTINGS}
+    settings = typed_settings(AdapterSettings, values)
     return {"number": adapter.number, "mac": mac, "address": address, **settings}
 
 
-def adapters_data(spec: VmSpec) -> list[Data]:
+def adapters_data(spec: VmSpec) -> list[NetworkAdapter]:
     return [
         _adapter_data(adapter, mac or NO_MAC, address="" if index else spec.address)
         for index, (adapter, mac) in enumerate(zip(adapters_of(spec), macs_of(spec), strict=True))
     ]
 
 
-def _host_adapter_data(node: NodeRow, switch: Switch, adapter: Adapter) -> Data:
+def _host_adapter_data(node: NodeRow, switch: Switch, adapter: Adapter) -> NetworkAdapter:
     mac = adapter.static_mac or mac_addresses.of_host_adapter(node, switch.name, adapter.number)
     return _adapter_data(adapter, mac) | {"switch": switch.name}
 

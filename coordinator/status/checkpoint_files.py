@@ -1,12 +1,13 @@
 """The layers of a VM's checkpoints as Windows shows them: .avhd or .avhdx files beside the disk."""
 
 from pathlib import PureWindowsPath
-from typing import Any
+from typing import Literal
 
 from coordinator.storage.vm import usage
 from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.api.vms import CheckpointFile
 from protocol.checkpoints.files import layer_path
 from protocol.checkpoints.tree import Layer
 from protocol.names import VhdKind, VmDisk
@@ -15,7 +16,7 @@ from protocol.vm_files import is_vhdx
 from protocol.windows.personalities import Feature
 
 
-def checkpoint_files(state: CoreState, vm: VmRow) -> list[dict[str, Any]]:
+def checkpoint_files(state: CoreState, vm: VmRow) -> list[CheckpointFile]:
     """Return each layer in the form of a virtual disk. Only its `full_path` is Windows'."""
     layers = vm.checkpoints.tree.layers
     if not layers or not state.cache.supports(Feature.CHECKPOINT_FILES):
@@ -28,9 +29,9 @@ def checkpoint_files(state: CoreState, vm: VmRow) -> list[dict[str, Any]]:
     ]
 
 
-def _layer_data(state: CoreState, vm: VmRow, disk: VmDisk, layer: Layer) -> dict[str, Any]:
+def _layer_data(state: CoreState, vm: VmRow, disk: VmDisk, layer: Layer) -> CheckpointFile:
     base = usage.full_path_on(state, disk.volume, disk.path)
-    extension = "vhdx" if is_vhdx(disk.path) else "vhd"
+    extension: Literal["vhd", "vhdx"] = "vhdx" if is_vhdx(disk.path) else "vhd"
 
     def shown_path(name: str) -> str:
         guid = ids.guid(state.cache, "layer", f"{vm.folder}/{name}").upper()

@@ -2,7 +2,6 @@
 
 from typing import Any
 
-from coordinator.status.checkpoint_files import checkpoint_files
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import usage
 from coordinator.store.checkpoint_rows import EndedJob
@@ -17,25 +16,12 @@ from protocol.naming import same_file
 Data = dict[str, Any]
 
 
-def summary(state: CoreState, vm: VmRow) -> Data:
-    """Return the fields that a VM shows."""
-    held = vm.checkpoints
-    current = held.tree.find(held.tree.current)
-    return {
-        "checkpoint_count": len(held.tree.checkpoints),
-        "parent_checkpoint_id": _guid(state, vm, held.tree.current),
-        "parent_checkpoint_name": None if current is None else current.name,
-        "checkpoint_job": None if held.job is None else held.job.kind.value,
-        "checkpoint_files": checkpoint_files(state, vm),
-    }
-
-
 def tree_data(state: CoreState, vm: VmRow) -> Data:
     held, job = vm.checkpoints, vm.checkpoints.job
     return {
         "vm": vm.name,
         "checkpoints": [_checkpoint(state, vm, checkpoint) for checkpoint in held.tree.checkpoints],
-        "current": _guid(state, vm, held.tree.current),
+        "current": guid_or_none(state, vm, held.tree.current),
         "merge_pending": held.tree.next_cleanup() is not None,
         "problem": held.failure or None,
         "job": job and _job(state, vm, EndedJob(job.number, job.kind, job.subject_id)),
@@ -43,12 +29,12 @@ def tree_data(state: CoreState, vm: VmRow) -> Data:
     }
 
 
-def _guid(state: CoreState, vm: VmRow, id: int) -> str | None:
+def guid_or_none(state: CoreState, vm: VmRow, id: int) -> str | None:
     return checkpoint_guid(state, vm, id) if id else None
 
 
 def _job(state: CoreState, vm: VmRow, job: EndedJob) -> Data:
-    subject = _guid(state, vm, job.checkpoint)
+    subject = guid_or_none(state, vm, job.checkpoint)
     return {
         "job": job.number,
         "kind": job.kind.value,
@@ -66,7 +52,7 @@ def _checkpoint(state: CoreState, vm: VmRow, checkpoint: Checkpoint) -> Data:
     return {
         "id": checkpoint_guid(state, vm, checkpoint.id),
         "name": checkpoint.name,
-        "parent": _guid(state, vm, checkpoint.parent),
+        "parent": guid_or_none(state, vm, checkpoint.parent),
         "created_at": checkpoint.created_at,
         "has_memory": checkpoint.spec.saved is not None,
         "memory_bytes": checkpoint.spec.memory_bytes,

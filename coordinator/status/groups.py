@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import IPv4Network
-from typing import Any
 
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
@@ -25,13 +24,14 @@ from coordinator.store.group_rows import CONFIGURATION, KINDS, MACHINE, GroupRow
 from coordinator.store.rows import AttemptRow, ClusterRow, Drain, VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms import groups
+from protocol.api.groups import BasicResource, Group, Resource, ResourceDetails
 from protocol.disks import DiskRole
 from protocol.names import AttemptId, NodeName, Outcome, ResourceState, Step, VmName, WitnessKind
 from protocol.naming import name_key, resolve
 from protocol.windows import cloud_witness
 from protocol.windows.personalities import Feature
 
-Data = dict[str, Any]
+Parameters = dict[str, int | str]
 
 DISK = "Physical Disk"
 CORE_TYPES = {CLUSTER_GROUP: "Cluster", core_groups.AVAILABLE_STORAGE: "AvailableStorage"}
@@ -93,7 +93,7 @@ class GroupStatus:
             for node, drain, drained in self._failbacks
         )
 
-    def group(self, name: str) -> Data | None:
+    def group(self, name: str) -> Group | None:
         """Return the core group or the VM's group with this exact name."""
         cache = self.state.cache
         if name in core_groups.NAMES:
@@ -101,7 +101,7 @@ class GroupStatus:
         row = cache.vms.get(VmName(name))
         return self.of_vm(row) if row is not None and row.clustered else None
 
-    def resource(self, name: str) -> Data | None:
+    def resource(self, name: str) -> Resource | None:
         """Find a resource by name. The default name of a VM's resource ends with the VM's."""
         words = name.split(" ")
         endings = (" ".join(words[start:]) for start in range(1, len(words)))
@@ -115,54 +115,66 @@ class GroupStatus:
             parts = self.shared_resources()
         return parts.get(resolve(name, parts))
 
-    def resources_of(self, names: Iterable[str]) -> dict[str, Data]:
+    def resources_of(self, names: Iterable[str]) -> dict[str, Resource]:
         """Return the resources of these groups by name."""
         groups = filter(None, map(self.group, names))
         return {part["name"]: part for group in groups for part in group["resources"]}
 
-    def shared_resources(self) -> dict[str, Data]:
+    def shared_resources(self) -> dict[str, Resource]:
         """Return the resources that belong to no VM by name."""
         volumes = {part["name"]: part for part in self.shared_volumes()}
         return self.resources_of(core_groups.NAMES) | volumes
 
-    def of_vm(self, row: VmRow) -> Data:
+    def of_vm(self, row: VmRow) -> Group:
         """Return the group of a clustered VM."""
         cache, data = self.state.cache, groups.group_data(self.state, row)
         group, vm_guid = cache.group(row.name), ids.vm_guid(cache, row)
         attempt = row.attempt or self._queued.get(row.name)
         is_move_pending = self._is_move_pending(row, vm_guid)
-        for resource in data["resources"]:
-            if resource["type"] == DISK:
-                disk = queries.by_name(self.state, resource["name"])
-                assert disk is not None, resource["name"]
-                resource |= _disk_fields(self.state, disk)
-                continue
-            parameters: Data = {"VmId": vm_guid}
-            if resource["type"] == KINDS[MACHINE]:
-                parameters |= {
-                    "VmState": _vm_state_number(row, group, ResourceState(resource["state"])),
-                    "OfflineAction": int(group.machine.number("OfflineAction")),
-                    "CheckHeartbeat": group.machine.number("CheckHeartbeat"),
-                    **self._migration_parameters(row),
-                }
-                if cache.supports(Feature.MOVE_TYPES):
-                    parameters["DefaultMoveType"] = group.machine.number("DefaultMoveType")
-            is_wanted = row.on
-            if resource["type"] == KINDS[CONFIGURATION]:
-                is_wanted = row.configuration is not ResourceState.OFFLINE
-            guid = ids.guid(cache, resource["type"], vm_guid)
-            resource |= _resource_fields(guid, parameters, is_wanted)
-            resource["move_pending"] = is_move_pending and resource["type"] == KINDS[MACHINE]
+        resources = [
+            self._vm_resource(row, resource, vm_guid, is_move_pending)
+            for resource in data["resources"]
+        ]
         queued = ["Queued"] if attempt and row.attempt is None else []
         return {
             **data,
+            "resources": resources,
             "status_information": [*queued, *group_flags(row, group)],
             "guid": ids.guid(cache, "group", vm_guid),
             "type": "VirtualMachine",
             "core": False,
             "vm_guid": vm_guid,
-            "migration": attempt and {"attempt": attempt, "queued": row.attempt is None},
+            "migration": {"attempt": attempt, "queued": row.attempt is None} if attempt else None,
             "move_pending": is_move_pending,
+        }
+
+    def _vm_resource(
+        self, row: VmRow, resource: BasicResource, vm_guid: str, is_move_pending: bool
+    ) -> Resource:
+        cache, kind = self.state.cache, resource["type"]
+        if kind == DISK:
+            disk = queries.by_name(self.state, resource["name"])
+            assert disk is not None, resource["name"]
+            shown = disk_resource_state(self.state, disk)
+            return {**resource, **_disk_fields(self.state, disk), "state": shown.value}
+        parameters: Parameters = {"VmId": vm_guid}
+        if kind == KINDS[MACHINE]:
+            group = cache.group(row.name)
+            parameters |= {
+                "VmState": _vm_state_number(row, group, ResourceState(resource["state"])),
+                "OfflineAction": int(group.machine.number("OfflineAction")),
+                "CheckHeartbeat": group.machine.number("CheckHeartbeat"),
+                **self._migration_parameters(row),
+            }
+            if cache.supports(Feature.MOVE_TYPES):
+                parameters["DefaultMoveType"] = group.machine.number("DefaultMoveType")
+        is_wanted = row.on
+        if kind == KINDS[CONFIGURATION]:
+            is_wanted = row.configuration is not ResourceState.OFFLINE
+        return {
+            **resource,
+            **_resource_fields(ids.guid(cache, kind, vm_guid), parameters, is_wanted),
+            "move_pending": is_move_pending and kind == KINDS[MACHINE],
         }
 
     def _migration_parameters(self, row: VmRow) -> dict[str, int]:
@@ -181,18 +193,18 @@ class GroupStatus:
             "MigrationFailureReason": reason,
         }
 
-    def core(self) -> tuple[Data, ...]:
+    def core(self) -> tuple[Group, ...]:
         cluster = self.state.cache.cluster
         if cluster is None:
             return ()
         return tuple(self._core_group(cluster, name) for name in core_groups.NAMES)
 
-    def shared_volumes(self) -> tuple[Data, ...]:
+    def shared_volumes(self) -> tuple[Resource, ...]:
         """Return the resources of the shared volumes, which are in no group."""
         rows = filter(queries.is_csv, queries.sorted_disks(self.state))
         return tuple(_disk_resource(self.state, row, "", row.owner or NodeName("")) for row in rows)
 
-    def _core_group(self, cluster: ClusterRow, name: str) -> Data:
+    def _core_group(self, cluster: ClusterRow, name: str) -> Group:
         state, row = self.state, core_groups.row_of(cluster, name)
         owner, moving_to = core_groups.owner_of(state, cluster, name), None
         if name == CLUSTER_GROUP:
@@ -231,7 +243,7 @@ class GroupStatus:
             "move_pending": False,
         }
 
-    def _witness(self, cluster: ClusterRow, owner: NodeName) -> list[Data]:
+    def _witness(self, cluster: ClusterRow, owner: NodeName) -> list[Resource]:
         """Return the witness's resource, if any. Its owner is the node that holds the vote."""
         witness = quorum_data(self.state, self.leads)["witness"]
         if witness is None:
@@ -246,9 +258,10 @@ class GroupStatus:
             resource = _disk_resource(self.state, disk, CLUSTER_GROUP, holder)
             return [{**resource, "state": shown.value, "owner": holder, "core": True}]
         kind = WitnessKind(witness["kind"])
-        parameters = {"DiskPath" if kind is WitnessKind.DISK else "SharePath": witness["path"]}
+        key = "DiskPath" if kind is WitnessKind.DISK else "SharePath"
+        parameters: Parameters = {key: witness["path"]}
         if kind is WitnessKind.CLOUD:
-            parameters = cloud_witness.parameters(witness["name"])
+            parameters = {**cloud_witness.parameters(witness["name"])}
         own = core_groups.WITNESS_RESOURCES.get(kind)
         return [_core_resource(self.state, own or name, own or DISK, shown, holder, parameters)]
 
@@ -284,31 +297,39 @@ def _progress(row: AttemptRow, active: ActiveAttempt | None) -> tuple[int, int]:
     return TRANSFER, min(90, 90 * active.pages_sent // max(1, active.pages_total))
 
 
-def _resource_fields(guid: str, parameters: Data, is_wanted: bool) -> Data:
-    wish = "on" if is_wanted else "off"
-    more = {"core": False, "maintenance": False, "disk_id": None, "wish": wish}
-    return {"guid": guid, **more, "move_pending": False, "parameters": parameters}
+def _resource_fields(guid: str, parameters: Parameters, is_wanted: bool) -> ResourceDetails:
+    return {
+        "guid": guid,
+        "core": False,
+        "maintenance": False,
+        "disk_id": None,
+        "wish": "on" if is_wanted else "off",
+        "move_pending": False,
+        "parameters": parameters,
+    }
 
 
-def _disk_fields(state: CoreState, row: DiskRow) -> Data:
+def _disk_fields(state: CoreState, row: DiskRow) -> ResourceDetails:
     guid = ids.guid(state.cache, "disk", row.id)
-    parameters = {
+    parameters: Parameters = {
         "DiskIdGuid": f"{{{guid}}}",
         "DiskUniqueIds": row.id,
         "MaintenanceMode": int(row.maintenance),
     }
     return {
         **_resource_fields(guid, parameters, not is_wanted_offline(state, row)),
-        "state": disk_resource_state(state, row).value,
         "maintenance": row.maintenance,
         "disk_id": row.id,
     }
 
 
-def _plain_resource(state: CoreState, name: str, kind: str, group: str, owner: NodeName) -> Data:
+def _plain_resource(
+    state: CoreState, name: str, kind: str, shown: ResourceState, group: str, owner: NodeName
+) -> BasicResource:
     return {
         "name": name,
         "type": kind,
+        "state": shown.value,
         "depends_on": [],
         "group": group,
         "owner": owner,
@@ -319,30 +340,34 @@ def _plain_resource(state: CoreState, name: str, kind: str, group: str, owner: N
     }
 
 
-def _disk_resource(state: CoreState, row: DiskRow, group: str, group_owner: NodeName) -> Data:
+def _disk_resource(state: CoreState, row: DiskRow, group: str, group_owner: NodeName) -> Resource:
     owner = row.owner if row.is_served and row.owner else group_owner
-    resource = _plain_resource(state, row.name, DISK, group, owner)
+    resource = _plain_resource(state, row.name, DISK, disk_resource_state(state, row), group, owner)
     return {**resource, "reason": row.reason, **_disk_fields(state, row)}
 
 
 def _core_resource(
-    state: CoreState, name: str, kind: str, shown: ResourceState, owner: NodeName, parameters: Data
-) -> Data:
+    state: CoreState,
+    name: str,
+    kind: str,
+    shown: ResourceState,
+    owner: NodeName,
+    parameters: Parameters,
+) -> Resource:
     """Return the core resource whose default name is `name`."""
     providers = [ADDRESS] if name == NETWORK_NAME else []
     is_wanted = shown is not ResourceState.OFFLINE
     return {
         **_plain_resource(
-            state, core_groups.resource_name(state, name), kind, CLUSTER_GROUP, owner
+            state, core_groups.resource_name(state, name), kind, shown, CLUSTER_GROUP, owner
         ),
         "depends_on": [core_groups.resource_name(state, provider) for provider in providers],
         **_resource_fields(ids.guid(state.cache, kind, name), parameters, is_wanted),
-        "state": shown.value,
         "core": True,
     }
 
 
-def _access_point(state: CoreState, cluster: ClusterRow, owner: NodeName) -> list[Data]:
+def _access_point(state: CoreState, cluster: ClusterRow, owner: NodeName) -> list[Resource]:
     """Return the address and name resources, in the order in which they come online."""
     view, shown = state.committed_view, ResourceState.ONLINE
     incarnation = None if view is None else view.incarnation_of(owner)
@@ -351,13 +376,13 @@ def _access_point(state: CoreState, cluster: ClusterRow, owner: NodeName) -> lis
     elif state.is_out_of_contact(owner, incarnation):
         shown = ResourceState.UNKNOWN
     address, network = core_groups.address_of(state, cluster)
-    of_address = {
+    of_address: Parameters = {
         "Address": address,
         "SubnetMask": "" if network is None else str(IPv4Network(network.subnet).netmask),
         "Network": "" if network is None else display_name(state, network.name),
         "EnableDhcp": 0,
     }
-    of_name = {"Name": cluster.name.upper(), "DnsName": cluster.name}
+    of_name: Parameters = {"Name": cluster.name.upper(), "DnsName": cluster.name}
     offline = (ADDRESS, NETWORK_NAME) if cluster.stopped else cluster.cluster_group.offline
     return [
         _core_resource(

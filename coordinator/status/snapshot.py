@@ -24,7 +24,10 @@ from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import CoreState
+from protocol.api.attempts import Attempt
+from protocol.api.groups import Group, Resource
 from protocol.api.nodes import Node, NodeFacts, NodeInStatus, NodeLine
+from protocol.api.vms import Vm
 from protocol.names import AttemptId, NodeName, VmName
 
 VALIDATION_ABANDONED = "The coordinator that ran this validation lost leadership: run it again."
@@ -267,22 +270,22 @@ class StatusSnapshot:
         self._table.update(self.state)
         return self._table
 
-    def vm(self, name: str) -> Data | None:
+    def vm(self, name: str) -> Vm | None:
         """Return the VM with this exact name. It does not need `table`."""
         row = self.state.cache.vms.get(VmName(name))
         return None if row is None else self.vm_of(row)
 
-    def vm_of(self, row: VmRow) -> Data:
+    def vm_of(self, row: VmRow) -> Vm:
         """Return the same as `vm`, for a row that need not be stored."""
         return vm_data(self.state, row, stored_fields(self.state, row))
 
-    def listed_vm(self, row: VmRow) -> Data:
+    def listed_vm(self, row: VmRow) -> Vm:
         """Return the same as `vm`, from the table's cache of rendered rows."""
         stored = self.table.rendered(row, partial(stored_fields, self.state))
         return vm_data(self.state, row, stored)
 
     @cached_property
-    def vms(self) -> tuple[Data, ...]:
+    def vms(self) -> tuple[Vm, ...]:
         return tuple(self.listed_vm(entry.row) for entry in self.table.after(vm_table.ALL, ""))
 
     @cached_property
@@ -296,31 +299,31 @@ class StatusSnapshot:
     def group_status(self) -> GroupStatus:
         return GroupStatus(self.state, self.active, self.leads)
 
-    def core_groups(self) -> tuple[Data, ...]:
+    def core_groups(self) -> tuple[Group, ...]:
         return self.group_status.core()
 
     @property
-    def groups(self) -> tuple[Data, ...]:
+    def groups(self) -> tuple[Group, ...]:
         entries = self.table.after(vm_table.CLUSTERED, "")
         return tuple(self.group_status.of_vm(entry.row) for entry in entries)
 
-    def group(self, name: str) -> Data | None:
+    def group(self, name: str) -> Group | None:
         return self.group_status.group(name)
 
-    def resource(self, name: str) -> Data | None:
+    def resource(self, name: str) -> Resource | None:
         return self.group_status.resource(name)
 
     # ---- Migrations
 
     @cached_property
-    def attempts(self) -> tuple[Data, ...]:
+    def attempts(self) -> tuple[Attempt, ...]:
         return attempts.attempts_data(self.state, self.active)
 
     @cached_property
-    def open_attempts(self) -> tuple[Data, ...]:
+    def open_attempts(self) -> tuple[Attempt, ...]:
         return attempts.open_attempts_data(self.state, self.active)
 
-    def attempt(self, number: int) -> Data | None:
+    def attempt(self, number: int) -> Attempt | None:
         return attempts.attempt_data(self.state, self.active, AttemptId(number))
 
     # ---- Storage

@@ -13,6 +13,7 @@ from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.groups import DISK_STATES
+from protocol.api.vms import StorageMove, Transfer, VmDisk
 from protocol.disks import DiskContent, DiskRole, DiskStatus, VolumeAccess, VolumeMode
 from protocol.names import Decision, NodeName, ResourceState
 
@@ -222,23 +223,18 @@ def _access_before_report(row: DiskRow) -> str:
     return str(access.value)
 
 
-def vm_files(state: CoreState, vm: VmRow) -> Data:
-    """Return the VM's folder and virtual disks."""
-    return {
-        "folder": vm.folder,
-        "path": usage.full_path_on(state, vm.spec.home, vm.folder),
-        "disks": [
-            {
-                "number": number,
-                "volume": disk.volume,
-                "path": disk.path,
-                "full_path": usage.full_path_on(state, disk.volume, disk.path),
-                "size_bytes": disk.size_bytes,
-                **vhds.kind_data(state, disk),
-            }
-            for number, disk in enumerate(vm.spec.disks, start=1)
-        ],
-    }
+def vm_disks(state: CoreState, vm: VmRow) -> list[VmDisk]:
+    return [
+        {
+            "number": number,
+            "volume": disk.volume,
+            "path": disk.path,
+            "full_path": usage.full_path_on(state, disk.volume, disk.path),
+            "size_bytes": disk.size_bytes,
+            **vhds.kind_data(state, disk),
+        }
+        for number, disk in enumerate(vm.spec.disks, start=1)
+    ]
 
 
 def vhds_of(state: CoreState, vms: Sequence[VmRow], detached: bool) -> list[tuple[int, Data]]:
@@ -252,7 +248,7 @@ def vhds_of(state: CoreState, vms: Sequence[VmRow], detached: bool) -> list[tupl
     ]
 
 
-def transfer(state: CoreState, vm: VmRow) -> Data | None:
+def transfer(state: CoreState, vm: VmRow) -> Transfer | None:
     """Return the VM's latest export or its import, active or finished."""
     row = vm.transfer
     if row is None:
@@ -277,7 +273,7 @@ def transfer(state: CoreState, vm: VmRow) -> Data | None:
 QUEUED = "It waits for earlier moves on its node (MaximumStorageMigrations)."
 
 
-def storage_move(state: CoreState, vm: VmRow) -> Data | None:
+def storage_move(state: CoreState, vm: VmRow) -> StorageMove | None:
     """Return the VM's latest storage move, active or finished."""
     move = vm.move
     if move is None:

@@ -5,9 +5,8 @@ row, report or owner has changed since the last call.
 """
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from coordinator.connectivity.agents import Agent
 from coordinator.status.flags import group_flags
@@ -17,9 +16,9 @@ from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import CLUSTER, VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.groups import group_state, reason, shown_group_state, vm_state
+from protocol.api.groups import GroupInStatus
+from protocol.api.vms import StoredVm
 from protocol.names import GroupState, Hold, Incarnation, NodeName, ResourceState, VmName
-
-Data = dict[str, Any]
 
 DEFAULT_GROUP = GroupRow(VmName("any"))
 
@@ -49,7 +48,7 @@ class VmEntry:
     row: VmRow
     state: ResourceState
     reason: str
-    summary: Data
+    summary: GroupInStatus
     """The VM's line in the cluster status. Readers share it and must not modify it."""
 
     has_fault: bool = False
@@ -89,8 +88,8 @@ class VmTable:
     def __init__(self) -> None:
         self.entries: dict[VmName, VmEntry] = {}
         self._indexes: dict[Index, list[VmName]] = {}
-        self._summaries: dict[Index, list[Data]] = {}
-        self._rendered: dict[VmName, Data] = {}
+        self._summaries: dict[Index, list[GroupInStatus]] = {}
+        self._rendered: dict[VmName, StoredVm] = {}
         self._owners: dict[Owner, _OwnerWatch] = {}
         self._stale: set[VmName] = set()
         self._rows, self._reports = ChangeCursor[str](), ChangeCursor[VmName]()
@@ -108,13 +107,13 @@ class VmTable:
         for position in range(bisect_right(names, name), len(names)):
             yield self.entries[names[position]]
 
-    def summaries(self, index: Index) -> list[Data]:
+    def summaries(self, index: Index) -> list[GroupInStatus]:
         """Return the status lines of an index: the same list for as long as none changes."""
         if index not in self._summaries:
             self._summaries[index] = [self.entries[name].summary for name in self.names(index)]
         return self._summaries[index]
 
-    def rendered(self, row: VmRow, render: Callable[[VmRow], Data]) -> Mapping[str, Any]:
+    def rendered(self, row: VmRow, render: Callable[[VmRow], StoredVm]) -> StoredVm:
         """Memoize `render(row)`, which may read the rows of the VM, the cluster and the disks."""
         if row.name not in self._rendered:
             self._rendered[row.name] = render(row)
@@ -173,7 +172,7 @@ class VmTable:
                 and old.summary["status_information"] == flags
             ):
                 return
-            summary = {
+            summary: GroupInStatus = {
                 "name": name,
                 "state": shown_group_state(row, GROUP_STATES[shown]).value,
                 "owner": row.owner,

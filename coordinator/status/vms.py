@@ -1,31 +1,33 @@
 """Status data of VMs."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from ipaddress import IPv4Address
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from coordinator.drives import firmware, slots
 from coordinator.groups import dynamic_memory, releases
 from coordinator.status import checkpoints
 from coordinator.status.adapters import adapters_data
-from coordinator.status.storage import storage_move, transfer, vm_files
-from coordinator.storage.vm import critical_error, requirements
+from coordinator.status.checkpoint_files import checkpoint_files
+from coordinator.status.nodes import processor_data
+from coordinator.status.storage import storage_move, transfer, vm_disks
+from coordinator.storage.vm import critical_error, requirements, usage
 from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms import load
 from coordinator.vms.groups import configuration_state, vm_state
+from protocol.api.fields import typed_settings
+from protocol.api.settings import VmSettings
+from protocol.api.vms import StoredVm, Vm, VmDisk, VmDrive
 from protocol.messages.power import NO_CONTACT, GuestHeartbeat, GuestReport
-from protocol.names import Hold, LinuxGuest, ResourceState
-from protocol.records import record_data
+from protocol.names import Hold, ResourceState
 from protocol.vm_files import local_node
 from protocol.vm_settings.drives import HardDrive
 from protocol.vm_settings.table import GENERATED_SPEC_SETTINGS, spec_values
 from protocol.vm_switch import service_endpoints
-from protocol.workload import trace_fields
-
-Data = dict[str, Any]
+from protocol.workload import format_workload
 
 
 class VmActivity(NamedTuple):
@@ -61,121 +63,120 @@ def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
     )
 
 
-def vm_data(state: CoreState, row: VmRow, stored: Mapping[str, Any]) -> Data:
+def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
     """Return all fields of a VM. `stored` is the result of `stored_fields`."""
     now = vm_activity(state, row)
     power_state = _power_state(state, row, now)
+    contact, report = _guest_contact(row, power_state, now.guest)
+    exchanged = report if row.settings.data_exchange_service else NO_CONTACT
+    started_at = row.started_at if row.live else None
     return {
-        **stored,
+        # The first fields have a fixed order, so some of `stored` are named here too.
+        "name": stored["name"],
         "state": now.state.value,
+        "node": stored["node"],
+        "epoch": stored["epoch"],
+        "memory_bytes": stored["memory_bytes"],
+        "workload": stored["workload"],
         "steps": now.steps,
         "dirty_bytes_per_s": now.dirty_bytes_per_s,
+        **stored,
         "power_state": power_state,
-        **_services(row, power_state, now.guest),
-        "uptime_s": max(0.0, state.wall - row.started_at)
-        if row.live and row.started_at is not None
-        else None,
-        **({"reason": f"Paused because {now.pause_reason}"} if now.pause_reason else {}),
+        "guest_contact": contact,
+        "heartbeat": contact if row.settings.heartbeat_service else contact and "Disabled",
+        "guest_name": exchanged.name or None,
+        "guest_addresses": list(exchanged.addresses),
+        "uptime_s": None if started_at is None else max(0.0, state.wall - started_at),
+        "reason": f"Paused because {now.pause_reason}" if now.pause_reason else stored["reason"],
         "running": now.running,
         "busy_processors": load.busy_processors(state, row),
         "sent_bytes_per_s": load.sent_bytes_per_s(state, row),
-        "holds": [hold.name for hold in now.holds],
+        "holds": [hold.name for hold in now.holds if hold.name],
         "storage_move": storage_move(state, row),
         "transfer": transfer(state, row),
     }
 
 
-def stored_fields(state: CoreState, row: VmRow) -> Data:
-    """Return the fields that depend only on the rows of the VM, the cluster and the disks.
-
-    None holds the place of a field that `vm_data` fills in, because the first fields have a fixed
-    order.
-    """
-    work, files = row.spec.workload, vm_files(state, row)
+def stored_fields(state: CoreState, row: VmRow) -> StoredVm:
+    guest = row.spec.guest
+    disks = vm_disks(state, row)
+    has_demand = row.live and row.spec.follows_demand
+    tree = row.checkpoints.tree
+    parent = tree.find(tree.current)
+    job = row.checkpoints.job
+    processor = row.spec.processor if row.live else None
     return {
         "name": row.name,
-        "state": None,
         "node": row.owner,
         "epoch": row.epoch,
         "memory_bytes": row.spec.memory_bytes,
-        "workload": {
-            "name": work.name,
-            "rate_bytes_per_s": work.rate_bytes_per_s,
-            "set_bytes": work.set_bytes,
-            **trace_fields(work),
-        },
-        "steps": None,
-        "dirty_bytes_per_s": None,
-        **files,
-        **drive_fields(row, files["disks"]),
-        **_guest(row.spec.guest),
+        "workload": format_workload(row.spec.workload),
+        "folder": row.folder,
+        "path": usage.full_path_on(state, row.spec.home, row.folder),
+        "disks": disks,
+        "drives": _drives(row, disks),
+        "boot_devices": firmware.boot_devices(row.spec, row.settings),
+        "guest": "synthetic" if guest is None else "linux",
+        "kernel": None if guest is None else guest.kernel or None,
+        "initrd": None if guest is None else guest.initrd or None,
+        "append": None if guest is None else guest.append or None,
+        "disk_image": None if guest is None else guest.disk_image or None,
+        "boot": None if guest is None else guest.boot or None,
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),
         "created_at": row.created_at,
-        **row.settings.values(),
-        "version": releases.version_of(state, row.settings),
-        "critical_error_action": critical_error.action_of(state, row),
-        **spec_values(row.spec, GENERATED_SPEC_SETTINGS),
+        **_settings(state, row),
         "home": row.spec.home,
         "compatible": row.spec.compatible,
-        "processor": record_data(row.spec.processor) if row.live else None,
+        "processor": None if processor is None else processor_data(processor),
         "switch": row.spec.switch,
         "address": row.spec.address,
         "adapters": adapters_data(row.spec),
         "proxied": bool(row.spec.address) and IPv4Address(row.spec.address).is_loopback,
-        "ports": service_endpoints(row.spec.address) if row.spec.guest and row.spec.address else {},
+        "ports": service_endpoints(row.spec.address) if guest and row.spec.address else {},
         "shared_storage": bool(row.spec.home) and local_node(row.spec) is None,
         "fill": row.spec.fill.value,
         "seed": row.spec.seed,
         "wish": "on" if row.on else "off",
         "attempt": row.attempt,
         "reason": row.failed or row.waiting,
-        **_memory(row),
+        "memory_assigned_bytes": row.counted_bytes if row.live else 0,
+        "memory_demand_bytes": dynamic_memory.demand_bytes(row) if has_demand else 0,
+        "memory_status": dynamic_memory.status(row) if has_demand else "",
         "saved": row.spec.saved is not None,
         "paused": row.paused,
         "shutdown_failure": row.shutdown_failure,
-        "has_integration_services": row.spec.guest is None or row.spec.guest.has_services,
+        "has_integration_services": guest is None or guest.has_services,
         "guid": ids.vm_guid(state.cache, row),
-        **checkpoints.summary(state, row),
+        "checkpoint_count": len(tree.checkpoints),
+        "parent_checkpoint_id": checkpoints.guid_or_none(state, row, tree.current),
+        "parent_checkpoint_name": None if parent is None else parent.name,
+        "checkpoint_job": None if job is None else job.kind.value,
+        "checkpoint_files": checkpoint_files(state, row),
         "configuration_state": configuration_state(state, row).value,
     }
 
 
-def _guest(guest: LinuxGuest | None) -> Data:
-    names = ("kernel", "initrd", "append", "disk_image", "boot")
-    if guest is None:
-        return {"guest": "synthetic", **dict.fromkeys(names)}
-    return {"guest": "linux", **{name: getattr(guest, name) or None for name in names}}
+def _settings(state: CoreState, row: VmRow) -> VmSettings:
+    values = row.settings.values() | spec_values(row.spec, GENERATED_SPEC_SETTINGS)
+    settings = typed_settings(VmSettings, values)
+    settings["version"] = releases.version_of(state, row.settings)
+    settings["critical_error_action"] = critical_error.action_of(state, row)
+    return settings
 
 
-def _memory(row: VmRow) -> Data:
-    has_demand = row.live and row.spec.follows_demand
-    return {
-        "memory_assigned_bytes": row.counted_bytes if row.live else 0,
-        "memory_demand_bytes": dynamic_memory.demand_bytes(row) if has_demand else 0,
-        "memory_status": dynamic_memory.status(row) if has_demand else "",
-    }
-
-
-def _services(row: VmRow, power_state: str, report: GuestReport | None) -> Data:
-    """Return what the enabled integration services say. A synthetic guest's are implied."""
-    if row.spec.guest is None and power_state not in ("Starting", "Off", "Saved"):
+def _guest_contact(
+    row: VmRow, power_state: str, report: GuestReport | None
+) -> tuple[str | None, GuestReport]:
+    """Return the state of the guest's heartbeat, and its report. A synthetic one's is implied."""
+    if power_state in ("Off", "Saved"):
+        return None, NO_CONTACT
+    if row.spec.guest is None and power_state != "Starting":
         report = GuestReport(GuestHeartbeat.OK, row.name, tuple(filter(None, [row.spec.address])))
     report = report or NO_CONTACT
-    contact: str | None = report.heartbeat.value
-    if power_state in ("Off", "Saved"):
-        contact, report = None, NO_CONTACT
-    elif power_state == "Unknown":
-        contact = GuestHeartbeat.LOST.value
-    elif power_state.startswith("Paused"):
-        contact = "Paused"
-    data = report if row.settings.data_exchange_service else NO_CONTACT
-    return {
-        "guest_contact": contact,
-        "heartbeat": contact if row.settings.heartbeat_service else contact and "Disabled",
-        "guest_name": data.name or None,
-        "guest_addresses": list(data.addresses),
-    }
+    if power_state == "Unknown":
+        return GuestHeartbeat.LOST.value, report
+    return "Paused" if power_state.startswith("Paused") else report.heartbeat.value, report
 
 
 def _power_state(state: CoreState, row: VmRow, now: VmActivity) -> str:
@@ -198,15 +199,14 @@ def _power_state(state: CoreState, row: VmRow, now: VmActivity) -> str:
             return "Running" if shown is ResourceState.ONLINE else "Starting"
 
 
-def drive_fields(vm: VmRow, disks: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the VM's drives and boot order. `disks` is its field of that name."""
+def _drives(vm: VmRow, disks: Sequence[VmDisk]) -> list[VmDrive]:
     pairs = zip(slots.hard_drives(vm.spec, vm.settings), disks, strict=True)
     drives = [_drive(drive, disk["full_path"], disk["number"]) for drive, disk in pairs]
     drives += [_drive(HardDrive(dvd.slot), dvd.iso, None) for dvd in vm.spec.dvds]
-    return {"drives": drives, "boot_devices": firmware.boot_devices(vm.spec, vm.settings)}
+    return drives
 
 
-def _drive(drive: HardDrive, path: str, number: int | None) -> dict[str, Any]:
+def _drive(drive: HardDrive, path: str, number: int | None) -> VmDrive:
     return {
         "kind": "dvd" if number is None else "disk",
         "slot": str(drive.slot),

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from coordinator.groups.holding import is_stopped_with_cluster
 from coordinator.groups.restarting import failover_limit
@@ -15,6 +14,7 @@ from coordinator.store.group_rows import CONFIGURATION, KINDS, MACHINE, GroupRow
 from coordinator.store.rows import VmPhase, VmRow
 from coordinator.store.rule_rows import Reservation
 from coordinator.txn.state import CoreState
+from protocol.api.groups import BasicGroup, BasicResource
 from protocol.names import GroupState, ResourceState
 
 PROVIDERS = {CONFIGURATION: (), MACHINE: (CONFIGURATION,)}
@@ -34,14 +34,6 @@ class Resource:
     kind: str
     state: ResourceState
     depends_on: tuple[str, ...] = ()
-
-    def data(self) -> dict[str, Any]:
-        return {
-            "name": self.name,
-            "type": self.kind,
-            "state": self.state.value,
-            "depends_on": list(self.depends_on),
-        }
 
 
 def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
@@ -131,11 +123,14 @@ def resources(
     )
 
 
-def disk_resources(state: CoreState, row: VmRow) -> list[dict[str, Any]]:
+def disk_resources(state: CoreState, row: VmRow) -> list[BasicResource]:
     """Return the group's Physical Disk resources, which come online first."""
     return [
         {
-            **Resource(disk.name, "Physical Disk", DISK_STATES[disk.state]).data(),
+            "name": disk.name,
+            "type": "Physical Disk",
+            "state": DISK_STATES[disk.state].value,
+            "depends_on": [],
             "group": row.name,
             "owner": disk.owner or row.owner,
             "settings": {},
@@ -169,7 +164,7 @@ def shown_group_state(row: VmRow, state: GroupState) -> GroupState:
 # ---- Status data
 
 
-def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
+def group_data(core_state: CoreState, row: VmRow) -> BasicGroup:
     """Return a group's state, effective settings and failure counters as plain data."""
     group = core_state.cache.group(row.name)
     parts = resource_data(core_state, row)
@@ -194,7 +189,7 @@ def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
     }
 
 
-def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
+def resource_data(state: CoreState, row: VmRow) -> tuple[BasicResource, ...]:
     group, nodes = state.cache.group(row.name), sorted(state.cache.nodes)
     disks = disk_resources(state, row)
     providers = [part["name"] for part in disks]
@@ -204,12 +199,14 @@ def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
         resource_row: ResourceRow = getattr(group, part)
         disks.append(
             {
-                **resource.data(),
+                "name": resource.name,
+                "type": resource.kind,
+                "state": resource.state.value,
                 "depends_on": [*(providers if part == CONFIGURATION else ()), *resource.depends_on],
                 "group": row.name,
                 "owner": row.owner,
                 "settings": resource_row.effective_settings(),
-                "possible_owners": list(resource_row.names("PossibleOwners")) or nodes,
+                "possible_owners": list(resource_row.names("PossibleOwners") or nodes),
                 "restarts": resource_row.restarts,
                 "reason": reason(row, group) if part == culprit else "",
             }
@@ -217,7 +214,7 @@ def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
     return tuple(disks)
 
 
-def groups_data(state: CoreState) -> list[dict[str, Any]]:
+def groups_data(state: CoreState) -> list[BasicGroup]:
     return [group_data(state, row) for _, row in sorted(state.cache.vms.items()) if row.clustered]
 
 

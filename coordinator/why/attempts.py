@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from coordinator.why.blackouts import explain_blackout
 from coordinator.why.causes import Answer, Cause, Record, as_sentence, to_evidence
 from coordinator.why.durations import explain_duration
+from protocol.api.attempts import Attempt
 
 PROBLEM_LEVELS = ("warning", "error", "critical")
 OUTCOME_PHRASES = {
@@ -17,7 +18,7 @@ OUTCOME_PHRASES = {
 
 
 def explain_attempt(
-    record: Record, others: Sequence[Record], log: Sequence[Record]
+    record: Attempt, others: Sequence[Attempt], log: Sequence[Record]
 ) -> tuple[str, tuple[Answer, ...]]:
     """Return a summary of the attempt and the answers that apply to it.
 
@@ -34,7 +35,7 @@ def explain_attempt(
     return summarize(record), tuple(answer for answer in answers if answer is not None)
 
 
-def summarize(record: Record) -> str:
+def summarize(record: Attempt) -> str:
     """Return a sentence that names the attempt, its outcome and why it was started."""
     where = f"from {record['source']}"
     if record["target"]:
@@ -44,7 +45,7 @@ def summarize(record: Record) -> str:
     return f"{subject} {OUTCOME_PHRASES[record['outcome']]}; {trigger}."
 
 
-def explain_forecast(record: Record) -> Answer | None:
+def explain_forecast(record: Attempt) -> Answer | None:
     """Explain a result outside the predicted bounds.
 
     Return None if it is inside or there is no prediction.
@@ -55,7 +56,7 @@ def explain_forecast(record: Record) -> Answer | None:
     return Answer("forecast", explained["sentence"], ())
 
 
-def explain_outcome(record: Record, log: Sequence[Record]) -> Answer | None:
+def explain_outcome(record: Attempt, log: Sequence[Record]) -> Answer | None:
     """Explain why the attempt did not complete, citing problems on both nodes.
 
     Return None if it did.

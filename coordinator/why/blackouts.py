@@ -12,6 +12,7 @@ from coordinator.why.causes import (
     to_evidence,
 )
 from coordinator.why.rounds import Rounds, split_rounds, wire_rate
+from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES
 from protocol.units import format_duration, format_rate, format_size
@@ -27,7 +28,7 @@ PART_DESCRIPTIONS = {
 """Descriptions of the blackout parts. "last pages" is described by `_last_pages`."""
 
 
-def explain_blackout(record: Record, log: Sequence[Record]) -> Answer | None:
+def explain_blackout(record: Attempt, log: Sequence[Record]) -> Answer | None:
     """Explain each part of the blackout.
 
     Returns None if the guest was never paused, or if the source was lost before it reported the
@@ -54,7 +55,7 @@ def explain_blackout(record: Record, log: Sequence[Record]) -> Answer | None:
     )
 
 
-def _last_pages(record: Record, rounds: Rounds, seconds: float) -> Cause:
+def _last_pages(record: Attempt, rounds: Rounds, seconds: float) -> Cause:
     if rounds.last is None or not rounds.last.pages:
         return Cause("last-pages", "The target confirmed that it had all pages.", seconds)
     left, speed = format_size(rounds.last.pages * PAGE_BYTES), format_rate(wire_rate([rounds.last]))

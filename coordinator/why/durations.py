@@ -24,6 +24,7 @@ from coordinator.why.rounds import (
     split_rounds,
     wire_rate,
 )
+from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Step
@@ -40,7 +41,7 @@ PACING_POLICY = "clark"
 
 
 def explain_duration(
-    record: Record, other_attempts: Sequence[Record], log: Sequence[Record]
+    record: Attempt, other_attempts: Sequence[Attempt], log: Sequence[Record]
 ) -> Answer | None:
     """Explain the time since the request, or return None if the attempt never started.
 
@@ -65,7 +66,7 @@ def explain_duration(
     )
 
 
-def _setup_causes(record: Record, log: Sequence[Record]) -> Iterator[Cause]:
+def _setup_causes(record: Attempt, log: Sequence[Record]) -> Iterator[Cause]:
     steps, target = record["steps"], record["target"]
     waits = tuple(to_evidence(event) for event in log if event["id"] == EventId.MIGRATION_QUEUED)
     yield Cause("queue", "It waited in the queue.", record["queued_s"], waits)
@@ -76,7 +77,7 @@ def _setup_causes(record: Record, log: Sequence[Record]) -> Iterator[Cause]:
 
 
 def _precopy_causes(
-    record: Record, rounds: Rounds, other_attempts: Sequence[Record]
+    record: Attempt, rounds: Rounds, other_attempts: Sequence[Attempt]
 ) -> Iterator[Cause]:
     """Yield the causes of the pre-copy phase.
 
@@ -109,7 +110,7 @@ def _precopy_causes(
 
 
 def _first_round_cause(
-    record: Record,
+    record: Attempt,
     first: Sequence[RoundRecord],
     expected_rate: float,
     traffic: tuple[Evidence, ...],
@@ -125,7 +126,7 @@ def _first_round_cause(
 
 
 def _later_rounds_cause(
-    record: Record, later: Sequence[RoundRecord], expected_rate: float
+    record: Attempt, later: Sequence[RoundRecord], expected_rate: float
 ) -> Cause:
     sent = format_size(sum(round_.pages for round_ in later) * PAGE_BYTES)
     message = f"The guest kept writing: {plural(len(later), 'more round')} re-sent {sent}."
@@ -142,15 +143,17 @@ def _later_rounds_cause(
 
 
 def _low_throughput_cause(
-    record: Record,
+    record: Attempt,
     live: Sequence[RoundRecord],
     expected_rate: float,
     slow_s: float,
-    other_attempts: Sequence[Record],
+    other_attempts: Sequence[Attempt],
 ) -> Cause:
     speeds = f"{format_rate(wire_rate(live))} instead of {format_rate(expected_rate)}"
+    predicted = record["predicted"]
+    assert predicted is not None, "the expected rate comes from the prediction"
     basis = Evidence(
-        f"The estimate was {format_rate(expected_rate)}, based on {record['predicted']['basis']}."
+        f"The estimate was {format_rate(expected_rate)}, based on {predicted['basis']}."
     )
     if record["policy"].partition(":")[0] == PACING_POLICY:
         message = f"The policy paced the transfer: {speeds}."
@@ -167,7 +170,7 @@ def _low_throughput_cause(
     return Cause("wire", f"Network throughput was {speeds}.", slow_s, evidence)
 
 
-def _other_traffic(record: Record, live: Sequence[RoundRecord]) -> tuple[Evidence, ...]:
+def _other_traffic(record: Attempt, live: Sequence[RoundRecord]) -> tuple[Evidence, ...]:
     share = other_traffic_share(live)
     if share is None or share < TOLERANCE:
         return ()
@@ -175,9 +178,10 @@ def _other_traffic(record: Record, live: Sequence[RoundRecord]) -> tuple[Evidenc
     return (Evidence(f"Other traffic made up {used} during the migration."),)
 
 
-def _describe_overlap(record: Record, other: Record) -> str:
+def _describe_overlap(record: Attempt, other: Attempt) -> str:
     """Describe how `other` competed for the network, or return an empty string if it did not."""
-    nodes = {record["source"], record["target"]} & {other["source"], other["target"]}
+    others = (other["source"], other["target"])
+    nodes = [node for node in (record["source"], record["target"]) if node and node in others]
     if other["attempt"] == record["attempt"] or other["network"] != record["network"] or not nodes:
         return ""
     ends = [attempt["ended_at"] or float("inf") for attempt in (record, other)]
@@ -188,7 +192,7 @@ def _describe_overlap(record: Record, other: Record) -> str:
     return f"{named} for {format_duration(both_s)}, on the same network of {min(nodes)}."
 
 
-def _switchover_causes(record: Record, rounds: Rounds, log: Sequence[Record]) -> Iterator[Cause]:
+def _switchover_causes(record: Attempt, rounds: Rounds, log: Sequence[Record]) -> Iterator[Cause]:
     """Yield the causes from the switchover on, or the unfinished round of an aborted attempt."""
     blackout_s, target = record["blackout_s"] or 0.0, record["target"]
     decided_at = next((event["at"] for event in log if event["id"] in DECISION_EVENTS), None)
@@ -221,7 +225,7 @@ def _page_wait_evidence(postcopy_round: RoundRecord) -> tuple[Evidence, ...]:
     )
 
 
-def _unfinished_cause(record: Record, rounds: Rounds, decided_s: float) -> Cause:
+def _unfinished_cause(record: Attempt, rounds: Rounds, decided_s: float) -> Cause:
     """Return the time from the last finished round or step until the abort."""
     steps, live = record["steps"], rounds.live
     subject = (
@@ -235,7 +239,7 @@ def _unfinished_cause(record: Record, rounds: Rounds, decided_s: float) -> Cause
     )
 
 
-def _unrecorded(record: Record, live: Sequence[RoundRecord]) -> tuple[str, ...]:
+def _unrecorded(record: Attempt, live: Sequence[RoundRecord]) -> tuple[str, ...]:
     """Name the unrecorded load that may explain a transfer limited by neither its rate nor its
     CPU.
     """

@@ -3,6 +3,9 @@
 from collections.abc import Sequence
 
 from coordinator.why.causes import Answer, Cause, Record, as_sentence, to_evidence
+from protocol.api.attempts import Attempt
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 from protocol.event_ids import EventId
 
 PLACEMENT_EVENTS = (
@@ -24,7 +27,7 @@ RELOCATION_EVENTS = (
 """Events that explain a start on another node."""
 
 
-def explain_placement(vm: Record, attempts: Sequence[Record], log: Sequence[Record]) -> Answer:
+def explain_placement(vm: Vm, attempts: Sequence[Attempt], log: Sequence[Record]) -> Answer:
     """Explain how the VM came to its node. `log` has its group's events, oldest first."""
     where, placing_event = f"It is on {vm['node']}.", None
     for event in reversed(log):
@@ -51,7 +54,7 @@ def explain_placement(vm: Record, attempts: Sequence[Record], log: Sequence[Reco
     return Answer("place", where, (cause,))
 
 
-def _migration_cause(event: Record, attempts: Sequence[Record]) -> Cause:
+def _migration_cause(event: Record, attempts: Sequence[Attempt]) -> Cause:
     record = next((attempt for attempt in attempts if attempt["attempt"] == event["attempt"]), None)
     why = "its record no longer exists"
     if record is not None:
@@ -82,7 +85,7 @@ def _start_cause(event: Record, log: Sequence[Record]) -> Cause:
     return Cause(code, message, evidence=tuple(map(to_evidence, (*preceding, event))))
 
 
-def explain_state(vm: Record, node: Record | None, log: Sequence[Record]) -> Answer | None:
+def explain_state(vm: Vm, node: Node | None, log: Sequence[Record]) -> Answer | None:
     """Explain why the VM is not running on `node`, its owner.
 
     Return None if it appears to be running.

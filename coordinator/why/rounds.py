@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from coordinator.migration.history import MIN_SAMPLE_BYTES, NO_HISTORY_PREFIXES, RATE_LIMITED_SHARE
 from coordinator.migration.predictions import CPU_BOUND_SHARE, TOLERANCE
-from coordinator.why.causes import Record
+from protocol.api.attempts import Attempt
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Step
 
@@ -21,7 +21,7 @@ class Rounds:
     postcopy_round: RoundRecord | None = None
 
 
-def split_rounds(record: Record) -> Rounds:
+def split_rounds(record: Attempt) -> Rounds:
     rounds = tuple(RoundRecord(**fields) for fields in record["rounds"])
     if rounds and Step.PULL.value in record["steps"] and not rounds[-1].dirty_pages_at_end:
         return Rounds(rounds[:-1], postcopy_round=rounds[-1])
@@ -53,7 +53,7 @@ def first_nonconverging_round(rounds: Sequence[RoundRecord]) -> RoundRecord | No
     return earliest
 
 
-def predicted_rate(record: Record) -> float:
+def predicted_rate(record: Attempt) -> float:
     """Return the throughput expected from earlier migrations or a limit, or 0 if it was only
     assumed.
     """
@@ -100,12 +100,12 @@ def other_traffic_share(rounds: Sequence[RoundRecord]) -> float | None:
     return max(0.0, 1 - sum(round_.wire_bytes for round_ in counted) / left)
 
 
-def is_rate_limited(record: Record, rounds: Sequence[RoundRecord]) -> bool:
+def is_rate_limited(record: Attempt, rounds: Sequence[RoundRecord]) -> bool:
     limit: int = record["travel"]["rate_bytes_per_s"]
     return limit > 0 and wire_rate(rounds) >= RATE_LIMITED_SHARE * limit
 
 
-def is_cpu_bound(record: Record, rounds: Sequence[RoundRecord]) -> bool:
+def is_cpu_bound(record: Attempt, rounds: Sequence[RoundRecord]) -> bool:
     """Return whether the sender threads were CPU-bound."""
     streams: int = record["travel"]["streams"]
     seconds = sum(round_.seconds for round_ in rounds) * streams

@@ -5,10 +5,13 @@ from collections.abc import Sequence
 from coordinator.why.causes import Answer, Record
 from coordinator.why.outages import explain_downtime
 from coordinator.why.placement import explain_placement, explain_state
+from protocol.api.attempts import Attempt
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 
 
 def explain_vm(
-    vm: Record, node: Record | None, attempts: Sequence[Record], log: Sequence[Record], now: float
+    vm: Vm, node: Node | None, attempts: Sequence[Attempt], log: Sequence[Record], now: float
 ) -> tuple[str, tuple[Answer, ...]]:
     """Return a summary of the VM and the answers that apply to it.
 

@@ -7,12 +7,12 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from coordinator.migration.io.schemas import Round
 from lab.experiment.design import COLUMNS, Experiment, Plot, quantities
 from lab.experiment.stats import Spread
 from lab.experiment.testbed import Case
 from lab.report import plots
 from lab.report.page import Section, Table, render_page
+from protocol.api.attempts import Round
 from protocol.units import exact_size, format_rate
 
 Run = dict[str, Any]
@@ -38,7 +38,7 @@ def write_results(
     columns = [*keys, *COLUMNS[2:]]
     _write_csv(folder / "migrations.csv", columns, runs)
     rounds = ({**run, **row} for run in runs for row in run.get("each_round", ()))
-    _write_csv(folder / "rounds.csv", [*keys, *Round.model_fields], rounds)
+    _write_csv(folder / "rounds.csv", [*keys, *Round.__annotations__], rounds)
     starts = [entry for entry in entries if "design" in entry]
     data = {
         "name": experiment.name,

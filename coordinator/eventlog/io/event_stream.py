@@ -251,7 +251,7 @@ class EventStream:
         progressed, self._attempts = self._attempts, set()
         for number in sorted(progressed):
             if (data := self.snapshot().attempt(number)) is not None:
-                self._offer(self._subscribers, number, to_json(from_status.attempt(data)))
+                self._offer(self._subscribers, number, to_json(data))
 
     async def _publish_state(self, form: str) -> None:
         state = STATE_FORMS[form](await self.pacer.caught_up())

@@ -4,7 +4,16 @@ import functools
 import operator
 from enum import EnumType
 from types import UnionType
-from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints, is_typeddict
+from typing import (
+    Annotated,
+    Any,
+    NotRequired,
+    Union,
+    get_args,
+    get_origin,
+    get_type_hints,
+    is_typeddict,
+)
 
 from pydantic import Field, GetPydanticSchema, create_model
 
@@ -48,4 +57,6 @@ def _model(kind: type) -> type[Answered]:
 
 
 def _marks(hint: Any) -> tuple[Any, ...]:
+    if get_origin(hint) is NotRequired:
+        (hint,) = get_args(hint)
     return get_args(hint)[1:] if get_origin(hint) is Annotated else ()

@@ -1,9 +1,12 @@
 """The body of every error response."""
 
+from typing import Annotated
+
 from pydantic import Field
 
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered
-from coordinator.migration.io.schemas import Attempt
+from protocol.api.attempts import Attempt
 
 
 def _is_none(value: object) -> bool:
@@ -26,4 +29,6 @@ class Problem(Answered):
 
 class Error(Answered):
     error: Problem
-    record: Attempt | None = Field(None, description="the record of a refused migration")
+    record: Annotated[Attempt | None, DERIVED] = Field(
+        None, description="the record of a refused migration"
+    )

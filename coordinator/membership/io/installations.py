@@ -12,8 +12,8 @@ from coordinator.membership.installations import SetInstallation
 from coordinator.membership.io.schemas import Cluster
 from coordinator.membership.upgrades import UpdateFunctionalLevel, UpdateVmVersion
 from coordinator.status.io import from_status
-from coordinator.vms.io.schemas import Vm
 from protocol.api.nodes import WindowsRelease
+from protocol.api.vms import Vm
 from protocol.error_codes import ErrorCode
 from protocol.installation import Edition, Management
 from protocol.names import NodeName, VmName
@@ -111,4 +111,4 @@ class InstallationHandlers:
         vm = VmName(call.path_params["vm"])
         reply = await self._core.ask(UpdateVmVersion(vm), OK)
         vm_data = self._core.snapshot.vm(vm) if is_success(reply) else None
-        return reply if vm_data is None else Reply(OK, from_status.vm(vm_data))
+        return reply if vm_data is None else Reply(OK, vm_data)

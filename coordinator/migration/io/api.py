@@ -1,27 +1,18 @@
 """Routes and handlers for live migrations and their attempts."""
 
-from typing import Any
-
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import ACCEPTED, CONFLICT, NOT_FOUND, OK, Call, Reply, route, to_reply
 from coordinator.membership.io.api import node_reply
 from coordinator.migration.attempts import CancelAttempt, already_decided
 from coordinator.migration.io.attempt_query import AttemptFilter, AttemptQuery
 from coordinator.migration.io.options import option_overrides
-from coordinator.migration.io.schemas import (
-    Asked,
-    Attempt,
-    AttemptsQuery,
-    LimitBody,
-    MemoryMap,
-    MigrateBody,
-)
+from coordinator.migration.io.schemas import Asked, AttemptsQuery, LimitBody, MemoryMap, MigrateBody
 from coordinator.migration.memory_maps import ReadMemoryMap, already_ended
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.rate_limit import LimitNode
 from coordinator.requests import Declined, Response
 from coordinator.status.attempts import stored_attempt_data
-from coordinator.status.io import from_status
+from protocol.api.attempts import Attempt
 from protocol.api.nodes import Node
 from protocol.names import AttemptId, NodeName, VmName
 
@@ -46,12 +37,12 @@ class MigrationHandlers:
         record = self._refusal_record(response)
         return reply if record is None else Reply(reply.status, {**reply.data, "record": record})
 
-    def _refusal_record(self, response: Response) -> dict[str, Any] | None:
+    def _refusal_record(self, response: Response) -> Attempt | None:
         """Return the record of the refused attempt, or None if the request did not create one."""
         if not isinstance(response, Declined) or response.attempt is None:
             return None
         row = self._core.snapshot.state.cache.attempts.get(response.attempt)
-        return None if row is None else from_status.attempt(stored_attempt_data(row))
+        return None if row is None else stored_attempt_data(row)
 
     @route("GET", "/attempts", list[Attempt], query=AttemptsQuery)
     async def attempts(self, call: Call) -> Reply:

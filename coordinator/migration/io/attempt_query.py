@@ -7,10 +7,9 @@ from coordinator.history.io.attempts import attempts_down_from, read_attempt
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.pacing import batches
 from coordinator.status.attempts import stored_attempt_data
-from coordinator.status.io import from_status
-from coordinator.status.io.from_status import Data
 from coordinator.store.interface import Store
 from coordinator.store.rows import AttemptRow
+from protocol.api.attempts import Attempt
 from protocol.names import AttemptId, VmName
 
 STEP_RECORDS = 16
@@ -42,11 +41,11 @@ class AttemptQuery:
     def __init__(self, core: CoreClient, store: Store) -> None:
         self._core, self._store = core, store
 
-    async def get(self, number: int) -> Data | None:
+    async def get(self, number: int) -> Attempt | None:
         data = self._core.snapshot.attempt(number)
         if data is None and (row := await self.old_row(number)) is not None:
             data = stored_attempt_data(row)
-        return None if data is None else from_status.attempt(data)
+        return data
 
     async def old_row(self, number: int) -> AttemptRow | None:
         """Return the stored attempt if it is old enough to have left the cache."""
@@ -54,7 +53,7 @@ class AttemptQuery:
             return None
         return await read_attempt(self._store, AttemptId(number))
 
-    async def newest(self, limit: int, wanted: AttemptFilter) -> list[Data]:
+    async def newest(self, limit: int, wanted: AttemptFilter) -> list[Attempt]:
         """Return up to `limit` matching attempts, newest first."""
         snapshot = self._core.snapshot
         cache, floor = snapshot.state.cache, snapshot.state.cache.attempts_floor
@@ -84,4 +83,4 @@ class AttemptQuery:
             matches += map(stored_attempt_data, some)
             await self._core.pacer.pause()
         matches.sort(key=lambda attempt: attempt["attempt"], reverse=True)
-        return [from_status.attempt(attempt) for attempt in matches[:limit]]
+        return matches[:limit]

@@ -1,17 +1,19 @@
 """Routes and handlers that say what would refuse a move or an import."""
 
+from typing import Annotated
+
 from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered, Name, Query, VhdPath
 from coordinator.io.api.route import NOT_FOUND, OK, Call, Reply, error, route
 from coordinator.migration import compatibility
 from coordinator.networks import switches
 from coordinator.requests import Declined
-from coordinator.status.io import from_status
 from coordinator.store.rows import VmRow
-from coordinator.vms.io.schemas import Vm
 from coordinator.vms.io.transfers import ImportBody, import_request
+from protocol.api.vms import Vm
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.naming import resolve, spellings
@@ -30,7 +32,7 @@ class Incompatibility(Answered):
 
 
 class CompatibilityReport(Answered):
-    vm: Vm
+    vm: Annotated[Vm, DERIVED]
     incompatibilities: list[Incompatibility]
 
 
@@ -86,4 +88,4 @@ class CompatibilityHandlers:
             for refusal in refusals
             for number in (cut_off if refusal.code == ErrorCode.NO_SWITCH and cut_off else [None])
         ]
-        return Reply(OK, {"vm": from_status.vm(snapshot.vm_of(vm)), "incompatibilities": rows})
+        return Reply(OK, {"vm": snapshot.vm_of(vm), "incompatibilities": rows})

@@ -4,7 +4,9 @@ from typing import Annotated
 
 from pydantic import Field
 
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered, Body, Bytes, Count, Name, Rate, Seconds
+from protocol.api.attempts import COPY, SETUP, Figure, Savings, Spread
 from protocol.messages.forecasts import RECORDING_INTERVAL_S_MIN, RECORDING_S_MAX
 from protocol.migration_options import Compress, Marking
 
@@ -66,33 +68,6 @@ class ReadRecordBody(Body):
 
 # ---- Responses
 
-COPY = "the part of the total time that the rounds and the switchover take"
-SETUP = "the rest of the total time: reserving memory, connecting and cleaning up"
-
-
-class Spread(Answered):
-    likely: float
-    least: float
-    most: float
-
-
-class Figure(Spread):
-    limit: float = Field(description="the upper bound that the policy's rules impose")
-
-
-class Savings(Answered):
-    """Expected savings in transferred bytes, based on earlier migrations; null where there is no
-    data.
-    """
-
-    kept_share: Spread = Field(
-        description="fraction of the first round's pages cached on the target"
-    )
-    packed_share: Spread | None = Field(
-        description="compressed size of the other pages, as a fraction"
-    )
-    delta_share: Spread = Field(description="fraction of that size sent in later rounds")
-
 
 class Point(Answered):
     """Memory dirtied within `seconds`, counting each page once."""
@@ -105,10 +80,12 @@ class Point(Answered):
 
 class ForecastFigures(Answered):
     policy: str
-    rounds: Figure = Field(description="including the final round, in which the guest is paused")
-    wire_bytes: Figure
-    total_s: Figure
-    blackout_s: Figure
+    rounds: Annotated[Figure, DERIVED] = Field(
+        description="including the final round, in which the guest is paused"
+    )
+    wire_bytes: Annotated[Figure, DERIVED]
+    total_s: Annotated[Figure, DERIVED]
+    blackout_s: Annotated[Figure, DERIVED]
     reason: str = Field(description="why pre-copy would end")
     ends_by_itself: bool = Field(
         description="false if pre-copy does not converge and only a limit ends it"
@@ -126,13 +103,15 @@ class Estimate(Answered):
     source: str
     target: str | None = Field(description="null if no node has enough free memory")
     basis: str = Field(description="the source of the throughput estimate")
-    wire_bytes_per_s: Spread
+    wire_bytes_per_s: Annotated[Spread, DERIVED]
     zero_share: float
     packed_share: float = Field(description="compressed size of the pages, as a fraction")
-    savings: Savings | None = Field(description="null if every page is sent in full")
+    savings: Annotated[Savings | None, DERIVED] = Field(
+        description="null if every page is sent in full"
+    )
     curve: list[Point]
     cost_s: float = Field(description="time spent scanning the guest's memory")
-    setup_s: Spread = Field(description=SETUP)
+    setup_s: Annotated[Spread, DERIVED] = Field(description=SETUP)
     policies: list[Forecast]
 
 
@@ -157,41 +136,7 @@ class DrainEstimate(Answered):
     not_live: dict[str, str] = Field(
         {}, description="the type of each move that is not in the total"
     )
-    total_s: Figure
-
-
-class Predicted(Answered):
-    """The prediction for an attempt. `bounds` gives least, most and limit for each figure."""
-
-    policy: str
-    rounds: float
-    wire_bytes: float
-    total_s: float
-    blackout_s: float
-    bounds: dict[str, list[float]]
-    copy_s: float = Field(description=COPY)
-    setup_s: Spread = Field(description=SETUP)
-    wire_bytes_per_s: float
-    basis: str
-    savings: Savings | None
-    curve: list[list[float]] = Field(description="pairs of seconds and bytes dirtied within them")
-    reason: str
-    ends_by_itself: bool
-
-
-class Explained(Answered):
-    """The measured result compared with the prediction. Ratios are measured / predicted."""
-
-    within_bounds: bool
-    outside: list[str]
-    errors: dict[str, float]
-    copy_s: float = Field(description=f"as measured, {COPY}")
-    setup_s: float = Field(description=f"as measured, {SETUP}")
-    goodput_ratio: float
-    dirtying_ratio: float
-    travelled_ratio: float = Field(description="for the bytes sent in the first round")
-    cpu_share: float
-    sentence: str
+    total_s: Annotated[Figure, DERIVED]
 
 
 class RecordingPart(Answered):

@@ -17,63 +17,9 @@ from coordinator.io.api.models import (
     Seconds,
     VhdPath,
 )
-from coordinator.migration.io.forecast_schemas import Explained, PolicyName, Predicted
+from coordinator.migration.io.forecast_schemas import PolicyName
 from protocol.migration_options import Compress, Marking
-from protocol.names import Outcome, Priority, Verify
-
-
-class Round(Answered):
-    round: int
-    pages: int
-    zero_pages: int
-    wire_bytes: int
-    seconds: float
-    dirty_pages_at_end: int
-    packed_pages: int = Field(description="pages sent compressed")
-    delta_pages: int = Field(description="pages sent as deltas")
-    kept_pages: int = Field(description="pages skipped because the target had them cached")
-    left_pages: int = Field(
-        description="pages deferred to the next round because they were dirtied again"
-    )
-    cpu_s: float = Field(description="CPU time of the sender threads")
-    throttle: float = Field(description="fraction of CPU time taken from the guest")
-    resumed: int = Field(description="number of reconnects")
-    stood_s: float = Field(description="time stalled while reconnecting; not included in `seconds`")
-    resumed_over: str | None = Field(description="the network of the last reconnect")
-    awaited_pages: int = Field(description="post-copy: pages that the guest had to wait for")
-    median_wait_s: float = Field(description="post-copy: median wait for such a page")
-    p99_wait_s: float = Field(description="post-copy: 99th percentile of that wait")
-    nic_bytes: int | None = Field(
-        description="all bytes sent through the same NIC during the round; null if unknown"
-    )
-    compared_pages: int = Field(
-        description="pages compared with a copy to find the dirty ones; 0 with another tracker"
-    )
-    compare_s: float = Field(description="the time of that comparison; not included in `seconds`")
-
-
-class Travel(Answered):
-    """The transfer options of a migration."""
-
-    streams: int
-    compress: Compress
-    level: int
-    delta_bytes: int
-    kept: bool
-    checked: bool
-    stripe: bool = Field(description="streams are spread over all reachable networks")
-    marking: Marking
-    rate_bytes_per_s: int = Field(description="the lowest applicable rate limit; 0 for none")
-    downtime_s: float
-    encrypted: bool = Field(description="all traffic between the two nodes is encrypted")
-
-
-class Live(Answered):
-    step: str
-    round: int | None
-    pages_sent: int
-    pages_total: int
-    seconds: float
+from protocol.names import Priority, Verify
 
 
 class MemoryMap(Answered):
@@ -97,60 +43,6 @@ class MemoryMap(Answered):
     dirty: list[int] = Field(description="percentage of each cell; at least 1 if any page is")
     unused_bytes: int = Field(description="memory that is not in use, and is not transferred")
     unused: list[int] = Field(description="percentage of each cell; at least 1 if any page is")
-
-
-class Attempt(Answered):
-    attempt: int
-    vm: str
-    source: str
-    target: str | None
-    network: str | None
-    outcome: Outcome | None
-    hresult: str | None = Field(
-        None, description="the Windows error of an attempt that did not complete: 0x800700AA"
-    )
-    reason: str
-    memory_lost: str = Field(
-        description="why the guest was lost after the commit; empty if it was not. The outcome is "
-        "then completed, but the VM has to start again"
-    )
-    total_s: float | None
-    blackout_s: float | None = Field(
-        description="the sum of the parts in `blackout`; null until the source has reported its "
-        "parts"
-    )
-    blackout: dict[str, float]
-    rounds: list[Round]
-    wire_bytes: int
-    goodput_bytes_per_s: float
-    verified: bool | None
-    waited_s: float = Field(
-        description="time spent waiting for a coordinator after copying, with the guest running"
-    )
-    predicted: Predicted | None = Field(description="the prediction; null if there is none")
-    explained: Explained | None = Field(
-        description="comparison with the prediction; null unless the migration completed and had "
-        "one"
-    )
-    policy: str
-    verify: Verify
-    travel: Travel
-    priority: Priority | None = Field(
-        description="queue priority; null if queueing was not requested"
-    )
-    queued_s: float = Field(description="time spent in the queue")
-    decision: str
-    state: str = Field(
-        description="Queued, Open, Reserving, Travelling (copying memory), Deciding, Settled, "
-        "Reconciling or Closed"
-    )
-    asked_at: float
-    ended_at: float | None
-    because: str = Field(description="why the cluster started it; empty if an operator did")
-    steps: dict[str, float] = Field(
-        description="for each step, seconds from the start until the coordinator learned of it"
-    )
-    live: Live | None = Field(description="current progress; null once the attempt has ended")
 
 
 DEFAULT_ATTEMPT_LIMIT = 100

@@ -4,6 +4,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered
 from coordinator.io.api.setting_fields import (
     checked_type,
@@ -11,6 +12,7 @@ from coordinator.io.api.setting_fields import (
     response_field,
     with_settings,
 )
+from protocol.api.vms import NetworkAdapter
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.setting import Value, VmSetting
 from protocol.vm_settings.switches import SWITCH_SETTINGS
@@ -46,18 +48,13 @@ class MacRangeBody(ChangesBody):
     mac_maximum: Mac | None = Field(None, description="a MAC address, such as 00155D0100FF")
 
 
-@with_settings(ADAPTER_SETTINGS.values(), response_field)
-class NetworkAdapter(Answered):
-    number: int = Field(description="identifies it within its VM, or a node's within its switch")
-    mac: str = Field(description="12 hex digits; zeros until a dynamic address is assigned")
-    address: str = Field(description="the VM's address, for its first adapter")
-
-
 @with_settings(SWITCH_SETTINGS.values(), response_field)
 class NodeSwitch(Answered):
     node: str
     network: str = Field(description="the network that an external switch leads to")
-    host_adapters: list[NetworkAdapter] = Field(description="the node's own adapters on it")
+    host_adapters: Annotated[list[NetworkAdapter], DERIVED] = Field(
+        description="the node's own adapters on it"
+    )
 
 
 class SwitchNamed(Answered):

@@ -5,11 +5,12 @@ from coordinator.io.api.models import NewNameBody
 from coordinator.io.api.route import ACCEPTED, NOT_FOUND, OK, Call, Reply, route
 from coordinator.requests import Request
 from coordinator.resources.control import FailResource, RefreshGroup, SetResource, SwitchResource
-from coordinator.resources.io.schemas import Refreshed, Resource, SettingsBody
+from coordinator.resources.io.schemas import SettingsBody
 from coordinator.resources.names import RenameResource
 from coordinator.status.io.list_schemas import ResourcesQuery
 from coordinator.status.io.listing import list_resources
 from coordinator.store.group_rows import CONFIGURATION
+from protocol.api.groups import Refreshed, Resource
 from protocol.names import VmName
 
 

@@ -7,13 +7,10 @@ from coordinator.status import vm_table
 from coordinator.status.nodes import release_data
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Row
-from protocol.names import Workload
+from protocol.api.attempts import Attempt, MigrationInStatus
 from protocol.windows.personalities import Personality
-from protocol.workload import format_workload
 
 Data = dict[str, Any]
-
-LIVE_FIELDS = ("step", "round", "pages_sent", "pages_total")
 
 
 def status(snapshot: StatusSnapshot) -> Data:
@@ -36,10 +33,20 @@ def _activity(snapshot: StatusSnapshot) -> Data:
         "waiting": snapshot.waiting,
         "view": snapshot.view,
         "migrations": [
-            {key: data[key] for key in ("attempt", "vm", "source", "target", "state")}
+            _migration_line(data)
             for data in snapshot.open_attempts
-            if data["outcome"] is None or "since_s" in data
+            if data["outcome"] is None or data["live"] is not None
         ],
+    }
+
+
+def _migration_line(attempt: Attempt) -> MigrationInStatus:
+    return {
+        "attempt": attempt["attempt"],
+        "vm": attempt["vm"],
+        "source": attempt["source"],
+        "target": attempt["target"],
+        "state": attempt["state"],
     }
 
 
@@ -63,19 +70,6 @@ def cluster(snapshot: StatusSnapshot) -> Data | None:
             for node in snapshot.node_facts
         ],
     }
-
-
-def vm(data: Data) -> Data:
-    return {**data, "workload": format_workload(Workload(**data["workload"]))}
-
-
-def attempt(data: Data) -> Data:
-    """Return an attempt's record. `live` holds its progress until both nodes have cleaned up."""
-    record = {key: value for key, value in data.items() if key not in (*LIVE_FIELDS, "since_s")}
-    live = None
-    if "since_s" in data:
-        live = {**{key: data[key] for key in LIVE_FIELDS}, "seconds": data["since_s"]}
-    return {**record, "live": live}
 
 
 def find(rows: tuple[Data, ...], key: str, value: object) -> Data | None:

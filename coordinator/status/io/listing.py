@@ -9,7 +9,6 @@ from coordinator.io.api.pacing import ENCODED_ROWS, JsonArray, batches
 from coordinator.io.api.route import Reply
 from coordinator.resources import core_groups
 from coordinator.status import vm_table
-from coordinator.status.io import from_status
 from coordinator.status.io.list_schemas import (
     GroupsQuery,
     NodesQuery,
@@ -18,10 +17,12 @@ from coordinator.status.io.list_schemas import (
     VhdsQuery,
     VmsQuery,
 )
-from coordinator.status.snapshot import Data, StatusSnapshot
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.storage import vhds_of
 from coordinator.status.vm_table import Index, VmEntry
 from coordinator.storage.disks import queries
+from protocol.api.groups import Group, Resource
+from protocol.api.vms import Vm
 from protocol.names import NodeName, ResourceState, VmName, VolumeName
 from protocol.vm_files import node_of
 
@@ -60,9 +61,9 @@ async def list_vms(core: CoreClient, query: VmsQuery) -> Reply:
     state = None if query.state is None else ResourceState(query.state)
     index = (state or vm_table.ALL) if query.node is None else vm_table.on_node(query.node, state)
 
-    def rows(snapshot: StatusSnapshot, entry: VmEntry) -> Sequence[Data]:
+    def rows(snapshot: StatusSnapshot, entry: VmEntry) -> Sequence[Vm]:
         is_wanted = query.matches_name(entry.row.name)
-        return [from_status.vm(snapshot.listed_vm(entry.row))] if is_wanted else ()
+        return [snapshot.listed_vm(entry.row)] if is_wanted else ()
 
     return await _fill(core, _Page(query.limit), index, query.after or "", STEP_VMS, rows)
 
@@ -73,14 +74,14 @@ async def list_groups(core: CoreClient, query: GroupsQuery) -> Reply:
         has_state = query.state in (None, entry.summary["state"]) or bool(entry.row.spec.volumes)
         return has_state and query.matches_name(entry.row.name)
 
-    def rows(group: Data) -> Sequence[Data]:
+    def rows(group: Group) -> Sequence[Group]:
         return [group] if _matches(query, group, group) else ()
 
     return _check_node(core, query) or await _from_groups(core, query, may_match, rows)
 
 
 async def list_resources(core: CoreClient, query: ResourcesQuery) -> Reply:
-    def rows(group: Data) -> Sequence[Data]:
+    def rows(group: Group) -> Sequence[Resource]:
         return [resource for resource in group["resources"] if _matches(query, group, resource)]
 
     if refusal := _check_node(core, query):
@@ -159,7 +160,7 @@ def _check_node(core: CoreClient, query: OwnedQuery) -> Reply | None:
     return core.unknown_node(node)
 
 
-def _matches(query: GroupsQuery | ResourcesQuery, group: Data, row: Data) -> bool:
+def _matches(query: GroupsQuery | ResourcesQuery, group: Group, row: Group | Resource) -> bool:
     return (
         query.state in (None, row["state"])
         and query.node in (None, group["owner"])
@@ -177,7 +178,7 @@ async def _from_groups(
     core: CoreClient,
     query: GroupsQuery | ResourcesQuery,
     may_match: Callable[[VmEntry], bool],
-    rows_of: Callable[[Data], Sequence[Data]],
+    rows_of: Callable[[Group], Sequence[object]],
 ) -> Reply:
     """List what `rows_of` takes from each group."""
     page, start = _Page(query.limit), (-1, "") if query.after is None else _position(query.after)
@@ -185,7 +186,7 @@ async def _from_groups(
         core_groups = core.snapshot.core_groups()
         page.add(rows_of(group) for group in core_groups if _position(group["name"]) > start)
 
-    def rows(snapshot: StatusSnapshot, entry: VmEntry) -> Sequence[Data]:
+    def rows(snapshot: StatusSnapshot, entry: VmEntry) -> Sequence[object]:
         is_wanted = entry.row.clustered and may_match(entry)
         return rows_of(snapshot.group_status.of_vm(entry.row)) if is_wanted else ()
 
@@ -199,7 +200,7 @@ async def _fill(
     index: Index,
     after: str,
     step: int,
-    rows: Callable[[StatusSnapshot, VmEntry], Sequence[Data]],
+    rows: Callable[[StatusSnapshot, VmEntry], Sequence[object]],
 ) -> Reply:
     async with aclosing(core.pacer.vms(index, after, step)) as steps:
         async for snapshot, entries in steps:

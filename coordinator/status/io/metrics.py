@@ -19,6 +19,7 @@ from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.summary import vm_counts
 from coordinator.status.vms import vm_activity
 from coordinator.store.rows import VmRow
+from protocol.api.attempts import Attempt
 from protocol.api.nodes import NodeFacts
 from protocol.names import PAGE_BYTES, NodeState, Outcome
 
@@ -54,9 +55,7 @@ def collect_metrics(
     yield _vm_counts(snapshot)
     yield from _volume_metrics(snapshot.volumes)
     yield from _migration_metrics(_migration_totals(snapshot, summary or Summary()))
-    yield from _active_migration_metrics(
-        [attempt for attempt in snapshot.open_attempts if "since_s" in attempt]
-    )
+    yield from _active_migration_metrics(snapshot.open_attempts)
     yield _counter(
         "hvlab_events",
         "Events logged since the first scrape of this coordinator.",
@@ -230,12 +229,12 @@ def _migration_metrics(totals: Totals) -> Iterator[Metric]:
     )
 
 
-def _active_migration_metrics(attempts: Sequence[Data]) -> Iterator[Metric]:
+def _active_migration_metrics(attempts: Sequence[Attempt]) -> Iterator[Metric]:
     """Yield the metrics of migrations in progress."""
-    sent = [(attempt, float(attempt["pages_sent"] * PAGE_BYTES)) for attempt in attempts]
+    active = [(attempt, live) for attempt in attempts if (live := attempt["live"]) is not None]
     labels = ("vm", "source", "target")
 
-    def samples(values: Iterable[tuple[Data, float]]) -> Samples:
+    def samples(values: Iterable[tuple[Attempt, float]]) -> Samples:
         return (
             ([attempt["vm"], attempt["source"], attempt["target"] or ""], value)
             for attempt, value in values
@@ -245,13 +244,17 @@ def _active_migration_metrics(attempts: Sequence[Data]) -> Iterator[Metric]:
         "hvlab_migration_sent_bytes",
         "Memory sent so far by a migration in progress.",
         labels,
-        samples(sent),
+        samples((attempt, live["pages_sent"] * PAGE_BYTES) for attempt, live in active),
     )
     yield _gauges(
         "hvlab_migration_sent_bytes_per_second",
         "Average send rate of a migration in progress.",
         labels,
-        samples((attempt, n / attempt["since_s"]) for attempt, n in sent if attempt["since_s"] > 0),
+        samples(
+            (attempt, live["pages_sent"] * PAGE_BYTES / live["seconds"])
+            for attempt, live in active
+            if live["seconds"] > 0
+        ),
     )
 
 

@@ -9,7 +9,8 @@ from coordinator.io.api.models import Answered
 from coordinator.networks.io.schemas import NetworkInStatus
 from coordinator.quorum.io.schemas import Quorum
 from coordinator.storage.io.schemas import VolumeInStatus
-from coordinator.vms.io.group_schemas import GroupInStatus
+from protocol.api.attempts import MigrationInStatus
+from protocol.api.groups import GroupInStatus
 from protocol.api.nodes import NodeInStatus
 from protocol.names import NodeState, ResourceState
 
@@ -17,14 +18,6 @@ from protocol.names import NodeState, ResourceState
 class Waiting(Answered):
     group: str
     reason: str
-
-
-class MigrationInStatus(Answered):
-    attempt: int
-    vm: str
-    source: str
-    target: str | None
-    state: str
 
 
 class Rejection(Answered):
@@ -66,7 +59,9 @@ class _StatusFields(BaseModel):
     isolation_waits: list[IsolationWait] = Field(description="VMs that wait for an isolated node")
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None
-    migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
+    migrations: Annotated[list[MigrationInStatus], DERIVED] = Field(
+        description="running and queued live migrations"
+    )
     rejected: list[Rejection] = Field(
         default_factory=list,
         description="this coordinator's recent authentication failures; not in the event stream",
@@ -78,8 +73,10 @@ class _StatusFields(BaseModel):
 
 class Status(_StatusFields, Answered):
     nodes: Annotated[list[NodeInStatus], DERIVED]
-    groups: list[GroupInStatus]
-    unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
+    groups: Annotated[list[GroupInStatus], DERIVED]
+    unclustered: Annotated[list[GroupInStatus], DERIVED] = Field(
+        description="VMs that are not cluster groups"
+    )
     waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     saved: list[str] = Field(description="VMs that resume from a saved state when they start")
     paused: list[str] = Field(description="VMs that a user has paused")

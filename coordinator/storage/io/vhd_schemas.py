@@ -1,7 +1,5 @@
 """Request and response models for virtual disks and storage moves."""
 
-from typing import Literal
-
 from pydantic import Field
 
 from coordinator.io.api.models import (
@@ -14,7 +12,6 @@ from coordinator.io.api.models import (
     VhdPath,
 )
 from coordinator.vms.io.drive_schemas import HardDriveFields
-from protocol.names import VhdKind
 
 PATH_DESCRIPTION = r"a path such as Volume1/data.vhd or C:\ClusterStorage\Volume1\data.vhd"
 SIZE_DESCRIPTION = "a multiple of 512 bytes, such as 64MiB or a number of bytes"
@@ -44,23 +41,6 @@ class VhdQuery(Query):
     path: VhdPath = Field(description=PATH_DESCRIPTION)
 
 
-class VhdType(Answered):
-    kind: VhdKind
-    format: Literal["vhd", "vhdx"] = Field(description="by its name; that of its exports")
-    parent: str | None = Field(description="of a differencing disk, such as Volume1/base.vhd")
-    parent_full_path: str | None
-
-
-class Vhd(VhdType):
-    volume: str
-    path: str = Field(description="relative to the volume")
-    full_path: str = Field(description="the path as Windows shows it")
-    size_bytes: int
-    vm: str | None = Field(description="the VM that has it; null if it is detached")
-    missing: bool = Field(False, description="present if its VM names a file that is gone")
-    mounted_on: str = Field("", description="present if a node has mounted it")
-
-
 class VhdNamed(Answered):
     path: str
 
@@ -74,8 +54,3 @@ class MoveStorageBody(Body):
 class StorageMoveAsked(Answered):
     vm: str
     move: int
-
-
-class CheckpointFile(Vhd):
-    base_full_path: str = Field(description="the VM's disk, on which this file is a layer")
-    active: bool = Field(description="the guest writes to this file")

@@ -14,7 +14,6 @@ from coordinator.storage.io.vhd_schemas import (
     PATH_DESCRIPTION,
     SIZE_DESCRIPTION,
     CreateVhdBody,
-    Vhd,
     VhdNamed,
     VhdQuery,
 )
@@ -31,6 +30,7 @@ from coordinator.storage.vm.vhd_jobs import (
 from coordinator.storage.vm.vhd_mounts import MountVhd
 from coordinator.storage.vm.vhds import DeleteVhd
 from coordinator.vms.io.transfers import Folder
+from protocol.api.vms import Vhd, VhdDetails
 from protocol.messages.disk_jobs import VhdAction
 from protocol.names import NodeName, VhdKind
 
@@ -89,15 +89,6 @@ class MountVhdBody(VhdBody):
 
 class ReserveBody(Body):
     size: Bytes = Field(description="a size such as 64MiB, or bytes; 0 frees the space")
-
-
-class VhdDetails(Vhd):
-    file_bytes: int | None = Field(description="null if it has no file yet, or a damaged one")
-    block_bytes: int | None
-    identifier: str | None
-    in_use: bool = Field(description="whether a VM is running with it")
-    children: list[str] = Field(description="the differencing disks whose parent it is")
-    problem: str | None = Field(description="why the file, or with check its chain, is unusable")
 
 
 class VhdJob(VhdNamed):

@@ -23,7 +23,7 @@ from coordinator.storage.io.vhd_schemas import (
 from coordinator.storage.vm.moves import CancelStorageMove, MoveVmStorage
 from coordinator.storage.vm.vhds import AddVmDisk, RemoveVmDisk
 from coordinator.vms.io.api import with_vm
-from coordinator.vms.io.schemas import Vm
+from protocol.api.vms import Vm
 from protocol.names import VhdKind, VmName
 
 

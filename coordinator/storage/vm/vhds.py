@@ -29,6 +29,7 @@ from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.api.vms import VhdType
 from protocol.names import DiskFile, NodeName, VhdKind, VmDisk, VmName, VmSpec
 from protocol.naming import file_key, has_file, has_suffix, resolve, same_file
 from protocol.suggestions import unknown_name_message
@@ -205,14 +206,16 @@ def parse_new_path(
     return _check_file_name(state, path, allows_suffix) or parsed
 
 
-def kind_data(state: CoreState, disk: VmDisk) -> dict[str, Any]:
+def kind_data(state: CoreState, disk: VmDisk) -> VhdType:
     """Return the fields that the API has for a disk's kind, format and parent."""
     parent = next(iter(disk.parents), None)
     return {
         "kind": disk.kind.value,
         "format": "vhdx" if is_vhdx(disk.path) else "vhd",
-        "parent": parent and f"{parent.volume}/{parent.path}",
-        "parent_full_path": parent and usage.full_path_on(state, parent.volume, parent.path),
+        "parent": None if parent is None else f"{parent.volume}/{parent.path}",
+        "parent_full_path": None
+        if parent is None
+        else usage.full_path_on(state, parent.volume, parent.path),
     }
 
 

@@ -3,9 +3,8 @@
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import CREATED, INVALID, OK, Call, Reply, error, route
 from coordinator.networks.io.adapter_schemas import NO_CHANGE, AdapterBody
-from coordinator.status.io import from_status
 from coordinator.vms.adapters import AddAdapter, RemoveAdapter, SetAdapter
-from coordinator.vms.io.schemas import Vm
+from protocol.api.vms import Vm
 from protocol.names import VmName
 
 
@@ -38,4 +37,4 @@ class AdapterHandlers:
     ) -> Reply:
         reply = await self._core.ask(request, status)
         vm = self._core.snapshot.vm(request.vm) if is_success(reply) else None
-        return reply if vm is None else Reply(status, from_status.vm(vm))
+        return reply if vm is None else Reply(status, vm)

@@ -20,7 +20,6 @@ from coordinator.io.api.route import (
     error,
     route,
 )
-from coordinator.status.io import from_status
 from coordinator.status.io.list_schemas import VmsQuery
 from coordinator.status.io.listing import list_vms
 from coordinator.vms.create_request import CreateVm
@@ -33,13 +32,13 @@ from coordinator.vms.io.schemas import (
     HighAvailabilityReport,
     MoveVmBody,
     RenameVmBody,
-    Vm,
     VmNamed,
     VmSettingsBody,
 )
 from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.reconfigure import MoveStoppedVm, RenameVm, SetDefaultPaths, SetVm
 from coordinator.vms.roles import SetVmRole
+from protocol.api.vms import Vm
 from protocol.errors import Refused
 from protocol.io.boot_files import check_boot_files
 from protocol.io.disk_image import inspect_image
@@ -318,7 +317,7 @@ def vm_reply(core: CoreClient, name: str, status: int) -> Reply:
     vm = core.snapshot.vm(name)
     if vm is None:
         return core.unknown_vm(name)
-    return Reply(status, from_status.vm(vm))
+    return Reply(status, vm)
 
 
 def with_vm(core: CoreClient, reply: Reply, vm: str) -> Reply:

@@ -2,7 +2,6 @@
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import CREATED, INVALID, NOT_FOUND, OK, Call, Reply, error, route
-from coordinator.status.io import from_status
 from coordinator.vms.drives import (
     AddDvdDrive,
     DriveRequest,
@@ -11,7 +10,7 @@ from coordinator.vms.drives import (
     SetDrive,
 )
 from coordinator.vms.io.drive_schemas import AddDvdDriveBody, SetDriveBody
-from coordinator.vms.io.schemas import Vm
+from protocol.api.vms import Vm
 from protocol.names import VmName
 from protocol.vm_settings.drives import Slot, iso_path_problem, parse_slot
 
@@ -63,7 +62,7 @@ class DriveHandlers:
         if not is_success(reply):
             return reply
         row = self._core.snapshot.vm(request.vm)
-        return Reply(status, from_status.vm(row)) if row else self._core.unknown_vm(request.vm)
+        return Reply(status, row) if row else self._core.unknown_vm(request.vm)
 
 
 def _vm(call: Call) -> VmName:

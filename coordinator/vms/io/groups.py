@@ -7,8 +7,9 @@ from coordinator.resources.io.schemas import SettingsBody
 from coordinator.status.io.list_schemas import GroupsQuery
 from coordinator.status.io.listing import list_groups
 from coordinator.vms.group_operations import MoveGroup, ResetGroupFailures, SetGroup, StartGroup
-from coordinator.vms.io.group_schemas import Group, MoveBody, Moved
+from coordinator.vms.io.group_schemas import MoveBody
 from coordinator.vms.saving import StopGroup
+from protocol.api.groups import Group, Moved
 from protocol.names import NodeName, VmName
 
 

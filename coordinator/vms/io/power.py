@@ -2,9 +2,9 @@
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import ACCEPTED, Call, Reply, route
-from coordinator.status.io import from_status
-from coordinator.vms.io.schemas import ShutDownBody, Vm
+from coordinator.vms.io.schemas import ShutDownBody
 from coordinator.vms.power import PauseVm, ResumeVm, ShutDownVm
+from protocol.api.vms import Vm
 from protocol.names import VmName
 
 
@@ -31,4 +31,4 @@ class PowerHandlers:
     async def _ask(self, request: PauseVm | ResumeVm | ShutDownVm) -> Reply:
         reply = await self._core.ask(request, ACCEPTED)
         vm = self._core.snapshot.vm(request.vm) if is_success(reply) else None
-        return reply if vm is None else Reply(reply.status, from_status.vm(vm))
+        return reply if vm is None else Reply(reply.status, vm)

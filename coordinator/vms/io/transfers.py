@@ -10,12 +10,12 @@ from coordinator.io.api.models import PATH_CHARS_MAX, Body, Name, VhdPath
 from coordinator.io.api.route import ACCEPTED, INVALID, OK, Call, Reply, error, route
 from coordinator.networks.io.adapter_schemas import AdapterBody
 from coordinator.requests import Request
-from coordinator.status.io import from_status
 from coordinator.vms.io.api import check_guest, create_vm_request
 from coordinator.vms.io.creation_schemas import CreateBody
-from coordinator.vms.io.schemas import TransferAsked, Vm
+from coordinator.vms.io.schemas import TransferAsked
 from coordinator.vms.saving import DiscardState, SaveVm
 from coordinator.vms.transfers import CancelTransfer, ExportVm, ImportVm
+from protocol.api.vms import Vm
 from protocol.codec import PROTOCOL_VERSION
 from protocol.errors import BadFrame
 from protocol.names import Epoch, VhdKind, VmDisk, VmName, VmSpec
@@ -73,7 +73,7 @@ class TransferHandlers:
     async def _change_vm(self, call: Call, request: Request, status: int) -> Reply:
         reply = await self._core.ask(request, status)
         vm = self._core.snapshot.vm(call.path_params["vm"])
-        return Reply(status, from_status.vm(vm)) if is_success(reply) and vm is not None else reply
+        return Reply(status, vm) if is_success(reply) and vm is not None else reply
 
     @route("POST", "/vms/{vm}/export", TransferAsked, ACCEPTED, body=ExportBody)
     async def export_vm(self, call: Call) -> Reply:

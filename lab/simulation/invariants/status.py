@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator
 
-from coordinator.status.snapshot import Data, StatusSnapshot
+from coordinator.status.snapshot import StatusSnapshot
 from lab.simulation.cluster import SimCluster
 from lab.simulation.coordinator import SimCoordinator
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.witness import witness_path
+from protocol.api.vms import Vm
 from protocol.names import Hold, NodeName, Timing
 
 SAMPLES = 8
@@ -66,7 +67,7 @@ def status_differences(cluster: SimCluster) -> Iterator[str]:
         yield from _vm_differences(cluster, vm, known)
 
 
-def _vm_differences(cluster: SimCluster, vm: Data, known: set[NodeName]) -> Iterator[str]:
+def _vm_differences(cluster: SimCluster, vm: Vm, known: set[NodeName]) -> Iterator[str]:
     name, state = vm["name"], vm["state"]
     copies = [(n, w) for n, m in cluster.machines.items() for w in m.workers if w.vm == name]
     running = {node for node, worker in copies if worker.is_running()}

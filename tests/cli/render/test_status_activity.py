@@ -15,7 +15,7 @@ def test_status_lists_unfinished_migrations_and_saved_vms():
     route = {"source": "a", "target": "b"}
     attempts = (
         {"attempt": 1, "vm": "old", **route, "state": "Closed", "outcome": "completed"},
-        {"attempt": 2, "vm": "web", **route, "state": "Copying", "outcome": None, "since_s": 1.0},
+        {"attempt": 2, "vm": "web", **route, "state": "Copying", "outcome": None, "live": {}},
     )
     groups = [
         {"name": "web", "state": "Online", "owner": "a", "epoch": 1, "status_information": []},

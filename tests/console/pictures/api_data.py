@@ -11,7 +11,7 @@ WITNESS = {"name": "quorum1", "kind": "Disk", "votes": 1, "state": "Held", "coun
 
 def picture_fields(world):
     snapshot = world.core.snapshot()
-    attempts = [from_status.attempt(attempt) for attempt in snapshot.attempts]
+    attempts = list(snapshot.attempts)
     return {
         "status": from_status.status(snapshot),
         "nodes": snapshot.nodes,

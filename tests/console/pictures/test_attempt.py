@@ -9,7 +9,6 @@ from console.live import memory_map, rates
 from console.live.memory_map import FRAMES_MAX, RECORDINGS_MAX, Recording, Recordings
 from coordinator.migration.attempts import CancelAttempt
 from coordinator.migration.migrate_request import MigrateVm
-from coordinator.status.io import from_status
 from coordinator.why.attempts import explain_attempt
 from protocol.names import PAGE_BYTES, AttemptId, Verify
 from tests.console.pictures.api_data import renamed, text_of
@@ -33,7 +32,7 @@ def record(outcome):
     if outcome == "cancelled":
         world.ask(CancelAttempt(AttemptId(1)))
     world.after(1)
-    return from_status.attempt(world.attempt(1))
+    return world.attempt(1)
 
 
 def drawn(attempt):

@@ -224,8 +224,14 @@ def test_active_attempt_shows_live_progress() -> None:
     )
     shown = build_snapshot(harness.state, Phase.LEADING, {AttemptId(1): conducted}).attempts[0]
 
-    assert (shown["state"], shown["step"], shown["round"]) == ("Travelling", "S6", 0)
-    assert (shown["pages_sent"], shown["pages_total"], shown["since_s"]) == (40, 100, 2.0)
+    assert shown["state"] == "Travelling"
+    assert shown["live"] == {
+        "step": "S6",
+        "round": 0,
+        "pages_sent": 40,
+        "pages_total": 100,
+        "seconds": 2.0,
+    }
     assert (shown["network"], shown["wire_bytes"], shown["outcome"]) == ("migration", 400_000, None)
     assert row.rounds == (), "no row holds it yet"
     assert snapshot(harness).attempts[0]["state"] == "Open"

@@ -50,7 +50,7 @@ class AskedLab:
 
     @property
     def records(self) -> list[Record]:
-        return [from_status.attempt(data) for data in self.snapshot.attempts]
+        return list(self.snapshot.attempts)
 
     @property
     def log(self) -> list[Record]:

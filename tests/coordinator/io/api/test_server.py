@@ -16,9 +16,9 @@ from coordinator.io.api.server import BODY_BYTES_MAX
 from coordinator.migration.io import schemas as attempts
 from coordinator.networks.io.schemas import Network
 from coordinator.status.io.schemas import Status
-from coordinator.vms.io.group_schemas import Group
-from coordinator.vms.io.schemas import Vm
+from protocol.api.groups import Group
 from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, coordinator
 
 

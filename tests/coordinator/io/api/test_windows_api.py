@@ -1,8 +1,7 @@
 """What the API adds for clients that behave like Windows: core groups, error numbers, quorum."""
 
 from coordinator.membership.io.schemas import Cluster
-from coordinator.resources.io.schemas import Refreshed, Resource
-from coordinator.vms.io.group_schemas import Group
+from protocol.api.groups import Group, Refreshed, Resource
 from tests.coordinator.io.api.test_server import check_shape
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from coordinator.status.io.schemas import Status
 from coordinator.storage.io.schemas import Disk, Volume
-from coordinator.vms.io.schemas import Vm
+from protocol.api.vms import Vm
 from protocol.disks import (
     DiskContent,
     DiskId,

@@ -4,8 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.resources.io.schemas import Resource
-from coordinator.vms.io.group_schemas import Group, Moved
+from protocol.api.groups import Group, Moved, Resource
 from tests.coordinator.io.scripted import Bench, ScriptedAgent, check_shape, coordinator
 
 VM = "/resources/Virtual%20Machine%20sql01"

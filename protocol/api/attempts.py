@@ -1,0 +1,186 @@
+"""Responses about migration attempts."""
+
+from typing import Annotated, TypedDict
+
+from protocol.api.fields import Default
+from protocol.migration_options import Compress, Marking
+from protocol.names import NetworkName, Outcome, Priority, Verify
+
+COPY = "the part of the total time that the rounds and the switchover take"
+SETUP = "the rest of the total time: reserving memory, connecting and cleaning up"
+
+
+class Spread(TypedDict):
+    likely: float
+    least: float
+    most: float
+
+
+class Figure(Spread):
+    limit: Annotated[float, "the upper bound that the policy's rules impose"]
+
+
+class Savings(TypedDict):
+    """Expected savings in transferred bytes, based on earlier migrations; null where there is no
+    data.
+    """
+
+    kept_share: Annotated[Spread, "fraction of the first round's pages cached on the target"]
+    packed_share: Annotated[Spread | None, "compressed size of the other pages, as a fraction"]
+    delta_share: Annotated[Spread, "fraction of that size sent in later rounds"]
+
+
+class Predicted(TypedDict):
+    """The prediction for an attempt. `bounds` gives least, most and limit for each figure."""
+
+    policy: str
+    rounds: float
+    wire_bytes: float
+    total_s: float
+    blackout_s: float
+    bounds: dict[str, list[float]]
+    copy_s: Annotated[float, COPY]
+    setup_s: Annotated[Spread, SETUP]
+    wire_bytes_per_s: float
+    basis: str
+    savings: Savings | None
+    curve: Annotated[list[list[float]], "pairs of seconds and bytes dirtied within them"]
+    reason: str
+    ends_by_itself: bool
+
+
+class Explained(TypedDict):
+    """The measured result compared with the prediction. Ratios are measured / predicted."""
+
+    within_bounds: bool
+    outside: list[str]
+    errors: dict[str, float]
+    copy_s: Annotated[float, f"as measured, {COPY}"]
+    setup_s: Annotated[float, f"as measured, {SETUP}"]
+    goodput_ratio: float
+    dirtying_ratio: float
+    travelled_ratio: Annotated[float, "for the bytes sent in the first round"]
+    cpu_share: float
+    sentence: str
+
+
+class Round(TypedDict):
+    round: int
+    pages: int
+    zero_pages: int
+    wire_bytes: int
+    seconds: float
+    dirty_pages_at_end: int
+    packed_pages: Annotated[int, "pages sent compressed"]
+    delta_pages: Annotated[int, "pages sent as deltas"]
+    kept_pages: Annotated[int, "pages skipped because the target had them cached"]
+    left_pages: Annotated[int, "pages deferred to the next round because they were dirtied again"]
+    cpu_s: Annotated[float, "CPU time of the sender threads"]
+    throttle: Annotated[float, "fraction of CPU time taken from the guest"]
+    resumed: Annotated[int, "number of reconnects"]
+    stood_s: Annotated[float, "time stalled while reconnecting; not included in `seconds`"]
+    resumed_over: Annotated[NetworkName | None, "the network of the last reconnect"]
+    awaited_pages: Annotated[int, "post-copy: pages that the guest had to wait for"]
+    median_wait_s: Annotated[float, "post-copy: median wait for such a page"]
+    p99_wait_s: Annotated[float, "post-copy: 99th percentile of that wait"]
+    nic_bytes: Annotated[
+        int | None, "all bytes sent through the same NIC during the round; null if unknown"
+    ]
+    compared_pages: Annotated[
+        int, "pages compared with a copy to find the dirty ones; 0 with another tracker"
+    ]
+    compare_s: Annotated[float, "the time of that comparison; not included in `seconds`"]
+
+
+class Travel(TypedDict):
+    """The transfer options of a migration."""
+
+    streams: int
+    compress: Annotated[str, Compress]
+    level: int
+    delta_bytes: int
+    kept: bool
+    checked: bool
+    stripe: Annotated[bool, "streams are spread over all reachable networks"]
+    marking: Annotated[str, Marking]
+    rate_bytes_per_s: Annotated[int, "the lowest applicable rate limit; 0 for none"]
+    downtime_s: float
+    encrypted: Annotated[bool, "all traffic between the two nodes is encrypted"]
+
+
+class Live(TypedDict):
+    step: str
+    round: int | None
+    pages_sent: int
+    pages_total: int
+    seconds: float
+
+
+class AttemptRecord(TypedDict):
+    """The fields that come from the attempt's row."""
+
+    attempt: int
+    vm: str
+    source: str
+    target: str | None
+    network: str | None
+    outcome: Annotated[str | None, Outcome]
+    hresult: Annotated[
+        str | None,
+        Default(None),
+        "the Windows error of an attempt that did not complete: 0x800700AA",
+    ]
+    reason: str
+    memory_lost: Annotated[
+        str,
+        "why the guest was lost after the commit; empty if it was not. The outcome is then "
+        "completed, but the VM has to start again",
+    ]
+    total_s: float | None
+    blackout_s: Annotated[
+        float | None,
+        "the sum of the parts in `blackout`; null until the source has reported its parts",
+    ]
+    blackout: dict[str, float]
+    rounds: list[Round]
+    wire_bytes: int
+    goodput_bytes_per_s: float
+    verified: bool | None
+    waited_s: Annotated[
+        float, "time spent waiting for a coordinator after copying, with the guest running"
+    ]
+    predicted: Annotated[Predicted | None, "the prediction; null if there is none"]
+    explained: Annotated[
+        Explained | None,
+        "comparison with the prediction; null unless the migration completed and had one",
+    ]
+    policy: str
+    verify: Annotated[str, Verify]
+    travel: Travel
+    priority: Annotated[str | None, Priority, "queue priority; null if queueing was not requested"]
+    queued_s: Annotated[float, "time spent in the queue"]
+    decision: str
+    asked_at: float
+    ended_at: float | None
+    because: Annotated[str, "why the cluster started it; empty if an operator did"]
+    steps: Annotated[
+        dict[str, float],
+        "for each step, seconds from the start until the coordinator learned of it",
+    ]
+
+
+class Attempt(AttemptRecord):
+    state: Annotated[
+        str,
+        "Queued, Open, Reserving, Travelling (copying memory), Deciding, Settled, Reconciling or "
+        "Closed",
+    ]
+    live: Annotated[Live | None, "current progress; null once the attempt has ended"]
+
+
+class MigrationInStatus(TypedDict):
+    attempt: int
+    vm: str
+    source: str
+    target: str | None
+    state: str
