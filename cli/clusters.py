@@ -82,7 +82,7 @@ async def remove(session: Session) -> Data:
     A cluster that still has groups is left unchanged. Returns once its nodes are free.
     """
     api, deadline = session.api, session.now() + REMOVE_TIMEOUT_S
-    nodes = {row["name"] for row in await api.get("/nodes") if row["connected"]}
+    nodes = {row["name"] for row in await api.nodes() if row["connected"]}
     while True:
         try:
             removed: Data = await api.delete("/cluster")

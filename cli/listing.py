@@ -1,16 +1,16 @@
 """The options and the output that the list commands share."""
 
 import shlex
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
-from typing import Annotated
+from typing import Annotated, Generic, TypeVar
 
 import rich.console
 import typer
 
 from cli.errors import EXIT_OK
-from cli.session import Data, Renderables, Session
+from cli.session import Renderables, Session
 
 Pattern = Annotated[
     str | None,
@@ -35,21 +35,23 @@ After = Annotated[
     typer.Option("--after", metavar="NAME", help="Continue a list that ended with this name."),
 ]
 
+_Row = TypeVar("_Row", bound=Mapping[str, object])
+
 
 @dataclass(frozen=True, slots=True)
-class Listing:
+class Listing(Generic[_Row]):
     """A list of the API. `key` gives the value by which it is paged."""
 
     path: str
     noun: str
-    render: Callable[[Sequence[Data]], rich.console.RenderableType]
-    key: Callable[[Data], str] = itemgetter("name")
+    render: Callable[[Sequence[_Row]], rich.console.RenderableType]
+    key: Callable[[_Row], str] = itemgetter("name")
 
     async def show(
         self, session: Session, *, limit: int | None, core: bool = False, **filters: str | None
     ) -> int:
         """Print the rows that match `filters`, and how to continue if `limit` cut them short."""
-        rows: list[Data] = await session.api.get(
+        rows: list[_Row] = await session.api.get(
             self.path,
             all="true" if core else None,
             limit=None if limit is None else limit + 1,  # the extra one shows that there are more

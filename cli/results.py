@@ -1,6 +1,6 @@
 """Reports the result of an operation, and names the VMs whose memory was given up during it."""
 
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
@@ -20,7 +20,10 @@ class OperationFailed(CliError):
 
 
 def show_result(
-    session: Session, data: Data, render: Callable[[], Renderables], error: CliError | None = None
+    session: Session,
+    data: Mapping[str, object],
+    render: Callable[[], Renderables],
+    error: CliError | None = None,
 ) -> int:
     """Print a result and return the exit code. With `error`, the JSON has that too."""
     session.show(data if error is None else {**data, **error_json(error)}, render)
@@ -55,7 +58,10 @@ class MemoryWatch:
         return [rows_by_vm[vm] for vm in sorted(rows_by_vm)]
 
     async def show(
-        self, data: Data, render: Callable[[], Renderables], error: CliError | None = None
+        self,
+        data: Mapping[str, object],
+        render: Callable[[], Renderables],
+        error: CliError | None = None,
     ) -> int:
         """Like `show_result`, but a loss of memory is a failure too."""
         rows = await self.given_up()

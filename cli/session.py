@@ -11,10 +11,15 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 import rich.console
 import typer
 
+from cli.paths import path
 from cli.sse import ServerEvent
 
 if TYPE_CHECKING:
     from cli.pwsh.options import ShellOptions
+    from protocol.api.attempts import Attempt
+    from protocol.api.groups import Group
+    from protocol.api.nodes import Node
+    from protocol.api.vms import Vm
 
 Data = dict[str, Any]
 
@@ -34,10 +39,46 @@ class CommonOptions:
     api: str | None = None
 
 
-class Api(Protocol):
-    """The cluster's HTTP API. Each method raises CliError unless the response is a success."""
+class Reads(Protocol):
+    """The reads whose responses have a type. A client inherits them, and implements `get`."""
 
     async def get(self, path: str, **query: Any) -> Any: ...
+
+    async def nodes(self, **query: str | int | None) -> "list[Node]":
+        rows: list[Node] = await self.get("/nodes", **query)
+        return rows
+
+    async def node(self, name: str) -> "Node":
+        row: Node = await self.get(path("nodes", name))
+        return row
+
+    async def vms(self, **query: str | int | None) -> "list[Vm]":
+        rows: list[Vm] = await self.get("/vms", **query)
+        return rows
+
+    async def vm(self, name: str) -> "Vm":
+        row: Vm = await self.get(path("vms", name))
+        return row
+
+    async def groups(self, **query: str | int | None) -> "list[Group]":
+        rows: list[Group] = await self.get("/groups", **query)
+        return rows
+
+    async def group(self, name: str) -> "Group":
+        row: Group = await self.get(path("groups", name))
+        return row
+
+    async def attempts(self, **query: str | int | None) -> "list[Attempt]":
+        rows: list[Attempt] = await self.get("/attempts", **query)
+        return rows
+
+    async def attempt(self, number: int) -> "Attempt":
+        row: Attempt = await self.get(path("attempts", str(number)))
+        return row
+
+
+class Api(Reads, Protocol):
+    """The cluster's HTTP API. Each method raises CliError unless the response is a success."""
 
     async def post(self, path: str, body: Data | None = None) -> Any: ...
 

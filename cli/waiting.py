@@ -1,18 +1,26 @@
 """Polls the API until a VM, group, node or operation reaches a state."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from cli.errors import CliError, Inconclusive, Interrupted, NoApi, RequestRefused
 from cli.paths import path
 from cli.session import Data, Session
 from protocol.naming import same_name
 
+if TYPE_CHECKING:
+    from protocol.api.groups import Group, Resource
+    from protocol.api.nodes import Node
+    from protocol.api.vms import Vm
+
+
 OUTAGE_TIMEOUT_S = 60.0
 """How long a command keeps polling while no coordinator answers."""
 
 WAIT_TIMEOUT_S = 120.0
+
+_Row = TypeVar("_Row", bound=Mapping[str, Any])
 
 
 class VmFailed(CliError):
@@ -39,7 +47,7 @@ class Superseded(CliError):
     code = "superseded"
 
 
-def check_desired_state(row: Data, state: str) -> None:
+def check_desired_state(row: "Vm | Group | Resource", state: str) -> None:
     """Raise Superseded if the desired state of a VM, group or resource is no longer `state`."""
     name, desired = row.get("name"), row.get("wish")
     if (state, desired) == ("Online", "off"):
@@ -70,7 +78,7 @@ def check_owner(name: str, row: Data, node: str | None) -> None:
 
 async def wait_for_vm(
     session: Session, vm: str, state: str, timeout_s: float = WAIT_TIMEOUT_S
-) -> Data:
+) -> "Vm":
     """Wait until the VM is in `state` and return its row.
 
     Raises VmFailed if it fails, Superseded if it is no longer wanted, and Inconclusive on timeout.
@@ -78,7 +86,7 @@ async def wait_for_vm(
     deadline = session.now() + timeout_s
     last_line = ""
     while True:
-        now: Data = await get_after_request(session, path("vms", vm))
+        now: Vm = await get_after_request(session, path("vms", vm))
         check_desired_state(now, state)
         if now["state"] == state:
             return now
@@ -103,10 +111,10 @@ async def wait_for_group(
     group: str,
     state: str,
     timeout_s: float = WAIT_TIMEOUT_S,
-) -> Data:
+) -> "Group":
     """Wait until the group is in `state` and return its row."""
 
-    def is_done(now: Data) -> bool:
+    def is_done(now: "Group") -> bool:
         check_desired_state(now, state)
         if now["state"] == state or (now.get("core") and _is_core_group_at(now, state)):
             return True
@@ -116,13 +124,13 @@ async def wait_for_group(
             )
         return False
 
-    def describe(now: Data) -> str:
+    def describe(now: "Group") -> str:
         return f"{group} is still {now['state']} on {now['owner']}"
 
     return await wait_for_row(session, path("groups", group), is_done, describe, timeout_s)
 
 
-def _is_core_group_at(row: Data, state: str) -> bool:
+def _is_core_group_at(row: "Group", state: str) -> bool:
     """A core group may be empty, or have a witness that stays online or has failed."""
     if state == "Online":
         return not row["resources"]
@@ -131,7 +139,7 @@ def _is_core_group_at(row: Data, state: str) -> bool:
     return bool(row["state"] != "Pending")
 
 
-def is_moved(before: Data, now: Data, node: str) -> bool:
+def is_moved(before: "Group", now: "Group", node: str) -> bool:
     """Return whether a group's move to `node` is complete. `before` is its row before the move.
 
     Raises GroupFailed if the move has ended elsewhere, or if no node can start the group.
@@ -163,10 +171,10 @@ def is_moved(before: Data, now: Data, node: str) -> bool:
     )
 
 
-async def wait_for_move(session: Session, before: Data, node: str) -> Data:
+async def wait_for_move(session: Session, before: "Group", node: str) -> "Group":
     """Wait until the group whose row was `before` has moved to `node`, and return its row."""
 
-    def describe(now: Data) -> str:
+    def describe(now: "Group") -> str:
         return f"{now['name']} is still {now['state']} on {now['owner']}"
 
     url_path = path("groups", before["name"])
@@ -176,17 +184,17 @@ async def wait_for_move(session: Session, before: Data, node: str) -> Data:
 async def wait_for_row(
     session: Session,
     url_path: str,
-    is_done: Callable[[Data], bool],
-    describe: Callable[[Data], str],
+    is_done: Callable[[_Row], bool],
+    describe: Callable[[_Row], str],
     timeout_s: float = WAIT_TIMEOUT_S,
-) -> Data:
+) -> _Row:
     """Poll `url_path` until `is_done` accepts the row, and return the row.
 
     On timeout, raises Inconclusive with the text from `describe`.
     """
     deadline = session.now() + timeout_s
     while True:
-        now: Data = await get_after_request(session, url_path)
+        now: _Row = await get_after_request(session, url_path)
         if is_done(now):
             return now
         if session.now() >= deadline:
@@ -196,27 +204,27 @@ async def wait_for_row(
         await session.sleep()
 
 
-def reason_suffix(row: Data) -> str:
+def reason_suffix(row: Mapping[str, Any]) -> str:
     """Return the row's reason in parentheses, or "" if it has none."""
     return f" ({row['reason'].rstrip('.')})" if row.get("reason") else ""
 
 
 async def wait_for_node(
     session: Session, node: str, states: tuple[str, ...], timeout_s: float = WAIT_TIMEOUT_S
-) -> Data:
+) -> "Node":
     """Wait until the node is in one of `states` and return its row.
 
     A node is Down before the VMs that it was running have failed over, so this waits for them too.
     """
 
-    def is_done(now: Data) -> bool:
+    def is_done(now: "Node") -> bool:
         is_stopping = "Down" in states
         if now.get("stopped", is_stopping) != is_stopping:
             action = "started" if is_stopping else "stopped"
             raise Superseded(f"{node} was {action} by another request: see hvlab events")
         return now["state"] in states and not (is_stopping and now.get("running_vms"))
 
-    def describe(now: Data) -> str:
+    def describe(now: "Node") -> str:
         return f"{node} is still {now['state']}"
 
     return await wait_for_row(session, path("nodes", node), is_done, describe, timeout_s)
@@ -250,10 +258,10 @@ async def get_after_request(session: Session, url_path: str, **query: Any) -> An
 async def follow(
     session: Session,
     url_path: str,
-    is_over: Callable[[Data], bool],
+    is_over: Callable[[_Row], bool],
     cancel_path: str,
     describe: str,
-) -> Data:
+) -> _Row:
     """Poll `url_path` until `is_over` accepts the row, and return the row.
 
     `is_over` sees every row and may display progress. The first Ctrl-C posts to `cancel_path`; a
@@ -263,7 +271,7 @@ async def follow(
     last_response_at = session.now()
     with session.interrupts() as presses:
         while True:
-            row: Data | None = await get_during_outage(session, url_path, last_response_at)
+            row: _Row | None = await get_during_outage(session, url_path, last_response_at)
             if row is not None:
                 last_response_at = session.now()
                 if is_over(row):

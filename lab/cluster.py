@@ -22,6 +22,9 @@ from lab.polling import until
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, parse_topology
 from linux_image.io.cache import require_image
+from protocol.api.attempts import Attempt
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 from protocol.errors import ClusterError
 
 Data = dict[str, Any]
@@ -87,12 +90,11 @@ class Cluster:
     lab: LabRecord
     api: Client
 
-    async def vm(self, name: str) -> Data:
-        row: Data = await self.api.get(path("vms", name))
-        return row
+    async def vm(self, name: str) -> Vm:
+        return await self.api.vm(name)
 
-    async def node(self, name: str) -> Data:
-        rows: list[Data] = await self.api.get("/nodes")
+    async def node(self, name: str) -> Node:
+        rows = await self.api.nodes()
         return next(row for row in rows if row["name"] == name)
 
     async def create(
@@ -105,7 +107,7 @@ class Cluster:
         *,
         within_s: float = TIMEOUT_S,
         switch: str = "",
-    ) -> Data:
+    ) -> Vm:
         """Create a VM and wait until it is Online and its guest has made progress.
 
         An idle guest makes none, and neither does a service without clients.
@@ -119,12 +121,12 @@ class Cluster:
 
     async def wait_online(
         self, name: str, steps: int = -1, *, not_on: str = "", within_s: float = TIMEOUT_S
-    ) -> Data:
+    ) -> Vm:
         """Wait until the VM is Online on a node other than `not_on` and has done more than `steps`
         steps.
         """
 
-        async def probe() -> Data | None:
+        async def probe() -> Vm | None:
             row = await self.vm(name)
             good = row["state"] == "Online" and row["node"] != not_on and row["steps"] > steps
             return row if good else None
@@ -151,23 +153,22 @@ class Cluster:
 
         return await until(f"the migration of {vm} to {to} was not accepted", try_start)
 
-    async def attempt(self, number: int) -> Data:
-        row: Data = await self.api.get(f"/attempts/{number}")
-        return row
+    async def attempt(self, number: int) -> Attempt:
+        return await self.api.attempt(number)
 
     async def wait_ended(
         self, number: int, within_s: float = TIMEOUT_S, every_s: float = POLL_INTERVAL_S
-    ) -> Data:
+    ) -> Attempt:
         """Wait until source and target have both closed the attempt, and return its record."""
 
-        async def probe() -> Data | None:
+        async def probe() -> Attempt | None:
             row = await self.attempt(number)
             return row if row["ended_at"] is not None else None
 
         return await until(f"attempt {number} did not end", probe, within_s, every_s)
 
-    async def wait_for_node(self, name: str, state: str, within_s: float = TIMEOUT_S) -> Data:
-        async def probe() -> Data | None:
+    async def wait_for_node(self, name: str, state: str, within_s: float = TIMEOUT_S) -> Node:
+        async def probe() -> Node | None:
             row = await self.node(name)
             return row if row["state"] == state else None
 

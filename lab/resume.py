@@ -8,7 +8,6 @@ import contextlib
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from cli.errors import CliError
 from cli.io.client import Client
@@ -31,6 +30,7 @@ from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology, dump_topology, parse_topology
+from protocol.api.vms import Vm
 from protocol.vm_files import node_of
 
 RECOVERY_TIMEOUT_S = 45.0
@@ -217,7 +217,7 @@ async def _pending(api: Client) -> str:
         return "a leader"
     if status["cluster"] is None or status["state"] != "Running":
         return ""
-    nodes = await api.get("/nodes")
+    nodes = await api.nodes()
     waiting = [
         node["name"]
         for node in nodes
@@ -227,14 +227,14 @@ async def _pending(api: Client) -> str:
     hosts = {node["name"] for node in nodes if not (node["stopped"] or node["paused"])}
     waiting += [
         vm["name"]
-        for vm in await api.get("/vms")
+        for vm in await api.vms()
         if vm["wish"] == "on" and vm["state"] != "Failed" and not vm["running"]
         if vm["highly_available"] or _nodes_of(vm) <= hosts
     ]
     return ", ".join(waiting)
 
 
-def _nodes_of(vm: dict[str, Any]) -> set[str]:
+def _nodes_of(vm: Vm) -> set[str]:
     """Return the VM's owner, and the node whose local storage has files of it."""
     places = (vm["home"], *(disk["volume"] for disk in vm["disks"]))
     return {vm["node"], *filter(None, map(node_of, places))}

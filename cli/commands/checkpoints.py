@@ -58,7 +58,7 @@ async def _follow(session: Session, asking: Awaitable[Data], done: str, no_wait:
     if no_wait:
         session.show(asked, lambda: [f"The checkpoint of {vm} is being {done}."])
         return EXIT_OK
-    tree = await wait_for_row(
+    tree: Data = await wait_for_row(
         session,
         path("vms", vm, "checkpoints"),
         lambda row: bool(row["last_job"] and row["last_job"]["job"] >= number),
@@ -82,7 +82,7 @@ async def _follow(session: Session, asking: Awaitable[Data], done: str, no_wait:
         return show_result(session, tree, lambda: [line], OperationFailed(code, line))
     lines = [f"{subject} was {done}.", *_merge_note(tree)]
     if job["kind"] == "apply":
-        row = await session.api.get(path("vms", vm))
+        row = await session.api.vm(vm)
         row = await wait_for_vm(session, vm, "Online") if row["wish"] == "on" else row
         lines.append(f"{vm} is {row['power_state']} on {row['node']}.")
     return show_result(session, tree, lambda: lines)

@@ -1,7 +1,7 @@
 """`hvlab drain` and `hvlab resume`: take a node out of service and bring it back."""
 
 import enum
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -16,6 +16,12 @@ from cli.waiting import Superseded, get_after_request, get_during_outage, wait_f
 from protocol.naming import resolve
 from protocol.units import plural
 
+if TYPE_CHECKING:
+    from protocol.api.attempts import Attempt
+    from protocol.api.nodes import Node as NodeData
+    from protocol.api.vms import Vm
+
+
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
 STOPPED_STATES = {"Offline", "Failed"}
 FAILBACK_TIMEOUT_S = 3600.0
@@ -27,15 +33,17 @@ class Failback(enum.Enum):
     POLICY = "Policy"
 
 
-def vms_on(vms: list[Data], node: str) -> list[str]:
+def vms_on(vms: "list[Vm]", node: str) -> list[str]:
     """Return the clustered VMs that are running or starting on `node`."""
     groups = (vm for vm in vms if vm.get("node") == node and vm.get("clustered", True))
     return [vm["name"] for vm in groups if vm["state"] not in STOPPED_STATES]
 
 
-def drain_is_over(left: list[str], rows: list[Data], node: str) -> bool:
+def drain_is_over(left: list[str], rows: "list[NodeData]", node: str) -> bool:
     """Return whether no VMs remain, or the cluster has stopped trying to move them."""
-    row = next((row for row in rows if row["name"] == node), {})
+    row = next((row for row in rows if row["name"] == node), None)
+    if row is None:
+        return not left
     if "drain_status" in row:
         return bool(row["drain_status"] != "InProgress")
     return not left or not row.get("draining", True)
@@ -64,21 +72,23 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
     forecast = await try_estimate(session, node)
     if forecast is not None and forecast["vms"] and not session.options.as_json:
         session.stderr.print(*forecasts.drain(forecast), sep="\n")
-    before: list[Data] = await session.api.get("/vms", node=node)
+    before = await session.api.vms(node=node)
     node = resolve(node, (vm["node"] for vm in before if vm.get("node")))
     initial = vms_on(before, node)
     watch.vms = concerned = {vm["name"] for vm in before}  # one may also be lost on its target
-    known = {row["attempt"] for row in await session.api.get("/attempts")}
+    known = {row["attempt"] for row in await session.api.attempts()}
     await session.api.post(path("nodes", node, "pause"), {"drain": True, **(options or {})})
     since = began = session.now()
-    seen: dict[int, Data] = {}
+    seen: dict[int, Attempt] = {}
     with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
         while True:
             # Read the nodes first: if they report that the drain is over, the VM rows read
             # afterwards are final.
-            rows = await get_during_outage(session, "/nodes", since, name=node)
-            vms = await get_during_outage(session, "/vms", since, node=node)
-            attempts = await get_during_outage(session, "/attempts", since)
+            rows: list[NodeData] | None = await get_during_outage(
+                session, "/nodes", since, name=node
+            )
+            vms: list[Vm] | None = await get_during_outage(session, "/vms", since, node=node)
+            attempts: list[Attempt] | None = await get_during_outage(session, "/attempts", since)
             if rows is not None and vms is not None and attempts is not None:
                 since = session.now()
                 # The list has only the newest attempts, and a drain may need more than that.
@@ -94,14 +104,15 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
                 if drain_is_over(left, rows, node):
                     break
             await session.sleep()
-    status: Data = next((row for row in rows if row["name"] == node), {})
-    if status.get("drain_status") == "Failed":
+    status = next((row for row in rows if row["name"] == node), None)
+    if status and status.get("drain_status") == "Failed":
         left = [vm["name"] for vm in vms if vm["node"] == node and vm.get("clustered", True)]
     running = [vm for vm in vms if vm["state"] not in STOPPED_STATES]
     ignored = [vm["name"] for vm in running if not vm.get("clustered", True)]
+    stopped = vms
     if set(initial) - {vm["name"] for vm in vms}:  # one that has left may be offline too
-        vms = await get_after_request(session, "/vms", state="Offline")
-    offline = [vm["name"] for vm in vms if vm["name"] in initial and vm["state"] == "Offline"]
+        stopped = await get_after_request(session, "/vms", state="Offline")
+    offline = [vm["name"] for vm in stopped if vm["name"] in initial and vm["state"] == "Offline"]
     data: Data = {
         "node": node,
         "moved": [vm for vm in initial if vm not in left and vm not in offline],
@@ -113,19 +124,19 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
         "took_s": session.now() - began,
     }
     failure = _drain_failure(node, status, left)
-    if left and status.get("drain_reason") and not session.options.as_json:
+    if left and status and status.get("drain_reason") and not session.options.as_json:
         session.stderr.print(status["drain_reason"], soft_wrap=True)
     error = OperationFailed("drain-failed", failure) if failure else None
     return await watch.show(data, lambda: _render_drain(data, failure), error)
 
 
-def _drain_failure(node: str, status: Data, left: list[str]) -> str:
+def _drain_failure(node: str, status: "NodeData | None", left: list[str]) -> str:
     """Return why the drain has not completed, or an empty string if it has."""
-    if status.get("drain_status") == "NotInitiated":
+    if status and status.get("drain_status") == "NotInitiated":
         return f"{node} was resumed before its drain was complete: see hvlab events"
     if left:
         return f"{node} is paused, but {', '.join(left)} could not be moved: see hvlab events"
-    return str(status.get("drain_reason") or "")
+    return status.get("drain_reason", "") if status else ""
 
 
 def _render_drain(data: Data, failure: str) -> list[str]:
@@ -169,7 +180,7 @@ def drain(
     async def command(session: Session) -> int:
         if no_wait and not estimate:
             await session.api.post(path("nodes", node, "pause"), {"drain": True, **options})
-            row = await session.api.get(path("nodes", node))
+            row = await session.api.node(node)
             session.show(row, lambda: [f"{node} is paused. Drain: {row['drain_status']}."])
             return EXIT_OK
         if not estimate:
@@ -210,7 +221,7 @@ async def resume(
 
 async def failback_status(session: Session, node: str, failback: Failback) -> str:
     """Wait for an immediate failback. One by policy may have hours until its window opens."""
-    row = await wait_for_row(
+    row: NodeData = await wait_for_row(
         session,
         path("nodes", node),
         lambda now: failback is Failback.POLICY or now["failback_status"] != "InProgress",

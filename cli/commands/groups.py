@@ -3,7 +3,7 @@
 import contextlib
 import enum
 from http import HTTPStatus
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -13,9 +13,13 @@ from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
 from cli.results import MemoryWatch, watch_memory
-from cli.session import Command, Data, NoWait, Session, examples
+from cli.session import Command, NoWait, Session, examples
 from cli.settings import parse_settings
 from cli.waiting import wait_for_group, wait_for_move
+
+if TYPE_CHECKING:
+    from protocol.api.groups import Group, Moved
+
 
 Name = Annotated[
     str, typer.Argument(metavar="GROUP", help="Name of the group. A VM's group has the VM's name.")
@@ -64,7 +68,7 @@ async def list_all(
 @api_command
 async def show(session: Session, name: Name) -> int:
     """Show one group with its resources and settings."""
-    row = await session.api.get(path("groups", name))
+    row = await session.api.group(name)
     session.show(row, lambda: cluster.group(row))
     return EXIT_OK
 
@@ -123,17 +127,16 @@ async def move(
     If its OfflineAction saves the VM, this is a quick migration. To move a VM while it runs, use
     hvlab migrate.
     """
-    before = await session.api.get(path("groups", name))
+    before = await session.api.group(name)
     body = {"to": to, "type": None if move_type is None else move_type.value}
     given = {key: value for key, value in body.items() if value is not None}
     async with watch_memory(session, no_wait, group=name) as watch:
-        row = await session.api.post(path("groups", name, "move"), given)
-        if not no_wait:
-            row = await wait_for_move(session, before, row["node"])
+        moved: Moved = await session.api.post(path("groups", name, "move"), given)
+        row = moved if no_wait else await wait_for_move(session, before, moved["node"])
         return await report(watch, row, "was moved")
 
 
-async def report(watch: MemoryWatch, row: Data, done: str) -> int:
+async def report(watch: MemoryWatch, row: "Group", done: str) -> int:
     line = f"{row['name']} {done}: {row['state']} on {row['owner']}."
     return await watch.show(row, lambda: [line])
 
@@ -213,7 +216,7 @@ async def reset_failures(session: Session, name: Name) -> int:
 async def _renamed_vm_resource(session: Session, group: str) -> str | None:
     """Return the name of the resource of a group's VM, if there is such a group."""
     with contextlib.suppress(RequestRefused):
-        for row in (await session.api.get(path("groups", group)))["resources"]:
+        for row in (await session.api.group(group))["resources"]:
             if row["type"] == "Virtual Machine":
                 return str(row["name"])
     return None

@@ -1,7 +1,7 @@
 """`hvlab migrate`: run a live migration and show its progress."""
 
 from collections.abc import Callable, Mapping
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -16,6 +16,10 @@ from cli.waiting import follow
 from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
 from protocol.names import Priority, Verify
 from protocol.units import parse_rate, parse_seconds, parse_size
+
+if TYPE_CHECKING:
+    from protocol.api.attempts import Attempt
+
 
 TUNING_PANEL = "Transfer tuning"
 FEATURES_PANEL = "Transfer features"
@@ -125,7 +129,7 @@ QueuePriority = Annotated[
 ]
 
 
-def failure(record: Data) -> OperationFailed | None:
+def failure(record: "Attempt") -> OperationFailed | None:
     """Return the error of a migration, unless its guest runs on the target with its memory."""
     vm = record.get("vm")
     if record["outcome"] != "completed":
@@ -169,11 +173,11 @@ async def run_migration(session: Session, vm: str, body: Data) -> int:
     return show_result(session, record, lambda: tables.record(record), failure(record))
 
 
-async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress) -> Data:
+async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress) -> "Attempt":
     """Show the attempt's progress and return its final record."""
     url_path = f"/attempts/{attempt}"
 
-    def is_over(row: Data) -> bool:
+    def is_over(row: "Attempt") -> bool:
         bars.update([row])
         return has_ended(row)
 
@@ -182,8 +186,8 @@ async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress
 
 async def cancel_migration(session: Session, vm: str) -> int:
     """Cancel the VM's running or queued migration, and wait until both nodes have cleaned up."""
-    vm = (await session.api.get(path("vms", vm)))["name"]
-    attempts = await session.api.get("/attempts", vm=vm)
+    vm = (await session.api.vm(vm))["name"]
+    attempts = await session.api.attempts(vm=vm)
     attempt = next((row["attempt"] for row in attempts if not has_ended(row)), None)
     if attempt is None:
         raise OperationFailed("not-migrating", f"{vm} is not migrating: see hvlab migrations")

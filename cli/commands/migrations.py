@@ -1,25 +1,28 @@
 """`hvlab migrations`: list live migrations."""
 
 from collections.abc import Sequence
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from cli.command import api_command
 from cli.errors import EXIT_OK
-from cli.paths import path
 from cli.render.tables import table, text
-from cli.session import Data, Renderables, Session, examples
+from cli.session import Renderables, Session, examples
 from cli.times import format_age
 from protocol.names import Outcome
 from protocol.units import format_duration, format_ms
+
+if TYPE_CHECKING:
+    from protocol.api.attempts import Attempt
+
 
 DEFAULT_LIMIT = 20
 PAGE_MAX = 1000
 """The largest `limit` that the API accepts."""
 
 
-def render(rows: Sequence[Data], now: float) -> Renderables:
+def render(rows: "Sequence[Attempt]", now: float) -> Renderables:
     """Render the attempts, and below them why any did not complete."""
     cells = [
         [
@@ -42,10 +45,10 @@ def render(rows: Sequence[Data], now: float) -> Renderables:
 
 async def _read_pages(
     session: Session, limit: int, before: int | None, only: dict[str, Any]
-) -> list[Data]:
-    rows: list[Data] = []
+) -> "list[Attempt]":
+    rows: list[Attempt] = []
     while (size := min(PAGE_MAX, limit - len(rows))) > 0:
-        page = await session.api.get("/attempts", limit=size, before=before, **only)
+        page = await session.api.attempts(limit=size, before=before, **only)
         rows += page
         if len(page) < size:
             break
@@ -71,7 +74,7 @@ async def migrations(
     only = {"vm": vm, "outcome": outcome and outcome.value}
     rows = await _read_pages(session, limit, before, only)
     if vm is not None and not rows:
-        await session.api.get(path("vms", vm))  # refuses an unknown name
+        await session.api.vm(vm)  # refuses an unknown name
     if not rows:
         kind = "live" if before is None and outcome is None else "such"
         session.show(rows, lambda: [f"{vm or 'The cluster'} has had no {kind} migrations."])

@@ -57,7 +57,7 @@ async def list_all(
 @api_command
 async def show(session: Session, name: Node) -> int:
     """Show a node, its addresses and its routes to other nodes."""
-    row = await session.api.get(path("nodes", name))
+    row = await session.api.node(name)
     session.show(row, lambda: cluster.node(row))
     return EXIT_OK
 
@@ -123,9 +123,7 @@ async def stop_or_start(
             session.stderr.print(warning)
         if warnings and await _is_cluster_stopped(session):
             state = ()  # the node stays Joining until enough others are started
-        row = await (
-            wait_for_node(session, name, state) if state else session.api.get(path("nodes", name))
-        )
+        row = await (wait_for_node(session, name, state) if state else session.api.node(name))
         return await watch.show(row, lambda: [f"{name}: {row['state']}."])
 
 

@@ -1,7 +1,7 @@
 """`hvlab resource`: the resources of groups and their failure policies."""
 
 from operator import itemgetter
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,9 +12,13 @@ from cli.listing import InState, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
 from cli.results import OperationFailed, watch_memory
-from cli.session import Command, Data, NoWait, Session, examples
+from cli.session import Command, NoWait, Session, examples
 from cli.settings import parse_settings
 from cli.waiting import check_desired_state, get_after_request, reason_suffix, wait_for_row
+
+if TYPE_CHECKING:
+    from protocol.api.groups import Resource
+
 
 Name = Annotated[
     str,
@@ -128,7 +132,7 @@ async def fail(session: Session, name: Name) -> int:
 async def switch(session: Session, name: str, action: str, state: str | None) -> int:
     """Start or stop a resource, and wait until it is in `state`, if given, or has failed."""
 
-    def is_over(now: Data) -> bool:
+    def is_over(now: "Resource") -> bool:
         check_desired_state(now, str(state))
         return now["state"] in (state, "Failed")
 
@@ -148,7 +152,7 @@ async def switch(session: Session, name: str, action: str, state: str | None) ->
         return await watch.show(row, lambda: [line], error)
 
 
-async def _dependent_vms(session: Session, row: Data) -> list[str]:
+async def _dependent_vms(session: Session, row: "Resource") -> list[str]:
     """Return the VM of the resource's group. A resource without a group is a shared volume."""
     if row.get("group") != "":
         return [row.get("group", "")]

@@ -37,7 +37,7 @@ async def list_all(
     ] = None,
 ) -> int:
     """List the virtual switches of the connected nodes."""
-    nodes = [node] if node else [row["name"] for row in await session.api.get("/nodes")]
+    nodes = [node] if node else [row["name"] for row in await session.api.nodes()]
     rows_per_node = [
         await session.api.get(path("nodes", node_name, "switches")) for node_name in nodes
     ]
@@ -109,7 +109,7 @@ async def mac_range(
 ) -> int:
     """Show or set the range from which a node assigns dynamic MAC addresses."""
     if (minimum, maximum) == (None, None):
-        row = await session.api.get(path("nodes", node))
+        row = await session.api.node(node)
     else:
         body = {"mac_minimum": minimum, "mac_maximum": maximum}
         row = await session.api.patch(path("nodes", node, "mac-range"), body)

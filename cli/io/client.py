@@ -9,6 +9,7 @@ from typing import Any, Self
 from cli.errors import CliError, NoApi, TlsFailed
 from cli.io.http import Http
 from cli.paths import path as path_of
+from cli.session import Reads
 from cli.sse import ServerEvent
 from hvlab.io.client import PREFIX, RETRY_INTERVAL_S, RETRY_TIMEOUT_S, STATUS, ApiClient
 from hvlab.io.http import redact
@@ -18,7 +19,7 @@ REJECTED_PROBE_TIMEOUT_S = 2.0
 ACCESS_ERRORS = (ErrorCode.STORE_ACCESS_DENIED, ErrorCode.INVALID_TOKEN, ErrorCode.TLS_REQUIRED)
 
 
-class Client(ApiClient):
+class Client(ApiClient, Reads):
     """Adds what only commands need: other clusters, rejected peers and the event stream."""
 
     _http: Http

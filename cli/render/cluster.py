@@ -1,7 +1,7 @@
 """Output of `hvlab cluster`, `node`, `network`, `group` and `resource`."""
 
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import rich.table
 
@@ -14,9 +14,15 @@ from cli.render.tables import (
     processor,
     table,
     text,
+    texts,
 )
 from cli.session import Renderables
 from protocol.units import exact_size, format_size
+
+if TYPE_CHECKING:
+    from protocol.api.groups import Group, Resource
+    from protocol.api.nodes import LastValidation, Node
+
 
 UNLIMITED = 2**32 - 1
 """The value that Windows uses for "no limit" and for "use the resource type's default"."""
@@ -62,7 +68,7 @@ def clusters(rows: Iterable[Row], free: Iterable[str]) -> Renderables:
     return [table("Clusters", headings, cells), f"Nodes in no cluster: {names}"]
 
 
-def _format_validation(validation: Row | None) -> str:
+def _format_validation(validation: "LastValidation | None") -> str:
     return "-" if validation is None else f"{validation['result']}: {validation['report']}"
 
 
@@ -76,7 +82,7 @@ def format_range(row: Row) -> str:
     return f"{row['least']}-{row['most']}{unit}"
 
 
-def nodes(rows: Iterable[Row]) -> rich.table.Table:
+def nodes(rows: "Iterable[Node]") -> rich.table.Table:
     cells = [
         [
             row["name"],
@@ -98,16 +104,12 @@ def _names_or_count(vms: list[str]) -> str:
     return text(vms) if len(vms) <= NAMES_IN_CELL_MAX else f"{len(vms)} VMs"
 
 
-def node(row: Row) -> Renderables:
+def node(row: "Node") -> Renderables:
     lease = row.get("lease_s")
     facts = [
         ("state", _node_state(row, "stopped by an operator")),
         *([("cannot join", row["join_reason"])] if row.get("join_reason") else []),
-        *(
-            (name, f"{row[f'{name}_status']} {row.get(f'{name}_reason', '')}".rstrip())
-            for name in ("drain", "failback")
-            if row.get(f"{name}_status", "NotInitiated") != "NotInitiated"
-        ),
+        *_drain_facts(row),
         ("id", text(row.get("id"))),
         ("release", text(row.get("personality"))),
         ("weight", text(row.get("weight"))),
@@ -130,7 +132,16 @@ def node(row: Row) -> Renderables:
     return parts
 
 
-def format_free_memory(row: Row) -> str:
+def _drain_facts(row: "Node") -> list[tuple[str, str]]:
+    facts = []
+    if row.get("drain_status", "NotInitiated") != "NotInitiated":
+        facts.append(("drain", f"{row['drain_status']} {row.get('drain_reason', '')}".rstrip()))
+    if row.get("failback_status", "NotInitiated") != "NotInitiated":
+        facts.append(("failback", row["failback_status"]))
+    return facts
+
+
+def format_free_memory(row: "Node") -> str:
     """Format the memory available to VMs.
 
     It includes cached images, which are evicted on demand.
@@ -191,21 +202,25 @@ def migration_networks(data: Row) -> Renderables:
     return ["\n".join(lines)]
 
 
-def groups(rows: Iterable[Row]) -> rich.table.Table:
+def groups(rows: "Iterable[Group]") -> rich.table.Table:
     cells = [
-        [row["name"], flagged_state(row), *map(text, map(row.get, ("owner", "epoch", "reason")))]
+        [
+            row["name"],
+            flagged_state(row),
+            *texts(row.get("owner"), row.get("epoch"), row.get("reason")),
+        ]
         for row in rows
     ]
     return table("Groups", ("name", "state", "owner", ">epoch", "reason"), cells)
 
 
-def settings_table(row: Row) -> list[rich.table.Table]:
+def settings_table(row: "Group | Resource") -> list[rich.table.Table]:
     settings = row.get("settings") or {}
     cells = [(name, format_setting(setting)) for name, setting in settings.items()]
     return [table("Settings", ("name", "value"), cells)] if cells else []
 
 
-def group(row: Row) -> Renderables:
+def group(row: "Group") -> Renderables:
     facts = [
         ("state", flagged_state(row)),
         ("owner", text(row["owner"])),
@@ -219,14 +234,14 @@ def group(row: Row) -> Renderables:
     ]
 
 
-def resources(rows: Iterable[Row]) -> rich.table.Table:
+def resources(rows: "Iterable[Resource]") -> rich.table.Table:
     cells = [
         [row["name"], row["state"], text(row.get("group")), text(row["depends_on"])] for row in rows
     ]
     return table("Resources", ("name", "state", "group", "depends on"), cells)
 
 
-def resource(row: Row) -> Renderables:
+def resource(row: "Resource") -> Renderables:
     facts = [
         ("type", text(row["type"])),
         ("state", row["state"]),
@@ -238,7 +253,7 @@ def resource(row: Row) -> Renderables:
     return [field_table(str(row["name"]), facts), *settings_table(row)]
 
 
-def _node_state(row: Row, if_stopped: str) -> str:
+def _node_state(row: "Node", if_stopped: str) -> str:
     if row.get("stopped_without_quorum"):
         return f"{flagged_state(row)}, service stopped: no quorum"
     return flagged_state(row) + (f", {if_stopped}" if row.get("stopped") else "")

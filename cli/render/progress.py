@@ -1,8 +1,8 @@
 """Migration progress: a bar for each migration on a terminal, plain lines elsewhere."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from types import TracebackType
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 import rich.console
 import rich.progress
@@ -10,38 +10,46 @@ import rich.progress
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_rate, format_size
 
+if TYPE_CHECKING:
+    from protocol.api.attempts import Attempt
+
+
 DESCRIPTIONS = {step.value: step.description for step in Step}
 AFTER_COPYING = {"S8", "S9", "S10", "S11", "S12", "S13", "S14"}
 
 
-def current_step(attempt: Mapping[str, Any]) -> str:
+def current_step(attempt: "Attempt") -> str:
     """Return the ID of the attempt's current step, or "" once it has ended."""
-    return str((attempt.get("live") or {}).get("step") or "")
+    live = attempt.get("live")
+    return live.get("step", "") if live else ""
 
 
-def sent_bytes(attempt: Mapping[str, Any]) -> int:
-    live = attempt.get("live") or {}
-    return int(live.get("pages_sent") or 0) * PAGE_BYTES
+def sent_bytes(attempt: "Attempt") -> int:
+    live = attempt.get("live")
+    return live.get("pages_sent", 0) * PAGE_BYTES if live else 0
 
 
-def rate_bytes_per_s(attempt: Mapping[str, Any]) -> float | None:
+def rate_bytes_per_s(attempt: "Attempt") -> float | None:
     """Return the copy rate over the completed rounds or, before the first ends, the rate so far."""
     rounds = attempt.get("rounds") or []
     seconds = sum(round_["seconds"] for round_ in rounds)
     if seconds > 0:
         return float(sum(round_["pages"] for round_ in rounds) * PAGE_BYTES / seconds)
     began_s = (attempt.get("steps") or {}).get(Step.FIRST_ROUND.value)
-    if began_s is None or not sent_bytes(attempt):
+    live = attempt.get("live")
+    if began_s is None or live is None or not sent_bytes(attempt):
         return None
-    seconds = attempt["live"]["seconds"] - began_s  # without the time to reserve and connect
+    seconds = live["seconds"] - began_s  # without the time to reserve and connect
     return float(sent_bytes(attempt) / seconds) if seconds > 0 else None
 
 
-def fraction(attempt: Mapping[str, Any]) -> float | None:
+def fraction(attempt: "Attempt") -> float | None:
     """Return the estimated fraction completed, or None if it is not known yet."""
     if has_ended(attempt):
         return 1.0
-    live = attempt.get("live") or {}
+    live = attempt.get("live")
+    if not live:
+        return None
     if current_step(attempt) in AFTER_COPYING:
         return 0.99
     total, sent = live.get("pages_total") or 0, live.get("pages_sent") or 0
@@ -49,22 +57,22 @@ def fraction(attempt: Mapping[str, Any]) -> float | None:
     return min(0.95, sent / total * 0.9) if total and sent else None
 
 
-def has_ended(attempt: Mapping[str, Any]) -> bool:
+def has_ended(attempt: "Attempt") -> bool:
     """Return whether the outcome is decided and both nodes have cleaned up."""
     return attempt.get("outcome") is not None and attempt.get("ended_at", 0) is not None
 
 
-def status_line(attempt: Mapping[str, Any]) -> str:
+def status_line(attempt: "Attempt") -> str:
     """Describe the attempt's current activity in one line."""
-    live = attempt.get("live") or {}
+    live = attempt.get("live")
     if attempt.get("state") == "Queued":
         return f"queued: {attempt['reason']}".rstrip(".")
     step = current_step(attempt)
     parts = [DESCRIPTIONS.get(step, step) or str(attempt.get("outcome") or "waiting")]
     if step == Step.FIRST_ROUND.value:
         parts.append("round 0")
-    elif step == Step.ROUND.value and live.get("round") is not None:
-        parts.append(f"round {live['round'] + 1}")  # the API reports the last completed round
+    elif step == Step.ROUND.value and live and (last := live.get("round")) is not None:
+        parts.append(f"round {last + 1}")  # the API reports the last completed round
     if sent := sent_bytes(attempt):
         parts.append(format_size(sent))
     if rate := rate_bytes_per_s(attempt):
@@ -72,7 +80,7 @@ def status_line(attempt: Mapping[str, Any]) -> str:
     return ", ".join(parts)
 
 
-def title(attempt: Mapping[str, Any]) -> str:
+def title(attempt: "Attempt") -> str:
     return f"{attempt['vm']} {attempt['source']} -> {attempt['target']}"
 
 
@@ -109,7 +117,7 @@ class MigrationProgress:
     ) -> None:
         self._progress.stop()
 
-    def update(self, attempts: Iterable[Mapping[str, Any]]) -> None:
+    def update(self, attempts: "Iterable[Attempt]") -> None:
         for attempt in attempts:
             if self._live:
                 self._draw(attempt)
@@ -118,7 +126,7 @@ class MigrationProgress:
         if self._live:
             self._progress.refresh()
 
-    def _draw(self, attempt: Mapping[str, Any]) -> None:
+    def _draw(self, attempt: "Attempt") -> None:
         key, part = attempt["attempt"], fraction(attempt)
         if key not in self._tasks:
             self._tasks[key] = self._progress.add_task(title(attempt), total=None, doing="")
@@ -129,7 +137,7 @@ class MigrationProgress:
             doing=status_line(attempt),
         )
 
-    def _print_line(self, attempt: Mapping[str, Any]) -> None:
+    def _print_line(self, attempt: "Attempt") -> None:
         key, line = attempt["attempt"], f"{title(attempt)}: {status_line(attempt)}"
         if self._last_lines.get(key) != line:
             self._last_lines[key] = line

@@ -1,7 +1,7 @@
 """Table helpers, and the output for cluster status, VMs, migration records and events."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Container, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
 import rich.box
 import rich.table
@@ -24,6 +24,13 @@ from protocol.units import (
 from protocol.vm_settings.adapter_list import describe_adapter
 from protocol.vm_settings.setting import Kind, Value, VmSetting
 from protocol.vm_settings.table import GENERATED_SETTINGS
+
+if TYPE_CHECKING:
+    from protocol.api.attempts import Attempt, MigrationInStatus, Round
+    from protocol.api.groups import GroupInStatus
+    from protocol.api.nodes import Node, NodeInStatus, NodeLine
+    from protocol.api.vms import Vm, VmDisk, VmDrive
+
 
 Row = Mapping[str, Any]
 
@@ -65,6 +72,10 @@ def text(value: Any) -> str:
     return str(value)
 
 
+def texts(*values: object) -> list[str]:
+    return [text(value) for value in values]
+
+
 def status(data: Row) -> Renderables:
     """Render the output of `hvlab status`."""
     if not data.get("cluster"):
@@ -74,20 +85,29 @@ def status(data: Row) -> Renderables:
     parts: list[Any] = [head, nodes(data["nodes"]), networks(data["networks"])]
     if data["groups"]:
         saved = set(data.get("saved") or ())
-        parts.append(groups({**row, "saved": row["name"] in saved} for row in data["groups"]))
+        parts.append(groups(data["groups"], saved))
     if data.get("unclustered"):
-        rows = [_cells(vm, "name", "state", "owner") for vm in data["unclustered"]]
-        parts.append(table("VMs without a group", ("name", "state", "node"), rows))
+        parts.append(_unclustered(data["unclustered"]))
     if data.get("migrations"):
-        fields = ("attempt", "vm", "source", "target", "state")
-        rows = [_cells(migration, *fields) for migration in data["migrations"]]
-        parts.append(table("Migrations", (">attempt", "VM", "source", "target", "state"), rows))
+        parts.append(_migrations(data["migrations"]))
     if data.get("volumes"):
         rows = [_cells(volume, "name", "state", "owner", "path") for volume in data["volumes"]]
         parts.append(table("Volumes", ("name", "state", "owner", "path"), rows))
     if data.get("available"):
         parts.append(f"Nodes in no cluster: {text(data['available'])}")
     return parts
+
+
+def _unclustered(rows: "Iterable[GroupInStatus]") -> rich.table.Table:
+    cells = [texts(row.get("name"), row.get("state"), row.get("owner")) for row in rows]
+    return table("VMs without a group", ("name", "state", "node"), cells)
+
+
+def _migrations(rows: "Iterable[MigrationInStatus]") -> rich.table.Table:
+    cells = [
+        texts(row["attempt"], row["vm"], row["source"], row["target"], row["state"]) for row in rows
+    ]
+    return table("Migrations", (">attempt", "VM", "source", "target", "state"), cells)
 
 
 def heading(data: Row) -> list[str]:
@@ -122,7 +142,8 @@ def heading(data: Row) -> list[str]:
     lines += [f"OUT OF SPACE: {reason}." for reason in data.get("out_of_space") or []]
     lines += [f"{wait['group']} is waiting: {wait['reason']}" for wait in data.get("waits") or []]
     lines += [wait["sentence"] for wait in data.get("isolation_waits") or []]
-    lines += [node["join_reason"] for node in data.get("nodes") or [] if node.get("join_reason")]
+    members: list[NodeLine] = data.get("nodes") or []
+    lines += [node["join_reason"] for node in members if node.get("join_reason")]
     return lines
 
 
@@ -130,19 +151,22 @@ def _cells(row: Row, *fields: str) -> list[str]:
     return [text(row.get(field)) for field in fields]
 
 
-def flagged_state(row: Row) -> str:
+def flagged_state(row: "NodeLine | GroupInStatus") -> str:
     """Format a node's or group's state, followed by its StatusInformation."""
     return ", ".join((text(row.get("state")), *row.get("status_information", ())))
 
 
-def _state(row: Row) -> str:
+def _state(row: "Vm") -> str:
     paused = {"Paused": " (paused)", "PausedCritical": " (paused, critical)"}
     remark = " (saved)" if row.get("saved") else paused.get(row.get("power_state", ""), "")
-    return flagged_state(row) + remark
+    return text(row.get("state")) + remark
 
 
-def nodes(rows: Iterable[Row]) -> rich.table.Table:
-    cells = [[text(row["name"]), _state(row), *_cells(row, "votes", "vms")] for row in rows]
+def nodes(rows: "Iterable[NodeInStatus]") -> rich.table.Table:
+    cells = [
+        [text(row["name"]), flagged_state(row), *texts(row.get("votes"), row.get("vms"))]
+        for row in rows
+    ]
     return table("Nodes", ("name", "state", ">votes", "VMs"), cells)
 
 
@@ -160,17 +184,24 @@ def networks(rows: Iterable[Row]) -> rich.table.Table:
     return table("Networks", ("name", "state", "role", ">metric", "subnet"), cells)
 
 
-def groups(rows: Iterable[Row]) -> rich.table.Table:
-    cells = [[text(row["name"]), _state(row), *_cells(row, "owner", "epoch")] for row in rows]
+def groups(rows: "Iterable[GroupInStatus]", saved: Container[str] = ()) -> rich.table.Table:
+    cells = [
+        [
+            text(row["name"]),
+            flagged_state(row) + (" (saved)" if row["name"] in saved else ""),
+            *texts(row.get("owner"), row.get("epoch")),
+        ]
+        for row in rows
+    ]
     return table("Groups", ("name", "state", "owner", ">epoch"), cells)
 
 
-def vms(rows: Iterable[Row]) -> rich.table.Table:
+def vms(rows: "Iterable[Vm]") -> rich.table.Table:
     cells = [
         [
             text(row["name"]),
             _state(row),
-            *_cells(row, "node", "epoch"),
+            *texts(row.get("node"), row.get("epoch")),
             format_size(row.get("memory_bytes")),
             text(row.get("workload")),
             format_count(row.get("steps")),
@@ -182,13 +213,13 @@ def vms(rows: Iterable[Row]) -> rich.table.Table:
     return table("VMs", headings, cells)
 
 
-def _drive(drive: Row) -> str:
+def _drive(drive: "VmDrive") -> str:
     if drive["kind"] == "disk":
         return f"disk {drive['disk']}"
     return f"DVD drive, {escape_controls(drive['path'] or 'empty')}"
 
 
-def vm(row: Row) -> rich.table.Table:
+def vm(row: "Vm") -> rich.table.Table:
     """Render one VM, with a line for each field."""
     rows = [
         ["state", _state(row)],
@@ -198,11 +229,7 @@ def vm(row: Row) -> rich.table.Table:
         ["memory", format_size(row.get("memory_bytes"))],
         *_dynamic_memory(row),
         ["workload", text(row.get("workload"))],
-        *(
-            [key.replace("_", " "), escape_controls(row[key])]
-            for key in ("boot", "kernel", "initrd", "append", "disk_image")
-            if row.get(key)
-        ),
+        *_boot(row),
         ["compatible", "yes" if row.get("compatible") else "no"],
         *processor(row),
         ["highly available", _availability(row)],
@@ -222,11 +249,7 @@ def vm(row: Row) -> rich.table.Table:
             [f"adapter {adapter['number']}", describe_adapter(adapter)]
             for adapter in row.get("adapters", ())
         ),
-        *(
-            [setting.label.lower(), _format_setting(setting, row[setting.key])]
-            for setting in GENERATED_SETTINGS
-            if row.get(setting.key, setting.default) != setting.default
-        ),
+        *_changed_settings(row),
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([name, endpoint] for name, endpoint in row.get("ports", {}).items()),
         *([["clients", "proxied"]] if row.get("proxied") else []),
@@ -238,14 +261,34 @@ def vm(row: Row) -> rich.table.Table:
     return table(str(row["name"]), ("field", "value"), rows)
 
 
-def _dynamic_memory(row: Row) -> list[list[str]]:
+def _boot(row: "Vm") -> list[list[str]]:
+    fields = {
+        "boot": row.get("boot"),
+        "kernel": row.get("kernel"),
+        "initrd": row.get("initrd"),
+        "append": row.get("append"),
+        "disk image": row.get("disk_image"),
+    }
+    return [[label, escape_controls(value)] for label, value in fields.items() if value]
+
+
+def _changed_settings(row: Row) -> list[list[str]]:
+    return [
+        [setting.label.lower(), _format_setting(setting, row[setting.key])]
+        for setting in GENERATED_SETTINGS
+        if row.get(setting.key, setting.default) != setting.default
+    ]
+
+
+def _dynamic_memory(row: "Vm") -> list[list[str]]:
     if not row.get("memory_status"):
         return []
-    assigned, demand = (format_size(row[f"memory_{key}_bytes"]) for key in ("assigned", "demand"))
+    assigned = format_size(row["memory_assigned_bytes"])
+    demand = format_size(row["memory_demand_bytes"])
     return [["assigned memory", f"{assigned} for a demand of {demand}: {row['memory_status']}"]]
 
 
-def _integration(row: Row) -> list[list[str]]:
+def _integration(row: "Vm") -> list[list[str]]:
     """Return what a Linux guest's integration services report."""
     fields = {
         "heartbeat": row.get("heartbeat"),
@@ -256,18 +299,18 @@ def _integration(row: Row) -> list[list[str]]:
     return [[label, value] for label, value in fields.items() if value and is_linux]
 
 
-def _dirty_rate(row: Row) -> str:
+def _dirty_rate(row: "Vm") -> str:
     """Return the rate that the guest reports. A Linux guest reports none."""
     return "-" if row.get("guest") == "linux" else format_rate(row.get("dirty_bytes_per_s"))
 
 
-def _availability(row: Row) -> str:
+def _availability(row: "Vm") -> str:
     if not row.get("clustered", True):
         return "no, it has no cluster role"
     return "yes" if row.get("highly_available", True) else "no, its files are local"
 
 
-def processor(row: Row) -> list[list[str]]:
+def processor(row: "Node | Vm") -> list[list[str]]:
     """Return table rows for a node's processor, or for the one that a guest sees."""
     cpu = row.get("processor")
     if not cpu:
@@ -276,7 +319,7 @@ def processor(row: Row) -> list[list[str]]:
     return [["processor", model], ["processor features", " ".join(cpu["features"])]]
 
 
-def rounds(rows: Iterable[Row]) -> rich.table.Table:
+def rounds(rows: "Iterable[Round]") -> rich.table.Table:
     """Render the pre-copy rounds, each with the pages that the guest dirtied during it."""
     cells = [
         [
@@ -302,7 +345,7 @@ def _mb_per_s(pages: int, seconds: float) -> str:
     return f"{pages * PAGE_BYTES / seconds / MB:,.0f}" if seconds else "-"
 
 
-def blackout(record: Row) -> str:
+def blackout(record: "Attempt") -> str:
     """Format the guest's downtime and its breakdown."""
     parts = record.get("blackout") or {}
     if not parts:
@@ -314,7 +357,7 @@ def blackout(record: Row) -> str:
     return f"Blackout: {format_ms(total)} = {split}"
 
 
-def reconnect_note(row: Row) -> str:
+def reconnect_note(row: "Round") -> str:
     """Describe how a round resumed after its connection was lost."""
     times = "once" if row["resumed"] == 1 else f"{row['resumed']} times"
     return (
@@ -323,7 +366,7 @@ def reconnect_note(row: Row) -> str:
     )
 
 
-def tracking_note(record: Row) -> list[str]:
+def tracking_note(record: "Attempt") -> list[str]:
     """Describe the cost of dirty tracking by comparison. The other methods cost little."""
     scans = [round_ for round_ in record.get("rounds") or () if round_.get("compared_pages")]
     if not scans:
@@ -343,7 +386,7 @@ VERIFICATION_NOTES = {
 }
 
 
-def outcome_line(record: Row) -> str:
+def outcome_line(record: "Attempt") -> str:
     """Summarise the attempt's outcome in one sentence."""
     head = (
         f"Migration {text(record.get('attempt'))} of {record['vm']} from {text(record['source'])} "
@@ -354,13 +397,13 @@ def outcome_line(record: Row) -> str:
     return f"{head}{took}{reason}."
 
 
-def loss_line(record: Row) -> str:
+def loss_line(record: "Attempt") -> str:
     """Describe the loss of a guest after its migration was committed."""
     cause = escape_controls(record["memory_lost"])
     return f"{text(record.get('vm'))} lost its memory after the switchover: {cause}"
 
 
-def record(row: Row) -> Renderables:
+def record(row: "Attempt") -> Renderables:
     """Render the record of a migration attempt."""
     parts: list[Any] = [outcome_line(row)]
     if row.get("memory_lost"):
@@ -388,7 +431,7 @@ def record(row: Row) -> Renderables:
     return parts
 
 
-def prediction_lines(row: Row) -> list[str]:
+def prediction_lines(row: "Attempt") -> list[str]:
     """Return the prediction for the attempt and the explanation of any difference."""
     predicted = row.get("predicted")
     if not predicted:
@@ -429,7 +472,7 @@ def _format_setting(setting: VmSetting, value: Value) -> str:
     return format_size(int(value)) if setting.kind is Kind.MEMORY else escape_controls(str(value))
 
 
-def _kind(disk: Row) -> str:
+def _kind(disk: "VmDisk") -> str:
     if disk.get("parent"):
         return f", child of {disk['parent']}"
     return ", dynamic" if disk.get("kind") == "dynamic" else ""

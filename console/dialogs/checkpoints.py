@@ -35,7 +35,7 @@ async def _run(page: Page, vm: str, method: str, tail: str, body: Data | None = 
 
 
 async def create(page: Page, vm: str) -> None:
-    row = await page.api.get(path("vms", vm))
+    row = await page.api.vm(vm)
     has_memory = row["wish"] == "on" or row["saved"]
 
     async def submit() -> None:

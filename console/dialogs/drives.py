@@ -7,13 +7,13 @@ from nicegui import ui
 from cli.paths import path
 from console.frame.dialog import Dialog, button
 from console.frame.fields import hint, text_field, text_of
-from console.model.state import Data
+from protocol.api.vms import Vm
 
 
 class DvdList:
     """Every change takes effect at once. Discs can be changed while the VM runs."""
 
-    def __init__(self, dialog: Dialog, row: Data, is_off: bool) -> None:
+    def __init__(self, dialog: Dialog, row: Vm, is_off: bool) -> None:
         self._dialog, self._vm, self._is_off = dialog, row["name"], is_off
         self._api, self._is_editable = dialog.page.api, not dialog.page.read_only
         self._list = ui.element().classes("hv-list")
@@ -23,7 +23,7 @@ class DvdList:
         hint("Changes take effect at once. A VM runs only on nodes that can open its image files.")
         self._show(row)
 
-    def _show(self, row: Data) -> None:
+    def _show(self, row: Vm) -> None:
         drives = [drive for drive in row["drives"] if drive["kind"] == "dvd"]
         with self._list.clear():
             for drive in drives:

@@ -22,7 +22,7 @@ async def migrate(page: Page, vm: str, node: str) -> None:
 
 
 async def migrate_dialog(page: Page, vm: str) -> None:
-    row = await page.api.get(path("vms", vm))
+    row = await page.api.vm(vm)
     others = [
         n
         for n, node_row in page.state.nodes.items()

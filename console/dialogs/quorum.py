@@ -133,7 +133,7 @@ async def configure(page: Page) -> None:
 
 
 async def force(page: Page) -> None:
-    nodes = await page.api.get("/nodes")
+    nodes = await page.api.nodes()
 
     async def submit() -> None:
         chosen = picker.require("node")

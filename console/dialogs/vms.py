@@ -2,7 +2,9 @@
 
 import asyncio
 import itertools
+from collections.abc import Mapping
 from functools import partial
+from typing import Any
 
 from nicegui import ui
 
@@ -21,6 +23,7 @@ from console.model.panes import Note
 from console.model.settings import settings_pages
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
+from protocol.api.vms import Vm, VmDisk
 from protocol.naming import name_key
 from protocol.units import exact_size
 from protocol.vm_settings.host import HOST_SETTINGS
@@ -147,7 +150,7 @@ async def create(page: Page, on_node: str) -> None:
 class _DiskList:
     """A VM's virtual disks. Adding and removing one takes effect at once."""
 
-    def __init__(self, dialog: Dialog, row: Data, is_editable: bool) -> None:
+    def __init__(self, dialog: Dialog, row: Vm, is_editable: bool) -> None:
         self._dialog, self._vm, self._is_editable = dialog, row["name"], is_editable
         self._list = ui.element().classes("hv-list")
         with ui.element().classes("hv-columns"):
@@ -158,7 +161,7 @@ class _DiskList:
         hint("Disks are added and removed at once. A removed disk's file stays on the volume.")
         self._show(row)
 
-    def _show(self, row: Data) -> None:
+    def _show(self, row: Vm) -> None:
         disks, slots = row["disks"], {drive["disk"]: drive["slot"] for drive in row["drives"]}
         with self._list.clear():
             for disk in disks:
@@ -179,19 +182,19 @@ class _DiskList:
         body = {"size": text_of(self._size), "kind": self._kind.value}
         self._show(await self._dialog.page.api.post(path("vms", self._vm, "disks"), body))
 
-    async def _change(self, action: str, disk: Data, **body: str) -> None:
+    async def _change(self, action: str, disk: VmDisk, **body: str) -> None:
         api = self._dialog.page.api
         await api.post(path("vhds", action), {"path": f"{disk['volume']}/{disk['path']}", **body})
-        self._show(await api.get(path("vms", self._vm)))
+        self._show(await api.vm(self._vm))
 
-    def _resize(self, disk: Data) -> None:
+    def _resize(self, disk: VmDisk) -> None:
         async def submit() -> None:
             await self._change("resize", disk, size=text_of(size))
 
         with Dialog(self._dialog.page, "Resize Disk", submit, "Resize"):
             size = text_field("New size", "", "A size such as 200GiB").props("autofocus")
 
-    def _merge(self, disk: Data) -> None:
+    def _merge(self, disk: VmDisk) -> None:
         text = (
             f"Merge {disk['path']} into {disk['parent']}? {self._vm} gets that disk in its place."
         )
@@ -199,12 +202,12 @@ class _DiskList:
             self._dialog.page, "Merge Disk", text, "Merge", partial(self._change, "merge", disk)
         )
 
-    def _ask(self, disk: Data) -> None:
+    def _ask(self, disk: VmDisk) -> None:
         page = self._dialog.page
 
         async def remove() -> None:
             # Disks are addressed by slot, which another user may have changed.
-            now = await page.api.get(path("vms", self._vm))
+            now = await page.api.vm(self._vm)
             for drive in now["drives"]:
                 if drive["path"] == disk["full_path"]:
                     now = await page.api.delete(path("vms", self._vm, "drives", drive["slot"]))
@@ -216,7 +219,9 @@ class _DiskList:
 class SettingField:
     """The field for one setting, which is read-only if the VM's state does not allow a change."""
 
-    def __init__(self, setting: VmSetting, row: Data, switches: list[Data], now: When) -> None:
+    def __init__(
+        self, setting: VmSetting, row: Mapping[str, Any], switches: list[Data], now: When
+    ) -> None:
         self.setting, self._stored = setting, row[setting.key]
         is_editable = setting.changes >= now
         help_text = setting.help
@@ -290,7 +295,7 @@ async def settings(page: Page, vm: str) -> None:
 
 
 async def host_settings(page: Page, node: str) -> None:
-    row = await page.api.get(path("nodes", node))
+    row = await page.api.node(node)
 
     async def submit() -> None:
         changes = {key: value for field in fields for key, value in field.change().items()}
@@ -326,13 +331,13 @@ class _DestinationFields:
         return self._place.value or text_of(self._folder)
 
 
-def _show_home(row: Data) -> None:
+def _show_home(row: Vm) -> None:
     place = row["home"] if row["shared_storage"] else f"the local disk of {row['node']}"
     ui.label(f"Its files are on {place}.")
 
 
 async def move_storage(page: Page, vm: str) -> None:
-    row = await page.api.get(path("vms", vm))
+    row = await page.api.vm(vm)
 
     async def submit() -> None:
         await page.api.post(path("vms", vm, "move-storage"), {"to": destination.value})
@@ -344,7 +349,7 @@ async def move_storage(page: Page, vm: str) -> None:
 
 
 async def move_with_storage(page: Page, vm: str) -> None:
-    row = await page.api.get(path("vms", vm))
+    row = await page.api.vm(vm)
     up = [name for name, node_row in page.state.nodes.items() if node_row["state"] == "Up"]
     others = {name: name for name in up if name != row["node"]}
 

@@ -20,6 +20,7 @@ from console.live.markup import (
     table,
     tag,
 )
+from protocol.api.attempts import Attempt, FigureName
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_count, format_duration, format_ms, format_size
 
@@ -32,7 +33,7 @@ PHASES = (
     ("Switch over", (Step.PAUSE, Step.LAST_PAGES, Step.STORAGE, Step.COMMIT, Step.RESUME)),
     ("Fetch the rest", (Step.PULL,)),
 )
-FIGURES: tuple[tuple[str, str, Callable[[float], str]], ...] = (
+FIGURES: tuple[tuple[FigureName, str, Callable[[float], str]], ...] = (
     ("total_s", "Total time", format_duration),
     ("blackout_s", "Blackout", format_ms),
     ("wire_bytes", "On the wire", format_size),
@@ -46,26 +47,27 @@ TOPICS = {
 }
 
 
-def is_running(attempt: Data) -> bool:
+def is_running(attempt: Attempt) -> bool:
     return attempt["ended_at"] is None
 
 
-def state_of(attempt: Data) -> tuple[str, str]:
+def state_of(attempt: Attempt) -> tuple[str, str]:
     """Return the tone and the words for the attempt's state."""
     if attempt.get("memory_lost"):
         return BAD, "Memory lost"
     if not is_running(attempt):
-        return OUTCOME_TONES.get(attempt["outcome"], BAD), attempt["outcome"].capitalize()
+        outcome = attempt["outcome"] or ""
+        return OUTCOME_TONES.get(outcome, BAD), outcome.capitalize()
     if attempt["live"] is None:
         return IDLE, attempt["state"]
     description = Step(attempt["live"]["step"]).description
     return BUSY, description[0].upper() + description[1:]
 
 
-def render_summary(attempt: Data) -> Markup:
+def render_summary(attempt: Attempt) -> Markup:
     """Return the heading, the phases and the main figures."""
-    live = attempt["live"] or {}
-    total_s = live.get("seconds") if attempt["total_s"] is None else attempt["total_s"]
+    live = attempt["live"]
+    total_s = live["seconds"] if live and attempt["total_s"] is None else attempt["total_s"]
     route = f"{attempt['source']} → {attempt['target'] or 'no target'}"
     facts = [f"Attempt {attempt['attempt']}"]
     facts += [f"network {attempt['network']}"] if attempt["network"] else []
@@ -94,7 +96,7 @@ def render_summary(attempt: Data) -> Markup:
     )
 
 
-def render_details(attempt: Data, memory_map: Data | None, why: Data | None) -> Markup:
+def render_details(attempt: Attempt, memory_map: Data | None, why: Data | None) -> Markup:
     """Return everything below the memory map. `memory_map` is the current one, if any."""
     measured = rates.intervals(attempt, memory_map, _precopy_rounds(attempt))
     chart = rates.render(measured, attempt["travel"]["rate_bytes_per_s"])
@@ -108,16 +110,17 @@ def render_details(attempt: Data, memory_map: Data | None, why: Data | None) -> 
     )
 
 
-def _sent_pages(attempt: Data) -> int:
+def _sent_pages(attempt: Attempt) -> int:
     finished = sum(round_["pages"] for round_ in attempt["rounds"])
-    return int(max(finished, (attempt["live"] or {}).get("pages_sent", 0)))
+    live = attempt["live"]
+    return max(finished, live["pages_sent"] if live else 0)
 
 
-def _is_postcopy(attempt: Data) -> bool:
+def _is_postcopy(attempt: Attempt) -> bool:
     return Step.PULL.value in attempt["steps"]
 
 
-def _precopy_rounds(attempt: Data) -> int:
+def _precopy_rounds(attempt: Attempt) -> int:
     """Return the number of rounds during which the guest ran on the source."""
     rounds = attempt["rounds"]
     if _is_postcopy(attempt):
@@ -127,7 +130,7 @@ def _precopy_rounds(attempt: Data) -> int:
     return max(1, len(rounds) - has_final)
 
 
-def _phases(attempt: Data) -> Markup | None:
+def _phases(attempt: Attempt) -> Markup | None:
     phases = PHASES if _is_postcopy(attempt) else PHASES[:-1]
     reached = [
         number
@@ -152,11 +155,12 @@ def _phases(attempt: Data) -> Markup | None:
     return tag("ol.phases", items, aria_label="Phases")
 
 
-def _rounds(attempt: Data, memory_map: Data | None) -> Content:
+def _rounds(attempt: Attempt, memory_map: Data | None) -> Content:
     precopy = _precopy_rounds(attempt)
     rounds: list[tuple[str, int, int | None, float]] = []
     for round_ in attempt["rounds"]:
-        label, dirtied = str(round_["round"]), round_["dirty_pages_at_end"] * PAGE_BYTES
+        label = str(round_["round"])
+        dirtied: int | None = round_["dirty_pages_at_end"] * PAGE_BYTES
         if round_["round"] >= precopy:
             label, dirtied = "post-copy" if _is_postcopy(attempt) else "paused", None
         label += f", throttled {round_['throttle']:.0%}" if round_["throttle"] else ""
@@ -183,7 +187,7 @@ def _rounds(attempt: Data, memory_map: Data | None) -> Content:
     return table(("Round", "", sent, dirty, "Time"), rows, "bars")
 
 
-def _blackout(attempt: Data) -> Content:
+def _blackout(attempt: Attempt) -> Content:
     parts: dict[str, float] = attempt["blackout"]
     if not parts:
         later = "They are measured during the switchover."
@@ -199,7 +203,7 @@ def _blackout(attempt: Data) -> Content:
     return table(("Part", "", "Time", "Share"), rows, "bars")
 
 
-def _forecast(attempt: Data) -> Content:
+def _forecast(attempt: Attempt) -> Content:
     predicted, explained = attempt["predicted"], attempt["explained"]
     if predicted is None:
         return note("There is no prediction for this migration.")
@@ -221,7 +225,7 @@ def _forecast(attempt: Data) -> Content:
     )
 
 
-def _why(attempt: Data, why: Data | None) -> Content:
+def _why(attempt: Attempt, why: Data | None) -> Content:
     if why is None:
         return note("The explanation follows when the migration has ended.")
     answers = (

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from console.live.markup import Data
+from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
 
 LIVE, QUICK, FAILOVER = "Live migration", "Quick migration", "Failover"
@@ -43,13 +44,13 @@ class Interruption:
     source: str = ""
     target: str = ""
     is_memory_lost: bool = False
-    attempt: Data | None = None
+    attempt: Attempt | None = None
     gap_s: float = 0.0
     error: str = ""
 
 
 def interruptions(
-    samples: Sequence[Sample], events: Iterable[Data], attempts: Iterable[Data]
+    samples: Sequence[Sample], events: Iterable[Data], attempts: Iterable[Attempt]
 ) -> list[Interruption]:
     """Return the interruptions, oldest first. `events` and `attempts` are those of the VM."""
     gaps, explained = [], set[int]()
@@ -68,7 +69,7 @@ def interruptions(
     return sorted(gaps, key=lambda gap: gap.at)
 
 
-def _live_migrations(attempts: Iterable[Data]) -> Iterator[Interruption]:
+def _live_migrations(attempts: Iterable[Attempt]) -> Iterator[Interruption]:
     for attempt in attempts:
         if attempt["target"] and attempt["outcome"] != "refused" and attempt["state"] != "Queued":
             kind = (

@@ -15,8 +15,9 @@ from console.live.fault_controls import SUBMENU
 from console.live.figure import Figure, card, heading
 from console.live.markup import Content, note, tag
 from console.model.entries import Entry, goto
-from console.model.state import ClusterState, Data
+from console.model.state import ClusterState
 from console.model.targets import Target
+from protocol.api.vms import Vm
 
 if TYPE_CHECKING:
     from console.frame.page import Page
@@ -75,7 +76,7 @@ def summary(clients: Clients, state: ClusterState) -> Content:
     return lines
 
 
-def _serves(details: Data) -> bool:
+def _serves(details: Vm) -> bool:
     workload = details["workload"].partition(":")[0]
     return bool(details["address"]) and (workload == "service" or details["guest"] == "linux")
 
@@ -85,7 +86,7 @@ def install(registry: Registry, clients: Clients) -> None:
         client = clients.of(state).get(vm.name)
         if client and not client.problem:
             return [goto(WATCH, Target(KIND, vm.name), "network_ping")]
-        details = state.details.get(path("vms", vm.name))
+        details = state.vm_details(vm.name)
         disabled = "" if details is None or _serves(details) else NO_SERVICE
         entry = Entry(WATCH, "start-client", (vm.name,), "network_ping", disabled)
         return [entry] if state.vm(vm.name) else []
@@ -106,7 +107,7 @@ def install(registry: Registry, clients: Clients) -> None:
         ]
 
     async def start(page: "Page", vm: str) -> None:
-        if not _serves(await page.api.get(path("vms", vm))):
+        if not _serves(await page.api.vm(vm)):
             raise CliError(NO_SERVICE)
         clients.start(page.feed.client().url, page.state, vm)
         page.go(Target(KIND, vm))

@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 from cli.errors import CliError
 from console.live.client_gaps import Interruption, Sample, interruptions
 from console.model.state import ClusterState
+from protocol.api.attempts import Attempt
 
 RunClient = Callable[[str, str, str], AsyncGenerator[Sample, None]]
 """Takes the API's URL, a cluster and a VM, and yields samples until closed. Raises CliError."""
@@ -43,7 +44,8 @@ class VmClient:
         attempts = {
             known["attempt"]: known for known in state.attempts.values() if known["vm"] == self.vm
         }
-        for attempt in state.details.get(self.attempts_path, ()):
+        listed: list[Attempt] = state.details.get(self.attempts_path, [])
+        for attempt in listed:
             if attempt["ended_at"] is not None or attempt["attempt"] not in attempts:
                 attempts[attempt["attempt"]] = attempt
         events = (event for event in state.events if event["vm"] == self.vm)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from cli.errors import CliError
+from protocol.api.nodes import Node
 
 
 class FaultError(CliError):
@@ -90,7 +91,7 @@ class ActiveFault:
 class Observed:
     """The cluster's own view: the API's lists of nodes, networks and disks, as last seen."""
 
-    nodes: Sequence[Mapping[str, Any]] = ()
+    nodes: Sequence[Node] = ()
     networks: Sequence[Mapping[str, Any]] = ()
     disks: Sequence[Mapping[str, Any]] = ()
 

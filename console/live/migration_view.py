@@ -18,6 +18,7 @@ from console.model import cells
 from console.model.panes import Row, Table
 from console.model.state import ClusterState
 from console.model.targets import Target
+from protocol.api.attempts import Attempt
 from protocol.error_codes import ErrorCode
 from protocol.units import format_duration, format_ms
 
@@ -40,7 +41,7 @@ class Report:
 
     def __init__(self, page: "Page", recordings: Recordings) -> None:
         self._page, self._recordings = page, recordings
-        self._attempt: Data | None = None
+        self._attempt: Attempt | None = None
         self._why: Data | None = None
         self._problem = ""
         """Why there is no memory map, if the API said so."""
@@ -59,7 +60,7 @@ class Report:
             self._details = Figure(page)
         ui.timer(POLL_INTERVAL_S, self._poll)
 
-    def show(self, attempt: Data | None) -> None:
+    def show(self, attempt: Attempt | None) -> None:
         before, self._attempt = self._attempt, attempt
         self._box.visible = attempt is not None
         if attempt is None:
@@ -86,7 +87,7 @@ class Report:
                     self._why = why if self._is_shown(attempt) else None
         self._page.refresh()  # with the rest of the page, as each update costs the browser time
 
-    async def _fetch_map(self, attempt: Data, path: str) -> None:
+    async def _fetch_map(self, attempt: Attempt, path: str) -> None:
         try:
             memory_map = await self._page.api.get(path)
         except RequestRefused as refusal:
@@ -95,7 +96,7 @@ class Report:
             return
         self._recordings.of(_key(attempt)).add(memory_map)
 
-    def _is_shown(self, attempt: Data) -> bool:
+    def _is_shown(self, attempt: Attempt) -> bool:
         return self._attempt is not None and _key(self._attempt) == _key(attempt)
 
     def _draw(self) -> None:
@@ -131,12 +132,12 @@ class Report:
         self._map.show(content)
 
 
-def _key(attempt: Data) -> tuple[int, float]:
+def _key(attempt: Attempt) -> tuple[int, float]:
     """Identify an attempt. Its number alone repeats in other clusters and after a restore."""
     return attempt["attempt"], attempt["asked_at"]
 
 
-def _newest(streamed: Data | None, fetched: Data | None) -> Data | None:
+def _newest(streamed: Attempt | None, fetched: Attempt | None) -> Attempt | None:
     """Prefer the streamed record while it runs, and then the polled, which gets late additions."""
     return streamed if fetched is None or (streamed and report.is_running(fetched)) else fetched
 
@@ -178,14 +179,15 @@ class MigrationsView:
         self._report.show(next(running, attempts[0] if attempts else None))
 
 
-def known_attempts(state: ClusterState) -> list[Data]:
+def known_attempts(state: ClusterState) -> list[Attempt]:
     """Return the attempts that were streamed or listed, newest first."""
-    listed = {row["attempt"]: row for row in state.details.get(LISTED, ())}
+    rows: list[Attempt] = state.details.get(LISTED, [])
+    listed = {row["attempt"]: row for row in rows}
     numbers = sorted({*listed, *state.attempts}, reverse=True)
     return [attempt for n in numbers if (attempt := _newest(state.attempts.get(n), listed.get(n)))]
 
 
-def _row(attempt: Data) -> Row:
+def _row(attempt: Attempt) -> Row:
     number, total_s, blackout_s = attempt["attempt"], attempt["total_s"], attempt["blackout_s"]
     state = attempt["outcome"] or ("queued" if attempt["state"] == "Queued" else "Running")
     return Row(

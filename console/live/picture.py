@@ -27,6 +27,9 @@ from console.live.markup import (
     tag,
 )
 from console.model.cells import shown_state
+from protocol.api.attempts import Attempt
+from protocol.api.groups import GroupInStatus
+from protocol.api.nodes import Node
 from protocol.units import plural
 
 VM_CHIPS_MAX = 6
@@ -59,12 +62,12 @@ class PictureData:
     """What the picture shows, as the API returns it. `attempts` are the running migrations."""
 
     status: Data
-    nodes: Sequence[Data]
+    nodes: Sequence[Node]
     networks: Sequence[Data]
     quorum: Data
     volumes: Sequence[Data] = ()
     disks: Sequence[Data] = ()
-    attempts: Sequence[Data] = ()
+    attempts: Sequence[Attempt] = ()
     faults: Sequence[ActiveFault] = ()
     is_stale: bool = False
     is_answering: bool = True
@@ -146,7 +149,7 @@ def _quorum(scene: PictureData) -> Markup:
     )
 
 
-def _who_hears_whom(nodes: Sequence[Data]) -> str:
+def _who_hears_whom(nodes: Sequence[Node]) -> str:
     """Name the sets of nodes that exchange heartbeats, and the running nodes that are in none."""
     names = [node["name"] for node in nodes]
     heard = {
@@ -219,9 +222,10 @@ def _coordinators(scene: PictureData) -> list[Markup]:
 
 
 def _diagram(scene: PictureData) -> Markup:
-    vms: dict[str, list[Data]] = defaultdict(list)
+    vms: dict[str, list[GroupInStatus]] = defaultdict(list)
     paused = set(scene.status.get("paused_critical", ()))
-    for vm in (*scene.status["groups"], *scene.status.get("unclustered", ())):
+    lines: list[GroupInStatus] = [*scene.status["groups"], *scene.status.get("unclustered", ())]
+    for vm in lines:
         state = "Paused-Critical" if vm["name"] in paused else shown_state(vm)
         state = "Unknown" if scene.lacks_quorum and state == "Online" else state
         vms[vm["owner"]].append({**vm, "state": state})
@@ -298,7 +302,7 @@ def _volume_head(scene: PictureData, volume: Data) -> Markup:
     return tag("th", tag("div.bus-head.storage", content, title=volume["path"]), scope="col")
 
 
-def _node(scene: PictureData, node: Data, vms: Sequence[Data]) -> Markup:
+def _node(scene: PictureData, node: Node, vms: Sequence[GroupInStatus]) -> Markup:
     name, state = node["name"], "Draining" if node["draining"] else shown_state(node)
     tone, facts = NODE_TONES.get(state, BUSY), [plural(node["votes"], "vote")]
     if node["stopped"]:
@@ -306,7 +310,7 @@ def _node(scene: PictureData, node: Data, vms: Sequence[Data]) -> Markup:
     elif not node["connected"]:
         is_waiting = scene.lacks_quorum and state == "Joining"
         facts.append("waits for quorum" if is_waiting else "not connected")
-    elif node["silent_s"] >= SILENT_S:
+    elif (node["silent_s"] or 0) >= SILENT_S:
         facts.append(f"silent for {node['silent_s']:.0f} s")
     elif not node["lease_s"]:
         facts.append("no lease")
@@ -323,7 +327,7 @@ def _node(scene: PictureData, node: Data, vms: Sequence[Data]) -> Markup:
     return tag(f"div.node.{tone}", button, tag("div.vms", _vm_chips(scene, name, vms)))
 
 
-def _vm_chips(scene: PictureData, node: str, vms: Sequence[Data]) -> Content:
+def _vm_chips(scene: PictureData, node: str, vms: Sequence[GroupInStatus]) -> Content:
     """Return the node's migrations, and then its VMs or, if they are many, their counts."""
     moving = [
         attempt for attempt in scene.attempts if node in (attempt["source"], attempt["target"])
@@ -347,7 +351,7 @@ def _chip(state: str, text: str, title: str) -> Markup:
     return tag("span.chip", symbol(tone), tag("span", text), title=title, aria_label=title)
 
 
-def _migration_chip(attempt: Data, node: str) -> Markup:
+def _migration_chip(attempt: Attempt, node: str) -> Markup:
     is_source = attempt["source"] == node
     way = f"→ {attempt['target']}" if is_source else f"← {attempt['source']}"
     return tag(
@@ -360,7 +364,7 @@ def _migration_chip(attempt: Data, node: str) -> Markup:
     )
 
 
-def _interface(scene: PictureData, node: Data, network: Data) -> Markup:
+def _interface(scene: PictureData, node: Node, network: Data) -> Markup:
     name, on = node["name"], network["name"]
     bus = f"td.bus{_migration_flow(scene, name, on)}"
     interface = next((row for row in network["interfaces"] if row["node"] == name), None)
@@ -380,7 +384,7 @@ def _interface(scene: PictureData, node: Data, network: Data) -> Markup:
         detail = "" if scene.lacks_quorum else f"{interface['state']}, "
         detail += f"heartbeats with {heard} of {plural(len(routes), 'node')}"
         detail += f", none with {', '.join(lost)}" if lost else ""
-    is_beating = tone == GOOD and (not node["connected"] or node["silent_s"] < SILENT_S)
+    is_beating = tone == GOOD and (not node["connected"] or (node["silent_s"] or 0) < SILENT_S)
     sign = icon("favorite") if is_beating else symbol(tone)
     address = f" ({interface['address']})" if interface else ""
     label = f"{name} on {on}{address}: {detail}"
@@ -393,14 +397,15 @@ def _migration_flow(scene: PictureData, node: str, network: str) -> str:
     order = {each["name"]: row for row, each in enumerate(scene.nodes)}
     classes = set()
     for attempt in scene.attempts:
-        if attempt["network"] == network and {attempt["source"], attempt["target"]} <= set(order):
-            top, bottom = sorted((order[attempt["source"]], order[attempt["target"]]))
+        source, target = attempt["source"], attempt["target"] or ""
+        if attempt["network"] == network and source in order and target in order:
+            top, bottom = sorted((order[source], order[target]))
             classes |= {".flow-above"} if top < order[node] <= bottom else set()
             classes |= {".flow-below"} if top <= order[node] < bottom else set()
     return "".join(sorted(classes))
 
 
-def _disk_paths(scene: PictureData, node: Data) -> Markup:
+def _disk_paths(scene: PictureData, node: Node) -> Markup:
     name = node["name"]
     paths = [path for disk in scene.disks for path in disk["paths"] if path["node"] == name]
     if paths:
@@ -413,7 +418,7 @@ def _disk_paths(scene: PictureData, node: Data) -> Markup:
     return tag("td.bus.storage", _button(scene, f"tap.{tone}", target, label, symbol(tone), text))
 
 
-def _access(scene: PictureData, node: Data, volume: Data) -> Markup:
+def _access(scene: PictureData, node: Node, volume: Data) -> Markup:
     name = node["name"]
     node_access: Mapping[str, str] = next(
         (row for row in volume["nodes"] if row["node"] == name), {}

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from console.live.markup import Content, Data, Markup, note, tag
+from protocol.api.attempts import Attempt
 from protocol.names import PAGE_BYTES
 from protocol.units import MB, format_duration, format_rate
 
@@ -25,7 +26,7 @@ class Interval:
     dirtied: float | None
 
 
-def intervals(attempt: Data, memory_map: Data | None, precopy_rounds: int) -> list[Interval]:
+def intervals(attempt: Attempt, memory_map: Data | None, precopy_rounds: int) -> list[Interval]:
     """Return the finished rounds, followed by the one that `memory_map` shows in progress."""
     measured = [
         Interval(

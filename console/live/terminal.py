@@ -13,8 +13,9 @@ from cli.paths import path
 from console.frame.registry import Registry
 from console.live.figure import card, heading
 from console.model.entries import READ_ONLY, Entry, goto
-from console.model.state import ClusterState, Data
+from console.model.state import ClusterState
 from console.model.targets import Target
+from protocol.api.vms import Vm
 
 if TYPE_CHECKING:
     from console.frame.page import Page
@@ -111,7 +112,7 @@ class TerminalView:
 
     def update(self) -> None:
         state = self._page.state
-        details = state.details.get(self.needs[0])
+        details: Vm | None = state.details.get(self.needs[0])
         if state.vm(self._name) is None:
             problem = "This VM no longer exists."
         elif self._page.read_only:
@@ -139,7 +140,7 @@ class TerminalView:
             self._page.refresh()
 
 
-def _why_no_console(details: Data) -> str:
+def _why_no_console(details: Vm) -> str:
     if details.get("guest") != "linux":
         return SYNTHETIC
     return "" if details["address"] else "This VM has no address, and so no console."
@@ -148,7 +149,7 @@ def _why_no_console(details: Data) -> str:
 def _connect_entry(state: ClusterState, vm: Target) -> list[Entry]:
     if state.vm(vm.name) is None:
         return []
-    details = state.details.get(path("vms", vm.name))
+    details = state.vm_details(vm.name)
     disabled = "" if details is None else _why_no_console(details)
     return [Entry("Connect", "go", (Target(KIND, vm.name),), "terminal", disabled)]
 

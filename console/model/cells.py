@@ -8,6 +8,8 @@ from typing import Any
 from cli.render import progress
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
+from protocol.api.groups import GroupInStatus
+from protocol.api.nodes import NodeLine
 from protocol.units import format_size
 
 GOOD, WARN, BAD, BUSY, MUTED = "good", "warn", "bad", "busy", "muted"
@@ -121,13 +123,13 @@ def state_cell(state: str, text: str = "") -> Cell:
     return Cell(text or words(state), tone, STATE_ICONS.get(state, ICONS[tone]))
 
 
-def shown_state(row: Data) -> str:
+def shown_state(row: NodeLine | GroupInStatus | Data) -> str:
     """Return the state of a node, group or other object, or the flag that takes its place."""
     flags = row.get("status_information", ())
     return next((flag for flag in STATE_FLAGS if flag in flags), str(row["state"]))
 
 
-def information(row: Data) -> str:
+def information(row: NodeLine | GroupInStatus) -> str:
     """Return the StatusInformation flags that `shown_state` leaves out, in words."""
     shown = shown_state(row)
     flags = (flag for flag in row.get("status_information", ()) if flag != shown)
@@ -135,7 +137,8 @@ def information(row: Data) -> str:
 
 
 def vm_state(state: ClusterState, name: str) -> str:
-    shown = shown_state(state.vm(name) or {"state": "Unknown"})
+    vm = state.vm(name)
+    shown = shown_state(vm) if vm else "Unknown"
     return "Paused-Critical" if shown == "Online" and name in state.paused_critical else shown
 
 
@@ -173,11 +176,11 @@ def time_cell(at: float) -> Cell:
 def vm_status(state: ClusterState, name: str) -> Cell:
     """Return a VM's state or, while it migrates, the progress."""
     migration = state.migrating.get(name)
-    record = state.attempts.get(migration["attempt"], {}) if migration else {}
-    if migration and not record.get("outcome"):
+    record = state.attempts.get(migration["attempt"]) if migration else None
+    if migration and not state.outcome(migration["attempt"]):
         if migration["state"] == "Queued":
             return Cell("Migration queued", BUSY, "schedule")
-        done = progress.fraction(record) or 0.0
+        done = (progress.fraction(record) if record else None) or 0.0
         return Cell(f"Migrating, {done:.0%}", BUSY, ICONS[BUSY], progress=round(done, 2))
     shown = vm_state(state, name)
     if shown == "Online" and name in state.paused:

@@ -7,8 +7,10 @@ from cli.render import progress
 from console.model.cells import BAD, BUSY, GOOD, WARN, sentence
 from console.model.entries import Entry
 from console.model.panes import Note
-from console.model.state import ClusterState, Data
+from console.model.state import ClusterState
 from console.model.targets import Target
+from protocol.api.attempts import Attempt
+from protocol.api.vms import Vm
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.units import MB, format_duration, format_ms, plural
 
@@ -20,7 +22,7 @@ DISMISS = Entry("Dismiss", "dismiss-migration", changes=False)
 Menu = Callable[[ClusterState, Target], Sequence[Entry]]
 
 
-def watchable_rate(vm: Data) -> tuple[str, int]:
+def watchable_rate(vm: Vm) -> tuple[str, int]:
     """Return a rate limit at which copying the VM takes about WATCHABLE_S, and the seconds.
 
     Pages that the guest writes meanwhile are sent again, so its dirty rate is added. A small VM
@@ -33,7 +35,7 @@ def watchable_rate(vm: Data) -> tuple[str, int]:
     return f"{tenths / 10:g}MB/s", max(1, round(memory_bytes / (tenths * MB / 10 - dirty)))
 
 
-def result_note(record: Data, entries: Sequence[Entry]) -> Note:
+def result_note(record: Attempt, entries: Sequence[Entry]) -> Note:
     vm, source, target = record["vm"], record["source"], record["target"]
     if cause := record.get("memory_lost"):
         return Note(BAD, sentence(cause), entries, f"{vm} lost its memory on the way to {target}")
@@ -62,14 +64,14 @@ class Strip:
         self._seen.add(attempt)
 
     def dismiss(self, state: ClusterState) -> None:
-        self._seen = {number for number in self._seen if not _outcome(state, number)}
+        self._seen = {number for number in self._seen if not state.outcome(number)}
 
     def expire(self, state: ClusterState, now: float) -> bool:
         """Drop a result after RESULT_S, and return whether one was. A failure stays."""
         self._expires_at = {
             number: self._expires_at.get(number, now + RESULT_S)
             for number in self._seen
-            if _outcome(state, number) in ("completed", "cancelled")
+            if state.outcome(number) in ("completed", "cancelled")
             and not state.attempts[number].get("memory_lost")
         }
         expired = {number for number, at in self._expires_at.items() if at <= now}
@@ -81,7 +83,7 @@ class Strip:
         if self._last_streamed not in (None, state.last_streamed):
             self.follow(state.last_streamed)  # it may have begun and ended between two redraws
         self._last_streamed = state.last_streamed
-        running = [row for row in state.migrating.values() if not _outcome(state, row["attempt"])]
+        running = [row for row in state.migrating.values() if not state.outcome(row["attempt"])]
         running.sort(key=lambda row: (row["state"] == "Queued", row["attempt"]))
         self._seen.update(row["attempt"] for row in running[:RUNNING_MAX])
         for row in running[:RUNNING_MAX]:
@@ -95,12 +97,8 @@ class Strip:
             yield row["attempt"], Note(BUSY, f"{done:.0%}: {doing}", entries, title), round(done, 3)
         if hidden := len(running[RUNNING_MAX:]):
             yield "more", Note(BUSY, f"And {plural(hidden, 'more migration')}."), None
-        ended = sorted(number for number in self._seen if _outcome(state, number))
+        ended = sorted(number for number in self._seen if state.outcome(number))
         self._seen -= set(ended[:-1])
         if ended:
             entries = [*menu(state, Target("migration", str(ended[-1]))), DISMISS]
             yield ended[-1], result_note(state.attempts[ended[-1]], entries), None
-
-
-def _outcome(state: ClusterState, attempt: int) -> str | None:
-    return state.attempts.get(attempt, {}).get("outcome")

@@ -1,6 +1,6 @@
 """The pages of a VM's Settings dialog, and the settings on each."""
 
-from console.model.state import Data
+from protocol.api.vms import Vm
 from protocol.vm_settings.setting import VmSetting
 from protocol.vm_settings.table import SETTINGS
 from protocol.windows.personalities import Personality
@@ -19,7 +19,7 @@ HARDWARE_PAGES = (
 Pages = dict[str, list[VmSetting]]
 
 
-def settings_pages(vm: Data, personality: Personality) -> dict[str, Pages]:
+def settings_pages(vm: Vm, personality: Personality) -> dict[str, Pages]:
     """Return the pages that this release has for the VM, under the headings of the list."""
     generation = vm.get("generation", 1)
     titles = {"Management": "General"}
@@ -37,6 +37,6 @@ def settings_pages(vm: Data, personality: Personality) -> dict[str, Pages]:
     }
 
 
-def _is_shown(setting: VmSetting, vm: Data, personality: Personality) -> bool:
+def _is_shown(setting: VmSetting, vm: Vm, personality: Personality) -> bool:
     """An older coordinator does not report every setting."""
     return setting.key in vm and personality.is_at_least(setting.since)

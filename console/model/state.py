@@ -1,21 +1,27 @@
 """The console's copy of one cluster's state."""
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from itertools import takewhile
-from typing import Any
+from typing import Any, TypeVar
 
+from cli.paths import path
 from cli.render.progress import has_ended
 from console.model.labels import CHANGED_LABELS
+from protocol.api.attempts import Attempt, MigrationInStatus
+from protocol.api.groups import Group, GroupInStatus
+from protocol.api.nodes import Node, NodeInStatus
+from protocol.api.vms import Vm
 
 Data = dict[str, Any]
+_Named = TypeVar("_Named", bound=Mapping[str, Any])
 
 EVENTS_MAX = 1000
 ATTEMPTS_MAX = 50
 CLUSTER, PROPERTIES = "/cluster", "/cluster/properties"
 
 
-def _by_name(rows: Iterable[Data]) -> dict[str, Data]:
+def _by_name(rows: Iterable[_Named]) -> dict[str, _Named]:
     return {row["name"]: row for row in rows}
 
 
@@ -24,21 +30,21 @@ class ClusterState:
 
     def __init__(self) -> None:
         self.status: Data = {}
-        self.nodes: dict[str, Data] = {}
-        self.groups: dict[str, Data] = {}
-        self.unclustered: dict[str, Data] = {}
+        self.nodes: dict[str, NodeInStatus] = {}
+        self.groups: dict[str, GroupInStatus] = {}
+        self.unclustered: dict[str, GroupInStatus] = {}
         """The VMs that are not highly available, and so are no groups."""
 
         self.networks: dict[str, Data] = {}
         self.volumes: dict[str, Data] = {}
-        self.migrating: dict[str, Data] = {}
+        self.migrating: dict[str, MigrationInStatus] = {}
         """The running or queued migration of each VM."""
 
         self.waits: dict[str, str] = {}
         self.saved: frozenset[str] = frozenset()
         self.paused: frozenset[str] = frozenset()
         self.paused_critical: frozenset[str] = frozenset()
-        self.attempts: dict[int, Data] = {}
+        self.attempts: dict[int, Attempt] = {}
         self.last_streamed = 0
         """The migration whose progress the event stream delivered last."""
 
@@ -93,9 +99,21 @@ class ClusterState:
             return "No coordinator leads the cluster."
         return ""
 
-    def vm(self, name: str) -> Data | None:
+    def vm(self, name: str) -> GroupInStatus | None:
         """Return the name, state and owner of a VM, clustered or not."""
         return self.groups.get(name) or self.unclustered.get(name)
+
+    def node_details(self, name: str) -> Node | None:
+        row: Node | None = self.details.get(path("nodes", name))
+        return row
+
+    def vm_details(self, name: str) -> Vm | None:
+        row: Vm | None = self.details.get(path("vms", name))
+        return row
+
+    def group_details(self, name: str) -> Group | None:
+        row: Group | None = self.details.get(path("groups", name))
+        return row
 
     def supports(self, feature: str) -> bool:
         return feature in self.identity.get("features", ())
@@ -141,7 +159,7 @@ class ClusterState:
         else:
             self.takeover = f"Coordinator {name} has taken over from {previous[0]}, in term {term}."
 
-    def set_attempt(self, record: Data) -> None:
+    def set_attempt(self, record: Attempt) -> None:
         """Store a migration's record, unless its final one is known already."""
         known = self.attempts.get(record["attempt"])
         if known is not None and has_ended(known) and not has_ended(record):
@@ -150,6 +168,10 @@ class ClusterState:
         ended = sorted(number for number, attempt in self.attempts.items() if has_ended(attempt))
         for number in ended[:-ATTEMPTS_MAX]:
             del self.attempts[number]
+
+    def outcome(self, attempt: int) -> str | None:
+        record = self.attempts.get(attempt)
+        return record.get("outcome") if record else None
 
     def missing_attempts(self) -> set[int]:
         """Return the migrations whose first or final record the event stream has not delivered."""

@@ -8,6 +8,8 @@ from console.model import targets
 from console.model.cells import GOOD, KIND_ICONS, Cell, shown_state, state_cell, vm_status
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
+from protocol.api.groups import GroupInStatus
+from protocol.api.nodes import NodeLine
 
 CHILDREN_MAX = 30
 """A folder lists at most this many objects. Its view has the rest."""
@@ -57,7 +59,9 @@ def lines(
         is_open = target in expanded if has_children else None
         return Line(target, label_of(state, target), KIND_ICONS[target.kind], level, is_open)
 
-    def folder(target: Target, kind: str, rows: Mapping[str, Data]) -> Iterator[Line]:
+    def folder(
+        target: Target, kind: str, rows: Mapping[str, NodeLine | GroupInStatus | Data]
+    ) -> Iterator[Line]:
         yield line(target, 3, bool(rows))
         if target not in expanded:
             return

@@ -4,12 +4,13 @@ from http import HTTPStatus
 from typing import Any
 
 from cli.errors import RequestRefused
+from cli.session import Reads
 from console.model.scripts.lines import Request
 from console.server import preview
 from console.server.feed import Feed
 
 
-class Api:
+class Api(Reads):
     """Sends requests to the feed's cluster. For a read-only login, only GET requests."""
 
     def __init__(self, feed: Feed, *, read_only: bool) -> None:

@@ -20,13 +20,14 @@ from console.model.panes import Facts, Note, Pane, Row, Section, Table
 from console.model.state import ClusterState, Data
 from console.model.targets import SERVICES, Target
 from console.model.tree import label_of
-from console.views.common import PENDING, by_name, empty_text, gone
+from console.views.common import PENDING, empty_text, gone
 from console.views.vms import NOT_CLUSTERED, vm_table
+from protocol.api.nodes import Node, NodeInStatus
 
 NODES, NETWORKS = "/nodes", "/networks"
 
 
-def _status(row: Data, details: Data | None) -> Cell:
+def _status(row: NodeInStatus, details: Node | None) -> Cell:
     if (shown := shown_state(row)) != row["state"]:
         return state_cell(shown)
     if details and details["draining"] and row["state"] == "Paused":
@@ -36,13 +37,15 @@ def _status(row: Data, details: Data | None) -> Cell:
     return state_cell(row["state"])
 
 
-def _release(details: Data | None) -> Value:
+def _release(details: Node | None) -> Value:
     if details is None:
         return PENDING
-    return details["release"]["title"] if details.get("release") else "Unknown"
+    if not details.get("release"):  # an older coordinator
+        return "Unknown"
+    return details["release"]["title"]
 
 
-def _memory_in_use(details: Data | None) -> Value:
+def _memory_in_use(details: Node | None) -> Value:
     if details is None:
         return PENDING
     if not details["connected"]:
@@ -51,9 +54,10 @@ def _memory_in_use(details: Data | None) -> Value:
 
 
 def nodes(state: ClusterState, target: Target) -> Pane:
-    details = by_name(state, NODES)
+    listed: list[Node] = state.details.get(NODES, [])
+    details = {node["name"]: node for node in listed}
 
-    def row(node: Data) -> Row:
+    def row(node: NodeInStatus) -> Row:
         name, count = node["name"], len(node["vms"])
         cells = (
             named("node", name),
@@ -83,7 +87,7 @@ def node(state: ClusterState, target: Target) -> Pane:
     name, row = target.name, state.nodes.get(target.name)
     if row is None:
         return gone(state, target)
-    details = state.details.get(path("nodes", name))
+    details = state.node_details(name)
     sections: list[Section] = []
     if details and details.get("drain_reason"):
         sections.append(Note(WARN, details["drain_reason"], title="The drain did not finish"))
@@ -107,12 +111,12 @@ def node(state: ClusterState, target: Target) -> Pane:
     return Pane(name, "Node", sections, (path("nodes", name), NETWORKS))
 
 
-def _facts(row: Data, details: Data | None) -> Iterator[tuple[str, Value]]:
+def _facts(row: NodeInStatus, details: Node | None) -> Iterator[tuple[str, Value]]:
     yield "Status", _status(row, details)
     if flags := information(row):
         yield "Information", flags
-    if details and details.get("quarantined_until"):
-        yield "Quarantined Until", time_cell(details["quarantined_until"])
+    if details and (until := details.get("quarantined_until")):
+        yield "Quarantined Until", time_cell(until)
     yield "Release", _release(details)
     yield "Memory in Use", _memory_in_use(details)
     yield "Votes", str(row["votes"])

@@ -20,11 +20,13 @@ from console.model.cells import (
 from console.model.entries import relabel
 from console.model.menus import CONFIGURE_SERVICE
 from console.model.panes import Facts, Note, Pane, Row, Section, Table
-from console.model.state import ClusterState, Data
+from console.model.state import ClusterState
 from console.model.targets import Target
 from console.model.tree import label_of
 from console.views.common import PENDING, empty_text, gone
 from console.views.events import event_table
+from protocol.api.groups import Resource
+from protocol.api.vms import Vm, VmDisk
 from protocol.units import format_rate
 from protocol.vm_files import node_of, windows_path
 from protocol.vm_settings.adapter_list import describe_adapter
@@ -37,12 +39,12 @@ def vm_table(state: ClusterState, title: str, names: Sequence[str], empty: str =
     """Return a table of VMs. It needs only the status, however many there are."""
 
     def row(name: str) -> Row:
-        vm = state.vm(name) or {"state": "Unknown", "owner": None}
-        alert = ": ".join(filter(None, (information(vm), state.waits.get(name))))
+        vm = state.vm(name)
+        alert = ": ".join(filter(None, (vm and information(vm), state.waits.get(name))))
         cells = (
             named("vm", name),
             vm_status(state, name),
-            link("node", vm["owner"]),
+            link("node", vm["owner"] if vm else None),
             toned(alert, WARN) if alert else "",
         )
         return Row(name, cells, Target("vm", name))
@@ -66,7 +68,7 @@ def vm(state: ClusterState, target: Target) -> Pane:
     if row is None:
         return gone(state, target)
     vm_path, group_path = path("vms", name), path("groups", name)
-    details, group = state.details.get(vm_path), state.details.get(group_path)
+    details, group = state.vm_details(name), state.group_details(name)
     is_clustered = name in state.groups
     sections: list[Section] = list(_notes(state, details, is_clustered))
     summary: list[tuple[str, Value]] = [
@@ -103,7 +105,7 @@ def vm(state: ClusterState, target: Target) -> Pane:
     return Pane(name, "Virtual machine", sections, (*needs, tree_path))
 
 
-def _notes(state: ClusterState, details: Data | None, is_clustered: bool) -> Iterator[Note]:
+def _notes(state: ClusterState, details: Vm | None, is_clustered: bool) -> Iterator[Note]:
     if not is_clustered:
         text = "It cannot migrate, and does not fail over when its node fails."
         yield Note(MUTED, text, relabel(state, [CONFIGURE_SERVICE]), "Not highly available")
@@ -123,7 +125,7 @@ def _place(volume: str) -> Cell:
     return Cell(f"{windows_path(volume, '')} on {node}")
 
 
-def _hardware(details: Data) -> Iterator[tuple[str, Value]]:
+def _hardware(details: Vm) -> Iterator[tuple[str, Value]]:
     yield "Memory", size_cell(details["memory_bytes"])
     if details.get("memory_status"):
         yield "Assigned Memory", size_cell(details["memory_assigned_bytes"])
@@ -140,17 +142,17 @@ def _hardware(details: Data) -> Iterator[tuple[str, Value]]:
         yield "Address", details["address"]
     if details["guest"] == "linux":
         yield "Guest", "Linux"
-        if details.get("heartbeat"):
-            yield "Heartbeat", details["heartbeat"]
-        if details.get("guest_name"):
-            yield "Computer Name", details["guest_name"]
+        if heartbeat := details.get("heartbeat"):
+            yield "Heartbeat", heartbeat
+        if guest_name := details.get("guest_name"):
+            yield "Computer Name", guest_name
         return
     yield "Workload", details["workload"]
     if details["running"] and details["workload"] != "linux":  # which reports no rate
         yield "Dirty Rate", format_rate(details["dirty_bytes_per_s"])
 
 
-def _resource_row(state: ClusterState, vm: Target, resource: Data) -> Row:
+def _resource_row(state: ClusterState, vm: Target, resource: Resource) -> Row:
     is_machine = resource["type"] == "Virtual Machine"
     icon = "computer" if is_machine else "storage" if "Disk" in resource["type"] else "description"
     is_migrating = is_machine and vm.name in state.migrating
@@ -159,7 +161,7 @@ def _resource_row(state: ClusterState, vm: Target, resource: Data) -> Row:
     return Row(resource["name"], cells, vm if is_machine else None)
 
 
-def _disk_row(disk: Data) -> Row:
+def _disk_row(disk: VmDisk) -> Row:
     kind = f"Child of {disk['parent']}" if disk["parent"] else disk["kind"].capitalize()
     cells = (disk["path"], _place(disk["volume"]), size_cell(disk["size_bytes"]), kind)
     return Row(f"{disk['volume']}/{disk['path']}", cells)

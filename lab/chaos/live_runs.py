@@ -192,7 +192,7 @@ async def _history(chaos: LiveChaos) -> History:
         for vm, copies in record.copies.items()
         for run in find_runs(copies)
     ]
-    attempts = await chaos.cluster.api.get("/attempts", limit=ATTEMPTS_MAX)
+    attempts = await chaos.cluster.api.attempts(limit=ATTEMPTS_MAX)
     events = map(asdict, record.lines_of(Event))
     end = LabState({}, {})
     return build_history(began_s, chaos.now_s, spans, chaos.commands, events, attempts, end)

@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from typing import Any
 
 from cli.errors import CliError
 from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.cluster import Cluster
 from lab.recording import worker_probe
+from protocol.api.attempts import Attempt
 
 REQUEST_TIMEOUT_S = 1.0
 """Short, because the coordinator may be paused."""
@@ -26,12 +26,12 @@ async def fetch_snapshot(
     api = cluster.api
     try:
         async with asyncio.timeout(REQUEST_TIMEOUT_S):
-            attempts = await api.get("/attempts", limit=1)
+            attempts = await api.attempts(limit=1)
             migration = _active_migration(attempts[0]) if attempts else None
             if not full:
                 return replace(before, migration=migration)
             status = await api.get("/status")
-            vms, nodes = await api.get("/vms"), await api.get("/nodes")
+            vms, nodes = await api.vms(), await api.nodes()
             volumes = await api.get("/volumes")
     except (CliError, TimeoutError):
         return replace(before, migration=None)
@@ -47,7 +47,7 @@ async def fetch_snapshot(
     )
 
 
-def _active_migration(attempt: dict[str, Any]) -> ActiveMigration | None:
+def _active_migration(attempt: Attempt) -> ActiveMigration | None:
     live = attempt["live"]
     if live is None or attempt["target"] is None:
         return None
@@ -65,12 +65,15 @@ async def health_problems(cluster: Cluster) -> list[str]:
 
 async def _health_problems(cluster: Cluster) -> AsyncIterator[str]:
     api = cluster.api
-    for row in await api.get("/nodes"):
-        if row["state"] != "Up":
-            yield f"{row['name']} is {row['state']}"
-    for row in await api.get("/attempts", limit=50):
-        if row["ended_at"] is None:
-            yield f"attempt {row['attempt']} of {row['vm']} is {row['decision']} but has not ended"
+    for node in await api.nodes():
+        if node["state"] != "Up":
+            yield f"{node['name']} is {node['state']}"
+    for attempt in await api.attempts(limit=50):
+        if attempt["ended_at"] is None:
+            yield (
+                f"attempt {attempt['attempt']} of {attempt['vm']} is {attempt['decision']} "
+                "but has not ended"
+            )
     for row in await api.get("/volumes"):
         for node_access in row["nodes"]:
             if (row["state"], node_access["access"]) != ("direct", "direct"):
@@ -84,9 +87,10 @@ async def _health_problems(cluster: Cluster) -> AsyncIterator[str]:
         for probe in copies:
             with probe:
                 locations[vm].append(probe.node if probe.runs else f"{probe.node} (not running)")
-    for row in await api.get("/vms"):
-        expected = [] if row["state"] in OFF_STATES else [row["node"]]
-        if (hosts := locations.get(row["name"], [])) != expected:
+    for listed in await api.vms():
+        expected = [] if listed["state"] in OFF_STATES else [listed["node"]]
+        if (hosts := locations.get(listed["name"], [])) != expected:
             yield (
-                f"{row['name']} is {row['state']} on {row['node']}, but its workers are on {hosts}"
+                f"{listed['name']} is {listed['state']} on {listed['node']}, "
+                f"but its workers are on {hosts}"
             )

@@ -53,7 +53,7 @@ def compute_stats(history: History, settled_s: float) -> RunStats:
     completed = [attempt for attempt in started if attempt["outcome"] == Outcome.COMPLETED.value]
     return RunStats(
         Counter(_count_key(command.text) for command in history.commands),
-        Counter(attempt["outcome"] for attempt in started),
+        Counter(outcome for attempt in started if (outcome := attempt["outcome"])),
         Counter(
             normalize_reason(attempt["reason"]) for attempt in started if attempt not in completed
         ),

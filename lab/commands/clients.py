@@ -121,7 +121,7 @@ async def run_clients(
             f"a program, as in hvlab client {vm} -- redis-benchmark -h {{}}"
         )
     api = Api(url, timeout_s=10.0)
-    earlier = {row["attempt"] for row in await api.get("/attempts", vm=vm)}
+    earlier = {row["attempt"] for row in await api.attempts(vm=vm)}
     try:
         clients = await asyncio.to_thread(
             run_in_namespace, access.host, lambda: _open_clients(protocol, access, connections)
@@ -136,7 +136,7 @@ async def run_clients(
         result = await asyncio.to_thread(run_load, clients, seconds)
     finally:
         close(clients)
-    rows = [row for row in await api.get("/attempts", vm=vm) if row["attempt"] not in earlier]
+    rows = [row for row in await api.attempts(vm=vm) if row["attempt"] not in earlier]
     return {
         "vm": vm,
         "address": access.address,

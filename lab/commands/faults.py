@@ -413,7 +413,7 @@ def refuse_in_container(word: str, node: str, network: str | None, *, storage: b
     if not (project := enclosing_compose_project()):
         return
     api = Client(LiveRunner().api_for(CommonOptions()))
-    row = run(api.get(path("nodes", node)))
+    row = run(api.node(node))
     rows = [run(api.get(path("networks", network)))] if network else run(api.get("/networks"))
     wanted = {
         network_row["name"]

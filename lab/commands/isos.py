@@ -45,7 +45,7 @@ def put(
         folder = asyncio.run(client.get(path("volumes", volume)))["path"]
         drive = record.state_dir / "drives" / "shared"
     else:
-        folder, node = "ISO", asyncio.run(client.get(path("nodes", node or "")))["name"]
+        folder, node = "ISO", asyncio.run(client.node(node or ""))["name"]
         drive = record.state_dir / "drives" / "nodes" / node
     _copy(file, drive / folder)
     shown = str(PureWindowsPath("C:/", folder, file.name))

@@ -117,7 +117,7 @@ async def _create_cluster(provisioner: Provisioner) -> bool:
 
     async def is_done() -> bool | None:
         usable = [row for row in await api.get("/volumes") if row["state"] != "offline"]
-        vms = {row["name"] for row in await api.get("/vms")}
+        vms = {row["name"] for row in await api.vms()}
         return True if len(usable) >= volumes and vms >= topology.vms.keys() else None
 
     failure = "another command is forming the cluster, and did not add its volumes and VMs"

@@ -15,6 +15,7 @@ from hvlab._paths import child_environment
 from lab.containers.docker import container, network, run_command
 from lab.errors import LabError
 from lab.polling import until
+from protocol.api.vms import Vm
 
 VM = "moving"
 MEMORY = "256MiB"
@@ -37,9 +38,7 @@ async def run_demo(url: str, note: Note) -> None:
     def seen(message: str) -> None:
         note(f"{time.monotonic() - began:5.1f} s  {message}")
 
-    if all(
-        row["name"] != VM for row in await api.get("/vms")
-    ):  # an earlier run may have created it
+    if all(row["name"] != VM for row in await api.vms()):  # an earlier run may have created it
         await hvlab(url, "vm", "create", VM, "--memory", MEMORY, "--workload", WORKLOAD)
     row = await _wait_until_online(api)
     seen(f"VM {VM} is running on {row['node']} with {MEMORY} of memory")
@@ -72,11 +71,11 @@ async def hvlab(url: str, *args: str) -> Data:
     return answer
 
 
-async def _wait_until_online(api: Client, exclude_node: str = "", steps: int = 0) -> Data:
+async def _wait_until_online(api: Client, exclude_node: str = "", steps: int = 0) -> Vm:
     """Wait until the guest is running on a node other than `exclude_node`; return the VM."""
 
-    async def poll_vm() -> Data | None:
-        row: Data = await api.get(f"/vms/{VM}")
+    async def poll_vm() -> Vm | None:
+        row = await api.vm(VM)
         is_running = (
             row["state"] == "Online" and row["node"] != exclude_node and row["steps"] > steps
         )
@@ -86,7 +85,7 @@ async def _wait_until_online(api: Client, exclude_node: str = "", steps: int = 0
 
 
 async def _other_node(api: Client, node: str) -> str:
-    return next(str(row["name"]) for row in await api.get("/nodes") if row["name"] != node)
+    return next(str(row["name"]) for row in await api.nodes() if row["name"] != node)
 
 
 async def _migrate(api: Client, url: str, seen: Note) -> None:
@@ -127,13 +126,13 @@ async def _network_in_use(api: Client, migration: "asyncio.Task[Data]") -> str |
             "the migration ended before its network was disconnected: "
             f"{migration.result()['reason']}"
         )
-    (newest,) = await api.get("/attempts", vm=VM, limit=1)
-    sent = (newest["live"] or {}).get("pages_sent", 0)
+    (newest,) = await api.attempts(vm=VM, limit=1)
+    sent = newest["live"]["pages_sent"] if newest["live"] else 0
     return str(newest["network"]) if newest["outcome"] is None and sent >= FIRST_PAGES else None
 
 
 async def _address(api: Client, node: str, network: str) -> str:
-    rows = await api.get("/nodes")
+    rows = await api.nodes()
     return next(str(row["addresses"][network]) for row in rows if row["name"] == node)
 
 
@@ -146,7 +145,7 @@ async def _fail_over_node(api: Client, seen: Note) -> None:
     run_command(["docker", "start", container(killed)])
 
     async def is_up() -> bool | None:
-        rows = await api.get("/nodes")
+        rows = await api.nodes()
         return True if all(row["state"] == "Up" for row in rows) else None
 
     await until(f"{killed} did not rejoin", is_up, TIMEOUT_S)

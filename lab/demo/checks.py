@@ -6,6 +6,9 @@ from itertools import pairwise
 from typing import Any
 
 from lab.net.clients.clients import LoadResult
+from protocol.api.attempts import Attempt, Round
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES
 from protocol.units import format_ms, format_rate, plural
@@ -52,7 +55,7 @@ def restarts(events: Iterable[Row], vm: str) -> list[Row]:
     ]
 
 
-def check_created(vm: Row, later: Row) -> Check:
+def check_created(vm: Vm, later: Vm) -> Check:
     return evaluate(
         [
             (vm["state"] == "Online", f"{vm['name']} is {vm['state']}, not Online"),
@@ -62,7 +65,7 @@ def check_created(vm: Row, later: Row) -> Check:
     )
 
 
-def check_served(record: Row, load: LoadResult) -> Check:
+def check_served(record: Attempt, load: LoadResult) -> Check:
     """Check that a migration completed, and that its VM's clients got every reply."""
     return evaluate(
         [
@@ -78,7 +81,7 @@ def check_served(record: Row, load: LoadResult) -> Check:
     )
 
 
-def check_migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
+def check_migrated(record: Attempt, vms: Sequence[Vm], events: Sequence[Row]) -> Check:
     """Check a live migration.
 
     `vms` is the VM before it, just after it, and later. `events` is the log over that time.
@@ -122,11 +125,11 @@ def check_migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Ch
     )
 
 
-def check_concurrent(records: Sequence[Row]) -> Check:
+def check_concurrent(records: Sequence[Attempt]) -> Check:
     """Check that two migrations completed, on disjoint nodes, and overlapped in time."""
     first, other = records
-    nodes = [node for record in records for node in (record["source"], record["target"])]
-    ended = [record["ended_at"] for record in records]
+    nodes = [node for record in records for node in (record["source"], record["target"]) if node]
+    ended = [record["ended_at"] for record in records if record["ended_at"] is not None]
     failed = [record for record in records if record["outcome"] != "completed"]
     if failed:
         return Check(False, f"the migration of {failed[0]['vm']} failed: {failed[0]['reason']}")
@@ -176,7 +179,7 @@ def longest_stall_s(samples: Sequence[Sample]) -> float:
 
 
 def check_target_killed(
-    record: Row, step: str, samples: Sequence[Sample], vm: Row, events: Sequence[Row]
+    record: Attempt, step: str, samples: Sequence[Sample], vm: Vm, events: Sequence[Row]
 ) -> Check:
     """Check that the guest survived the loss of the target.
 
@@ -207,7 +210,7 @@ def check_target_killed(
     )
 
 
-def check_rejoined(node: Row, had_quorum: bool) -> Check:
+def check_rejoined(node: Node, had_quorum: bool) -> Check:
     return evaluate(
         [
             (node["state"] == "Up", f"{node['name']} is {node['state']}, not Up"),
@@ -218,12 +221,12 @@ def check_rejoined(node: Row, had_quorum: bool) -> Check:
 
 
 def check_failed_over(
-    victim: Row,
-    lost: Sequence[Row],
-    now: Sequence[Row],
-    later: Sequence[Row],
+    victim: Node,
+    lost: Sequence[Vm],
+    now: Sequence[Vm],
+    later: Sequence[Vm],
     events: Sequence[Row],
-    bystander: Sequence[Row],
+    bystander: Sequence[Vm],
 ) -> Check:
     """Check a failover.
 
@@ -281,7 +284,7 @@ def check_shut_down(still_running: Sequence[int], folder_is_left: bool) -> Check
     )
 
 
-def _covered_bytes(record: Row) -> int:
+def _covered_bytes(record: Round) -> int:
     """Return the bytes that a round covered: pages sent, plus pages deferred because they were
     dirtied again.
     """

@@ -18,9 +18,11 @@ from lab.net.clients.access import find_access
 from lab.net.clients.clients import LoadResult, close, open_tcp_clients, run_load
 from lab.net.clients.dialects import LINES
 from lab.net.clients.ssh import BOOT_TIMEOUT_S
+from protocol.api.attempts import Attempt
+from protocol.api.vms import Vm
 from protocol.vm_switch import client_port
 
-PollCallback = Callable[[Sequence[Data]], Awaitable[None]]
+PollCallback = Callable[[Sequence[Attempt]], Awaitable[None]]
 
 POLL_INTERVAL_S = 0.05
 SAMPLE_EVERY_S = 0.25
@@ -29,7 +31,7 @@ STALL_TIMEOUT_S = BOOT_TIMEOUT_S + 10.0
 """Longer than any single wait, whose own error says more."""
 
 
-async def ignore(rows: Sequence[Data]) -> None:
+async def ignore(rows: Sequence[Attempt]) -> None:
     """Do nothing. The default `on_poll` callback."""
 
 
@@ -65,7 +67,7 @@ class DemoDriver(Cluster):
     samples: list[Sample] = field(default_factory=list)
     watchdog: Watchdog = field(default_factory=Watchdog)
 
-    async def vm(self, name: str) -> Data:
+    async def vm(self, name: str) -> Vm:
         """Return the VM. Raises LabError if it is Failed, which no step expects."""
         row = await super().vm(name)
         if row["state"] == "Failed":
@@ -80,7 +82,7 @@ class DemoDriver(Cluster):
         workload: str,
         fill: str = "random",
         switch: str = "",
-    ) -> Data:
+    ) -> Vm:
         self.report.detail(f"{name}: {memory} on {node}, fill {fill}, workload {workload}")
         return await self.create(name, memory, node, workload, fill, within_s=WAIT_S, switch=switch)
 
@@ -103,7 +105,7 @@ class DemoDriver(Cluster):
 
     async def wait_online(
         self, name: str, steps: int = -1, *, not_on: str = "", within_s: float = WAIT_S
-    ) -> Data:
+    ) -> Vm:
         row = await super().wait_online(name, steps, not_on=not_on, within_s=within_s)
         self.watchdog.note_progress()
         return row
@@ -117,7 +119,7 @@ class DemoDriver(Cluster):
             return {**answer, "record": exc.body.get("record")}
         return None
 
-    async def follow(self, *attempts: int, on_poll: PollCallback = ignore) -> list[Data]:
+    async def follow(self, *attempts: int, on_poll: PollCallback = ignore) -> list[Attempt]:
         """Show these attempts' progress and return their final records.
 
         `on_poll` sees every poll.

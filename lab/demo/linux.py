@@ -14,6 +14,8 @@ from lab.demo.driver import DemoDriver
 from lab.errors import LabError
 from lab.net.clients.ssh import wait_for_ssh
 from lab.polling import until
+from protocol.api.attempts import Attempt
+from protocol.api.vms import Vm
 from protocol.units import format_ms
 
 VM, MEMORY = "web01", "256MiB"
@@ -131,7 +133,7 @@ class LinuxDemo:
 
 
 def check_survived(
-    record: Data, vm: Data, is_same_shell: bool, counts: Sequence[int], gap_s: float
+    record: Attempt, vm: Vm, is_same_shell: bool, counts: Sequence[int], gap_s: float
 ) -> Check:
     """Check that the VM has moved, with its shell and without losing or repeating a request."""
     claims = [

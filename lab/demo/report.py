@@ -10,6 +10,7 @@ from rich.text import Text
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.render import tables
 from lab.demo.checks import Check
+from protocol.api.attempts import Attempt
 
 MARKS = {True: ("✓", "green"), False: ("✗", "red"), None: ("?", "yellow")}
 
@@ -74,7 +75,7 @@ class Report:
         if self.shows_details:
             self.note(line)
 
-    def record(self, record: dict[str, Any], *, show_rounds: bool = False) -> None:
+    def record(self, record: Attempt, *, show_rounds: bool = False) -> None:
         """Print a migration's whole record with --verbose, and otherwise at most its rounds."""
         if self.shows_details:
             for part in tables.record(record):

@@ -42,6 +42,7 @@ from lab.net.vmswitch.config import running_switch
 from lab.process.interrupts import cancel_on_signals, uninterrupted
 from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Timing, Topology, builtin
+from protocol.api.attempts import Attempt
 from protocol.names import Step as MigrationStep
 
 MID_COPY_S = 0.05
@@ -130,7 +131,7 @@ class Demo:
         driver.samples.clear()
         await driver.sample("sql01")
 
-        async def on_poll(rows: Sequence[Data]) -> None:
+        async def on_poll(rows: Sequence[Attempt]) -> None:
             nonlocal killed_in
             if not killed_in and current_step(rows[0]) in MID_COPY:
                 await asyncio.sleep(MID_COPY_S)

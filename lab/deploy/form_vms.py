@@ -4,7 +4,7 @@ Every function does only what is missing, so that it can finish what an interrup
 """
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol
 
@@ -23,6 +23,7 @@ from lab.topology.memory import (
 )
 from lab.topology.roles import ROLE_KEYS
 from lab.topology.topology import Topology, Vm
+from protocol.api.vms import Vm as VmData
 from protocol.names import VmName
 from protocol.naming import file_key
 from protocol.units import exact_size
@@ -65,7 +66,7 @@ async def create_vms(
 
     A VM that is in `journal` and not in the cluster has been deleted, and is left out.
     """
-    rows = {row["name"]: row for row in await api.get("/vms")}
+    rows = {row["name"]: row for row in await api.vms()}
     crowded_nodes = overcommitted_nodes(topology)
     demands: dict[str, int] = {}
     if crowded_nodes or not offline_vms_hold_memory(topology):
@@ -115,7 +116,7 @@ def _without_demands(topology: Topology) -> tuple[Topology, dict[str, int]]:
 
 async def _until_room(api: Client, name: str, vm: Vm) -> None:
     async def has_room() -> bool | None:
-        node = next(row for row in await api.get("/nodes") if row["name"] == vm.node)
+        node = next(row for row in await api.nodes() if row["name"] == vm.node)
         return bool(node["memory_free_bytes"] >= vm.memory) or None
 
     await until(f"{vm.node} had no room for {name}", has_room, ONLINE_TIMEOUT_S)
@@ -129,7 +130,7 @@ def _starts_later(vm: Vm) -> bool:
     return bool(vm.disks or dict(vm)["dynamic_memory"] or any(getattr(vm, k) for k in ROLE_KEYS))
 
 
-async def _create(api: Client, name: str, vm: Vm, row: dict[str, Any] | None) -> dict[str, Any]:
+async def _create(api: Client, name: str, vm: Vm, row: VmData | None) -> VmData:
     """Create a VM, or finish the existing one of `row`. Return its row."""
     if row is None:
         body = vm.model_dump(exclude_defaults=True, exclude=APPLIED_LATER)
@@ -154,7 +155,7 @@ async def _create(api: Client, name: str, vm: Vm, row: dict[str, Any] | None) ->
     return row
 
 
-async def _start(api: Client, name: str, vm: Vm, row: Mapping[str, Any]) -> None:
+async def _start(api: Client, name: str, vm: Vm, row: VmData) -> None:
     if not vm.start:
         return
     if row["wish"] != "on":
@@ -191,7 +192,7 @@ async def _idle_tree(api: Client, vm: str, after_job: int | None = None) -> Any:
 
 async def until_online(api: Client, vm: str, within_s: float = ONLINE_TIMEOUT_S) -> None:
     async for _ in Poll(within_s, POLL_INTERVAL_S):
-        state = (await api.get(path("vms", vm)))["state"]
+        state = (await api.vm(vm))["state"]
         if state == "Online":
             return
         if state == "Failed":

@@ -141,7 +141,7 @@ class Provisioner:
     async def _stopped_nodes(self) -> set[str]:
         if not self.topology.condition.down:
             return set()
-        return {row["name"] for row in await self.api.get("/nodes") if row["stopped"]}
+        return {row["name"] for row in await self.api.nodes() if row["stopped"]}
 
     async def add_disks(self) -> None:
         await add_disks(self.api, self.topology, self.luns, self.note)
@@ -170,7 +170,7 @@ class Provisioner:
         requests = list(rule_requests(self.topology))
         if not requests:
             return
-        vms = NameIndex(row["name"] for row in await self.api.get("/vms"))
+        vms = NameIndex(row["name"] for row in await self.api.vms())
         existing = {
             route: NameIndex(row["name"] for row in await self.api.get(route))
             for route in dict(requests)
@@ -256,7 +256,7 @@ async def _until_connected(api: Client, nodes: Sequence[str]) -> None:
 
 async def node_state(api: Client, node: str) -> str:
     """Return the node's state. Raise Declined if the cluster has no such node."""
-    for row in await api.get("/nodes"):
+    for row in await api.nodes():
         if row["name"] == node:
             return str(row["state"])
     raise RequestRefused(404, "unknown-node", f"The cluster has no node {node!r}.", {})

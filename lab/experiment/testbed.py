@@ -9,7 +9,7 @@ from typing import Any, Self
 
 from cli.errors import CliError
 from coordinator.migration.io.schemas import MigrateBody
-from lab.cluster import ANY_PORT, Cluster, Data, make_topology, running_cluster
+from lab.cluster import ANY_PORT, Cluster, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.experiment.flush_latency import measure_flush_s
@@ -19,6 +19,7 @@ from lab.net.fabric.layout import Fabric
 from lab.polling import until
 from lab.process.procfs import cpu_times
 from lab.topology.topology import Topology
+from protocol.api.attempts import Attempt, Predicted, Round
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import exact_size
@@ -87,8 +88,8 @@ class Measurement:
     clean_s: float = 0.0
     gap_s: float | None = None
     parts: dict[str, float] = field(default_factory=dict)
-    rounds: list[dict[str, Any]] = field(default_factory=list)
-    predicted: dict[str, Any] | None = None
+    rounds: list[Round] = field(default_factory=list)
+    predicted: Predicted | None = None
     over_bytes: dict[str, int] = field(default_factory=dict)
     verified: bool | None = None
     reason: str = ""
@@ -127,7 +128,7 @@ async def migrate(
     within_s: float = MIGRATION_TIMEOUT_S,
     every_s: float = POLL_INTERVAL_S,
     **options: Any,
-) -> Data:
+) -> Attempt:
     """Migrate, by default to the other of NODES, and return the record.
 
     Raises NotAvailable unless the migration completes.
@@ -241,7 +242,7 @@ class Testbed:
             cpu_s=probe.cpu_used_s(prepare_s or 0.0, done_s),
             memory_bytes=case.memory_bytes,
             prepare_s=prepare_s,
-            clean_s=record["total_s"] - done_s,
+            clean_s=total_s(record) - done_s,
             gap_s=probe.gap_s,
             stolen_share=cpu_times().stolen_since(before),
             flush_s=measure_flush_s(cluster.lab.state_dir),
@@ -255,7 +256,17 @@ class Testbed:
         )
 
 
-async def time_to_resume_s(cluster: Cluster, record: dict[str, Any]) -> float:
+def total_s(completed: Attempt) -> float:
+    assert completed["total_s"] is not None, "a completed migration has a duration"
+    return completed["total_s"]
+
+
+def blackout_s(completed: Attempt) -> float:
+    assert completed["blackout_s"] is not None, "a completed migration has a blackout"
+    return completed["blackout_s"]
+
+
+async def time_to_resume_s(cluster: Cluster, record: Attempt) -> float:
     """Return the time from the request until the guest runs with all its memory.
 
     That is just after the commit, except for post-copy, whose last round starts there.
@@ -267,4 +278,4 @@ async def time_to_resume_s(cluster: Cluster, record: dict[str, Any]) -> float:
         if event["attempt"] == record["attempt"]:
             resume_s = record["blackout"].get("resume", 0.0)
             return float(event["at"] - record["asked_at"] + resume_s + pull_s)
-    return float(record["total_s"])
+    return total_s(record)

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from dataclasses import dataclass, field
-from typing import Any
 from urllib.parse import urlsplit
 
 from cli.errors import CliError, Inconclusive
@@ -12,13 +11,14 @@ from hvlab.io.client import PREFIX
 from lab.deploy.leaders import leading_api
 from lab.errors import LabError
 from lab.faults.interface import Fault
+from protocol.api.attempts import Attempt
 
 READERS = 20
 
 
-async def fetch_open_attempt(api: Client) -> dict[str, Any]:
+async def fetch_open_attempt(api: Client) -> Attempt:
     """Return the newest migration that has no outcome yet. Raises LabError if there is none."""
-    rows: list[dict[str, Any]] = await api.get("/attempts")
+    rows = await api.attempts()
     attempt = next((row for row in rows if row["outcome"] is None), None)
     if attempt is None:
         raise LabError(

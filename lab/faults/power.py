@@ -113,7 +113,7 @@ class NodePower:
     async def _start_service(self) -> None:
         with contextlib.suppress(CliError):
             if cluster := await self._cluster():
-                row = await cluster.get(path("nodes", self.node))
+                row = await cluster.node(self.node)
                 if row["stopped"]:
                     await cluster.post(path("nodes", self.node, "start"))
 
@@ -125,7 +125,7 @@ class NodePower:
             if cluster is None or not (await cluster.get("/cluster"))["has_quorum"]:
                 return True
             await self._start_service()
-            row = await cluster.get(path("nodes", self.node))
+            row = await cluster.node(self.node)
             # A coordinator of an earlier release does not report "joined".
             if row["state"] in ("Up", "Paused") and row.get("joined", True):
                 return True

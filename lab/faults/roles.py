@@ -32,7 +32,7 @@ async def resolve_targets(
         case "source" | "target":
             return (str((await fetch_open_attempt(api))[role]),)
         case "owner":
-            owned = Counter(row["node"] for row in await api.get("/vms") if row["node"])
+            owned = Counter(row["node"] for row in await api.vms() if row["node"])
             if not owned:
                 raise LabError("no node has a VM: create one first")
             return (max(sorted(owned), key=owned.__getitem__),)

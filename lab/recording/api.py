@@ -7,7 +7,9 @@ from typing import Any, Literal
 from cli.io.client import Client
 from lab.checker.record import Attempt, Event, Lab, Leader, Networks, Owner, Status, View
 from lab.recording.file import ChangeFilter
-from protocol.names import VoteConfig
+from protocol.api.attempts import Attempt as AttemptData
+from protocol.api.vms import Vm
+from protocol.names import Decision, VoteConfig
 
 LATE_S = 1.0
 """The maximum age of a polled value when it is written, on a busy host."""
@@ -24,7 +26,7 @@ async def lab_line(api: Client, name: str, at: float) -> Lab:
     """Return the first line of a record, built from the cluster's properties."""
     rows = await api.get("/cluster/properties")
     values = {row["name"]: row["value"] for row in rows}
-    slots = (row.get("migration_slots", 1) for row in await api.get("/nodes"))
+    slots = (row.get("migration_slots", 1) for row in await api.nodes())
     return Lab(
         at=at,
         name=name,
@@ -35,7 +37,7 @@ async def lab_line(api: Client, name: str, at: float) -> Lab:
     )
 
 
-def status_line(status: Data, vms: Iterable[Data], at: float) -> Status:
+def status_line(status: Data, vms: Iterable[Vm], at: float) -> Status:
     return Status(
         at=at,
         has_quorum=status["quorum"]["has_quorum"],
@@ -77,13 +79,13 @@ class ApiRecorder:
         networks = await self._api.get("/migration-networks")
         names = *networks["effective"], *networks.get("of_hosts", ())
         self._changes.write_if_changed("", Networks(at=self._now(), names=names))
-        for row in reversed(await self._api.get("/attempts", limit=ATTEMPTS_PER_POLL)):
+        for row in reversed(await self._api.attempts(limit=ATTEMPTS_PER_POLL)):
             self._record_attempt(row)
         while events := await self._api.get("/log", after=self._last_index, limit=PAGE_SIZE):
             self._last_index = events[-1]["index"]
             for row in events:
                 self._changes.write(Event(**{key: row[key] for key in EVENT_FIELDS}))
-        vms = await self._api.get("/vms")
+        vms = await self._api.vms()
         self._changes.write_if_changed("", status_line(status, vms, self._now()))
         return {row["name"] for row in vms if row["workload"].startswith("ledger")}
 
@@ -120,7 +122,7 @@ class ApiRecorder:
         owner = Owner(at=self._now(), kind=kind, name=name, node=node, epoch=epoch)
         self._changes.write_if_changed(f"{kind}/{name}", owner)
 
-    def _record_attempt(self, row: Data) -> None:
+    def _record_attempt(self, row: AttemptData) -> None:
         if row["target"] is None or row["state"] == "Queued" or row["outcome"] == "refused":
             return
         if row["ended_at"] is not None and row["ended_at"] < self._began_at:
@@ -132,7 +134,7 @@ class ApiRecorder:
             vm=row["vm"],
             source=row["source"],
             target=row["target"],
-            decision=row["decision"],
+            decision=Decision(row["decision"]).value,
             began_s=began_s if row["ended_at"] is None else min(began_s, row["ended_at"]),
             ended_s=row["ended_at"],
             network=row["network"],

@@ -15,6 +15,8 @@ from lab.process.procfs import is_running, stat
 from lab.rehearsal.pacing import Activity, activity_of, is_at_rest
 from lab.rehearsal.run import Place
 from lab.rehearsal.snapshot import COLLECTIONS, Row, Snapshot, build_snapshot
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 
 POLL_INTERVAL_S = 0.15
 ABSENT = (404, 409)
@@ -33,7 +35,7 @@ class ClusterObserver:
     def __init__(self, cluster: Cluster, lease_s: float) -> None:
         self.cluster, self._lease_s = cluster, lease_s
         self.events: list[Row] = []
-        self.vms: list[Row] = []
+        self.vms: list[Vm] = []
         self.states: object = None
         """Differs from its earlier value if a node or a VM has changed its state."""
 
@@ -65,7 +67,8 @@ class ClusterObserver:
     async def look(self, held: str = "") -> bool:
         """Return whether the cluster is at rest. `held` is a node whose boot a fault holds up."""
         began_at, is_powering = time.monotonic(), self._is_powering(held)
-        nodes, self.vms = await self.get("/nodes"), await self.get("/vms")
+        nodes: list[Node] = await self.get("/nodes")
+        self.vms = await self.get("/vms")
         activity = activity_of(nodes, self.vms, self._boots())
         if is_powering or await self.get("/jobs"):
             activity = Activity.WORKING

@@ -4,7 +4,8 @@ import enum
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from lab.rehearsal.snapshot import Row
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 
 QUIET_S = 0.3
 """How long nothing must happen before a cluster is at rest: one change may lead to the next."""
@@ -36,7 +37,7 @@ class Activity(enum.Enum):
     WORKING = enum.auto()
 
 
-def activity_of(nodes: Sequence[Row], vms: Sequence[Row], running: Collection[str]) -> Activity:
+def activity_of(nodes: Sequence[Node], vms: Sequence[Vm], running: Collection[str]) -> Activity:
     """`running` names the nodes whose processes run."""
     if any(vm["attempt"] is not None or vm["power_state"] == "Saving" for vm in vms):
         return Activity.WORKING

@@ -26,6 +26,7 @@ from lab.rehearsal.run import Hang, Place, Run
 from lab.rehearsal.script_process import ScriptProcess, running_script
 from lab.rehearsal.subject import Subject
 from lab.topology.topology import Topology
+from protocol.api.attempts import Attempt
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.names import Step
 
@@ -106,9 +107,11 @@ class _Trial:
             await self.armed.verify()
         self.script.read()
         killed = self.armed.victims if self.armed and self.armed.name == "kill" else ()
+        after = await self.cluster.snapshot()
+        attempts: list[Attempt] = await self.cluster.get("/attempts")
         return Run(
             before=before,
-            after=await self.cluster.snapshot(),
+            after=after,
             exit_code=None if isinstance(ending, Hang) else ending,
             hang=ending if isinstance(ending, Hang) else None,
             calls=self.script.calls,
@@ -118,10 +121,7 @@ class _Trial:
             prompts=self.script.prompts(),
             output=self.output,
             killed=frozenset(killed),
-            sent_bytes={
-                attempt["attempt"]: attempt["wire_bytes"]
-                for attempt in await self.cluster.get("/attempts")
-            },
+            sent_bytes={attempt["attempt"]: attempt["wire_bytes"] for attempt in attempts},
             began_at=began_at,
             seconds=time.time() - began_at,
         )

@@ -11,6 +11,7 @@ from typing import Any
 from lab.scenarios.aliases import LINK_CUTS, NAMED_CUTS, spellings, standard_form
 from lab.scenarios.conditions import Observation
 from lab.scenarios.lab_state import LabState
+from protocol.api.attempts import AttemptRecord
 from protocol.event_ids import EventId
 
 MEMBERSHIP: Mapping[int, bool] = {
@@ -81,7 +82,7 @@ class History:
     spans: tuple[Span, ...]
     commands: tuple[ExecutedCommand, ...]
     events: tuple[Event, ...]
-    attempts: tuple[Mapping[str, Any], ...]
+    attempts: tuple[AttemptRecord, ...]
     end: LabState
     client_gap_s: float | None = None
     """None if the run had no clients. The longest gap between spans is then used instead."""
@@ -109,7 +110,7 @@ def build_history(
     spans: Iterable[Span],
     commands: Iterable[ExecutedCommand],
     events: Iterable[Event],
-    attempts: Iterable[Event],
+    attempts: Iterable[AttemptRecord],
     end: LabState,
     isolation_waits: Iterable[Mapping[str, Any]] = (),
 ) -> History:
@@ -117,15 +118,16 @@ def build_history(
     formed.
     """
 
-    def since(row: Event, *keys: str) -> Event:
-        return {**row, **{key: row[key] - began_s for key in keys if row[key] is not None}}
+    def since(attempt: AttemptRecord) -> AttemptRecord:
+        ended_at = None if attempt["ended_at"] is None else attempt["ended_at"] - began_s
+        return {**attempt, "asked_at": attempt["asked_at"] - began_s, "ended_at": ended_at}
 
     return History(
         duration_s,
         tuple(sorted(spans, key=lambda span: (span.vm, span.began_s))),
         tuple(commands),
-        tuple(since(event, "at") for event in events),
-        tuple(since(attempt, "asked_at", "ended_at") for attempt in attempts),
+        tuple({**event, "at": event["at"] - began_s} for event in events),
+        tuple(since(attempt) for attempt in attempts),
         end,
         isolation_waits=tuple(wait["sentence"] for wait in isolation_waits),
     )
@@ -137,7 +139,7 @@ def compute_metrics(history: History) -> dict[str, float]:
     blackouts = [
         attempt["blackout_s"] for attempt in completed if attempt["blackout_s"] is not None
     ]
-    rounds = [len(attempt["rounds"]) for attempt in history.attempts if attempt["rounds"]]
+    rounds = [float(len(attempt["rounds"])) for attempt in history.attempts if attempt["rounds"]]
     interruptions = list(find_interruptions(history))
     restarts = [gap.gap_s for gap in interruptions if gap.is_restart]
     gap_s = max((gap.gap_s for gap in interruptions), default=0.0)

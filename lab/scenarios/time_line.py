@@ -7,11 +7,11 @@ variables. Without JavaScript the whole run is shown.
 import itertools
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from lab.report.plots import BLACKOUT, COLOURS, ROUND
 from lab.report.templating import render
 from lab.scenarios.history import MEMBERSHIP, History, Span, find_fault_periods
+from protocol.api.attempts import AttemptRecord, Round
 from protocol.units import plural
 
 TICKS = 10
@@ -113,7 +113,7 @@ def _member_bar(since_s: float, until_s: float, text: str) -> Bar:
     return Bar(since_s, until_s - since_s, UP, "", text)
 
 
-def _migration_bars(history: History, attempt: Mapping[str, Any]) -> Iterator[Bar]:
+def _migration_bars(history: History, attempt: AttemptRecord) -> Iterator[Bar]:
     """Yield the bars of a migration: its pre-copy rounds, which end at the pause, the blackout and
     the outcome.
     """
@@ -135,12 +135,12 @@ def _migration_bars(history: History, attempt: Mapping[str, Any]) -> Iterator[Ba
     yield Bar(end_s, 0.0, DONE, "", outcome)
 
 
-def _paused_s(history: History, attempt: Mapping[str, Any], end_s: float) -> float:
+def _paused_s(history: History, attempt: AttemptRecord, end_s: float) -> float:
     """Return when the guest last ran on the source."""
     source = (attempt["vm"], attempt["source"])
     ends_s = [span.ended_s for span in history.spans if (span.vm, span.node) == source]
     return max((at_s for at_s in ends_s if at_s <= end_s), default=end_s)
 
 
-def _round_duration_s(round_record: Mapping[str, Any]) -> float:
+def _round_duration_s(round_record: Round) -> float:
     return float(round_record["seconds"] + round_record["stood_s"])

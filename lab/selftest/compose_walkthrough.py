@@ -96,7 +96,7 @@ class Walkthrough:
         deleted = self._samples[-1]
         self._hvlab("vm", "stop", deleted)
         self._hvlab("vm", "delete", deleted)
-        kept = [row["name"] for row in await api.get("/vms")]
+        kept = [row["name"] for row in await api.vms()]
         self._compose("stop")
         _expect("the console's address after a restart", await self._up(), url)
         await self._expect_vms(kept)
@@ -119,7 +119,7 @@ class Walkthrough:
         api = Client(api_urls(), timeout_s=TIMEOUT_S)
 
         async def are_online() -> bool | None:
-            return all(row["state"] == "Online" for row in await api.get("/vms")) or None
+            return all(row["state"] == "Online" for row in await api.vms()) or None
 
         await until("the VMs did not start", are_online, TIMEOUT_S, POLL_INTERVAL_S)
         listed = [row["name"] for row in self._hvlab("vm", "list")]

@@ -120,14 +120,14 @@ def request_body(
 
 async def _prepare_linux_image(session: Session) -> None:
     """Build the image on first use. A node would too, but silently, and may have no network."""
-    if any(row.get("linux_guests") for row in await session.api.get("/nodes")):
+    if any(row.get("linux_guests") for row in await session.api.nodes()):
         await session.require_linux_image()
 
 
 async def report(watch: MemoryWatch, name: str, state: str | None, done: str) -> int:
     """Wait for `state`, if given, then print the VM's current state."""
     session = watch.session
-    row = await (wait_for_vm(session, name, state) if state else session.api.get(path("vms", name)))
+    row = await (wait_for_vm(session, name, state) if state else session.api.vm(name))
     where = f" on {row['node']}" if row.get("node") else ""
     files = f", with its files on {row['home']}" if row.get("home") else ""
     lines = [f"{name} {done}: {row['state']}{where}{files}."]
@@ -335,7 +335,7 @@ async def list_all(
 @api_command
 async def show(session: Session, name: Name) -> int:
     """Show a VM's configuration and its guest's activity."""
-    row = await session.api.get(path("vms", name))
+    row = await session.api.vm(name)
     session.show(row, lambda: [tables.vm(row)])
     return EXIT_OK
 

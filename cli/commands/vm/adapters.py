@@ -1,7 +1,7 @@
 """`hvlab vm add-adapter`, `set-adapter` and `remove-adapter`."""
 
 from collections.abc import Mapping
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,6 +12,10 @@ from cli.paths import path
 from cli.render import tables
 from cli.session import Command, Data, Session, examples
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm as VmData
+
 
 Vm = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 Which = Annotated[str, typer.Argument(metavar="ADAPTER", help="Number or name of the adapter.")]
@@ -26,7 +30,7 @@ def _body(given: Mapping[str, Given]) -> Data:
     return {OPTIONS[name].key: value for name, value in parse_settings(given, OPTIONS).items()}
 
 
-def _show(session: Session, row: Data) -> int:
+def _show(session: Session, row: "VmData") -> int:
     session.show(row, lambda: [tables.vm(row)])
     return EXIT_OK
 

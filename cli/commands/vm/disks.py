@@ -1,7 +1,7 @@
 """`hvlab vm add-disk`, `hvlab vm remove-disk` and `hvlab vhd`: virtual disks."""
 
 from collections.abc import Sequence
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 from urllib.parse import urlencode
 
 import rich.table
@@ -15,6 +15,10 @@ from cli.paths import path
 from cli.render import tables
 from cli.session import Command, Data, Session, examples
 from protocol.units import SECTOR_BYTES, format_size, parse_size
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vhd, VmDisk
+
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 VhdPath = Annotated[
@@ -37,7 +41,7 @@ def _parse_disk_size(size: str) -> int:
         raise UsageError(str(exc)) from exc
 
 
-def _location(disk: Data) -> str:
+def _location(disk: "Vhd | VmDisk") -> str:
     return f"{disk['volume']}/{disk['path']}"
 
 
@@ -98,7 +102,7 @@ async def remove_disk(
     Its file stays on the volume, even if the VM is deleted, and can be attached to any VM. Later
     disks move up by one number.
     """
-    disks = (await session.api.get(path("vms", name)))["disks"]
+    disks = (await session.api.vm(name))["disks"]
     query = "?delete_file=true" if delete_file else ""
     row = await session.api.delete(path("vms", name, "disks", str(number)) + query)
     disk = _location(disks[number - 1]) if number <= len(disks) else f"Disk {number}"
@@ -107,7 +111,7 @@ async def remove_disk(
     return EXIT_OK
 
 
-def _table(rows: Sequence[Data]) -> rich.table.Table:
+def _table(rows: "Sequence[Vhd]") -> rich.table.Table:
     cells = [
         [
             _location(r),

@@ -1,7 +1,7 @@
 """`hvlab vm insert`, `eject`, `add-dvd`, `move-drive` and `remove-drive`: a VM's drives."""
 
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -10,6 +10,10 @@ from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.session import Data, Session, examples
 from protocol.vm_settings.drives import is_windows_path, parse_slot
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
 
 ISO_HELP = r"An ISO file: a path on the nodes such as C:\ISO\a.iso, or a file of this machine."
 
@@ -47,7 +51,7 @@ def iso_path(text: str) -> str:
     return text if not text or is_windows_path(text) else str(Path(text).resolve())
 
 
-def _show(session: Session, row: Data) -> int:
+def _show(session: Session, row: "Vm") -> int:
     lines = [f"{drive['slot']}: {drive['path'] or 'empty DVD drive'}" for drive in row["drives"]]
     session.show(row, lambda: lines or [f"{row['name']} has no drives."])
     return EXIT_OK
@@ -79,7 +83,7 @@ async def eject(
     ] = "",
 ) -> int:
     """Eject the ISOs from a VM's DVD drives, also while it runs."""
-    row = await session.api.get(path("vms", name))
+    row = await session.api.vm(name)
     filled = [drive["slot"] for drive in row["drives"] if drive["kind"] == "dvd" and drive["path"]]
     for drive_slot in [slot] if slot else filled:
         row = await session.api.patch(path("vms", name, "drives", drive_slot), {"path": ""})

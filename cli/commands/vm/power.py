@@ -1,14 +1,18 @@
 """`hvlab vm pause`, `resume` and `shut-down`."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from cli.command import api_command
 from cli.errors import EXIT_OK, RequestRefused
 from cli.paths import path
-from cli.session import Data, NoWait, Session, examples
+from cli.session import NoWait, Session, examples
 from cli.waiting import WAIT_TIMEOUT_S, VmFailed, wait_for_row, wait_for_vm
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 
@@ -28,14 +32,14 @@ async def resume(session: Session, name: Name, no_wait: NoWait = False) -> int:
     return await _change(session, name, "resume", "not-paused", None if no_wait else "Running")
 
 
-async def _request(session: Session, name: str, action: str, done_code: str, **body: int) -> Data:
+async def _request(session: Session, name: str, action: str, done_code: str, **body: int) -> "Vm":
     """Post the action and return the VM. The error code `done_code` counts as success."""
     try:
-        row: Data = await session.api.post(path("vms", name, action), body or None)
+        row: Vm = await session.api.post(path("vms", name, action), body or None)
     except RequestRefused as exc:
         if exc.code != done_code:
             raise
-        row = await session.api.get(path("vms", name))
+        row = await session.api.vm(name)
     return row
 
 
@@ -82,7 +86,7 @@ async def shut_down(
     return _show(session, row)
 
 
-def _show(session: Session, row: Data) -> int:
+def _show(session: Session, row: "Vm") -> int:
     session.show(row, lambda: [f"{row['name']} is {row['power_state']} on {row['node']}."])
     return EXIT_OK
 

@@ -1,6 +1,6 @@
 """`hvlab vm save` and `discard-state`: a VM's saved state."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -8,8 +8,12 @@ from cli.command import api_command
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.results import watch_memory
-from cli.session import Data, NoWait, Session, examples
+from cli.session import NoWait, Session, examples
 from cli.waiting import VmFailed, wait_for_row
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 SAVE_TIMEOUT_S = 600.0
@@ -23,7 +27,7 @@ async def save(session: Session, name: Name, no_wait: NoWait = False) -> int:
     volume is saved on its node and resumes there. Clients wait or time out while the VM is saved.
     """
     async with watch_memory(session, no_wait, group=name):
-        row: Data = await session.api.post(path("vms", name, "save"))
+        row: Vm = await session.api.post(path("vms", name, "save"))
         if not no_wait:
             row = await wait_for_row(
                 session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
@@ -36,21 +40,21 @@ async def save(session: Session, name: Name, no_wait: NoWait = False) -> int:
     return EXIT_OK
 
 
-def _is_over(row: Data) -> bool:
+def _is_over(row: "Vm") -> bool:
     """Return whether the save has finished, or has failed so that the VM's desired state is on
     again.
     """
     return bool(row["state"] == "Offline" or row["wish"] == "on")
 
 
-def _describe_pending(row: Data) -> str:
+def _describe_pending(row: "Vm") -> str:
     return f"{row['name']} is still being saved"
 
 
 @api_command
 async def discard(session: Session, name: Name) -> int:
     """Discard the saved state of a VM that is off. Its next start is a cold start."""
-    row: Data = await session.api.post(path("vms", name, "discard-state"))
+    row: Vm = await session.api.post(path("vms", name, "discard-state"))
     session.show(row, lambda: [f"The saved state of {name} was discarded."])
     return EXIT_OK
 

@@ -1,6 +1,6 @@
 """`hvlab vm move-storage`: storage migration."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -8,23 +8,26 @@ from cli.command import api_command
 from cli.errors import UsageError
 from cli.paths import path
 from cli.results import OperationFailed, show_result
-from cli.session import Command, Data, Session, examples
+from cli.session import Command, Session, examples
 from cli.waiting import check_latest, follow
 from protocol.units import exact_size
 
+if TYPE_CHECKING:
+    from protocol.api.vms import StorageMove, Vm
 
-def _format_progress(row: Data) -> str:
+
+def _format_progress(row: "StorageMove") -> str:
     copied, total = int(row["copied_bytes"]), int(row["total_bytes"])
     return f"{100 * copied // total} % of {exact_size(total)} copied" if total else "being copied"
 
 
-async def _follow_move(session: Session, name: str, number: int) -> Data:
+async def _follow_move(session: Session, name: str, number: int) -> "StorageMove":
     """Show the progress of storage migration `number` and return its final row."""
     last_line = ""
 
-    def is_over(vm: Data) -> bool:
+    def is_over(vm: "Vm") -> bool:
         nonlocal last_line
-        row = vm["storage_move"]
+        row = _latest_move(vm)
         check_latest(f"storage migration of {name}", number, row["move"])
         if row["state"] == "Closed":
             return True
@@ -34,14 +37,19 @@ async def _follow_move(session: Session, name: str, number: int) -> Data:
         return False
 
     url_path, cancel_path = path("vms", name), path("vms", name, "cancel-storage-move")
-    row: Data = await follow(
+    row: Vm = await follow(
         session, url_path, is_over, cancel_path, f"the storage migration of {name}"
     )
-    moved: Data = row["storage_move"]
-    return moved
+    return _latest_move(row)
 
 
-def _format_outcome(name: str, row: Data) -> str:
+def _latest_move(vm: "Vm") -> "StorageMove":
+    move = vm["storage_move"]
+    assert move is not None, "a VM keeps the record of a move that was accepted"
+    return move
+
+
+def _format_outcome(name: str, row: "StorageMove") -> str:
     match row["outcome"]:
         case "completed":
             return f"Moved the files of {name} to {row['to']} in {row['seconds']:.1f} s."
@@ -84,7 +92,7 @@ def move_storage(
         else:
             response = await session.api.post(path("vms", name, "move-storage"), {"to": to})
         if no_wait:
-            row: Data = (await session.api.get(path("vms", name)))["storage_move"]
+            row = _latest_move(await session.api.vm(name))
         else:
             row = await _follow_move(session, name, response["move"])
         line = _format_outcome(name, row)

@@ -1,7 +1,7 @@
 """`hvlab vm export` and `import`: copy a VM out of one cluster and into another."""
 
 from pathlib import PurePath
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -17,26 +17,32 @@ from protocol.json_text import parse_json
 from protocol.units import exact_size
 from protocol.vm_settings.table import SETTINGS, STORED_SETTINGS
 
+if TYPE_CHECKING:
+    from protocol.api.vms import Transfer, Vm
+
+
 MANIFEST_FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
 NULLABLE_FIELDS = ("switch", "processor", "saved")
 """The fields of an export's manifest that an import request passes on unchanged."""
 
 
-def _format_progress(row: Data) -> str:
+def _format_progress(row: "Transfer") -> str:
     copied, total = int(row["copied_bytes"]), int(row["total_bytes"])
     return f"{100 * copied // total} % of {exact_size(total)} copied" if total else "being copied"
 
 
-async def _follow_transfer(session: Session, name: str, number: int, kind: str) -> Data:
+async def _follow_transfer(
+    session: Session, name: str, number: int, kind: str
+) -> "Transfer | Data":
     """Show the progress of an export or import and return its final row.
 
     A failed import deletes its VM, so the reason then comes from the event log.
     """
     last_line = ""
 
-    def is_over(vm: Data) -> bool:
+    def is_over(vm: "Vm") -> bool:
         nonlocal last_line
-        row = vm["transfer"]
+        row = _latest_transfer(vm)
         check_latest(f"{kind} of {name}", number, row["transfer"])
         if row["outcome"] is not None:
             return True
@@ -47,18 +53,23 @@ async def _follow_transfer(session: Session, name: str, number: int, kind: str) 
 
     url_path, cancel_path = path("vms", name), path("vms", name, "cancel-transfer")
     try:
-        row: Data = await follow(session, url_path, is_over, cancel_path, f"the {kind} of {name}")
+        row: Vm = await follow(session, url_path, is_over, cancel_path, f"the {kind} of {name}")
     except RequestRefused as exc:
         if exc.code != "unknown-vm":
             raise
         log = await session.api.get("/log", group=name, id=9039, limit=1)
         reason = log[-1]["text"] if log else f"{name} no longer exists."
         return {"transfer": number, "kind": kind, "outcome": "failed", "reason": reason}
-    ended: Data = row["transfer"]
-    return ended
+    return _latest_transfer(row)
 
 
-def _format_outcome(name: str, row: Data) -> str:
+def _latest_transfer(vm: "Vm") -> "Transfer":
+    transfer = vm["transfer"]
+    assert transfer is not None, "a VM keeps the record of a transfer that was accepted"
+    return transfer
+
+
+def _format_outcome(name: str, row: "Transfer | Data") -> str:
     if row["outcome"] == "completed":
         verb = "exported to" if row["kind"] == "export" else "imported from"
         return f"{name} was {verb} {row['folder']} in {row['seconds']:.1f} s."

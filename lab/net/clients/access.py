@@ -5,7 +5,6 @@ from ipaddress import ip_address, ip_network
 from typing import Any
 
 from cli.io.client import Client as Api
-from cli.paths import path
 from lab.errors import LabError
 from lab.home import LabRecord
 
@@ -25,7 +24,7 @@ class VmAccess:
 async def find_access(record: LabRecord, url: str, vm: str, cluster: str = "") -> VmAccess:
     """Return how to reach `vm`. Raises LabError if it serves no clients."""
     api = Api(url, timeout_s=10.0).for_cluster(cluster)
-    row = await api.get(path("vms", vm))
+    row = await api.vm(vm)
     address = str(row["address"])
     if not address:
         raise LabError(f"VM {vm!r} does not serve clients: create a VM with --workload service")

@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.io.client import Client as Api
-from cli.paths import path
 from lab.errors import LabError
 from lab.home import LabRecord
-from lab.net.clients.access import Data, find_access
+from lab.net.clients.access import find_access
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.net.vmswitch.ssh_key import INSTALL_SSH, ensure_key
 from lab.process.namespaces import run_in_namespace
+from protocol.api.vms import Vm
 from protocol.vm_switch import service_endpoints
 
 BOOT_TIMEOUT_S = 120.0
@@ -61,7 +61,7 @@ class SshTarget:
         ]
 
 
-def check_reachable(row: Data) -> None:
+def check_reachable(row: Vm) -> None:
     """Raise LabError unless the API's `row` is that of a Linux VM that runs or is about to."""
     name = row["name"]
     if row.get("guest") != "linux":
@@ -80,7 +80,7 @@ def check_reachable(row: Data) -> None:
         )
 
 
-def is_off(row: Data) -> bool:
+def is_off(row: Vm) -> bool:
     """Return whether the VM does not run, and will not until somebody starts it."""
     return bool(row["state"] in ("Offline", "Failed") and row["wish"] == "off")
 
@@ -98,7 +98,7 @@ async def wait_for_ssh(
     In a container, `record` is the VM switch's folder.
     """
     api = Api(url, timeout_s=10.0).for_cluster(cluster)
-    check_reachable(row := await api.get(path("vms", vm)))
+    check_reachable(row := await api.vm(vm))
     if shutil.which("ssh") is None:
         raise LabError(f"ssh is not installed: {INSTALL_SSH}")
     address, _, port = service_endpoints(row["address"])["ssh"].rpartition(":")
@@ -121,7 +121,7 @@ async def wait_for_ssh(
             await asyncio.wait([probe], timeout=PROBE_INTERVAL_S)
             if probe.done() and probe.result():
                 return target
-            check_reachable(row := await api.get(path("vms", vm)))
+            check_reachable(row := await api.vm(vm))
             if row["state"] != "Failed":
                 healthy_at = loop.time()
             elif loop.time() > healthy_at + FAILED_TIMEOUT_S:

@@ -14,11 +14,10 @@ from pathlib import Path
 
 from cli.errors import CliError, RequestRefused
 from cli.io.client import Client as Api
-from cli.paths import path
 from lab.home import LabRecord, find_record
-from lab.net.clients.access import Data
 from lab.net.clients.serial_console import SerialConsole
 from lab.net.clients.ssh import check_reachable, is_off
+from protocol.api.vms import Vm
 
 ESCAPE = b"\x1d"
 """Ctrl-], as in telnet and virsh."""
@@ -33,7 +32,7 @@ STDIN = 0
 class TerminalSession:
     """One run of `hvlab vm console`. Only the guest's output goes to standard output."""
 
-    def __init__(self, record: LabRecord | Path, api: Api, row: Data) -> None:
+    def __init__(self, record: LabRecord | Path, api: Api, row: Vm) -> None:
         self._record, self._api, self._name = record, api, str(row["name"])
         folder = record if isinstance(record, Path) else record.state_dir
         self._console = SerialConsole(folder, row["address"])
@@ -72,7 +71,7 @@ class TerminalSession:
                 self._note(f"Lab {self._record.name} has stopped.")
                 return True
         try:
-            row = await self._api.get(path("vms", self._name))
+            row = await self._api.vm(self._name)
         except RequestRefused as error:
             self._note(str(error))
             return True
@@ -139,6 +138,6 @@ async def attach_terminal(record: LabRecord | Path, url: str, vm: str, cluster: 
     In a container, `record` is the VM switch's folder.
     """
     api = Api(url, timeout_s=5.0).for_cluster(cluster)
-    row = await api.get(path("vms", vm))
+    row = await api.vm(vm)
     check_reachable(row)
     await TerminalSession(record, api, row).run()

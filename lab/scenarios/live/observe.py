@@ -6,7 +6,7 @@ agent.
 
 import os
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -23,6 +23,7 @@ from lab.recording import worker_probe
 from lab.scenarios.conditions import Observation
 from lab.scenarios.history import ExecutedCommand, History, Span, build_history
 from lab.scenarios.lab_state import LabState, StoredState, group_by_vm
+from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
 from protocol.messages.power import GuestHeartbeat
 
@@ -98,8 +99,8 @@ class LabObserver:
         """
         try:
             api = Client(self.cluster.api.url, timeout_s=0.0)
-            status, vms = await api.get("/status"), await api.get("/vms")
-            attempts, nodes = await api.get("/attempts"), await api.get("/nodes")
+            status, vms = await api.get("/status"), await api.vms()
+            attempts, nodes = await api.attempts(), await api.nodes()
             quorum = await api.get("/quorum")
         except NoApi:
             return None, ""
@@ -121,7 +122,7 @@ class LabObserver:
         metrics = {"running": float(len(runs))}
         if rows is not None and rows.members:
             metrics["members"] = float(len(rows.members))
-        attempts = await self.cluster.api.get("/attempts")
+        attempts = await self.cluster.api.attempts()
         if attempts:
             metrics |= migration_progress(attempts[0])  # newest first
         outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in attempts}
@@ -133,7 +134,7 @@ class LabObserver:
         return [event for event in await self.cluster.events() if event["at"] >= self._began_wall_s]
 
     async def history(self, end: LabState) -> History:
-        attempts = await self.cluster.api.get("/attempts")
+        attempts = await self.cluster.api.attempts()
         duration_s = boottime() - self._began_s
         status = await self.cluster.api.get("/status")
         return build_history(
@@ -148,7 +149,7 @@ class LabObserver:
         )
 
 
-def migration_progress(attempt: Mapping[str, Any]) -> dict[str, float]:
+def migration_progress(attempt: Attempt) -> dict[str, float]:
     """Return the current round and the fraction of its pages that were sent.
 
     The result is empty outside pre-copy.

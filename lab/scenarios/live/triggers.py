@@ -79,7 +79,7 @@ class TriggerWaiter:
     async def _wait_for_step(self, step: Step) -> None:
         async def probe() -> bool | None:
             self._observer.sample_guests()
-            rows = await self._cluster.api.get("/attempts")
+            rows = await self._cluster.api.attempts()
             if not rows or rows[0]["attempt"] < self.newest_attempt:
                 return None  # a drain has not started its migration yet
             self.newest_attempt, live = rows[0]["attempt"], rows[0]["live"]

@@ -67,7 +67,7 @@ def comparison_section(result: ComparisonResult) -> Section:
         plots.Line(label(case_result.case.name), _plot_data(run))
         for case_result in has_runs
         for run in case_result.runs
-        if (run.predicted or {}).get("total_s")
+        if run.predicted and run.predicted.get("total_s")
     ]
     if predictions:
         pictures.append((plots.predicted(predictions), "Total time, predicted and measured."))

@@ -49,7 +49,7 @@ class LedgerMonitor:
 
     async def sample_incarnations(self) -> None:
         with contextlib.suppress(CliError):
-            for row in await self.cluster.api.get("/nodes"):
+            for row in await self.cluster.api.nodes():
                 incarnation, known = (
                     row.get("incarnation"),
                     self.incarnations.setdefault(row["name"], []),

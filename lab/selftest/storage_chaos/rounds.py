@@ -133,11 +133,9 @@ class StorageChaos:
         with contextlib.suppress(CliError):
             vms = [
                 f"{row['name']} {row['state']} on {row['node']} {row.get('reason') or ''}".strip()
-                for row in await self.cluster.api.get("/vms")
+                for row in await self.cluster.api.vms()
             ]
-            nodes = [
-                f"{row['name']} {row['state']}" for row in await self.cluster.api.get("/nodes")
-            ]
+            nodes = [f"{row['name']} {row['state']}" for row in await self.cluster.api.nodes()]
             volumes = [
                 f"{row['name']} {row['state']} "
                 f"{[node_access['access'] for node_access in row['nodes']]}"
@@ -150,7 +148,7 @@ class StorageChaos:
 
     async def _all_up(self) -> bool:
         with contextlib.suppress(CliError):
-            nodes = await self.cluster.api.get("/nodes")
+            nodes = await self.cluster.api.nodes()
             volumes = await self.cluster.api.get("/volumes")
             access_modes = [
                 node_access["access"] for volume in volumes for node_access in volume["nodes"]
@@ -243,7 +241,7 @@ class StorageChaos:
 
     async def _all_stopped(self) -> bool | None:
         self.monitor.sample_workers()
-        rows = await self.cluster.api.get("/vms")
+        rows = await self.cluster.api.vms()
         return True if all(row["state"] in ("Offline", "Failed") for row in rows) else None
 
     async def _owners(self) -> list[Ownership]:

@@ -14,7 +14,14 @@ def test_status_lists_unfinished_migrations_and_saved_vms():
     snapshot = formed().core.snapshot()
     route = {"source": "a", "target": "b"}
     attempts = (
-        {"attempt": 1, "vm": "old", **route, "state": "Closed", "outcome": "completed"},
+        {
+            "attempt": 1,
+            "vm": "old",
+            **route,
+            "state": "Closed",
+            "outcome": "completed",
+            "live": None,
+        },
         {"attempt": 2, "vm": "web", **route, "state": "Copying", "outcome": None, "live": {}},
     )
     groups = [

@@ -36,6 +36,7 @@ from lab.selftest.bench.cluster.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
+from protocol.api.vms import Vm
 from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode, Timing
@@ -250,14 +251,14 @@ async def _wait_for_commit(cluster: Cluster, known: int, node: str) -> float:
 
 async def _wait_for_failover(cluster: Cluster, names: Sequence[str], node: str) -> None:
     async def check() -> bool | None:
-        rows = {row["name"]: row for row in await cluster.api.get("/vms")}
+        rows = {row["name"]: row for row in await cluster.api.vms()}
         back = [row for row in map(rows.__getitem__, names) if _is_back(row, node)]
         return True if len(back) == len(names) else None
 
     await until(f"not all VMs of {node} failed over", _tolerant(check), TIMEOUT_S)
 
 
-def _is_back(row: dict[str, Any], node: str) -> bool:
+def _is_back(row: Vm, node: str) -> bool:
     return bool(row["state"] == "Online" and row["node"] != node and row["steps"] > 0)
 
 
@@ -271,7 +272,7 @@ async def _start_vms(cluster: Cluster, names: Sequence[str], node: str) -> None:
     """
 
     async def check() -> bool | None:
-        steps = {row["name"]: row["steps"] for row in await cluster.api.get("/vms")}
+        steps = {row["name"]: row["steps"] for row in await cluster.api.vms()}
         body = {"memory": VM_BYTES, "node": node, "workload": GUEST, "fill": "zero"}
         for name in names:
             if name not in steps:
@@ -283,7 +284,7 @@ async def _start_vms(cluster: Cluster, names: Sequence[str], node: str) -> None:
 
 async def _delete_vms(cluster: Cluster, names: Sequence[str]) -> None:
     async def check() -> bool | None:
-        states = {row["name"]: row["state"] for row in await cluster.api.get("/vms")}
+        states = {row["name"]: row["state"] for row in await cluster.api.vms()}
         for name in names:
             if states.get(name) == "Offline":
                 await cluster.api.delete(f"/vms/{name}")

@@ -23,11 +23,13 @@ from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import restart_coordinator
 from lab.experiment import testbed
 from lab.experiment.stats import Note, Spread, format_number, ratios
+from lab.experiment.testbed import blackout_s, total_s
 from lab.home import Home
 from lab.polling import until
 from lab.process.spawn import terminate
 from lab.report.page import Table
 from lab.selftest.bench.benchmark import Options, PartResult
+from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
 from protocol.names import AttemptId
 
@@ -161,11 +163,11 @@ async def restart(cluster: Cluster, old_records: int = 0) -> float:
 
     async def is_loaded() -> bool | None:
         with contextlib.suppress(CliError):
-            return bool(await cluster.api.get("/attempts", limit=1)) or None
+            return bool(await cluster.api.attempts(limit=1)) or None
         return None
 
     async def is_ready() -> bool | None:
-        nodes = await cluster.api.get("/nodes")
+        nodes = await cluster.api.nodes()
         is_up = all(node["state"] == "Up" and node["connected"] for node in nodes)
         return (is_up and (await cluster.api.get("/status"))["leader"] is not None) or None
 
@@ -178,7 +180,7 @@ async def restart(cluster: Cluster, old_records: int = 0) -> float:
     return took_s
 
 
-async def migrate(cluster: Cluster) -> dict[str, Any]:
+async def migrate(cluster: Cluster) -> Attempt:
     """Migrate the VM to the other node, and return the record."""
     await cluster.wait_online(VM)
     return await testbed.migrate(cluster, VM, every_s=POLL_INTERVAL_S)
@@ -203,13 +205,13 @@ async def _measure_round(labs: Sequence[tuple[Cluster, Samples]], migrations: in
     for cluster, samples in labs:
         samples.start_s.append(await restart(cluster))
         await migrate(cluster)  # the first after a start runs code for the first time
-    records: list[list[dict[str, Any]]] = [[] for _ in labs]
+    records: list[list[Attempt]] = [[] for _ in labs]
     for _ in range(migrations):
         for (cluster, _), lab_records in zip(labs, records, strict=True):
             lab_records.append(await migrate(cluster))
     for (cluster, samples), lab_records in zip(labs, records, strict=True):
-        samples.total_s.append(median(record["total_s"] for record in lab_records))
-        samples.blackout_s.append(median(record["blackout_s"] for record in lab_records))
+        samples.total_s.append(median(total_s(record) for record in lab_records))
+        samples.blackout_s.append(median(blackout_s(record) for record in lab_records))
         samples.peak_bytes.append(_peak_bytes(cluster))
 
 

@@ -221,7 +221,7 @@ async def _soak(cluster: Cluster, size: Size) -> Soak:
 
 async def _fail_over(cluster: Cluster, wanted: int) -> Failover:
     """Kill the node whose number of VMs is nearest to `wanted`."""
-    rows = await cluster.api.get("/vms")
+    rows = await cluster.api.vms()
     counts = Counter(row["node"] for row in rows)
     victim = min(counts, key=lambda node: abs(counts[node] - wanted))
 

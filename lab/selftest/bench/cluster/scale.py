@@ -158,7 +158,7 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
         return True if set(names) <= set(available) else None
 
     async def all_up() -> bool | None:
-        states = {row["name"]: row["state"] for row in await api.get("/nodes")}
+        states = {row["name"]: row["state"] for row in await api.nodes()}
         return True if all(states.get(name) == "Up" for name in names) else None
 
     await until("not all nodes connected", all_connected, CONNECT_TIMEOUT_S)
@@ -203,7 +203,7 @@ async def create_idle_vms(
 
 
 async def _online(cluster: Cluster) -> int:
-    return sum(row["state"] == "Online" for row in await cluster.api.get("/vms"))
+    return sum(row["state"] == "Online" for row in await cluster.api.vms())
 
 
 async def measure_idle(size: Size, folder: Path, note: Callable[[str], None]) -> IdleResult:

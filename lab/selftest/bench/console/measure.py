@@ -23,6 +23,7 @@ from lab.experiment.testbed import (
     NODES,
     VM,
     migrate,
+    total_s,
     two_nodes,
 )
 from lab.home import Home
@@ -200,7 +201,7 @@ async def _migrate_several(cluster: Cluster, tab: Tab | None, result: ConsoleRes
     for _ in range(result.plan.migrations):
         await asyncio.sleep(result.plan.settle_s)
         record = await migrate(cluster, VM)
-        result.migration_s[ALONE if tab is None else WATCHED].append(record["total_s"])
+        result.migration_s[ALONE if tab is None else WATCHED].append(total_s(record))
         if tab is not None:  # proves that the page followed this migration
             await tab.shows(".lv-section", f"hvlab why {record['attempt']}")
 

@@ -42,8 +42,8 @@ class LabGuest:
             wire_bytes=record["wire_bytes"],
             blackout_parts=record["blackout"],
             forecast_errors={
-                key: predicted[key] / record[key] - 1
+                key: predicted[key] / measured - 1
                 for key in FORECASTS
-                if predicted and record[key]
+                if predicted and (measured := record[key])
             },
         )

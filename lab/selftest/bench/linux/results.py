@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from lab.experiment.stats import Spread
 from lab.report.page import Table
@@ -118,7 +118,11 @@ FIGURES: dict[str, Figure] = {
     "total without commit": lambda sample: sample.migrated.total_s - sample.migrated.commit_s,
     "blackout without commit": lambda sample: sample.migrated.blackout_s - sample.migrated.commit_s,
 }
-FORECASTS = {"total_s": "total time", "wire_bytes": "bytes", "blackout_s": "blackout"}
+FORECASTS: dict[Literal["total_s", "wire_bytes", "blackout_s"], str] = {
+    "total_s": "total time",
+    "wire_bytes": "bytes",
+    "blackout_s": "blackout",
+}
 CAPTION = (
     "Median (min to max). total: from when the target is ready until the guest runs there; "
     "prepare: starting the target; blackout: as reported by the migrating program; client's gap: "

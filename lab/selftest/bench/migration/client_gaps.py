@@ -13,7 +13,7 @@ from pathlib import Path
 
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.experiment.stats import Spread, percentile
-from lab.experiment.testbed import MIGRATION_TIMEOUT_S, NODES
+from lab.experiment.testbed import MIGRATION_TIMEOUT_S, NODES, blackout_s
 from lab.home import Home
 from lab.net.clients.clients import Client, close, open_tcp_clients, run_load
 from lab.net.netns.fabric import NetnsFabric
@@ -109,7 +109,7 @@ async def _measure_migration(cluster: Cluster, clients: Sequence[Client]) -> lis
         for client, before in zip(clients, repeated, strict=True)
         if client.retransmits > before
     ]
-    return [ClientSample(record["blackout_s"], seen.gaps_s, late)]
+    return [ClientSample(blackout_s(record), seen.gaps_s, late)]
 
 
 def wait_row(goal: Goal, samples: Sequence[ClientSample]) -> GoalResult:

@@ -14,12 +14,13 @@ import uvloop
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
 from lab.experiment.stats import Spread, format_number, interleaved, ratios
-from lab.experiment.testbed import migrate
+from lab.experiment.testbed import migrate, total_s
 from lab.home import Home
 from lab.polling import until
 from lab.report.page import Table
 from lab.selftest.bench.benchmark import Options, PartResult
 from lab.selftest.bench.migration.comparisons import LIGHT, LINK_RATE, fitted
+from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 
@@ -99,12 +100,12 @@ async def _drain(cluster: Cluster, at_once: int) -> DrainResult:
     )
     await cluster.api.patch("/networks/migration", {"migration_rate": LINK_RATE})
     predicted = await _estimate(cluster)
-    known = {row["attempt"] for row in await cluster.api.get("/attempts")}
+    known = {row["attempt"] for row in await cluster.api.attempts()}
     began = boottime()
     await cluster.api.post(f"/nodes/{DRAINED}/pause", {"drain": True})
     await until("the drain did not finish", lambda: _is_empty(cluster), DRAIN_TIMEOUT_S)
     took_s = boottime() - began
-    rows = [row for row in await cluster.api.get("/attempts") if row["attempt"] not in known]
+    rows = [row for row in await cluster.api.attempts() if row["attempt"] not in known]
     done = sorted(row["attempt"] for row in rows if row["outcome"] == "completed")
     if len(done) < len(LOADS):
         raise LabError(f"only {len(done)} of {len(LOADS)} VMs were live-migrated")
@@ -128,13 +129,14 @@ async def _estimate(cluster: Cluster) -> dict[str, Any]:
         raise LabError(f"no drain estimate arrived within {ESTIMATE_TIMEOUT_S:g} s") from None
 
 
-def _error(record: dict[str, Any]) -> float:
-    predicted = float(record["predicted"]["total_s"])
-    return abs(predicted - float(record["total_s"])) / predicted
+def _error(record: Attempt) -> float:
+    assert record["predicted"] is not None
+    predicted = record["predicted"]["total_s"]
+    return abs(predicted - total_s(record)) / predicted
 
 
 async def _is_empty(cluster: Cluster) -> bool | None:
-    rows = await cluster.api.get("/vms")
+    rows = await cluster.api.vms()
     gone = all(row["node"] != DRAINED and row["state"] == "Online" for row in rows)
     return True if gone else None
 

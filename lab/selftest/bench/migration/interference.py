@@ -15,7 +15,7 @@ import uvloop
 from lab.cluster import POLL_INTERVAL_S, Cluster, running_cluster
 from lab.errors import LabError
 from lab.experiment.stats import ratios, spread_text
-from lab.experiment.testbed import migrate
+from lab.experiment.testbed import blackout_s, migrate, total_s
 from lab.home import Home
 from lab.report.page import Table
 from lab.selftest.bench.benchmark import Options, PartResult
@@ -31,6 +31,7 @@ from lab.selftest.bench.storage.guest_io import (
     topology,
     volume_owner,
 )
+from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
 from protocol.units import exact_size
 
@@ -93,8 +94,8 @@ async def _round(cluster: Cluster, result: Interference, writer: str) -> None:
     await cluster.api.post(f"/vms/{FAST}/stop", {})
     for name, rate in RATES.items():
         record = await _migrate(cluster, rate, writer)
-        result.found[name].total_alone_s.append(record["total_s"])
-        result.found[name].blackout_alone_s.append(record["blackout_s"])
+        result.found[name].total_alone_s.append(total_s(record))
+        result.found[name].blackout_alone_s.append(blackout_s(record))
     await cluster.api.post(f"/vms/{FAST}/start", {})
     await cluster.wait_online(FAST, 0, within_s=TIMEOUT_S)
     with probe_guest(cluster, FAST) as guest:
@@ -107,11 +108,11 @@ async def _round(cluster: Cluster, result: Interference, writer: str) -> None:
             record = await _migrate(cluster, rate, writer)
             wrote = (guest.steps - after) * ENTRY_BYTES
             concurrent.disk_beside.append(wrote / (boottime() - now))
-            concurrent.total_beside_s.append(record["total_s"])
-            concurrent.blackout_beside_s.append(record["blackout_s"])
+            concurrent.total_beside_s.append(total_s(record))
+            concurrent.blackout_beside_s.append(blackout_s(record))
 
 
-async def _migrate(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[str, Any]:
+async def _migrate(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> Attempt:
     """Migrate the VM between the two nodes that do not host the writing guest."""
     source = (await cluster.vm(MOVED))["node"]
     target = next(node for node in NODES if node not in (source, writer))

@@ -9,6 +9,7 @@ again (`peek`).
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import Literal
 
 from lab.experiment.stats import Spread, format_number
 from lab.experiment.testbed import Measurement
@@ -88,7 +89,7 @@ def _plateau(case_result: CaseResult) -> Plateau:
     return Plateau(case.options["marking"], round(times, 2), Spread.of(dirty), Spread.of(sent))
 
 
-def _column(run: Measurement, name: str) -> list[float]:
+def _column(run: Measurement, name: Literal["pages", "dirty_pages_at_end"]) -> list[float]:
     rows = run.rounds[-1 - SETTLED_ROUNDS : -1] or run.rounds
     return [float(row[name]) for row in rows]
 

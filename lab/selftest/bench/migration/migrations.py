@@ -13,10 +13,11 @@ import uvloop
 
 from agent.memory.page_runs import all_pages
 from lab.experiment.stats import Spread, spread_text
-from lab.experiment.testbed import VM, Case, Testbed, migrate, two_nodes
+from lab.experiment.testbed import VM, Case, Testbed, migrate, total_s, two_nodes
 from lab.report.page import Table
 from lab.selftest.bench.benchmark import Options, PartResult
 from lab.selftest.bench.migration.page_path import PAGE_PATH, measure, memory_pair
+from protocol.api.attempts import Attempt
 from protocol.names import PAGE_BYTES
 from protocol.units import exact_size, plural
 
@@ -53,7 +54,7 @@ async def measure_migrations(
     return samples
 
 
-def _sample(record: dict[str, Any], bare_bytes_per_s: float) -> MigrationSample:
+def _sample(record: Attempt, bare_bytes_per_s: float) -> MigrationSample:
     first, parts = record["rounds"][0], record["blackout"]
     goodput = first["pages"] * PAGE_BYTES / first["seconds"]
     copy_s = sum(parts.get(part, 0.0) for part in COPY_PARTS)
@@ -63,7 +64,7 @@ def _sample(record: dict[str, Any], bare_bytes_per_s: float) -> MigrationSample:
         bare_bytes_per_s=bare_bytes_per_s,
         copy_s=copy_s,
         blackout=parts,
-        total_s=record["total_s"],
+        total_s=total_s(record),
     )
 
 

@@ -16,7 +16,7 @@ from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.errors import LabError
 from lab.experiment.probe import resident
 from lab.experiment.stats import Note, Spread, interleaved, ratios
-from lab.experiment.testbed import migrate
+from lab.experiment.testbed import blackout_s, migrate, total_s
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants
@@ -111,8 +111,8 @@ async def _migrator(
     async def there_and_back() -> Figures:
         trips = 1 if used_bytes >= GIB else 3  # a short migration varies more
         records = [await migrate(cluster, vm, within_s=TIMEOUT_S) for _ in range(2 * trips)]
-        keys = ("total_s", "blackout_s")
-        return tuple(1e3 * statistics.median(record[key] for record in records) for key in keys)
+        figures = (total_s, blackout_s)
+        return tuple(1e3 * statistics.median(map(figure, records)) for figure in figures)
 
     for _ in range(2):  # an agent's first migration is slower
         await migrate(cluster, vm, within_s=TIMEOUT_S)
@@ -143,7 +143,7 @@ async def _idle_lab(vm: Data, vms: int, folder: Path) -> Figures:
                     await cluster.api.post("/vms", {**vm, **place, "disk_kind": "dynamic"})
 
             async def are_online() -> bool | None:
-                states = [row["state"] for row in await cluster.api.get("/vms")]
+                states = [row["state"] for row in await cluster.api.vms()]
                 return states == ["Online"] * vms or None
 
             await asyncio.gather(*map(create, range(NODES)))

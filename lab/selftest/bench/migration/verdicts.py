@@ -4,17 +4,21 @@ import statistics
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from operator import attrgetter
+from typing import Literal
 
 from lab.experiment.stats import Spread, spread_text
 from lab.experiment.testbed import Measurement
 from lab.selftest.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.selftest.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
+from protocol.api.attempts import FigureName
 from protocol.names import PAGE_BYTES
 
 Figure = Callable[[Measurement], float | None]
 TOTAL, GAP, WIRE = attrgetter("total_s"), attrgetter("gap_s"), attrgetter("wire_bytes")
 PARTS = ("pause", "last pages", "storage", "commit", "resume")
 PLAIN = "QEMU plain"
+
+ForecastKey = FigureName | Literal["copy_s"]
 
 
 class CaseIndex:
@@ -163,12 +167,13 @@ def delta_rows(index: CaseIndex) -> list[GoalResult]:
 def forecast_rows(index: CaseIndex) -> list[GoalResult]:
     """Return the prediction errors over all workloads. Blackouts under 50 ms are excluded."""
     rows = []
-    for name, key, of, limit, from_s in (
+    figures: tuple[tuple[str, ForecastKey, str, float, float], ...] = (
         ("total", "total_s", "whole_s", 0.1, 0.0),
         ("bytes", "wire_bytes", "wire_bytes", 0.1, 0.0),
         ("blackout over 50 ms", "blackout_s", "blackout_s", 0.2, 0.05),
         ("copy time", "copy_s", "total_s", 0.1, 0.0),
-    ):
+    )
+    for name, key, of, limit, from_s in figures:
         errors, each = list[float](), list[str]()
         for case_result in index.result.found:
             all_of = [_error(run, key, getattr(run, of), from_s) for run in case_result.runs]
@@ -186,7 +191,7 @@ def forecast_rows(index: CaseIndex) -> list[GoalResult]:
         float(not setup["least"] <= run.whole_s - run.total_s <= setup["most"])
         for case_result in index.result.found
         for run in case_result.runs
-        if (setup := (run.predicted or {}).get("setup_s"))
+        if run.predicted and (setup := run.predicted.get("setup_s"))
     ]
     if outside:
         goal = Goal("forecast: share of preparations outside their range", 0.2)
@@ -194,8 +199,8 @@ def forecast_rows(index: CaseIndex) -> list[GoalResult]:
     return rows
 
 
-def _error(run: Measurement, key: str, measured: float, from_s: float) -> float | None:
-    values = (run.predicted or {}).get(key)
+def _error(run: Measurement, key: ForecastKey, measured: float, from_s: float) -> float | None:
+    values = run.predicted.get(key) if run.predicted else None
     if not values or not measured or (from_s and measured < from_s):
         return None
     return float(abs(values - measured) / values)

@@ -219,7 +219,7 @@ async def _is_served(cluster: Cluster) -> bool:
     """Return whether the volume is in direct mode with an owner that is up."""
     with contextlib.suppress(CliError):
         (volume,) = await cluster.api.get("/volumes")
-        nodes = {row["name"]: row["state"] for row in await cluster.api.get("/nodes")}
+        nodes = {row["name"]: row["state"] for row in await cluster.api.nodes()}
         return bool(volume["state"] == "direct" and nodes.get(volume["owner"]) == "Up")
     return False
 

@@ -7,12 +7,13 @@ from typing import Any
 
 from coordinator.eventlog.io.event_stream import CACHED_EVENTS, PAGE_EVENTS, SUBSCRIBERS_MAX
 from coordinator.eventlog.io.schemas import LogEvent
-from coordinator.migration.io import schemas as attempts
+from coordinator.io.api.derived_models import with_models
 from coordinator.status.io.schemas import Status
 from coordinator.store.interface import Put, Txn
 from coordinator.store.io.sqlite import SqliteStore
 from coordinator.store.rows import COUNTER, event_key
 from lab.simulation.store import MemoryStore
+from protocol.api.attempts import Attempt
 from protocol.errors import StoreError
 from protocol.messages import Migrate
 from protocol.names import VmName
@@ -117,7 +118,7 @@ async def test_progress_event_carries_live_state_of_attempt() -> None:
 
             progress = await stream.next("progress")
 
-            attempts.Attempt.model_validate(progress)
+            with_models(Attempt).model_validate(progress)
             assert progress["live"]["pages_total"] == 100
             assert progress["rounds"][0]["dirty_pages_at_end"] == 5
             order = next(m for m in source.received if isinstance(m, Migrate))

@@ -13,9 +13,9 @@ from coordinator.io.api.derived_models import with_models
 from coordinator.io.api.error_schema import Error
 from coordinator.io.api.models import Answered
 from coordinator.io.api.server import BODY_BYTES_MAX
-from coordinator.migration.io import schemas as attempts
 from coordinator.networks.io.schemas import Network
 from coordinator.status.io.schemas import Status
+from protocol.api.attempts import Attempt
 from protocol.api.groups import Group
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
@@ -124,7 +124,7 @@ async def test_a_migration_leaves_its_record() -> None:
         record = await bench.until(f"/attempts/{asked['attempt']}", live=None)
 
         assert status == 202
-        check_shape(attempts.Attempt, record)
+        check_shape(Attempt, record)
         assert (record["outcome"], record["source"], record["target"]) == (
             "completed",
             "node1",
@@ -143,7 +143,7 @@ async def test_a_running_migration_shows_how_far_it_is_and_can_be_cancelled() ->
         while (going := await bench.get(path))["live"]["step"] != "S5":
             pass
 
-        check_shape(attempts.Attempt, going)
+        check_shape(Attempt, going)
         assert going["live"]["pages_sent"] == 100
         status, _ = await bench.post(f"{path}/cancel")
         ended = await bench.until(path, live=None)
