@@ -1,6 +1,7 @@
 """The report on one migration, as it runs and afterwards."""
 
 from collections.abc import Callable
+from typing import Literal
 
 from console.live import rates
 from console.live.markup import (
@@ -20,7 +21,7 @@ from console.live.markup import (
     table,
     tag,
 )
-from protocol.api.attempts import Attempt, FigureName
+from protocol.api.attempts import Attempt
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_count, format_duration, format_ms, format_size
 
@@ -33,6 +34,7 @@ PHASES = (
     ("Switch over", (Step.PAUSE, Step.LAST_PAGES, Step.STORAGE, Step.COMMIT, Step.RESUME)),
     ("Fetch the rest", (Step.PULL,)),
 )
+FigureName = Literal["rounds", "wire_bytes", "total_s", "blackout_s"]
 FIGURES: tuple[tuple[FigureName, str, Callable[[float], str]], ...] = (
     ("total_s", "Total time", format_duration),
     ("blackout_s", "Blackout", format_ms),

@@ -1,6 +1,6 @@
 """Responses about migration attempts."""
 
-from typing import Annotated, Literal, TypedDict
+from typing import Annotated, TypedDict
 
 from protocol.api.fields import Default
 from protocol.migration_options import Compress, Marking
@@ -8,9 +8,6 @@ from protocol.names import NetworkName, Outcome, Priority, Verify
 
 COPY = "the part of the total time that the rounds and the switchover take"
 SETUP = "the rest of the total time: reserving memory, connecting and cleaning up"
-
-FigureName = Literal["rounds", "wire_bytes", "total_s", "blackout_s"]
-"""The figures that are predicted."""
 
 
 class Spread(TypedDict):

@@ -10,7 +10,6 @@ from lab.experiment.stats import Spread, spread_text
 from lab.experiment.testbed import Measurement
 from lab.selftest.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.selftest.bench.migration.goals import MEMORY_OVERHEAD, Goal, GoalResult
-from protocol.api.attempts import FigureName
 from protocol.names import PAGE_BYTES
 
 Figure = Callable[[Measurement], float | None]
@@ -18,7 +17,7 @@ TOTAL, GAP, WIRE = attrgetter("total_s"), attrgetter("gap_s"), attrgetter("wire_
 PARTS = ("pause", "last pages", "storage", "commit", "resume")
 PLAIN = "QEMU plain"
 
-ForecastKey = FigureName | Literal["copy_s"]
+ForecastKey = Literal["total_s", "wire_bytes", "blackout_s", "copy_s"]
 
 
 class CaseIndex:
