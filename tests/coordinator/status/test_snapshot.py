@@ -13,6 +13,7 @@ from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import VmTable
 from protocol.messages import RoundRecord
 from protocol.names import AttemptId, Decision, NetworkName, NodeName, Outcome, Step, VmName
+from protocol.workload import parse_workload
 from tests.coordinator.builders import MIB
 from tests.coordinator.plan_harness import WEB, PlanHarness
 from tests.coordinator.status.snapshots import build_snapshot
@@ -99,6 +100,14 @@ def test_vm_attempt_and_round_have_the_public_fields() -> None:
     assert list(seen.attempts[0])[: len(ATTEMPT)] == ATTEMPT
     assert list(seen.attempts[0]["rounds"][0]) == ROUND
     assert list(seen.groups[0])[:4] == GROUP
+
+
+def test_workload_is_shown_with_its_block_size() -> None:
+    harness, text = PlanHarness(), "ledger:rate=100/s,entry=4KiB"
+    row = harness.vm()
+    row = replace(row, spec=replace(row.spec, workload=parse_workload(text)))
+
+    assert snapshot(harness).vm_of(row)["workload"] == text
 
 
 def test_snapshot_is_json_serialisable_and_unaffected_by_later_changes() -> None:
