@@ -94,7 +94,9 @@ async def overwrite_plain_file(lab, original):
 
 @operation(0.3, on=subjects.vms, killable=False)
 async def list_vms(lab, vm):
-    result = await lab.run_cmdlet(f"(Get-VM -ComputerName {vm.node}).Name")
+    """A VM whose configuration is not online is not registered with its node."""
+    result = await lab.run_cmdlet(f"Get-VM -ComputerName {vm.node} | ForEach-Object Name")
     if result and not await lab.was_disturbed():
-        expected = {name for name, other in lab.lists.vms.items() if other.node == vm.node}
+        on_node = (other for other in lab.lists.vms.values() if other.node == vm.node)
+        expected = {other.name for other in on_node if other.configuration_state == "Online"}
         assert set(result.answer) == expected, f"{vm.node} has {expected}: {result.answer}"

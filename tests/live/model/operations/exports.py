@@ -3,6 +3,7 @@
 from shlex import quote
 
 from tests.live.model.driver import Export
+from tests.live.model.lists import location
 from tests.live.model.operations import places, subjects, vms
 from tests.live.model.operations.places import path_literal
 from tests.live.model.operations.registry import operation
@@ -17,13 +18,17 @@ def remember(lab, vm, folder, ledgers, is_saved, volume=""):
     lab.exports.append(Export(vm.name, str(folder), ledgers, is_saved, volume))
 
 
-def ledgers_of(lab, name):
-    return [lab.files.get(at) for at in lab.lists.disks_of(name)]
+def ledgers_of(lab, vm):
+    """A differencing disk that has no file yet stands for its parent."""
+    places_of_data = (
+        location(disk) if location(disk) in lab.files else disk["parent"] or "" for disk in vm.disks
+    )
+    return [lab.files.get(at) for at in places_of_data]
 
 
 @operation(2, on=subjects.not_running, is_job=True)
 async def export(lab, vm):
-    folder, ledgers = lab.new_export_folder(), ledgers_of(lab, vm.name)
+    folder, ledgers = lab.new_export_folder(), ledgers_of(lab, vm)
     if await lab.run(f"vm export {quote(vm.name)} {folder}"):
         remember(lab, vm, folder, ledgers, vm.saved)
 
@@ -35,7 +40,7 @@ def exportable(lab):
 
 @operation(4, on=exportable, killable=False)
 async def export_to_volume(lab, vm):
-    volume, ledgers = subjects.any_volume(lab), ledgers_of(lab, vm.name)
+    volume, ledgers = subjects.any_volume(lab), ledgers_of(lab, vm)
     folder = f"{volume}/{lab.random.choice(('', '', places.any_folder(lab, volume)))}".rstrip("/")
     if await lab.run_cmdlet(f"{get_vm(vm)} | Export-VM -Path {path_literal(folder)}"):
         remember(lab, vm, folder, ledgers, vm.saved, volume)
