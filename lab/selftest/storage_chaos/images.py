@@ -158,13 +158,18 @@ def _find_parent(
     name = PureWindowsPath(header[64:576].decode("utf-16-be", "replace").rstrip("\0")).name
 
     def distance(file: ImageFile) -> tuple[bool, bool]:
-        is_apart = (file.image.parent, file.node.parent) != (child.image.parent, child.node.parent)
-        return file.node.name.casefold() != name.casefold(), is_apart
+        return file.node.name.casefold() != name.casefold(), _folder_of(file) != _folder_of(child)
 
     for file in sorted(_files_near(child.image), key=distance):
         if (footer := file.footer()) is not None and footer[3] == uuid:
             return file, footer
     return None
+
+
+def _folder_of(file: ImageFile) -> tuple[Path, int]:
+    """A folder's number is unique only within its volume. A local file is its own image."""
+    is_on_volume = file.image.suffix == ".img"
+    return (file.image if is_on_volume else file.image.parent), file.node.parent
 
 
 def _files_near(near: Path) -> Iterator[ImageFile]:
