@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from protocol.error_codes import ErrorCode, find_code
+from protocol.error_codes import ErrorCode
 from protocol.names import AttemptId
 
 
@@ -35,27 +35,9 @@ class Declined:
     attempt: AttemptId | None = None
     """The migration attempt that records this refusal."""
 
-    def __init__(self, *args: Any, **fields: Any) -> None:
-        """Also accept a status and the code's text in place of the `ErrorCode`."""
-        if args and isinstance(args[0], int):
-            status, text, *rest = args
-            code = find_code(text) or undeclared_code(text, status)
-            args = (code, *rest)
-            fields["other_status"] = None if status == code.status else status
-        defaults = {"is_lab_limit": False, "other_status": None, "attempt": None}
-        positional = dict(zip(("code", "message", "is_lab_limit"), args, strict=False))
-        for name, value in (defaults | positional | fields).items():
-            object.__setattr__(self, name, value)
-
     @property
     def status(self) -> int:
         return self.other_status or self.code.status
-
-
-def undeclared_code(text: str, status: int) -> ErrorCode:
-    code = str.__new__(ErrorCode, text)
-    vars(code).update(_value_=text, _name_=text, status=status, clears_by_itself=False, win32=None)
-    return code
 
 
 @dataclass(frozen=True, slots=True)

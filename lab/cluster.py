@@ -25,6 +25,7 @@ from linux_image.io.cache import require_image
 from protocol.api.attempts import Attempt
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
 from protocol.errors import ClusterError
 
 Data = dict[str, Any]
@@ -146,7 +147,7 @@ class Cluster:
                     path("vms", vm, "migrate"), {"to": to, "verify": verify, **options}
                 )
             except RequestRefused as exc:
-                if exc.code == "node-unreachable":
+                if exc.code == ErrorCode.NODE_UNREACHABLE:
                     return None
                 raise
             return int(body["attempt"])

@@ -49,7 +49,7 @@ class MemoryFate(enum.Enum):
 class LogEntry:
     """One event. The time and the term are added when it is written."""
 
-    id: int
+    id: EventId
     level: str
     text: str
     node: NodeName | None = None

@@ -6,6 +6,7 @@ from coordinator.connectivity.capabilities import Capability
 from coordinator.requests import Declined
 from coordinator.storage.vm.requirements import has_growing_disks
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName, VmSpec
 
 _NO_SUPPORT = "its agent has no support for them: upgrade it"
@@ -63,4 +64,4 @@ def check_agent(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> D
             "which uses only a part of its memory: upgrade the node, or set the VM's memory in use "
             "to 0"
         )
-    return Declined(409, "old-agent", f"The agent of node {node} is too old for {vm}, {detail}.")
+    return Declined(ErrorCode.OLD_AGENT, f"The agent of node {node} is too old for {vm}, {detail}.")

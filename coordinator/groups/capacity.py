@@ -5,6 +5,7 @@ from coordinator.preconditions import unknown_node
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import NODE_STATE_CODES, ErrorCode
 from protocol.names import NodeName, NodeState
 from protocol.units import MIB
 
@@ -94,8 +95,8 @@ def check_accepts_vms(
         remedy = "resume it first" if state is NodeState.PAUSED else "wait until it is Up"
         message = f"Node {node} is {state.value} and accepts no VMs: {remedy}, or choose another."
         windows_allows = state is NodeState.PAUSED and not clustered
-        return Declined(409, f"node-{state.value.lower()}", message, is_lab_limit=windows_allows)
+        return Declined(NODE_STATE_CODES[state], message, is_lab_limit=windows_allows)
     if not accepts_groups(core_state, node):
         message = f"Node {node} is not connected to the coordinator: wait, or choose another."
-        return Declined(409, "node-unreachable", message)
+        return Declined(ErrorCode.NODE_UNREACHABLE, message)
     return None

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
+from protocol.error_codes import ErrorCode
 from protocol.names import PAGE_BYTES, VmName
 from protocol.units import exact_size
 
@@ -54,12 +55,12 @@ def check_limits(vm: VmRow, old: VmRow | None = None) -> Declined | None:
             f"The startup memory of {exact_size(startup)} must be between the minimum of "
             f"{exact_size(least)} and the maximum of {exact_size(most)}: change one of them."
         )
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     if old is None or (old.is_off and old.spec.saved is None):
         return None
     if least > minimum_bytes(old) or most < old.settings.memory_maximum:
         message = f"VM {vm.name} is not off: stop it to raise its minimum or lower its maximum."
-        return Declined(409, "vm-saved" if old.is_off else "vm-on", message)
+        return Declined(ErrorCode.VM_SAVED if old.is_off else ErrorCode.VM_ON, message)
     return None
 
 

@@ -9,6 +9,7 @@ from dataclasses import replace
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmSpec
 from protocol.processors import PROCESSORS, Maker, Processor
 
@@ -73,4 +74,4 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
             f"of node {node} lacks (21502): "
             f"{remedy or 'turn it off and make it compatible'}."
         )
-    return Declined(409, "other-processor", message)
+    return Declined(ErrorCode.OTHER_PROCESSOR, message)

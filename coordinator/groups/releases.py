@@ -8,11 +8,10 @@ from dataclasses import replace
 from coordinator.requests import Declined
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
 from protocol.windows.personalities import Feature, Personality
-
-VM_VERSION = "vm-version"
 
 
 def _original(state: CoreState) -> Personality:
@@ -73,7 +72,8 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
     if runs(state, node, vm.settings):
         return None
     cause = _mismatch(state, node, vm.settings)
-    return Declined(409, VM_VERSION, f"VM {vm.name} cannot run there: {cause}; {remedy(vm.name)}.")
+    message = f"VM {vm.name} cannot run there: {cause}; {remedy(vm.name)}."
+    return Declined(ErrorCode.VM_VERSION, message)
 
 
 def check_new(
@@ -94,4 +94,4 @@ def check_new(
     else:
         return None
     message = f"VM {vm} cannot be added: {cause}. Use another version, or hosts that have it."
-    return Declined(409, VM_VERSION, message)
+    return Declined(ErrorCode.VM_VERSION, message)

@@ -8,6 +8,7 @@ from coordinator.requests import Declined, Request
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,9 +26,9 @@ class CancelJobPlan(Operation[CancelJob]):
         job = next((job for job in open_jobs(core_state) if job.id == self.body.job), None)
         if job is None:
             message = f"There is no open job {self.body.job!r}: it may have ended. See `job list`."
-            return Declined(404, "unknown-job", message)
+            return Declined(ErrorCode.UNKNOWN_JOB, message)
         message = f"Job {job.id} has committed and cannot be cancelled: wait for it to finish."
-        return job.cancel(core_state) or Declined(409, "job-committed", message)
+        return job.cancel(core_state) or Declined(ErrorCode.JOB_COMMITTED, message)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return {"id": self.body.job}

@@ -14,6 +14,7 @@ from coordinator.txn.writer import Plan, WriteSet
 from coordinator.vms.checkpoints import workers
 from coordinator.vms.checkpoints.endings import AbandonJob
 from protocol.checkpoints.jobs import Job
+from protocol.error_codes import ErrorCode
 from protocol.messages import (
     ToAgent,
 )
@@ -71,6 +72,6 @@ class CheckpointJob(FileJob):
         agent = self.worker(state)
         if agent is not None and not agent.supports(Capability.CANCEL_JOBS):
             message = f"The agent of node {agent.node} is too old to cancel a job: let it finish."
-            return Declined(409, "old-agent", message)
+            return Declined(ErrorCode.OLD_AGENT, message)
         cancelled = replace(self.vm.checkpoints, is_cancelled=True)
         return workers.write(state, replace(self.vm, checkpoints=cancelled))

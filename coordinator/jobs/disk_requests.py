@@ -11,6 +11,7 @@ from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.writer import Plan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import (
     DiskJobEnded,
     RunDiskJob,
@@ -29,7 +30,7 @@ class _Query(Waiter):
 
     def give_up(self, cause: Cause) -> Responses:
         message = "The node that was to read the virtual disk did not respond: try again."
-        silent = Declined(503, "no-answer", message)
+        silent = Declined(ErrorCode.NO_ANSWER, message)
         return [(self.plan.request, silent if cause is Cause.NO_REPLY else LEADERSHIP_LOST)]
 
 
@@ -110,4 +111,6 @@ class DiskRequests(Component):
 def _failure(effect: Effect, message: str) -> Response:
     if effect is Effect.UNKNOWN:
         return Unknown(message)
-    return Declined(409, "partly-done" if effect is Effect.PARTIAL else "vhd-job-failed", message)
+    return Declined(
+        ErrorCode.PARTLY_DONE if effect is Effect.PARTIAL else ErrorCode.VHD_JOB_FAILED, message
+    )

@@ -12,6 +12,7 @@ from coordinator.store.vhd_rows import DiskJobRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import (
     RunDiskJob,
     ToAgent,
@@ -68,7 +69,7 @@ class DiskJob(FileJob):
         agent = self.worker(state)
         if agent is not None and not agent.supports(Capability.CANCEL_JOBS):
             message = f"The agent of node {agent.node} is too old to cancel a job: let it finish."
-            return Declined(409, "old-agent", message)
+            return Declined(ErrorCode.OLD_AGENT, message)
         return WriteSet(puts=((self.row.key, replace(self.row, is_cancelled=True).data()),))
 
     def may_leave_unknown_files(self, state: CoreState, ending: Plan) -> bool:

@@ -13,6 +13,7 @@ from coordinator.storage.vm.requirements import check_source
 from coordinator.store.rows import VmPhase, VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.group_operations import already_moving
+from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.migration_options import MigrationOptions
 from protocol.names import POLICIES, NodeName, VmName
@@ -31,12 +32,12 @@ def check_policy(policy: str) -> Declined | None:
         f"There is no migration policy {name!r}: choose one of {', '.join(POLICIES)}, or a "
         "plug-in policy by its dotted name."
     )
-    return Declined(422, "unknown-policy", message)
+    return Declined(ErrorCode.UNKNOWN_POLICY, message)
 
 
 def same_node_error(vm: VmRow) -> Declined:
     message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
-    return Declined(409, "same-node", message)
+    return Declined(ErrorCode.SAME_NODE, message)
 
 
 def check_options(migration_options: MigrationOptions) -> Declined | None:
@@ -44,7 +45,7 @@ def check_options(migration_options: MigrationOptions) -> Declined | None:
     try:
         migration_options.validate()
     except Refused as exc:
-        return Declined(422, "bad-travel", str(exc))
+        return Declined(ErrorCode.BAD_TRAVEL, str(exc))
     return None
 
 
@@ -65,7 +66,7 @@ def migration_target(
     if target is not None and target not in state.cache.nodes:
         return unknown_node(state, target)
     if holding.is_stopped_with_cluster(state, row):
-        return Declined(503, "cluster-stopped", "The cluster is stopped: start it first.")
+        return Declined(ErrorCode.CLUSTER_STOPPED, "The cluster is stopped: start it first.")
     if row.phase is VmPhase.ASSIGNED and state.cache.group(vm).move_to is not None:
         return already_moving(row)
     if target is not None and target == row.owner and row.live:

@@ -19,6 +19,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.vms.reconfigure import MoveStoppedVm, MoveStoppedVmPlan
 from coordinator.vms.transfers import ImportVm, ImportVmPlan
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 from protocol.vm_files import node_of
 
@@ -80,6 +81,6 @@ def _refusals(results: Iterable[object]) -> list[Declined]:
     """Return the first refusal of each code. A busy node only makes a migration wait."""
     by_code: dict[str, Declined] = {}
     for result in results:
-        if isinstance(result, Declined) and result.code != "node-busy":
+        if isinstance(result, Declined) and result.code != ErrorCode.NODE_BUSY:
             by_code.setdefault(result.code, result)
     return list(by_code.values())

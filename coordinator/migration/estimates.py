@@ -33,6 +33,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import PathEstimate, SampleWrites, Window, WritesForecast
 from protocol.migration_options import MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId, NodeName, VmName
@@ -79,7 +80,7 @@ class EstimatePlan(Operation[EstimateRequest]):
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
-            return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
+            return Declined(ErrorCode.NO_CLUSTER, "There is no cluster yet: form one first.")
         body = self.body
         refusal = (
             check_drain(core_state, body.node)
@@ -142,7 +143,9 @@ class PendingSample(Waiter):
             consumer.forecast.mark_unmovable(self.vm, message)
             responses = consumer.answer_if_complete()
         else:
-            responses = [(consumer.request, Declined(503, "not-sampled", message))]
+            responses = [
+                (consumer.request, Declined(ErrorCode.NOT_SAMPLED, message, other_status=503))
+            ]
         if responses and cause is Cause.LEADERSHIP_LOST:
             return [(consumer.request, Unknown(f"{cause.value} during the estimate: try again."))]
         return responses
@@ -292,7 +295,7 @@ class Estimator:
                 prediction = Prediction.from_report(message, pending.path)
                 return None if prediction is None else (attempt, prediction)
             case ForOperator(request, target) if message.reason:
-                self.context.answer(request, Declined(409, "not-sampled", message.reason))
+                self.context.answer(request, Declined(ErrorCode.NOT_SAMPLED, message.reason))
             case ForOperator(request, target):
                 self.context.answer(request, Accepted(estimate_data(pending, target, message)))
             case ForDrain() as drain:
@@ -328,7 +331,7 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
         return invalid
     if not vm.is_started:
         message = f"VM {vm.name} is Offline, so it has no writes to sample: start it first."
-        return Declined(409, "vm-off", message)
+        return Declined(ErrorCode.VM_OFF, message)
     if refusal := requirements.check_source(state, vm):
         return refusal
     return None if body.target is None else check_target(state, vm, body.target)
@@ -348,7 +351,7 @@ def check_drain(state: CoreState, node: NodeName) -> Declined | None:
         return preconditions.unknown_node(state, node)
     if state.agents.by_node(node) is None:
         message = f"Node {node} is not connected to the coordinator: wait until it is."
-        return Declined(409, "node-unreachable", message)
+        return Declined(ErrorCode.NODE_UNREACHABLE, message)
     return None
 
 

@@ -39,11 +39,11 @@ from coordinator.vms.saving import (
 )
 from coordinator.vms.stops import fail_idle_configuration
 from protocol.disks import DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import ResourceState, VmName
 
 WITNESS_STAYS_ONLINE = Declined(
-    409,
-    "quorum-resource",
+    ErrorCode.QUORUM_RESOURCE,
     "The witness is the quorum resource and cannot be taken offline (5068): choose a quorum mode "
     "without it.",
 )
@@ -94,7 +94,7 @@ def _start_configuration(state: CoreState, vm: VmRow) -> WriteSet | Declined:
     home = queries.volume_row(state, vm.spec.home)
     if home is not None and home.offline and queries.is_csv(home):
         message = f"The configuration of VM {vm.name} is on {home.name}: bring that online first."
-        return Declined(409, "volume-offline", message)
+        return Declined(ErrorCode.VOLUME_OFFLINE, message)
     writes = WriteSet(read_set=(vm_key(vm.name),))
     if vm.configuration is not ResourceState.ONLINE:
         writes = write_configuration(state, replace(vm, configuration=ResourceState.ONLINE))
@@ -196,7 +196,7 @@ class SetResourcePlan(Operation[SetResource]):
             f"Resource {self.body.resource} has no settings that can be changed: hvlab has restart "
             "policies and possible owners only for the resources of VMs."
         )
-        return Declined(409, "read-only", message)
+        return Declined(ErrorCode.READ_ONLY, message)
 
     def _keep_all_owners(self, state: CoreState) -> WriteSet | Declined:
         """Accept possible owners that exclude no node, which a core resource or disk always has."""
@@ -212,7 +212,7 @@ class SetResourcePlan(Operation[SetResource]):
             f"{subject} keeps every node as a possible owner: list all nodes, or set the preferred "
             "owners of its group. Only the resources of VMs can be restricted."
         )
-        return Declined(409, "read-only", message)
+        return Declined(ErrorCode.READ_ONLY, message)
 
     @property
     def _of_vm(self) -> operations.ConfigureResource:
@@ -292,7 +292,7 @@ class FailResourcePlan(Operation[FailResource]):
             return refusal or fail_idle_configuration(core_state, vm, operations.INJECTED)
         if vm.phase is not VmPhase.ASSIGNED:
             message = f"Resource {self.body.resource} is not online: start group {vm.name} first."
-            return Declined(409, "vm-off", message)
+            return Declined(ErrorCode.VM_OFF, message)
         if refusal := preconditions.check_vm_idle(vm):
             return refusal
         owner = core_state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
@@ -301,7 +301,7 @@ class FailResourcePlan(Operation[FailResource]):
                 f"Node {vm.owner}, which runs {vm.name}, is not connected: wait for it to "
                 "reconnect."
             )
-            return Declined(409, "node-unreachable", message)
+            return Declined(ErrorCode.NODE_UNREACHABLE, message)
         return WriteSet(read_set=(vm_key(vm.name),))
 
     def answer(self, state: CoreState) -> dict[str, Any]:

@@ -25,6 +25,7 @@ from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.disks import DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, View, WitnessKind
 from protocol.naming import same_name
 
@@ -149,12 +150,12 @@ class MoveCoreGroup(RequestPlan):
         node = self.node or _best_other(core_state, row_of(cluster, self.group), owner)
         if node is None:
             message = f"No other node can own {self.group}: none is Up."
-            return Declined(409, "no-other-owner", message)
+            return Declined(ErrorCode.NO_OTHER_OWNER, message)
         disks = available_disks(core_state) if self.group == AVAILABLE_STORAGE else []
         disks = [row for row in disks if row.is_served and row.owner != node]
         if node == owner and not disks:
             message = f"Group {self.group} is already on node {node}: choose another node."
-            return Declined(409, "same-node", message)
+            return Declined(ErrorCode.SAME_NODE, message)
         if refusal := check_accepts_vms(core_state, node):
             return refusal
         moved = with_changes(cluster, self.group, owner=node)
@@ -238,10 +239,10 @@ def check_address(state: CoreState, text: str) -> Declined | None:
         is_inside = False
     if not is_inside:
         message = f"Invalid cluster address {text!r}: expected an IPv4 address in {subnets}."
-        return Declined(422, "bad-address", message)
+        return Declined(ErrorCode.BAD_ADDRESS, message)
     if text in _addresses_in_use(state):
         message = f"A node or VM already has the address {text}: choose another."
-        return Declined(422, "bad-address", message)
+        return Declined(ErrorCode.BAD_ADDRESS, message)
     return None
 
 

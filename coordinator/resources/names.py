@@ -22,6 +22,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.vms import group_operations
+from protocol.error_codes import ErrorCode
 from protocol.names import NetworkName
 from protocol.naming import name_key, same_name, spellings
 
@@ -42,9 +43,10 @@ def _check_name(name: str, taken: Iterable[str], owner: str) -> Declined | None:
             f"Invalid name {name!r}: use printable characters other than {' '.join(SEPARATORS)}, "
             "and no space at either end."
         )
-        return Declined(422, "bad-name", message)
+        return Declined(ErrorCode.BAD_NAME, message)
     if spellings(name, taken):
-        return Declined(409, "name-exists", f"{name!r} names another {owner}: choose another name.")
+        message = f"{name!r} names another {owner}: choose another name."
+        return Declined(ErrorCode.NAME_EXISTS, message)
     return None
 
 
@@ -160,6 +162,6 @@ class RenameResourcePlan(Operation[RenameResource]):
             return refusal
         if RESERVED.fullmatch(name_key(name)) and not same_name(name, may_take):
             message = f"{name!r} is reserved as another resource's default name: choose another."
-            return Declined(422, "bad-name", message)
+            return Declined(ErrorCode.BAD_NAME, message)
         log_entry = entries.core_changed(f"Resource {before}", f"renamed to {name}")
         return replace(writes, log_entries=(log_entry,))

@@ -8,6 +8,7 @@ from coordinator.store.group_properties import IS_ALIVE_MS
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
+from protocol.event_ids import EventId
 from protocol.names import ResourceState, WitnessState
 from protocol.windows.personalities import Feature
 
@@ -77,7 +78,7 @@ class WitnessRestarts(Component):
             f"Resource {resource} failed, because no node reaches the witness. It is tried again "
             f"in {RETRY_PERIOD_S / 60:g} minutes: after a repair, run Start-ClusterResource."
         )
-        self._context.writer.put(LogEvents((LogEntry(1069, "error", text),)))
+        self._context.writer.put(LogEvents((LogEntry(EventId.RESOURCE_FAILED, "error", text),)))
 
 
 def _unreachable_resource(state: CoreState) -> str | None:

@@ -12,6 +12,7 @@ from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.live_changes import SpecChange
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName, VmSpec
 from protocol.naming import same_name
 from protocol.vm_settings import adapter_list
@@ -66,7 +67,7 @@ def _find(vm: VmRow, wanted: str) -> Adapter | Declined:
         f"VM {vm.name} has {'several network adapters' if matches else 'no network adapter'} "
         f"{wanted[:100]!r}: {f'specify one of {listed}' if listed else 'add one'}."
     )
-    return Declined(409 if matches else 404, "unknown-adapter", message)
+    return Declined(ErrorCode.UNKNOWN_ADAPTER, message, other_status=409 if matches else None)
 
 
 def _check_off(state: CoreState, vm: VmRow, subject: str) -> Declined | None:
@@ -90,7 +91,7 @@ def _with_addresses(state: CoreState, vm: VmRow, spec: VmSpec) -> VmSpec | Decli
     if mac_addresses.has_room(state, vm.owner, spec):
         return mac_addresses.with_assigned(state, vm.owner, spec)
     message = f"Node {vm.owner} has no free MAC address: widen its range, or give a static address."
-    return Declined(409, "no-mac-address", message)
+    return Declined(ErrorCode.NO_MAC_ADDRESS, message)
 
 
 def check_personality(state: CoreState, spec: VmSpec, old: VmSpec | None = None) -> Declined | None:
@@ -114,7 +115,7 @@ def check_change(state: CoreState, vm: VmRow, spec: VmSpec) -> Declined | None:
     try:
         adapter_list.check_adapters(spec)
     except ValueError as error:
-        return Declined(422, "bad-adapter", str(error))
+        return Declined(ErrorCode.BAD_ADAPTER, str(error))
     if refusal := check_personality(state, spec, vm.spec) or firmware.check(spec, vm.settings):
         return refusal
     known = adapter_list.switches_of(vm.spec)
@@ -138,7 +139,7 @@ def _check_new_switch(
             f"VM {vm} cannot be connected: no node has a virtual switch {spec.switch!r} (21502). "
             "Create a switch with that name first."
         )
-        return Declined(409, "no-switch", message)
+        return Declined(ErrorCode.NO_SWITCH, message)
     refusals = [switches.check(state, host, vm, spec) for host in hosts]
     return refusals[0] if all(refusals) else None
 
@@ -154,7 +155,7 @@ class AddAdapterPlan(SpecChange[AddAdapter]):
         try:
             spec = adapter_list.with_new_adapter(vm.spec, dict(self.body.settings))
         except ValueError as error:
-            return Declined(422, "bad-adapter", str(error))
+            return Declined(ErrorCode.BAD_ADAPTER, str(error))
         return check_change(state, vm, spec) or _with_addresses(state, vm, spec)
 
     def describe(self) -> str:
@@ -171,7 +172,7 @@ class SetAdapterPlan(SpecChange[SetAdapter]):
         try:
             new = adapter_list.changed(vm.spec, old, dict(self.body.changes))
         except ValueError as error:
-            return Declined(422, "bad-adapter", str(error))
+            return Declined(ErrorCode.BAD_ADAPTER, str(error))
         for name, setting in ADAPTER_SETTINGS.items():
             is_hardware = setting.changes is When.OFF and getattr(old, name) != getattr(new, name)
             if is_hardware and (refusal := _check_off(state, vm, f"an adapter's {name}")):

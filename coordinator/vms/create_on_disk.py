@@ -12,6 +12,7 @@ from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
 from protocol.disks import DiskContent, DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmSpec, VolumeName
 from protocol.units import format_size
 from protocol.vm_files import initial_bytes
@@ -40,7 +41,7 @@ def resolve_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
             f"{row.name} has {format_size(row.size_bytes)}, but the virtual disks and metadata "
             f"need {format_size(needed)}: make them smaller, or use a larger LUN."
         )
-        return Declined(409, "disk-too-small", message)
+        return Declined(ErrorCode.DISK_TOO_SMALL, message)
     return row
 
 

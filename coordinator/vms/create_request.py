@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from coordinator.requests import Declined, Request
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName, VmSpec
 from protocol.vm_settings.table import DEFAULT_SETTINGS, StoredSettings
 
@@ -37,17 +38,17 @@ def check_location(body: CreateVm) -> Declined | None:
     on_volume = bool(body.spec.home)
     if body.local and (body.attach or on_volume):
         message = "A VM with files on a shared volume is not local: omit either those or --local."
-        return Declined(422, "local-with-volume", message)
+        return Declined(ErrorCode.LOCAL_WITH_VOLUME, message)
     if body.disk and (body.local or on_volume):
         message = "A VM's files go either on a dedicated disk or on a volume: name only one."
-        return Declined(422, "disk-and-volume", message)
+        return Declined(ErrorCode.DISK_AND_VOLUME, message)
     if body.disk and (body.attach or body.parents):
         message = "A VM on a dedicated disk cannot use virtual disks of shared volumes: omit one."
-        return Declined(422, "disk-and-volume", message)
+        return Declined(ErrorCode.DISK_AND_VOLUME, message)
     if body.disk and not body.clustered:
         message = (
             "A dedicated disk belongs to the VM's cluster group, so the VM must be highly "
             "available: omit --no-ha, or use a shared volume."
         )
-        return Declined(422, "dedicated-disk", message)
+        return Declined(ErrorCode.DEDICATED_DISK, message, other_status=422)
     return None

@@ -22,6 +22,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from coordinator.vms.live_changes import write_change
+from protocol.error_codes import ErrorCode
 from protocol.names import VmName, VmSpec
 from protocol.vm_settings.drives import ANY_SLOT, Bus, DvdDrive, Slot, SlotChoice
 from protocol.vm_settings.setting import Value
@@ -107,20 +108,22 @@ def _check_insert(state: CoreState, vm: VmRow, iso: str, is_unverified: bool) ->
     """Decline an ISO that the VM's node cannot open, or that its guest would not notice."""
     if vm.spec.guest is not None and (vm.spec.saved is not None or vm.paused):
         message = f"The guest of VM {vm.name} would not notice another disc: let it run first."
-        return Declined(409, "vm-paused" if vm.paused else "vm-saved", message, is_lab_limit=True)
+        return Declined(
+            ErrorCode.VM_PAUSED if vm.paused else ErrorCode.VM_SAVED, message, is_lab_limit=True
+        )
     if is_unverified and not vm.live:
         return None
     only = replace(vm.spec, disks=(), dvds=(DvdDrive(Slot(Bus.IDE, 1, 0), iso),))
     if not (problem := isos.problem(state, vm.owner, only)):
         return None
     message = f"Node {vm.owner} {problem}: check the path, or copy it there with `hvlab iso put`."
-    return Declined(409, "no-iso", message)
+    return Declined(ErrorCode.NO_ISO, message)
 
 
 def _unknown_drive(vm: VmRow, slot: Slot) -> Declined:
     used = ", ".join(map(str, slots.used_slots(vm.spec, vm.settings)))
     known = f"name one of {used}" if used else "it has none"
-    return Declined(404, "unknown-drive", f"VM {vm.name} has no drive in slot {slot}: {known}.")
+    return Declined(ErrorCode.UNKNOWN_DRIVE, f"VM {vm.name} has no drive in slot {slot}: {known}.")
 
 
 def _with_dvds(vm: VmRow, dvds: list[DvdDrive]) -> VmSpec:
@@ -181,7 +184,7 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         old = dvds[index]
         if body.settings:
             message = f"Drive {old.slot} is a DVD drive, which has no {body.settings[0][0]}."
-            return Declined(422, "bad-drive", message)
+            return Declined(ErrorCode.BAD_DRIVE, message)
         iso = old.iso if body.path is None else body.path
         if iso not in ("", old.iso) and (no := _check_insert(state, vm, iso, body.is_unverified)):
             return no
@@ -209,7 +212,7 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         """Attach the disk at `path` in the place of another, whose file is kept."""
         if not path:
             message = "A hard drive cannot be empty: remove the drive instead."
-            return Declined(422, "bad-drive", message, is_lab_limit=True)
+            return Declined(ErrorCode.BAD_DRIVE, message, is_lab_limit=True)
         refusal = preconditions.check_not_checkpointed(vm, vm.spec.disks[index])
         if refusal := refusal or _check_off(state, vm, "its disks"):
             return refusal
@@ -220,7 +223,7 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         old, longer = disks[index], VmRow.read(dict(added.puts)[key])
         disks[index] = replace(longer.spec.disks[-1], drive=old.drive)
         if problem := check_workload_disks(vm.spec.workload, tuple(d.size_bytes for d in disks)):
-            return Declined(422, "no-disk", f"VM {vm.name} could not start with it. {problem}")
+            return Declined(ErrorCode.NO_DISK, f"VM {vm.name} could not start with it. {problem}")
         changed = replace(
             longer, spec=replace(longer.spec, disks=tuple(disks)), settings=vm.settings
         )
@@ -248,11 +251,11 @@ class RemoveScsiControllerPlan(_DrivePlan[RemoveScsiController]):
         if number >= count:
             known = f"name one of 0 to {count - 1}" if count else "it has none"
             message = f"VM {vm.name} has no SCSI controller {number}: {known}."
-            return Declined(404, "unknown-controller", message)
+            return Declined(ErrorCode.UNKNOWN_CONTROLLER, message)
         scsi = [slot for slot in slots.used_slots(vm.spec, vm.settings) if slot.bus is Bus.SCSI]
         if own := [str(slot) for slot in scsi if slot.controller == number]:
             message = f"The controller has drives in {', '.join(own)}: remove or move them first."
-            return Declined(409, "slot-in-use", message)
+            return Declined(ErrorCode.SLOT_IN_USE, message)
         moved = {
             slot: replace(slot, controller=slot.controller - (slot.controller > number))
             for slot in scsi

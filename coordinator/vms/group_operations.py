@@ -36,6 +36,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, VmControl, WriteSet
 from coordinator.vms import saving, vm_checks
 from coordinator.vms.lifecycle import StartVm, StartVmPlan, owner_answer
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.naming import name_key, resolve, same_name
 from protocol.suggestions import unknown_name_message
@@ -67,19 +68,19 @@ def find_group(state: CoreState, group: VmName) -> VmRow | Declined:
         return vm if vm.clustered else saving.not_clustered(vm)
     names = (*state.cache.vms, *vm_checks.CORE_GROUPS)
     message = unknown_name_message("group", group, names, "specify an existing group")
-    return Declined(404, "unknown-group", message)
+    return Declined(ErrorCode.UNKNOWN_GROUP, message)
 
 
 def already_moving(vm: VmRow) -> Declined:
     message = f"Group {vm.name} is moving to another node: wait until it is Online."
-    return Declined(409, "vm-pending", message)
+    return Declined(ErrorCode.VM_PENDING, message)
 
 
 def unknown_resource(state: CoreState, name: str) -> Declined:
     names = [state.cache.group(vm).resource_name(part) for vm in state.cache.vms for part in KINDS]
     names += [row.name for row in queries.sorted_disks(state)]
     message = unknown_name_message("resource", name, names, "specify an existing resource")
-    return Declined(404, "unknown-resource", message)
+    return Declined(ErrorCode.UNKNOWN_RESOURCE, message)
 
 
 def find_resource(state: CoreState, name: str) -> tuple[VmRow, str] | None:
@@ -138,7 +139,7 @@ class SetGroupPlan(Operation[SetGroup]):
             return refusal
         if validated.get("PersistentState") == 1 and not vm.on:
             message = f"Group {vm.name} is off: start it to set its PersistentState to 1."
-            return Declined(409, "group-off", message)
+            return Declined(ErrorCode.GROUP_OFF, message)
         row = core_state.cache.group(vm.name)
         changed = replace(row, settings=with_settings(row.settings, validated))
         if "PreferredOwners" in validated and core_state.committed_view is not None:
@@ -200,7 +201,7 @@ class ConfigureResource(RequestPlan):
             message = (
                 f"RetryPeriodOnFailure ({retry} ms) must be at least RestartPeriod ({period} ms)."
             )
-            return Declined(422, "out-of-range", message)
+            return Declined(ErrorCode.OUT_OF_RANGE, message)
         changed = with_part(row, part, resource)
         return WriteSet(
             read_set=(vm_key(vm.name),),
@@ -307,19 +308,19 @@ class MoveGroupPlan(Operation[MoveGroup]):
                 f"VM {vm.name} has no shared storage for its saved state, so a quick migration is "
                 "not possible: live migrate it, or move it with the type TurnOff."
             )
-            return Declined(409, "not-highly-available", message)
+            return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
         return None
 
     def _target(self, state: CoreState, vm: VmRow) -> NodeName | Declined:
         group = state.cache.group(vm.name)
         if vm.phase is VmPhase.STOPPING:
             message = f"Group {vm.name} is going offline: wait until it is Offline, then move it."
-            return Declined(409, "vm-pending", message)
+            return Declined(ErrorCode.VM_PENDING, message)
         if self.body.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
         if self.body.node == vm.owner:
             message = f"Group {vm.name} is already on node {vm.owner}: choose another node."
-            return Declined(409, "same-node", message)
+            return Declined(ErrorCode.SAME_NODE, message)
         arrival = Arrival.AT_REST
         if vm.live:
             arrival = Arrival.QUICK if saves_on_stop(vm, group) else Arrival.COLD

@@ -12,6 +12,8 @@ from coordinator.store.rows import NodeRow, node_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
+from protocol.event_ids import EventId
 from protocol.names import NodeName
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.setting import Value
@@ -47,7 +49,7 @@ class SetHostSettingsPlan(Operation[SetHostSettings]):
         try:
             listed = host_networks.normalize(core_state, str(values.get("migration_networks", "")))
         except ValueError as error:
-            return Declined(422, "bad-request", str(error))
+            return Declined(ErrorCode.BAD_REQUEST, str(error))
         values["migration_networks"] = listed
         changed = sorted(
             (name, value)
@@ -73,7 +75,9 @@ class ReportIgnoredPlan(Operation[ReportIgnored]):
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         node = self.body.node if self.body.node in core_state.cache.nodes else None
-        return WriteSet(log_entries=(LogEntry(9160, "warning", self.body.text, node),))
+        return WriteSet(
+            log_entries=(LogEntry(EventId.SETTING_IGNORED, "warning", self.body.text, node),)
+        )
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"text": self.body.text}

@@ -47,6 +47,7 @@ from coordinator.txn.writer import PART_ROWS, InternalPlan, VmControl, WriteSet
 from coordinator.vms import adapters, create_local, create_on_disk, vm_checks
 from coordinator.vms.create_request import CreateVm, check_location
 from protocol.checkpoints.jobs import JobKind
+from protocol.error_codes import ErrorCode
 from protocol.names import (
     DiskFile,
     Epoch,
@@ -59,8 +60,6 @@ from protocol.names import (
 from protocol.naming import same_file
 from protocol.vm_files import ANY_VHDX, is_vhdx
 
-HAS_CHECKPOINTS = "has-checkpoints"
-
 
 def _without_merge(vm: VmRow) -> VmRow:
     """Return the row without a merge, which gives way to other requests."""
@@ -72,7 +71,7 @@ def _without_merge(vm: VmRow) -> VmRow:
 
 def no_cluster() -> Declined:
     message = "There is no cluster yet: form one first."
-    return Declined(409, "no-cluster", message)
+    return Declined(ErrorCode.NO_CLUSTER, message)
 
 
 def clear_persistent_state(group: GroupRow) -> GroupRow:
@@ -194,7 +193,7 @@ class CreateVmPlan(VmStatePlan[CreateVm]):
                 new.parents and same_file(new.parents[0].path, disk.path) for new in body.spec.disks
             ):
                 message = f"{disk.path} cannot be both attached and a parent: name it once."
-                return Declined(422, "bad-parent", message)
+                return Declined(ErrorCode.BAD_PARENT, message)
         placed = create_local.place(core_state, body, attached.values())
         if isinstance(placed, Declined):
             return placed
@@ -301,19 +300,19 @@ class DeleteVmPlan(Operation[DeleteVm]):
             return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.is_off:
             message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
-            return Declined(409, "vm-on", message)
+            return Declined(ErrorCode.VM_ON, message)
         if refusal := preconditions.check_vm_idle(_without_merge(vm)):
             return refusal
         if vm.spec.saved is not None and vm.spec.saved.node:
             message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
-            return Declined(409, "vm-saved", message)
+            return Declined(ErrorCode.VM_SAVED, message)
         if refusal := preconditions.check_no_disk_job(core_state, vm):
             return refusal
         held = vm.checkpoints
         keeps_files = self.body.keep_disks or not vm.spec.home
         if held.job is not None or (keeps_files and (held.is_stale or not held.tree.is_empty)):
             message = f"The checkpoints of VM {vm.name} are not merged yet: delete them, and wait."
-            return Declined(409, HAS_CHECKPOINTS, message)
+            return Declined(ErrorCode.HAS_CHECKPOINTS, message)
         kept = [
             disk
             for disk in vm.spec.disks
@@ -378,7 +377,7 @@ def _refuse_start(state: CoreState, vm: VmRow) -> WriteSet | Declined:
     is_reached = any(requirements.has_access(state, node, vm.spec) for node in state.cache.nodes)
     if not (is_reached and requirements.may_start(state, vm.spec)):
         message = f"VM {vm.name} cannot start: {reason}. See hvlab csv show."
-        return Declined(409, "volume-offline", message)
+        return Declined(ErrorCode.VOLUME_OFFLINE, message)
     message = f"VM {vm.name} cannot start: {reason}. {advice(cause.obstacle)}"
     return replace(cause.obstacle.refusal, message=message)
 
@@ -392,7 +391,7 @@ class StartVmPlan(VmStatePlan[StartVm]):
             return preconditions.unknown_vm(core_state, self.body.vm)
         if vm.should_run:
             message = f"VM {vm.name} is already on{', but paused: resume it' * vm.paused}."
-            return Declined(409, "vm-on", message)
+            return Declined(ErrorCode.VM_ON, message)
         if refusal := preconditions.check_no_transfer(
             _without_merge(vm)
         ) or requirements.check_disks_writable(core_state, vm):
@@ -473,7 +472,7 @@ def write_stop(
     """
     if not vm.on and not (vm.live and (vm.saves or (vm.shutdown_s and not shutdown_s))):
         message = f"VM {vm.name} is already off or stopping."
-        return Declined(409, "vm-off", message)
+        return Declined(ErrorCode.VM_OFF, message)
     if refusal := preconditions.check_vm_idle(vm):
         return refusal
     row = replace(

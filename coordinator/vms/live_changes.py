@@ -24,6 +24,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import ReconfigureVm, VmReconfigured
 from protocol.names import Incarnation, VmName, VmSpec
 
@@ -61,7 +62,7 @@ def _check_owner(state: CoreState, vm: VmRow) -> Declined | None:
         f"The agent of node {vm.owner} is too old to change a running VM: stop VM {vm.name} "
         "first, or upgrade the node."
     )
-    return Declined(409, "vm-on", message)
+    return Declined(ErrorCode.VM_ON, message)
 
 
 class _NamesVm(Protocol):
@@ -200,7 +201,8 @@ class ChangeConfirmations(Component):
 
     def _on_hot_plug_ended(self, ending: EndHotPlug) -> None:
         refusal = Declined(
-            409, "hot-plug-failed", f"VM {ending.vm} was not changed: {ending.reason.rstrip('.')}."
+            ErrorCode.HOT_PLUG_FAILED,
+            f"VM {ending.vm} was not changed: {ending.reason.rstrip('.')}.",
         )
         revision = self._context.state.cache.vms[ending.vm].revision
         for number, change in self._context.pending.of_kind(_Change).items():

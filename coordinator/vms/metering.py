@@ -16,6 +16,7 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.vms import load
 from coordinator.vms.reconfigure import SetVmPlan
+from protocol.error_codes import ErrorCode
 from protocol.names import VmName
 
 
@@ -110,7 +111,7 @@ class Metering(Component):
             return preconditions.unknown_vm(self._context.state, body.vm)
         if not vm.settings.resource_metering:
             message = f"VM {vm.name} is not metered: run Enable-VMResourceMetering first."
-            return Declined(409, "not-metered", message)
+            return Declined(ErrorCode.NOT_METERED, message)
         report = self._sample(vm).data()
         if body.resets:
             self._end_period(vm)

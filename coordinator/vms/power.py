@@ -20,6 +20,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
 from coordinator.vms.lifecycle import VmStatePlan, write_stop
 from protocol import messages
+from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Hold, VmName
 
 
@@ -56,10 +57,11 @@ def _write_paused(state: CoreState, name: VmName, is_paused: bool) -> WriteSet |
     if vm is None:
         return preconditions.unknown_vm(state, name)
     if not vm.is_started:
-        return Declined(409, "vm-off", f"VM {name} is not running: start it first.")
+        return Declined(ErrorCode.VM_OFF, f"VM {name} is not running: start it first.")
     if vm.paused == is_paused:
-        code, shown = ("vm-paused", "already") if is_paused else ("not-paused", "not")
-        return Declined(409, code, f"VM {name} is {shown} paused.")
+        code = ErrorCode.VM_PAUSED if is_paused else ErrorCode.NOT_PAUSED
+        shown = "already" if is_paused else "not"
+        return Declined(code, f"VM {name} is {shown} paused.")
     if refusal := preconditions.check_vm_idle(vm) or _check_owner(state, vm):
         return refusal
     entry = power_entries.paused if is_paused else power_entries.resumed
@@ -75,7 +77,7 @@ def _check_owner(state: CoreState, vm: VmRow) -> Declined | None:
         return preconditions.source_unreachable(vm)
     if not owner.is_online(vm.name, vm.epoch) or state.cache.group(vm.name).move_to is not None:
         message = f"VM {vm.name} is starting or moving: wait until it is Online."
-        return Declined(409, "vm-pending", message)
+        return Declined(ErrorCode.VM_PENDING, message)
     return preconditions.check_can_pause(state, vm.owner)
 
 
@@ -88,12 +90,17 @@ class ShutDownVmPlan(VmStatePlan[ShutDownVm]):
             return preconditions.unknown_vm(core_state, self.body.vm)
         if vm.phase is VmPhase.STOPPING and vm.saves:
             message = f"VM {vm.name} is being saved: wait for that, or turn it off."
-            return Declined(409, "vm-pending", message)
+            return Declined(ErrorCode.VM_PENDING, message)
         if vm.on and vm.paused:
-            return Declined(409, "vm-paused", f"VM {vm.name} is paused: resume it, or turn it off.")
+            message = f"VM {vm.name} is paused: resume it, or turn it off."
+            return Declined(ErrorCode.VM_PAUSED, message)
         if vm.phase is VmPhase.ASSIGNED and (reason := _missing_service(vm)):
-            code = "no-shutdown-service" if vm.settings.shutdown_service else "shutdown-disabled"
-            return Declined(409, code, f"VM {vm.name} cannot shut down, as {reason}: turn it off.")
+            code = (
+                ErrorCode.NO_SHUTDOWN_SERVICE
+                if vm.settings.shutdown_service
+                else ErrorCode.SHUTDOWN_DISABLED
+            )
+            return Declined(code, f"VM {vm.name} cannot shut down, as {reason}: turn it off.")
         return write_stop(core_state, vm, self.body.timeout_s)
 
 

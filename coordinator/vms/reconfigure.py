@@ -24,6 +24,7 @@ from coordinator.vms import adapters, vm_checks
 from coordinator.vms.group_operations import MoveGroup, MoveGroupPlan
 from coordinator.vms.lifecycle import group_keys
 from coordinator.vms.live_changes import write_change
+from protocol.error_codes import ErrorCode
 from protocol.names import PAGE_BYTES, Epoch, NodeName, VmName
 from protocol.units import exact_size, format_size
 from protocol.vm_settings.adapter_list import with_first_switch
@@ -63,7 +64,7 @@ class SetVmPlan(Operation[SetVm]):
         own_version = (DEFAULT_SETTINGS.version, releases.version_of(core_state, vm.settings))
         if changes.pop("version", own_version[0]) not in own_version:
             message = f"The version of VM {vm.name} changes only by hvlab vm upgrade {vm.name}."
-            return Declined(409, "fixed-setting", message)
+            return Declined(ErrorCode.FIXED_SETTING, message)
         row = _with_changes(vm, changes)
         refusal = (
             self._check_state(core_state, vm, changes)
@@ -94,7 +95,7 @@ class SetVmPlan(Operation[SetVm]):
                 subject = f"its {setting.label.lower()}"
                 if setting.changes is When.AT_CREATION:
                     message = f"VM {old.name} keeps {subject} for life: create a new VM instead."
-                    return Declined(409, "fixed-setting", message)
+                    return Declined(ErrorCode.FIXED_SETTING, message)
                 may_be_saved = setting.changes is When.OFF_OR_SAVED
                 changeable = preconditions.vm_to_change(state, old.name, subject, may_be_saved)
                 return changeable if isinstance(changeable, Declined) else None
@@ -164,7 +165,7 @@ def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
         return None
     if new.spec.workload.name == "service" and size < SERVICE_BYTES_MIN:
         message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     if not takes_memory(state, old):
         return None
     available = free_bytes(state, old.owner) + before
@@ -173,7 +174,7 @@ def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
             f"Node {old.owner} has {format_size(max(0, available))} of memory for VM {old.name}, "
             f"but {format_size(size)} is needed: move the VM to another node or free up memory."
         )
-        return Declined(409, "no-memory", message)
+        return Declined(ErrorCode.NO_MEMORY, message)
     return None
 
 
@@ -181,7 +182,8 @@ def _check_switch(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
     if new.spec.switch == old.spec.switch:
         return None
     if new.spec.workload.name == "service" and not new.spec.switch:
-        return Declined(422, "no-address", f"{NEEDS_ADDRESS}, so the VM must keep a switch.")
+        message = f"{NEEDS_ADDRESS}, so the VM must keep a switch."
+        return Declined(ErrorCode.NO_ADDRESS, message, other_status=422)
     return adapters.check_change(state, old, new.spec)
 
 
@@ -258,7 +260,7 @@ class MoveStoppedVmPlan(Operation[MoveStoppedVm]):
             )
         if self.body.node == vm.owner:
             message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
-            return Declined(409, "same-node", message)
+            return Declined(ErrorCode.SAME_NODE, message)
         if refusal := Candidates(core_state, vm, Arrival.AT_REST).check(self.body.node):
             return refusal
         return WriteSet(

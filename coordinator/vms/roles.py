@@ -16,6 +16,7 @@ from coordinator.store.rows import VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from coordinator.vms.lifecycle import group_keys
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, ResourceState, VmName
 from protocol.units import format_size
 from protocol.vm_settings.adapter_list import switches_of
@@ -48,9 +49,10 @@ class AddRole(RequestPlan):
                 f"{requirements.local_files_reason(vm)}, which other nodes cannot reach. Move its "
                 "files to a shared volume first (`vm move-storage`)."
             )
-            return Declined(409, "local-storage", message)
+            return Declined(ErrorCode.LOCAL_STORAGE, message)
         if vm.clustered:
-            return Declined(409, "already-clustered", f"VM {vm.name} is highly available already.")
+            message = f"VM {vm.name} is highly available already."
+            return Declined(ErrorCode.ALREADY_CLUSTERED, message)
         if refusal := preconditions.check_no_transfer(vm):
             return refusal
         return WriteSet(
@@ -170,13 +172,13 @@ class RemoveRole(RequestPlan):
             return preconditions.unknown_vm(core_state, self.vm)
         if not vm.clustered:
             message = f"VM {vm.name} is not a cluster group: it has no role to remove."
-            return Declined(409, "not-clustered", message)
+            return Declined(ErrorCode.NOT_CLUSTERED, message)
         if disks := group_disks.rows_of(core_state, vm.spec):
             message = (
                 f"The files of VM {vm.name} are on {disks[0].name}, which belongs to its group: "
                 "export the VM and import it onto a shared volume first."
             )
-            return Declined(409, "dedicated-disk", message, is_lab_limit=True)
+            return Declined(ErrorCode.DEDICATED_DISK, message, is_lab_limit=True)
         refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_migration(
             core_state, vm
         )
@@ -184,7 +186,7 @@ class RemoveRole(RequestPlan):
             return refusal
         if (target := core_state.cache.group(vm.name).move_to) is not None:
             message = f"Group {vm.name} is moving to node {target}: wait until it is there."
-            return Declined(409, "vm-busy", message)
+            return Declined(ErrorCode.VM_BUSY, message)
         # Its configuration resource goes too, and with it a failure that only that resource had.
         row = replace(vm, clustered=False, configuration=ResourceState.ONLINE)
         return WriteSet(

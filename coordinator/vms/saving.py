@@ -22,6 +22,7 @@ from coordinator.store.rule_rows import Reservation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
 from coordinator.vms.lifecycle import VmStatePlan, clear_persistent_state, write_stop
+from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, ResourceState, VmName
 
 
@@ -30,7 +31,7 @@ def not_clustered(vm: VmRow) -> Declined:
         f"VM {vm.name} is not clustered, so it has no group: make it highly available with "
         "`hvlab vm make-ha`."
     )
-    return Declined(404, "unknown-group", message)
+    return Declined(ErrorCode.UNKNOWN_GROUP, message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +67,7 @@ def _write_save(
 def _check_running(state: CoreState, vm: VmRow) -> Declined | None:
     if not vm.is_started:
         message = f"VM {vm.name} is not running, so there is no memory to save: start it first."
-        return Declined(409, "vm-off", message)
+        return Declined(ErrorCode.VM_OFF, message)
     if refusal := preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
         return refusal
     owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
@@ -74,7 +75,7 @@ def _check_running(state: CoreState, vm: VmRow) -> Declined | None:
         return preconditions.source_unreachable(vm)
     if not owner.is_online(vm.name, vm.epoch):
         message = f"VM {vm.name} is not online yet: wait until it is Online, then save it."
-        return Declined(409, "vm-pending", message)
+        return Declined(ErrorCode.VM_PENDING, message)
     return None
 
 
@@ -229,10 +230,10 @@ class DiscardStatePlan(VmStatePlan[DiscardState]):
             return preconditions.unknown_vm(core_state, self.body.vm)
         if vm.spec.saved is None:
             message = f"VM {vm.name} has no saved state: there is nothing to discard."
-            return Declined(409, "not-saved", message)
+            return Declined(ErrorCode.NOT_SAVED, message)
         if not vm.is_off:
             message = f"VM {vm.name} is resuming from its saved state: stop it first."
-            return Declined(409, "vm-on", message)
+            return Declined(ErrorCode.VM_ON, message)
         if refusal := preconditions.check_no_transfer(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")

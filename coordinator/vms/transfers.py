@@ -26,6 +26,7 @@ from coordinator.vms.checkpoints.endings import with_imported_tree
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import CreateVmPlan
 from protocol.checkpoints.tree import Tree
+from protocol.error_codes import ErrorCode
 from protocol.names import NO_VOLUME, Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
 
@@ -59,7 +60,7 @@ class ExportVmPlan(Operation[ExportVm]):
             return preconditions.unknown_vm(core_state, self.body.vm)
         if not vm.is_off:
             message = f"VM {vm.name} is not off: save it or stop it, then export it."
-            return Declined(409, "vm-on", message)
+            return Declined(ErrorCode.VM_ON, message)
         if refusal := preconditions.check_vm_idle(vm) or requirements.check_no_missing_disks(vm):
             return refusal
         if refusal := preconditions.check_no_disk_job(core_state, vm):
@@ -108,7 +109,7 @@ class ImportVmPlan(Operation[ImportVm]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if self.body.create.attach or self.body.create.parents:
             message = "An import brings its own virtual disks: attach others afterwards."
-            return Declined(422, "bad-path", message)
+            return Declined(ErrorCode.BAD_PATH, message)
         remedy = "rename or delete that VM, or import a copy with Import-VM -Copy -GenerateNewId"
         if refusal := vm_checks.check_name_free(core_state, self.body.create.vm, remedy=remedy):
             # Windows takes a second VM of the same name, but not of the same Id.
@@ -154,7 +155,7 @@ class ImportVmPlan(Operation[ImportVm]):
             f"The agent of node {agent.node} is too old to import VM {vm} from a folder of another "
             "name: upgrade it, or give the folder and the VM the name that was exported."
         )
-        return Declined(422, "bad-path", message)
+        return Declined(ErrorCode.BAD_PATH, message)
 
     def _with_saved_state(self, row: VmRow) -> VmRow:
         """Attach the imported saved state, with the processor that it was saved on."""
@@ -221,7 +222,7 @@ class EndTransfer(RequestPlan):
 
     def _no_transfer(self) -> Declined:
         message = f"VM {self.vm} is not being exported or imported: there is nothing to cancel."
-        return Declined(409, "no-transfer", message)
+        return Declined(ErrorCode.NO_TRANSFER, message)
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return _answer(state, self.vm)

@@ -10,6 +10,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from coordinator.vms.create_request import CreateVm
+from protocol.error_codes import ErrorCode
 from protocol.names import (
     DEVICE_STATE_BYTES,
     PAGE_BYTES,
@@ -50,10 +51,10 @@ CORE_GROUPS = ("Cluster Group", "Available Storage")
 
 def check_vm_name(vm: VmName) -> Declined | None:
     if not is_vm_name(vm):
-        return Declined(422, "bad-name", f"Invalid VM name {vm!r}: {VM_NAME_HINT}.")
+        return Declined(ErrorCode.BAD_NAME, f"Invalid VM name {vm!r}: {VM_NAME_HINT}.")
     if spellings(vm, CORE_GROUPS):
         message = f"Invalid VM name {vm!r}: it is reserved for a group of the cluster itself."
-        return Declined(422, "bad-name", message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=True)
     return None
 
 
@@ -65,7 +66,7 @@ def check_agents_take_name(state: CoreState, vm: VmName) -> Declined | None:
                 f"The agent of node {agent.node} is too old for the VM name {vm!r}: upgrade it, or "
                 f"use a name such as {file_name(vm)!r}."
             )
-            return Declined(422, "bad-name", message)
+            return Declined(ErrorCode.BAD_NAME, message)
     return None
 
 
@@ -80,10 +81,10 @@ def check_name_free(
     if taken := others_named(vm):
         name, note = (vm, "") if vm in taken else (taken[0], " (names ignore case)")
         message = f"VM {name!r} already exists{note}: {remedy}."
-        return Declined(409, "vm-exists", message, is_lab_limit=True)
+        return Declined(ErrorCode.VM_EXISTS, message, is_lab_limit=True)
     if renamed := state.cache.vm_index.by_old_name[name_key(vm)]:
         message = f"VM {vm!r} is still being renamed to {renamed[0].name!r}: wait, or {remedy}."
-        return Declined(409, "vm-exists", message, is_lab_limit=True)
+        return Declined(ErrorCode.VM_EXISTS, message, is_lab_limit=True)
     # "Virtual Machine Configuration x" is a resource of both "x" and "Configuration x".
     first, _, rest = vm.partition(" ")
     rivals = [f"Configuration {vm}", *([rest] if same_name(first, "Configuration") else [])]
@@ -91,7 +92,7 @@ def check_name_free(
         message = (
             f"A resource of VM {vm!r} would have the same name as one of VM {taken[0]!r}: {remedy}."
         )
-        return Declined(409, "vm-exists", message, is_lab_limit=True)
+        return Declined(ErrorCode.VM_EXISTS, message, is_lab_limit=True)
     return None
 
 
@@ -102,14 +103,14 @@ def check_settings(spec: VmSpec, settings: StoredSettings) -> Declined | None:
             f"A Linux guest cannot have {settings.processor_count} processors: give it at most "
             f"{LINUX_PROCESSORS_MAX}."
         )
-        return Declined(422, "bad-setting", message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_SETTING, message, is_lab_limit=True)
     if settings.processor_reserve <= settings.processor_limit:
         return None
     message = (
         f"The processor reserve of {settings.processor_reserve} % is above the limit of "
         f"{settings.processor_limit} %: lower the reserve or raise the limit."
     )
-    return Declined(422, "bad-setting", message)
+    return Declined(ErrorCode.BAD_SETTING, message)
 
 
 def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
@@ -117,7 +118,7 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
     size = spec.memory_bytes
     if size <= 0:
         message = f"A VM cannot have {size} bytes of memory: give it at least {PAGE_BYTES}."
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     if size % PAGE_BYTES:
         below, above = size // PAGE_BYTES * PAGE_BYTES, -(-size // PAGE_BYTES) * PAGE_BYTES
         suggestion = f"{below} or {above}" if below else f"{above}"
@@ -125,25 +126,25 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
             f"A memory size of {size} {'byte' if size == 1 else 'bytes'} is not a multiple of the "
             f"page size, {PAGE_BYTES} bytes: use {suggestion}."
         )
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     if spec.booted_bytes < 0 or spec.booted_bytes % PAGE_BYTES:  # of an import
         message = f"Invalid memory size at boot {spec.booted_bytes}: expected whole pages."
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     largest = max((node_memory_bytes(state, node) for node in state.cache.nodes), default=0)
     if size > largest:
         message = (
             f"No node has {exact_size(size)} of memory; the largest has {exact_size(largest)}: "
             "request at most that."
         )
-        return Declined(422, "too-large", message)
+        return Declined(ErrorCode.TOO_LARGE, message)
     for name, value in spec_values(spec, GENERATED_SPEC_SETTINGS).items():
         if not SETTINGS[name].accepts(value):
             message = f"Invalid {name} {value!r:.80}: expected {SETTINGS[name].expected}."
-            return Declined(422, "bad-setting", message)
+            return Declined(ErrorCode.BAD_SETTING, message)
     try:
         check_adapters(spec)
     except ValueError as invalid:
-        return Declined(422, "bad-adapter", str(invalid))
+        return Declined(ErrorCode.BAD_ADAPTER, str(invalid))
     if spec.guest is not None:
         return _check_linux(spec, spec.guest)
     workload = spec.workload
@@ -152,47 +153,47 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
             f"Invalid trace {workload.trace!r}: expected an absolute path on the nodes, or one of "
             f"{', '.join(BUILTIN_TRACES)}."
         )
-        return Declined(422, "bad-workload", message)
+        return Declined(ErrorCode.BAD_WORKLOAD, message)
     if workload.rate_bytes_per_s < 0 or not 0 <= workload.set_bytes <= size:
         message = (
             f"Invalid working set of {workload.set_bytes} bytes at {workload.rate_bytes_per_s} "
             f"bytes/s: the set must be 0 to {size} bytes (the VM's memory), and the rate 0 or "
             "more."
         )
-        return Declined(422, "bad-workload", message)
+        return Declined(ErrorCode.BAD_WORKLOAD, message)
     if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
-        return Declined(422, "no-disk", error)
+        return Declined(ErrorCode.NO_DISK, error)
     return None
 
 
 def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
     if spec.workload != LINUX_WORKLOAD:
         message = "A Linux guest runs its own programs: leave out the workload."
-        return Declined(422, "bad-guest", message)
+        return Declined(ErrorCode.BAD_GUEST, message)
     if spec.memory_in_use:
         message = "A Linux guest decides how much memory it uses: leave out the memory in use."
-        return Declined(422, "bad-guest", message)
+        return Declined(ErrorCode.BAD_GUEST, message)
     if not 1 <= (count := spec.booted_processors) <= LINUX_PROCESSORS_MAX:  # of an import
         message = f"Invalid processor count {count}: expected 1 to {LINUX_PROCESSORS_MAX}."
-        return Declined(422, "bad-guest", message)
+        return Declined(ErrorCode.BAD_GUEST, message)
     if guest.boot == "disk" and (guest.kernel or guest.initrd or guest.append):
         message = "A guest that boots from its disk takes no kernel, initrd or kernel arguments."
-        return Declined(422, "bad-guest", message)
+        return Declined(ErrorCode.BAD_GUEST, message)
     paths = {"kernel": guest.kernel, "initrd": guest.initrd, "disk image": guest.disk_image}
     for kind, path in paths.items():
         if path and not (path.startswith("/") and path.isprintable()):
             message = f"Invalid {kind} {path!r}: expected an absolute path on the nodes."
-            return Declined(422, "bad-guest", message)
+            return Declined(ErrorCode.BAD_GUEST, message)
     if not guest.append.isprintable():
         message = f"Invalid kernel arguments {guest.append!r}: remove the control characters."
-        return Declined(422, "bad-guest", message)
+        return Declined(ErrorCode.BAD_GUEST, message)
     minimum = LINUX_IMAGE_BYTES_MIN if guest.uses_builtin_image else LINUX_BYTES_MIN
     if spec.memory_bytes < minimum or spec.memory_bytes % DEVICE_STATE_BYTES:
         message = (
             f"This Linux guest cannot have {exact_size(spec.memory_bytes)} of memory: give it a "
             f"whole number of MiB, and at least {exact_size(minimum)}."
         )
-        return Declined(422, "bad-memory", message)
+        return Declined(ErrorCode.BAD_MEMORY, message)
     return None
 
 

@@ -11,7 +11,9 @@ from cli.paths import path
 from cli.results import OperationFailed, show_result
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_latest, follow
+from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
+from protocol.event_ids import EventId
 from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.json_text import parse_json
 from protocol.units import exact_size
@@ -55,9 +57,9 @@ async def _follow_transfer(
     try:
         row: Vm = await follow(session, url_path, is_over, cancel_path, f"the {kind} of {name}")
     except RequestRefused as exc:
-        if exc.code != "unknown-vm":
+        if exc.code != ErrorCode.UNKNOWN_VM:
             raise
-        log = await session.api.get("/log", group=name, id=9039, limit=1)
+        log = await session.api.get("/log", group=name, id=EventId.TRANSFER_FAILED, limit=1)
         reason = log[-1]["text"] if log else f"{name} no longer exists."
         return {"transfer": number, "kind": kind, "outcome": "failed", "reason": reason}
     return _latest_transfer(row)

@@ -10,10 +10,10 @@ from coordinator.requests import Declined
 from coordinator.store.cache import StoreCache
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rule_rows import AffinityRule
+from protocol.error_codes import ErrorCode
 from protocol.names import Decision, NodeName, VmName
 from protocol.naming import name_key
 
-CONFLICT = "affinity-conflict"
 ENFORCED = "ClusterEnforcedAntiAffinity"
 
 
@@ -66,7 +66,7 @@ def barred_nodes(cache: StoreCache, vm: VmName) -> dict[NodeName, str]:
 
 def refusal(vm: VmName, reason: str) -> Declined:
     message = f"Group {vm} has an anti-affinity conflict: {reason}. Move that group, or add a node."
-    return Declined(409, CONFLICT, message)
+    return Declined(ErrorCode.AFFINITY_CONFLICT, message)
 
 
 class Preferences:

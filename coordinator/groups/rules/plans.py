@@ -13,6 +13,7 @@ from coordinator.store.rule_rows import SITES, AffinityRule, GroupSet, Rule
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.naming import VM_NAME_HINT, is_vm_name, resolve, same_name
 from protocol.records import to_plain
@@ -53,7 +54,7 @@ def find_rule(state: CoreState, kind: type[Rule], name: str) -> Rule | Declined:
     if rule := rules.get(resolve(name, rules)):
         return rule
     message = unknown_name_message(kind.label, name, rules, "list them to see their names")
-    return Declined(404, kind.unknown_code, message)
+    return Declined(kind.unknown_code, message)
 
 
 def rule_data(cache: StoreCache, rule: Rule) -> dict[str, Any]:
@@ -101,7 +102,7 @@ class SetRulePlan(Operation[SetRule]):
                 f"A rule of the type {rule.type.value} needs fault domains, but no node has a "
                 "site: set the nodes' sites in the topology, or use a rule for nodes."
             )
-            return Declined(409, "no-sites", message)
+            return Declined(ErrorCode.NO_SITES, message)
         members = self._members(core_state, rule)
         if isinstance(members, Declined):
             return members
@@ -114,10 +115,10 @@ class SetRulePlan(Operation[SetRule]):
         if state.cache.cluster is None:
             return preconditions.NO_CLUSTER
         if not is_vm_name(name):
-            return Declined(422, "bad-name", f"Invalid name {name!r}: {VM_NAME_HINT}.")
+            return Declined(ErrorCode.BAD_NAME, f"Invalid name {name!r}: {VM_NAME_HINT}.")
         if isinstance(existing := find_rule(state, kind, name), Rule):
             message = f"The {kind.label} {existing.name!r} already exists: choose another name."
-            return Declined(409, "rule-exists", message)
+            return Declined(ErrorCode.RULE_EXISTS, message)
         return preconditions.require_feature(state, kind.feature) or kind(name)
 
     def _with_providers(self, state: CoreState, rule: GroupSet) -> GroupSet | Declined:
@@ -133,7 +134,7 @@ class SetRulePlan(Operation[SetRule]):
                     f"Group set {rule.name} cannot depend on {provider.name}, because it would "
                     "then wait for itself: remove a dependency of the cycle first."
                 )
-                return Declined(409, "circular-dependency", message)
+                return Declined(ErrorCode.CIRCULAR_DEPENDENCY, message)
             else:
                 providers.add(provider.name)
         return replace(rule, providers=tuple(sorted(providers)))
@@ -147,13 +148,13 @@ class SetRulePlan(Operation[SetRule]):
                 groups = (row.name for row in cache.vms.values() if row.clustered)
                 hint = "specify a highly available VM"
                 message = unknown_name_message("VM group", name, groups, hint)
-                return Declined(404, "unknown-group", message)
+                return Declined(ErrorCode.UNKNOWN_GROUP, message)
             other = cache.set_of(vm.name)
             if name in self.body.remove_groups:
                 members.discard(vm.name)
             elif isinstance(rule, GroupSet) and other is not None and other.name != rule.name:
                 message = f"Group {vm.name} is in the set {other.name}: remove it from there first."
-                return Declined(409, "group-in-set", message)
+                return Declined(ErrorCode.GROUP_IN_SET, message)
             else:
                 members.add(vm.name)
         return members
@@ -177,7 +178,7 @@ class DeleteRulePlan(Operation[DeleteRule]):
                 f"Group set {rule.name} is a provider of {', '.join(dependents)}: remove that "
                 "dependency first."
             )
-            return Declined(409, "set-is-provider", message)
+            return Declined(ErrorCode.SET_IS_PROVIDER, message)
         log_entry = entries.core_changed(f"The {rule.label} {rule.name}", "deleted")
         last = WriteSet(deletes=(rule.key,), log_entries=(log_entry,))
         return _write(core_state.cache, rule.key, (), last)

@@ -110,18 +110,19 @@ class CoreClient:
         return self.not_found(ErrorCode.UNKNOWN_ATTEMPT, message)
 
     def unknown_vm(self, name: str) -> Reply:
-        return self._unknown("VM", name, vms_near(self.snapshot, name))
+        return self._unknown(ErrorCode.UNKNOWN_VM, "VM", name, vms_near(self.snapshot, name))
 
     def unknown_node(self, name: str) -> Reply:
         hint = "specify a node of this cluster"
-        return self._unknown("node", name, self.snapshot.node_names, hint)
+        return self._unknown(ErrorCode.UNKNOWN_NODE, "node", name, self.snapshot.node_names, hint)
 
     def unknown_group(self, name: str) -> Reply:
         if name in self.snapshot.state.cache.vms:
             hint = "that VM is not clustered; make it highly available with `hvlab vm make-ha`"
-            return self._unknown("group", name, (), hint)
+            return self._unknown(ErrorCode.UNKNOWN_GROUP, "group", name, (), hint)
         core = () if self.snapshot.cluster_name is None else core_groups.NAMES
-        return self._unknown("group", name, (*core, *vms_near(self.snapshot, name, CLUSTERED)))
+        known = (*core, *vms_near(self.snapshot, name, CLUSTERED))
+        return self._unknown(ErrorCode.UNKNOWN_GROUP, "group", name, known)
 
     def unknown_resource(self, name: str) -> Reply:
         snapshot = self.snapshot
@@ -132,28 +133,39 @@ class CoreClient:
         groups = map(snapshot.state.cache.group, map(VmName, vms))
         known = [group.resource_name(part) for group in groups for part in KINDS]
         known += [disk.name for disk in snapshot.state.cache.disks.values()]
-        return self._unknown("resource", name, (*snapshot.group_status.shared_resources(), *known))
+        known = [*snapshot.group_status.shared_resources(), *known]
+        return self._unknown(ErrorCode.UNKNOWN_RESOURCE, "resource", name, known)
 
     def unknown_name(
-        self, kind: str, name: str, rows: Iterable[Data], hint: str = "check the name"
+        self,
+        code: ErrorCode,
+        kind: str,
+        name: str,
+        rows: Iterable[Data],
+        hint: str = "check the name",
     ) -> Reply:
         """Return the error for a name that is not in `rows`, suggesting a similar one if there is
         any.
         """
-        return self._unknown(kind, name, (row["name"] for row in rows if row["name"]), hint)
+        return self._unknown(code, kind, name, (row["name"] for row in rows if row["name"]), hint)
 
     def _unknown(
-        self, kind: str, name: str, known: Iterable[str], hint: str = "check the name"
+        self,
+        code: ErrorCode,
+        kind: str,
+        name: str,
+        known: Iterable[str],
+        hint: str = "check the name",
     ) -> Reply:
         message = unknown_name_message(kind, name, known, hint)
-        return self.not_found(f"unknown-{kind.split()[-1].lower()}", message)
+        return self.not_found(code, message)
 
     def no_cluster(self) -> Reply:
         message = "There is no cluster yet: form one first."
         return self._check_leads() or error(ErrorCode.NO_CLUSTER, message, other_status=404)
 
-    def not_found(self, code: str, message: str) -> Reply:
-        return self._check_leads() or error(HTTPStatus.NOT_FOUND, code, message)
+    def not_found(self, code: ErrorCode, message: str) -> Reply:
+        return self._check_leads() or error(code, message)
 
     def _check_leads(self) -> Reply | None:
         """Return 503 if this coordinator is not leading: what it lacks may exist all the same."""

@@ -111,9 +111,9 @@ def routes_of(handlers: object) -> Iterator[Route]:
             yield _DECLARED[member](partial(member, handlers))
 
 
-def error(*args: Any, **fields: Any) -> Reply:
+def error(code: ErrorCode, message: str, *, other_status: int | None = None) -> Reply:
     """Return the reply to a request that is refused without asking the core."""
-    return refusal_reply(Declined(*args, **fields))
+    return refusal_reply(Declined(code, message, other_status=other_status))
 
 
 def refusal_reply(refusal: Declined) -> Reply:

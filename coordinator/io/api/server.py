@@ -30,6 +30,7 @@ from coordinator.status.io.metrics_page import MetricsPage
 from coordinator.status.io.schemas import Status, StatusSummary
 from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.checkpoints.tree import NAME_CHARS_MAX as CHECKPOINT_CHARS_MAX
+from protocol.error_codes import ErrorCode
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.naming import VM_NAME_CHARS_MAX, is_printable
 
@@ -64,9 +65,9 @@ NextHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 class RequestRejected(Exception):
     """The request is rejected before it reaches its handler."""
 
-    def __init__(self, status: int, code: str, message: str) -> None:
+    def __init__(self, code: ErrorCode, message: str) -> None:
         super().__init__(message)
-        self.reply = error(status, code, message)
+        self.reply = error(code, message)
 
 
 ClusterLookup = Callable[[str], tuple[Mapping[str, Route], EventStream] | None]
@@ -146,9 +147,10 @@ def unavailable_application(
     """Build an application that answers every request with why the store cannot be opened."""
 
     async def refuse(request: web.Request) -> web.Response:
-        code = "store-access-denied" if isinstance(cause(), AccessDenied) else "store-unavailable"
+        is_denied = isinstance(cause(), AccessDenied)
+        code = ErrorCode.STORE_ACCESS_DENIED if is_denied else ErrorCode.STORE_UNAVAILABLE
         message = f"The coordinator is waiting for its store: {cause()}."
-        return _json_response(error(HTTPStatus.SERVICE_UNAVAILABLE, code, message))
+        return _json_response(error(code, message))
 
     app = web.Application(middlewares=[_error_middleware(allowed_names, authenticator)])
     app.router.add_route("*", "/{path:.*}", refuse)
@@ -166,7 +168,7 @@ def _with_rejections(route: Route, rejected: Rejections) -> Route:
             if denied is None or reply.status != HTTPStatus.SERVICE_UNAVAILABLE:
                 return reply
             message = f"The coordinator cannot use etcd at {denied['address']}: {denied['reason']}."
-            return error(reply.status, "store-access-denied", message)
+            return error(ErrorCode.STORE_ACCESS_DENIED, message)
         if isinstance(reply.data, EncodedJson):
             return Reply(reply.status, reply.data.with_field("rejected", rejected()))
         return Reply(reply.status, {**reply.data, "rejected": rejected()})
@@ -178,7 +180,7 @@ async def _serve_events(request: web.Request, stream: EventStream) -> web.Stream
     query = _validate(FeedQuery, dict(request.query))
     if stream.is_full:
         message = f"The limit of {SUBSCRIBERS_MAX} event subscribers is reached: close one of them."
-        raise RequestRejected(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
+        raise RequestRejected(ErrorCode.TOO_MANY_SUBSCRIBERS, message)
     return await stream.serve(request, query.after, query.state)
 
 
@@ -190,7 +192,7 @@ def _find_cluster(
     cluster = clusters(name)
     if cluster is None:
         message = f"There is no cluster {name!r} on this coordinator: /clusters lists its clusters."
-        raise RequestRejected(HTTPStatus.NOT_FOUND, "unknown-cluster", message)
+        raise RequestRejected(ErrorCode.UNKNOWN_CLUSTER, message)
     return cluster
 
 
@@ -213,8 +215,7 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
             query = _validate(route.query, dict(request.query))
         elif request.query:
             raise RequestRejected(
-                HTTPStatus.UNPROCESSABLE_ENTITY,
-                "bad-request",
+                ErrorCode.BAD_REQUEST,
                 f"{route.path} takes no query parameters: remove the query string.",
             )
         body = await _read_body(request, route)
@@ -231,8 +232,7 @@ def _check_name(name: str, chars_max: int = NAME_CHARS_MAX) -> None:
     """
     if len(name) > chars_max or not is_printable(name):
         raise RequestRejected(
-            HTTPStatus.NOT_FOUND,
-            "not-found",
+            ErrorCode.NOT_FOUND,
             f"Invalid name {name[:chars_max]!r}: names have 1 to {chars_max} printable characters.",
         )
 
@@ -242,8 +242,7 @@ async def _read_body(request: web.Request, route: Route) -> BaseModel:
     content = await request.read()
     if content and request.content_type != "application/json":
         raise RequestRejected(
-            HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
-            "not-json",
+            ErrorCode.NOT_JSON,
             f"Unsupported content type {request.content_type}: send application/json.",
         )
     model = route.body or Body
@@ -260,7 +259,7 @@ def _validate(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
         return model.model_validate(given)
     except ValidationError as exc:
         message = describe_error(exc, model)
-        raise RequestRejected(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", message) from None
+        raise RequestRejected(ErrorCode.BAD_REQUEST, message) from None
 
 
 def _error_middleware(allowed_names: Collection[str], authenticator: Authenticator | None) -> Any:
@@ -282,13 +281,11 @@ def _error_middleware(allowed_names: Collection[str], authenticator: Authenticat
             if hdrs.ALLOW in exc.headers:
                 response.headers[hdrs.ALLOW] = exc.headers[hdrs.ALLOW]
         except (StoreError, StoreIndefinite) as exc:
-            response = _json_response(
-                error(HTTPStatus.SERVICE_UNAVAILABLE, "store-failed", str(exc))
-            )
+            response = _json_response(error(ErrorCode.STORE_FAILED, str(exc)))
         except Exception:
             log.exception("request-failed", method=request.method, path=request.path)
             message = "Internal error. See the coordinator's log for details."
-            response = _json_response(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", message))
+            response = _json_response(error(ErrorCode.INTERNAL, message))
         if not response.prepared:
             response.headers.update(HEADERS)
             if response.status == HTTPStatus.UNAUTHORIZED:
@@ -303,16 +300,14 @@ def _check_sender(request: web.Request, allowed_names: Collection[str]) -> None:
     host = request.headers.get(hdrs.HOST, "")
     if not _is_allowed_host(_host_name(host), allowed_names):
         raise RequestRejected(
-            HTTPStatus.FORBIDDEN,
-            "foreign-host",
+            ErrorCode.FOREIGN_HOST,
             f"Host {host[:100]!r} is not allowed: address this server by IP address or as "
             "localhost.",
         )
     origin = request.headers.get(hdrs.ORIGIN)
     if origin is not None and origin.lower() != f"{request.scheme}://{host}".lower():
         raise RequestRejected(
-            HTTPStatus.FORBIDDEN,
-            "foreign-origin",
+            ErrorCode.FOREIGN_ORIGIN,
             "Cross-origin requests are not allowed: call the API from a program.",
         )
 
@@ -339,15 +334,15 @@ def _http_error_reply(request: web.Request, exc: web.HTTPException) -> Reply:
         case web.HTTPMethodNotAllowed(allowed_methods=allowed):
             methods = ", ".join(sorted(allowed))
             message = f"Method {request.method} is not allowed: {request.path} supports {methods}."
-            return error(exc.status, "method-not-allowed", message)
+            return error(ErrorCode.METHOD_NOT_ALLOWED, message)
         case web.HTTPNotFound():
             message = f"Unknown path {request.path}: /api/docs lists the API's paths."
-            return error(exc.status, "not-found", message)
+            return error(ErrorCode.NOT_FOUND, message)
         case web.HTTPRequestEntityTooLarge():
             message = f"The body exceeds the limit of {BODY_BYTES_MAX} bytes: send a smaller one."
-            return error(exc.status, "too-large", message)
+            return error(ErrorCode.TOO_LARGE, message, other_status=413)
         case _:
-            return error(exc.status, "bad-request", f"{exc.reason}.")
+            return replace(error(ErrorCode.BAD_REQUEST, f"{exc.reason}."), status=exc.status)
 
 
 def _json_response(reply: Reply) -> web.Response:

@@ -12,6 +12,7 @@ from coordinator.networks.io.schemas import (
 from coordinator.networks.network_plans import SetMigrationNetworks, SetNetwork
 from coordinator.resources.names import RenameNetwork
 from coordinator.status.io import from_status
+from protocol.error_codes import ErrorCode
 from protocol.names import NetworkName
 
 
@@ -32,7 +33,9 @@ class NetworkHandlers:
     def _network_reply(self, name: str) -> Reply:
         network = from_status.find(self._core.snapshot.networks, "name", name)
         if network is None:
-            return self._core.unknown_name("network", name, self._core.snapshot.networks)
+            return self._core.unknown_name(
+                ErrorCode.UNKNOWN_NETWORK, "network", name, self._core.snapshot.networks
+            )
         return Reply(OK, network)
 
     @route("PATCH", "/networks/{network}", Network, body=NetworkBody)

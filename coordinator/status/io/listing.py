@@ -23,6 +23,7 @@ from coordinator.status.vm_table import Index, VmEntry
 from coordinator.storage.disks import queries
 from protocol.api.groups import Group, Resource
 from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, ResourceState, VmName, VolumeName
 from protocol.vm_files import node_of
 
@@ -119,7 +120,9 @@ async def list_vhds(core: CoreClient, query: VhdsQuery) -> Reply:
     after_volume, _, after_path = (query.after or "").partition("/")
     for name in filter(None, (query.volume, query.after and after_volume)):
         if name not in volumes and node_of(name) is None:
-            return core.unknown_name("volume", name, ({"name": volume} for volume in volumes))
+            return core.unknown_name(
+                ErrorCode.UNKNOWN_VOLUME, "volume", name, ({"name": volume} for volume in volumes)
+            )
     if query.vm is None:
         numbered_vhds = vhds_of(state, (), detached=True)
         async for snapshot, entries in core.pacer.vms(vm_table.ALL, "", STEP_VMS):

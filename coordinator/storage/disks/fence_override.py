@@ -16,6 +16,7 @@ from coordinator.store.rows import VIEW
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import Incarnation
 
 
@@ -49,7 +50,7 @@ class ForceDiskPlan(Operation[ForceDisk]):
                 "nodes can still write, forcing corrupts data. Make sure that they are powered "
                 "off and stay off until they rejoin, then pass --confirm."
             )
-            return Declined(409, "oath-missing", message)
+            return Declined(ErrorCode.OATH_MISSING, message)
         remaining = tuple(r for r in row.registrants if r.incarnation not in dead)
         updated = replace(row, registrants=remaining)
         log_entry = entries.fencing_overridden(row.name, row.volume, dead)
@@ -76,6 +77,6 @@ def _nothing_to_force(state: CoreState, row: DiskRow) -> Declined:
             f"The keys of {', '.join(incarnations)} must be removed from {row.name}, but the "
             "fence of a running cluster member cannot be overridden: stop its node first."
         )
-        return Declined(409, "node-lives", message)
+        return Declined(ErrorCode.NODE_LIVES, message)
     message = f"No departed node can still write to {row.name}: there is nothing to force."
-    return Declined(409, "nothing-to-force", message)
+    return Declined(ErrorCode.NOTHING_TO_FORCE, message)

@@ -17,11 +17,12 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
 from protocol.disks import DiskId, DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 
 DISKS_MAX = 256
 DISK_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:-]{0,127}")
-NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
+NO_CLUSTER = Declined(ErrorCode.NO_CLUSTER, "There is no cluster yet: form one first.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,20 +41,20 @@ class AddClusterDiskPlan(Operation[AddClusterDisk]):
             return NO_CLUSTER
         if self.body.disk in cache.disks:
             message = f"The disk is already in the cluster as {cache.disks[self.body.disk].name}."
-            return Declined(409, "disk-exists", message)
+            return Declined(ErrorCode.DISK_EXISTS, message)
         if refusal := queries.check_not_in_other_cluster(core_state, self.body.disk):
             return refusal
         if quorum_disk.is_witness(core_state, self.body.disk):
             message = (
                 f"Disk {self.body.disk} is the quorum witness and cannot be used for anything else."
             )
-            return Declined(409, "disk-is-witness", message)
+            return Declined(ErrorCode.DISK_IS_WITNESS, message)
         status = queries.available(core_state).get(self.body.disk)
         if status is None:
             return _not_available(core_state, self.body.disk)
         if not DISK_ID.fullmatch(self.body.disk) or len(cache.disks) >= DISKS_MAX:
             message = f"A cluster can have at most {DISKS_MAX} disks, and each needs a valid id."
-            return Declined(409, "too-many-disks", message)
+            return Declined(ErrorCode.TOO_MANY_DISKS, message)
         row = queries.new_row(core_state, status)
         tombstones = (
             (disk_tombstone_key(self.body.disk),) if self.body.disk in cache.gone_disks else ()
@@ -74,12 +75,12 @@ def _not_available(state: CoreState, disk: DiskId) -> Declined:
     missing = sorted(a.node for a in queries.members(state) if a.node not in seen)
     if not seen:
         message = f"No node sees a disk {disk!r}: name one that `disk list --available` shows."
-        return Declined(404, "unknown-disk", message)
+        return Declined(ErrorCode.UNKNOWN_DISK, message)
     message = (
         f"Disk {disk} is not visible to {', '.join(missing)}: a clustered disk must be visible to "
         "all nodes."
     )
-    return Declined(409, "disk-not-shared", message)
+    return Declined(ErrorCode.DISK_NOT_SHARED, message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +144,7 @@ class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
                 f"{row.name} is the shared volume {row.volume} (5948): move it with `csv move "
                 f"{row.volume}`."
             )
-            return Declined(409, "use-csv", message)
+            return Declined(ErrorCode.USE_CSV, message)
         if group_disks.is_dedicated(row):
             return _moves_with_group(core_state, row) if self.request is not None else None
         target = self._target(core_state, row)
@@ -170,18 +171,18 @@ class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
             if eligible:
                 return eligible[0]
             message = f"No other node can own {row.name}: none is Up and has a path to it."
-            return Declined(409, "no-other-owner", message)
+            return Declined(ErrorCode.NO_OTHER_OWNER, message)
         if self.body.node not in state.cache.nodes:
             return preconditions.unknown_node(state, self.body.node)
         if self.body.node == row.owner and row.is_served:
             message = f"Node {self.body.node} already owns {row.name}: choose another node."
-            return Declined(409, "same-node", message)
+            return Declined(ErrorCode.SAME_NODE, message)
         if self.body.node not in eligible:
             message = (
                 f"Node {self.body.node} cannot own {row.name} now: it must be Up, have a path to "
                 "the disk and be registered with it."
             )
-            return Declined(409, "cannot-own", message)
+            return Declined(ErrorCode.CANNOT_OWN, message)
         return self.body.node
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -232,7 +233,7 @@ class MaintainDiskPlan(Operation[MaintainDisk]):
             message = (
                 f"Maintenance mode is already {'on' if self.body.on else 'off'} for {row.name}."
             )
-            return Declined(409, "as-it-was", message)
+            return Declined(ErrorCode.AS_IT_WAS, message)
         running = []
         for name in queries.users_of(core_state, row.volume) if self.body.on else ():
             vm = core_state.cache.vms[name]
@@ -271,7 +272,7 @@ def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:
         f"{row.name} belongs to group {vm.name} and moves with it: move the group (`group move "
         f"{vm.name}`), or live migrate the VM."
     )
-    return Declined(409, "use-group", message)
+    return Declined(ErrorCode.USE_GROUP, message)
 
 
 def not_available_storage(row: DiskRow) -> Declined:
@@ -287,7 +288,7 @@ def not_available_storage(row: DiskRow) -> Declined:
     message = (
         f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: {remedy}."
     )
-    return Declined(409, "not-available-storage", message)
+    return Declined(ErrorCode.NOT_AVAILABLE_STORAGE, message)
 
 
 def disk_busy(row: DiskRow) -> Declined:
@@ -295,4 +296,4 @@ def disk_busy(row: DiskRow) -> Declined:
         f"{row.name} is {row.state.value}: wait until it is Online"
         f"{f' ({row.reason})' if row.reason else ''}."
     )
-    return Declined(409, "disk-busy", message)
+    return Declined(ErrorCode.DISK_BUSY, message)

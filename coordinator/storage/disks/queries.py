@@ -17,6 +17,7 @@ from protocol.disks import (
     VolumeMode,
     VolumeStatus,
 )
+from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, NodeName, NodeState, VmName, VolumeName
 from protocol.naming import name_key
 from protocol.suggestions import unknown_name_message
@@ -110,13 +111,13 @@ def new_row(state: CoreState, status: DiskStatus, role: DiskRole = DiskRole.AVAI
 def unknown_disk(state: CoreState, name: str) -> Declined:
     known = [row.name for row in sorted_disks(state)]
     message = unknown_name_message("clustered disk", name, known, "name one that `disk list` shows")
-    return Declined(404, "unknown-disk", message)
+    return Declined(ErrorCode.UNKNOWN_DISK, message)
 
 
 def unknown_volume(state: CoreState, name: str) -> Declined:
     known = [row.volume for row in sorted_disks(state) if is_csv(row)]
     message = unknown_name_message("shared volume", name, known, "name one that `csv show` lists")
-    return Declined(404, "unknown-volume", message)
+    return Declined(ErrorCode.UNKNOWN_VOLUME, message)
 
 
 # ---- visibility
@@ -181,7 +182,7 @@ def check_not_in_other_cluster(state: CoreState, disk: DiskId) -> Declined | Non
     if (cluster := state.neighbours.disks.get(disk)) is None:
         return None
     message = f"Disk {disk} belongs to cluster {cluster}: remove it from that cluster first."
-    return Declined(409, "disk-in-use", message)
+    return Declined(ErrorCode.DISK_IN_USE, message)
 
 
 def highest_epoch(state: CoreState, row: DiskRow) -> Epoch:

@@ -22,6 +22,7 @@ from protocol.disks import (
     witness_disk,
     witness_path,
 )
+from protocol.error_codes import ErrorCode
 from protocol.names import NO_VOLUME, Epoch, Witness, WitnessKind
 
 DEFAULT_WITNESS_NAME = "Witness"
@@ -44,7 +45,7 @@ def resolve_witness(state: CoreState, witness: Witness) -> Witness | Declined:
             f"There is no disk {path!r} to use as a witness: name one that `disk list` shows, or "
             "give the full path of a folder."
         )
-        return Declined(404, "unknown-disk", message)
+        return Declined(ErrorCode.UNKNOWN_DISK, message)
     disk = name_or_id if row is None else row.id
     current = None if state.cache.view is None else state.cache.view.view.votes.witness
     if current is not None and current.path == witness_path(disk):
@@ -63,7 +64,7 @@ def check_witness_disk(state: CoreState, witness: Witness) -> Declined | None:
         return None
     if witness.kind is not WitnessKind.DISK:
         message = f"{witness.path} is a disk: a file share witness needs the path of a folder."
-        return Declined(422, "bad-witness", message)
+        return Declined(ErrorCode.BAD_WITNESS, message)
     if refusal := queries.check_not_in_other_cluster(state, disk):
         return refusal
     row, seen = state.cache.disks.get(disk), queries.seen_by(state, disk)
@@ -78,7 +79,7 @@ def check_witness_disk(state: CoreState, witness: Witness) -> Declined | None:
             f"Disk {name} is not visible to {', '.join(missing)}: a witness must be reachable "
             "from all nodes (5957)."
         )
-        return Declined(409, "disk-not-shared", message)
+        return Declined(ErrorCode.DISK_NOT_SHARED, message)
     return next(
         (problem for s in seen.values() if (problem := _check_size_and_content(name, s))), None
     )
@@ -90,13 +91,13 @@ def _check_unused(row: DiskRow) -> Declined | None:
             f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: a "
             "witness needs a dedicated disk (5928)."
         )
-        return Declined(409, "not-available-storage", message)
+        return Declined(ErrorCode.NOT_AVAILABLE_STORAGE, message)
     if row.maintenance or row.leaving or row.state in (DiskState.PENDING, DiskState.RELEASING):
         message = (
             f"{row.name} is busy ({row.state.value}) or in maintenance mode: try again when it is "
             "available."
         )
-        return Declined(409, "disk-busy", message)
+        return Declined(ErrorCode.DISK_BUSY, message)
     return None
 
 
@@ -106,13 +107,13 @@ def _check_size_and_content(name: str, status: DiskStatus) -> Declined | None:
             f"Disk {name} has {status.size_bytes} bytes, but a witness needs {WITNESS_BYTES_MIN}: "
             "use a larger LUN."
         )
-        return Declined(409, "disk-too-small", message)
+        return Declined(ErrorCode.DISK_TOO_SMALL, message)
     if status.content in (DiskContent.OURS, DiskContent.FOREIGN, DiskContent.DAMAGED):
         message = (
             f"Disk {name} holds {status.content.value}, which a witness would destroy: choose a "
             "blank disk."
         )
-        return Declined(409, "disk-not-blank", message)
+        return Declined(ErrorCode.DISK_NOT_BLANK, message)
     return None
 
 

@@ -34,6 +34,7 @@ from coordinator.storage.volumes.plans import (
     RenameSharedVolume,
 )
 from protocol.disks import DiskId
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
 
 
@@ -57,7 +58,9 @@ class StorageHandlers:
         disk = from_status.find_by_name(self._core.snapshot.disks, query, "name", "id", "volume")
         if disk is None:
             rows = self._core.snapshot.disks
-            return self._core.unknown_name("disk", query, rows, "see `hvlab disk list`")
+            return self._core.unknown_name(
+                ErrorCode.UNKNOWN_DISK, "disk", query, rows, "see `hvlab disk list`"
+            )
         return Reply(status, disk)
 
     @route("POST", "/disks", Disk, CREATED, body=AddDiskBody)
@@ -121,7 +124,9 @@ class StorageHandlers:
         )
         if volume is None:
             rows, hint = self._core.snapshot.volumes, "see `hvlab csv show`"
-            return self._core.unknown_name("shared volume", query, rows, hint)
+            return self._core.unknown_name(
+                ErrorCode.UNKNOWN_VOLUME, "shared volume", query, rows, hint
+            )
         return Reply(status, volume)
 
     @route("POST", "/volumes", Volume, CREATED, body=AddVolumeBody)

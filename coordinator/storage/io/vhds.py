@@ -6,7 +6,7 @@ from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.models import Body, Bytes, DiskSize, DryRunQuery, Name, NewKind, VhdPath
-from coordinator.io.api.route import CREATED, INVALID, NOT_FOUND, OK, Call, Reply, error, route
+from coordinator.io.api.route import CREATED, NOT_FOUND, OK, Call, Reply, error, route
 from coordinator.status.io.list_schemas import VhdsQuery
 from coordinator.status.io.listing import list_vhds
 from coordinator.storage.io.schemas import Named
@@ -31,6 +31,7 @@ from coordinator.storage.vm.vhd_mounts import MountVhd
 from coordinator.storage.vm.vhds import DeleteVhd
 from coordinator.vms.io.transfers import Folder
 from protocol.api.vms import Vhd, VhdDetails
+from protocol.error_codes import ErrorCode
 from protocol.messages.disk_jobs import VhdAction
 from protocol.names import NodeName, VhdKind
 
@@ -195,7 +196,7 @@ class VhdHandlers:
         body: CreateVhdBody = call.body
         if (body.kind and body.parent) or not (body.size or body.parent):
             message = "Give either a size and perhaps a kind, or the parent of a differencing disk."
-            return error(INVALID, "bad-request", message)
+            return error(ErrorCode.BAD_REQUEST, message)
         kind = VhdKind(body.kind or "fixed")
         request = CreateVhd(body.path, body.size or 0, kind, body.parent or "")
         if call.query.dry_run:

@@ -6,8 +6,6 @@ from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.route import (
     ACCEPTED,
     CREATED,
-    INVALID,
-    NOT_FOUND,
     OK,
     Call,
     Reply,
@@ -24,6 +22,7 @@ from coordinator.storage.vm.moves import CancelStorageMove, MoveVmStorage
 from coordinator.storage.vm.vhds import AddVmDisk, RemoveVmDisk
 from coordinator.vms.io.api import with_vm
 from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
 from protocol.names import VhdKind, VmName
 
 
@@ -39,7 +38,7 @@ class VmFileHandlers:
             message = (
                 "Give either the size of a new virtual disk, or only the path of a detached one."
             )
-            return error(INVALID, "bad-request", message)
+            return error(ErrorCode.BAD_REQUEST, message)
         vm = VmName(call.path_params["vm"])
         request = AddVmDisk(
             vm, body.size or 0, body.volume or "", body.path or "", kind=VhdKind(body.kind)
@@ -54,7 +53,7 @@ class VmFileHandlers:
         vm, number = VmName(call.path_params["vm"]), call.path_params["number"]
         if not (number.isascii() and number.isdigit() and len(number) < 10):
             message = f"There is no virtual disk {number[:80]!r}: name it by its number, from 1."
-            return error(NOT_FOUND, "unknown-vhd", message)
+            return error(ErrorCode.UNKNOWN_VHD, message)
         request = RemoveVmDisk(vm, int(number), query.delete_file)
         return with_vm(self._core, await self._core.ask(request, OK), vm)
 

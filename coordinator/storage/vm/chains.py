@@ -7,6 +7,7 @@ from coordinator.storage.disks import queries
 from coordinator.storage.vm import dependents, usage, vhds
 from coordinator.store.indexes import path_key
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, VmDisk, VolumeName
 from protocol.units import exact_size
 from protocol.vm_files import CHAIN_DEPTH_MAX, is_vhdx, node_of
@@ -27,7 +28,7 @@ def new_child(
     refused = f"{row.volume}/{vhd.path} cannot be the parent"
     if volume and (host := node_of(parent.volume)) not in (None, node_of(volume)):
         problem = f"it is on the local storage of node {host}, where its children must be too"
-        return Declined(409, "local-storage", f"{refused}: {problem}.", is_lab_limit=True)
+        return Declined(ErrorCode.LOCAL_STORAGE, f"{refused}: {problem}.", is_lab_limit=True)
     if not queries.takes_any_vm(row):
         problem = "it is on a VM's dedicated disk"
     elif path_key(volume, path) == path_key(parent.volume, parent.path):
@@ -43,7 +44,7 @@ def new_child(
             state, parent, False
         )
         return refusal or parent.child(volume, path)
-    return Declined(422, "bad-parent", f"{refused}: {problem}.")
+    return Declined(ErrorCode.BAD_PARENT, f"{refused}: {problem}.")
 
 
 def new_disk_of_vm(state: CoreState, parent_path: str, volume: VolumeName) -> VmDisk | Declined:
@@ -62,12 +63,12 @@ def new_disk_of_vm(state: CoreState, parent_path: str, volume: VolumeName) -> Vm
         f"{parent.volume}/{parent.path} has no file yet, because no VM has started with it: "
         "create the child with `vhd create --parent`, and attach that."
     )
-    return Declined(409, "bad-parent", message, is_lab_limit=True)
+    return Declined(ErrorCode.BAD_PARENT, message, is_lab_limit=True, other_status=409)
 
 
 def missing_parent(parent: VmDisk) -> Declined:
     message = f"The parent {parent.volume}/{parent.path} is missing: restore its file first."
-    return Declined(409, "disk-missing", message)
+    return Declined(ErrorCode.DISK_MISSING, message)
 
 
 def check_replaceable(state: CoreState, vhd: usage.Vhd, new: VmDisk) -> Declined | None:
@@ -82,4 +83,4 @@ def check_workload(state: CoreState, vhd: usage.Vhd, new: VmDisk) -> Declined | 
     spec = state.cache.vms[vhd.vm].spec
     sizes = tuple((new if disk == vhd.disk else disk).size_bytes for disk in spec.disks)
     problem = check_workload_disks(spec.workload, sizes)
-    return Declined(422, "no-disk", problem) if problem else None
+    return Declined(ErrorCode.NO_DISK, problem) if problem else None

@@ -20,6 +20,7 @@ from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import DiskId
+from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
 
 
@@ -81,7 +82,7 @@ def check_name_reusable(state: CoreState, earlier: DeletedRow) -> Declined | Non
         f"Files of an earlier VM {earlier.name!r} are still being removed from "
         f"{', '.join(volumes)}: wait until they are gone, or choose another name."
     )
-    return Declined(409, "files-remain", message)
+    return Declined(ErrorCode.FILES_REMAIN, message)
 
 
 def check_no_pending_removals(state: CoreState, row: DiskRow) -> Declined | None:
@@ -96,7 +97,7 @@ def check_no_pending_removals(state: CoreState, row: DiskRow) -> Declined | None
         f"Files of deleted VMs ({', '.join(remaining)}) are still being removed from "
         f"{row.volume}: wait until they are gone."
     )
-    return Declined(409, "files-remain", message)
+    return Declined(ErrorCode.FILES_REMAIN, message)
 
 
 @dataclass(frozen=True, slots=True)

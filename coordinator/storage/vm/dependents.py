@@ -20,11 +20,11 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import is_checkpoint_file, layer_path
 from protocol.disks import DiskContent, DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, VhdKind, VmDisk, VmName, VmSpec
 from protocol.naming import file_key, same_file
 from protocol.vm_files import configuration_path, node_of
 
-UNKNOWN = "dependents-unknown"
 NAMED_MAX = 3
 
 
@@ -123,7 +123,7 @@ def _check_no_children(
         f"{_parent_clause(disk, others)}, so it cannot be {verb}: delete or merge what depends on "
         "it first."
     )
-    return Declined(409, "vhd-has-children", message)
+    return Declined(ErrorCode.VHD_HAS_CHILDREN, message)
 
 
 # ---- checkpoints of VMs that do not have the disk, as happens after a restore
@@ -138,13 +138,13 @@ def _check_no_other_checkpoints(
                 f"Checkpoints of VM {vm.name} may depend on {_name(disk)}, so it cannot be {verb}: "
                 "attach it to that VM, delete the checkpoints, and let their disks merge."
             )
-            return Declined(409, "disk-has-checkpoints", message)
+            return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)
     if owner := layer_owner(state, disk):
         message = (
             f"{_name(disk)} belongs to the checkpoints of VM {owner}, so it cannot be {verb}: "
             "delete the checkpoints instead."
         )
-        return Declined(409, "disk-has-checkpoints", message)
+        return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)
     configuration = _configuration_above(disk)
     if configuration and usage.vhd_at(state, disk.volume, configuration):
         message = (
@@ -152,7 +152,7 @@ def _check_no_other_checkpoints(
             f"cannot be {verb}: restore a backup that has the VM, copy the disk with "
             f"`vhd convert`, or delete {disk.volume}/{configuration} first."
         )
-        return Declined(409, "disk-has-checkpoints", message)
+        return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)
     return None
 
 
@@ -169,7 +169,7 @@ def check_no_foreign_layers(state: CoreState, vm: VmRow, disk: VmDisk) -> Declin
         f"Checkpoints of VM {vm.name} have a disk with the path {disk.path} on another volume: "
         f"move {_name(disk)} to another path first, or delete the checkpoints."
     )
-    return Declined(409, "file-exists", message, is_lab_limit=True)
+    return Declined(ErrorCode.FILE_EXISTS, message, is_lab_limit=True)
 
 
 def _folder_of_layer(disk: VmDisk) -> VmName | None:
@@ -250,7 +250,7 @@ def note_writes(state: CoreState, keys: Iterable[str]) -> None:
 
 def _unknown(subject: str, verb: str, reason: str) -> Declined:
     message = f"{subject} cannot be {verb}, because a differencing disk may depend on it. {reason}."
-    return Declined(409, UNKNOWN, message)
+    return Declined(ErrorCode.DEPENDENTS_UNKNOWN, message)
 
 
 def _may_have_child_on(parent_volume: str, volume: str) -> bool:
@@ -324,7 +324,7 @@ def check_volume_unused(state: CoreState, row: DiskRow) -> Declined | None:
             f"{row.volume} holds files of {', '.join(users)} (5947): move or delete these VMs "
             "first."
         )
-        return Declined(409, "volume-in-use", message)
+        return Declined(ErrorCode.VOLUME_IN_USE, message)
     disks = [disk for job in cache.disk_jobs.values() for step in job.steps for disk in step.files]
     disks += [layer for child in _differencing_disks(state) for layer in child.chain]
     if paths := sorted({disk.path for disk in disks if disk.volume == row.volume}):
@@ -332,7 +332,7 @@ def check_volume_unused(state: CoreState, row: DiskRow) -> Declined | None:
             f"{row.volume} holds {', '.join(paths[:NAMED_MAX])}, which differencing disks or jobs "
             "refer to by the volume's name: merge or delete those disks, or wait for the jobs."
         )
-        return Declined(409, "volume-in-use", message)
+        return Declined(ErrorCode.VOLUME_IN_USE, message)
     for vhd in cache.detached_index.by_disk[row.id]:
         if refusal := usage.check_unlocked(state, vhd.on(row.volume)):
             return refusal

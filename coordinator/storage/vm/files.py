@@ -11,6 +11,7 @@ from coordinator.storage.disks import queries
 from coordinator.storage.vm import move_cleanup, namesakes, requirements, usage
 from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmDisk, VmName, VmSpec
 from protocol.naming import NOT_IN_FILE_NAMES, file_key, is_file_name
 from protocol.own_files import is_own_file
@@ -34,7 +35,7 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
             known = [r.volume for r in queries.sorted_disks(state) if queries.is_csv(r)]
             remedy = f"name one of {', '.join(known)}" if known else "add one first (`csv add`)"
             message = f"There is no shared volume {volume!r} (5945): {remedy}."
-            return Declined(404, "unknown-volume", message)
+            return Declined(ErrorCode.UNKNOWN_VOLUME, message)
     if refusal := namesakes.check_folder_free(state, vm, spec):
         return refusal
     if refusal := move_cleanup.check_no_orphans(state, vm, spec) or check_files(state, vm, spec):
@@ -66,7 +67,7 @@ def check_path(path: str) -> Declined | None:
         f"Invalid path {path[:80]!r} (5950): use a relative path such as sql01/disk1.vhd, whose "
         f"names have none of {NOT_IN_FILE_NAMES} and no space at either end."
     )
-    return Declined(422, "bad-path", message)
+    return Declined(ErrorCode.BAD_PATH, message)
 
 
 def check_not_reserved(path: str) -> Declined | None:
@@ -77,7 +78,7 @@ def check_not_reserved(path: str) -> Declined | None:
         f"Invalid virtual disk path {path!r}: it is reserved for the configuration, the saved "
         "state or the checkpoints of a VM. Choose another name."
     )
-    return Declined(422, "bad-path", message)
+    return Declined(ErrorCode.BAD_PATH, message)
 
 
 def check_size(disk: VmDisk) -> Declined | None:
@@ -89,7 +90,7 @@ def check_size(disk: VmDisk) -> Declined | None:
         f"{SECTOR_BYTES}, up to {VHD_BYTES_MAX} (2040 GiB, also for a .vhdx)."
     )
     windows_allows = is_vhdx(disk.path) and VHD_BYTES_MAX < size_bytes <= WINDOWS_VHDX_BYTES_MAX
-    return Declined(422, "bad-disk-size", message, is_lab_limit=windows_allows)
+    return Declined(ErrorCode.BAD_DISK_SIZE, message, is_lab_limit=windows_allows)
 
 
 def check_path_free(
@@ -98,7 +99,8 @@ def check_path_free(
     """Decline a path that a virtual disk has, unless it is of the VM `other_than`."""
     if vhd := usage.find_vhd(state, row, path, other_than):
         holder = f"belongs to VM {vhd.vm}" if vhd.vm else "is a detached virtual disk"
-        return Declined(409, "file-exists", f"{row.volume}/{path} {holder}: choose another path.")
+        message = f"{row.volume}/{path} {holder}: choose another path."
+        return Declined(ErrorCode.FILE_EXISTS, message)
     if refusal := usage.check_unlocked(state, VmDisk(row.volume, path, 0)):
         return refusal
     if move_cleanup.is_being_removed(state, row.id, path):
@@ -106,7 +108,7 @@ def check_path_free(
             f"Earlier files at {row.volume}/{path} are still being removed: wait until they are "
             "gone, or choose another path."
         )
-        return Declined(409, "files-remain", message)
+        return Declined(ErrorCode.FILES_REMAIN, message)
     return None
 
 
@@ -140,14 +142,14 @@ def _check_capacity(state: CoreState, spec: VmSpec) -> Declined | None:
                 f"The VM needs {needed} bytes on {volume}, whose total size is "
                 f"{status.size_bytes}: make its disks smaller or dynamic, or name a larger volume."
             )
-            return Declined(409, "volume-too-small", message)
+            return Declined(ErrorCode.VOLUME_TOO_SMALL, message)
     return None
 
 
 def check_start(state: CoreState, spec: VmSpec) -> Declined | None:
     if reason := requirements.start_blocker(state, spec):
         message = f"The VM cannot be started now: {reason}. Wait, or create it with --off."
-        return Declined(409, "volume-offline", message)
+        return Declined(ErrorCode.VOLUME_OFFLINE, message)
     return None
 
 
@@ -157,9 +159,9 @@ def check_node_access(state: CoreState, node: NodeName, spec: VmSpec) -> Decline
         return None
     if (host := local_node(spec)) not in (None, node):
         message = f"Node {node} cannot access the local storage of node {host}: choose that node."
-        return Declined(409, "local-storage", message)
+        return Declined(ErrorCode.LOCAL_STORAGE, message)
     message = (
         f"Node {node} cannot access {', '.join(spec.volumes)} (5142), where the VM has files: "
         "choose another node, or check its storage paths."
     )
-    return Declined(409, "volume-not-reached", message)
+    return Declined(ErrorCode.VOLUME_NOT_REACHED, message)

@@ -21,6 +21,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.checkpoints.files import RESCUE_REMEDY, is_checkpoint_file
+from protocol.error_codes import ErrorCode
 from protocol.messages import DiskJobEnded
 from protocol.messages.disk_jobs import Effect, VhdAction, VhdStep
 from protocol.names import DiskFile, Fill, Incarnation, VmDisk, VmName, VmSpec, Workload
@@ -59,7 +60,7 @@ def choose_agent(state: CoreState, steps: tuple[VhdStep, ...]) -> Agent | Declin
     files = tuple(replace(disk, file=DiskFile.NEW) for step in steps for disk in step.files)
     spec = VmSpec(0, Workload("idle"), Fill.ZERO, 0, files)
     if reason := requirements.volume_blocker(state, spec, aside=""):
-        return Declined(409, "volume-offline", f"The virtual disk is out of reach: {reason}.")
+        return Declined(ErrorCode.VOLUME_OFFLINE, f"The virtual disk is out of reach: {reason}.")
     rows = [row for row in requirements.rows_for(state, spec) if row is not None]
     owners = [row.owner for row in rows if row.owner is not None]
     others = sorted(state.cache.nodes) if all(map(queries.is_csv, rows)) else []
@@ -75,7 +76,7 @@ def choose_agent(state: CoreState, steps: tuple[VhdStep, ...]) -> Agent | Declin
         f"No connected node can work on the virtual disks of {', '.join(spec.volumes)}: wait "
         "until one reaches them. Agents of earlier releases cannot."
     )
-    return Declined(409, "volume-not-reached", message)
+    return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
 
 
 def begin(

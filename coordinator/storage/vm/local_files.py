@@ -17,6 +17,7 @@ from coordinator.store.indexes import file_locations
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import is_checkpoint_file
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmSpec, VolumeName
 from protocol.naming import file_key, has_file, resolve, same_file
 from protocol.suggestions import unknown_name_message
@@ -50,11 +51,11 @@ def parse(state: CoreState, text: str, node: NodeName | None = None) -> LocalPat
                 f"{text[:80]} is neither on a shared volume nor on drive C: of a named node: write "
                 f"it like C:\\{volumes_root(state.cache.cluster)}\\Volume1\\VMs or hv1:/VMs."
             )
-            return Declined(422, "bad-path", message)
+            return Declined(ErrorCode.BAD_PATH, message)
         name = node
     if (host := NodeName(resolve(name, state.cache.nodes))) not in state.cache.nodes:
         message = unknown_name_message("node", name, state.cache.nodes, "see `node list`")
-        return Declined(404, "unknown-node", message)
+        return Declined(ErrorCode.UNKNOWN_NODE, message)
     return _check_path(state, parts) or check_agent(state, host) or (host, parts)
 
 
@@ -66,7 +67,7 @@ def _check_path(state: CoreState, parts: list[str]) -> Declined | None:
             f"{windows_path('', '/'.join(parts))[:80]} is reserved for shared volumes or saved "
             "states: choose another folder."
         )
-        return Declined(422, "bad-path", message)
+        return Declined(ErrorCode.BAD_PATH, message)
     return files.check_path("/".join(parts[:-2] or ["-"])) or files.check_path("/".join(parts[-2:]))
 
 
@@ -78,7 +79,7 @@ def check_agent(state: CoreState, node: NodeName) -> Declined | None:
         f"The agent of node {node} is too old to have files on local storage: upgrade it, or use a "
         "shared volume (`vm move-storage`)."
     )
-    return Declined(409, "local-storage", message)
+    return Declined(ErrorCode.LOCAL_STORAGE, message)
 
 
 def row_at(state: CoreState, node: NodeName, folders: Sequence[str]) -> DiskRow:
@@ -131,7 +132,8 @@ def parse_file(
     if not isinstance(parsed, tuple):
         return parsed
     if not parsed[1]:
-        return Declined(422, "bad-path", f"Invalid path {text!r}: name a file, as in hv1:/a.vhd.")
+        message = f"Invalid path {text!r}: name a file, as in hv1:/a.vhd."
+        return Declined(ErrorCode.BAD_PATH, message)
     return split(state, *parsed)
 
 
@@ -177,7 +179,7 @@ def with_disks(state: CoreState, vm: VmRow, spec: VmSpec) -> VmRow | Declined:
             or (None if spec.home else files.check_volumes(state, vm.name, bare, False))
             or changed
         )
-    return Declined(409, "local-storage", message, is_lab_limit=True)
+    return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
 
 
 def check_on_node(vm: str, spec: VmSpec, node: NodeName) -> Declined | None:
@@ -189,5 +191,5 @@ def check_on_node(vm: str, spec: VmSpec, node: NodeName) -> Declined | None:
                 f"VM {vm} on node {node} cannot use {windows_path(volume, path)}, which is on the "
                 f"local storage of node {host}: use a shared volume, or a folder of node {node}."
             )
-            return Declined(409, "local-storage", message)
+            return Declined(ErrorCode.LOCAL_STORAGE, message)
     return None

@@ -15,6 +15,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.checkpoints.files import checkpoints_folder
 from protocol.disks import DiskId, DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
 from protocol.naming import file_key
 from protocol.vm_files import configuration_path, is_among, state_folder
@@ -106,7 +107,7 @@ def check_no_orphans(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | N
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
             )
-            return Declined(409, "files-remain", message)
+            return Declined(ErrorCode.FILES_REMAIN, message)
     return None
 
 

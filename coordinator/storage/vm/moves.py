@@ -22,6 +22,7 @@ from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.names import (
     AttemptId,
     Decision,
@@ -104,7 +105,9 @@ def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) ->
         refusal = requirements.check_source(state, vm)
     refusal = refusal or requirements.check_disks_writable(state, vm)
     if refusal is None and vm.move is not None and vm.move.attempt in state.cache.queued:
-        refusal = Declined(409, "vm-busy", f"A migration of VM {vm.name} is ending: wait for it.")
+        refusal = Declined(
+            ErrorCode.VM_BUSY, f"A migration of VM {vm.name} is ending: wait for it."
+        )
     if refusal is not None:
         return refusal
     row = local_files.parse_folder(state, to, node or vm.owner, vm.folder)
@@ -116,7 +119,7 @@ def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) ->
     sources = requirements.rows_for(state, vm.spec)
     if any(source and not queries.takes_any_vm(source) for source in sources):
         message = f"VM {vm.name} is on a dedicated disk: export it and import it instead."
-        return Declined(409, "no-files", message, is_lab_limit=True)
+        return Declined(ErrorCode.NO_FILES, message, is_lab_limit=True)
     if row.volume in vm.spec.own_volumes:
         message = f"VM {vm.name} already has its files on {row.volume}: name another volume."
         if is_spread := len(vm.spec.own_volumes) > 1:
@@ -124,7 +127,7 @@ def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) ->
                 f"VM {vm.name} has some of its files on {row.volume}, and a move takes all of "
                 f"them: name another volume, or first detach its disks outside {vm.spec.home}."
             )
-        return Declined(409, "same-volume", message, is_lab_limit=is_spread)
+        return Declined(ErrorCode.SAME_VOLUME, message, is_lab_limit=is_spread)
     spec = moved_spec(vm.spec, row.volume)
     node = node or (node_of(row.volume) if vm.is_off else None) or vm.owner
     if node_of(row.volume) not in (None, node) and node == vm.owner:
@@ -132,7 +135,7 @@ def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) ->
             f"VM {vm.name} runs on node {vm.owner}, and {row.volume} is on another: move both "
             "(`migrate --storage`, or Move-VM -IncludeStorage)."
         )
-        return Declined(409, "local-storage", message)
+        return Declined(ErrorCode.LOCAL_STORAGE, message)
     moving = (
         local_files.check_on_node(vm.name, spec, node)
         or (_check_new_owner(state, vm, node) if vm.is_off and node != vm.owner else None)
@@ -160,14 +163,14 @@ def check_shared_nothing(state: CoreState) -> Declined | None:
         "Moving a VM together with its files requires personality 2012 or later: move its files "
         "to a shared volume first (`vm move-storage`), or export it and import it."
     )
-    return Declined(409, "personality", message)
+    return Declined(ErrorCode.PERSONALITY, message)
 
 
 def _check_new_owner(state: CoreState, vm: VmRow, node: NodeName) -> Declined | None:
     """Check what a node needs to be given a VM that is off. Its start checks the rest."""
     if state.node_state(node) is NodeState.PAUSED:
         message = f"Node {node} is Paused: resume it first."
-        return Declined(409, "node-paused", message, is_lab_limit=not vm.clustered)
+        return Declined(ErrorCode.NODE_PAUSED, message, is_lab_limit=not vm.clustered)
     return check_shared_nothing(state)
 
 
@@ -181,7 +184,7 @@ def _with_move(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> VmRow
         return _with_host(state, replace(vm, move=move), row, vm.owner)
     if reason := requirements.start_blocker(state, vm.spec):
         message = f"The files of VM {vm.name} cannot be read now: {reason}."
-        return Declined(409, "volume-offline", message)
+        return Declined(ErrorCode.VOLUME_OFFLINE, message)
     agent = requirements.choose_copier(state, vm, spec)
     if isinstance(agent, Declined) and queries.is_local(row):
         agent = requirements.choose_copier(state, vm)
@@ -206,13 +209,13 @@ def _with_host(state: CoreState, vm: VmRow, row: DiskRow, mover: NodeName) -> Vm
 def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declined | None:
     if reason := requirements.start_blocker(state, spec):
         message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {reason}."
-        return Declined(409, "volume-offline", message)
+        return Declined(ErrorCode.VOLUME_OFFLINE, message)
     if len({file_key(disk.path) for disk in spec.disks}) < len(spec.disks):
         message = (
             f"Two virtual disks of VM {vm.name} would have the same path on {row.volume}: detach "
             "one of them first."
         )
-        return Declined(409, "file-exists", message)
+        return Declined(ErrorCode.FILE_EXISTS, message)
     saved_bytes = expected_memory_bytes(vm.spec) if vm.spec.saved else 0
     sizes = [saved_bytes, *map(initial_bytes, spec.disks)]
     return files.check_volumes(state, vm.name, spec, start=False) or vhds.check_space(
@@ -299,7 +302,7 @@ class AbortMove(RequestPlan):
         if vm is None:
             return preconditions.unknown_vm(state, self.vm)
         message = f"The files of VM {self.vm} are not being moved: there is nothing to cancel."
-        return Declined(409, "no-move", message)
+        return Declined(ErrorCode.NO_MOVE, message)
 
     def answer(self, state: CoreState) -> dict[str, object]:
         vm = state.cache.vms.get(self.vm)

@@ -16,6 +16,7 @@ from coordinator.storage.vm import usage
 from coordinator.store.tombstones import DeletedRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
+from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, VmName, VmSpec
 from protocol.naming import file_key, file_name, name_key
 from protocol.vm_files import configuration_path
@@ -70,20 +71,20 @@ def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | 
                 f"The folder {folder} on {volume} belongs to VM {other}, because file names ignore "
                 "case: choose another volume."
             )
-            return Declined(409, "file-exists", message)
+            return Declined(ErrorCode.FILE_EXISTS, message)
         if vhd := usage.find_vhd(state, row, configuration_path(folder)[1:]):
             message = (
                 f"The folder {folder} on {volume} is that of another VM, or an older copy of this "
                 f"one ({volume}/{vhd.path}): choose another volume."
             )
-            return Declined(409, "file-exists", message)
+            return Declined(ErrorCode.FILE_EXISTS, message)
         for earlier in tombstones(state, folder):
             if earlier.name != vm and row.id in earlier.files:
                 message = (
                     f"Files of an earlier VM {earlier.name!r} are still being removed from "
                     f"{volume}: wait until they are gone."
                 )
-                return Declined(409, "files-remain", message)
+                return Declined(ErrorCode.FILES_REMAIN, message)
     return None
 
 

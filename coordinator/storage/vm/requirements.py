@@ -21,6 +21,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import RESCUE_REMEDY
 from protocol.disks import VolumeAccess
+from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, NodeName, VhdKind, VmSpec
 from protocol.vm_files import local_node, node_of, windows_path
 from protocol.windows.personalities import Feature
@@ -69,7 +70,7 @@ def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
         return None
     if vm.spec.saved is not None and vm.spec.saved.node:
         message = f"The memory of VM {vm.name} is saved on node {vm.owner}: start it there first."
-        return Declined(409, "not-highly-available", message)
+        return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
     if local_node(vm.spec) is not None:
         message = (
             f"VM {vm.name} cannot leave its node, because {local_files_reason(vm)}: move it with "
@@ -86,7 +87,7 @@ def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
             f"VM {vm.name} is not a cluster group, so it stays on node {vm.owner}: make it highly "
             "available first (`vm make-ha`)."
         )
-    return Declined(409, "not-highly-available", message)
+    return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
 
 
 def check_may_migrate(state: CoreState, vm: VmRow, target: NodeName | None) -> Declined | None:
@@ -120,7 +121,7 @@ def choose_copier(state: CoreState, vm: VmRow, *specs: VmSpec) -> Agent | Declin
         if all(has_access(state, node, spec) for spec in (vm.spec, *specs)):
             return agent
     message = f"No connected node can reach the files of VM {vm.name}: wait until one can."
-    return Declined(409, "volume-not-reached", message)
+    return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
 
 
 def next_transfer_number(state: CoreState) -> int:
@@ -165,7 +166,7 @@ def check_no_missing_disks(vm: VmRow) -> Declined | None:
     message = f"VM {vm.name} cannot be used, because {reason}. {MISSING_DISK_REMEDY}"
     if vm.spec.has_layers:
         message += f" {RESCUE_REMEDY}"
-    return Declined(409, "disk-missing", message)
+    return Declined(ErrorCode.DISK_MISSING, message)
 
 
 def start_blocker(state: CoreState, spec: VmSpec) -> str:
@@ -275,7 +276,7 @@ def check_source(state: CoreState, vm: VmRow) -> Declined | None:
     """Return a refusal if `vm` cannot migrate from its node now."""
     if not vm.is_started:
         message = f"VM {vm.name} is off: start it before you migrate it."
-        return Declined(409, "vm-off", message)
+        return Declined(ErrorCode.VM_OFF, message)
     if refusal := check_vm_idle(vm) or check_no_storage_move(vm):
         return refusal
     owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
@@ -285,8 +286,8 @@ def check_source(state: CoreState, vm: VmRow) -> Declined | None:
         message = (
             f"The disk of VM {vm.name} is not online on node {vm.owner} yet: try again when it is."
         )
-        return Declined(409, "disk-pending", message)
+        return Declined(ErrorCode.DISK_PENDING, message)
     if not owner.is_online(vm.name, vm.epoch):
         message = f"VM {vm.name} is not online yet: wait for it to start before you migrate it."
-        return Declined(409, "vm-pending", message)
+        return Declined(ErrorCode.VM_PENDING, message)
     return None

@@ -13,6 +13,7 @@ from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import RESCUE_REMEDY, layer_path
 from protocol.checkpoints.tree import layer_name
+from protocol.error_codes import ErrorCode
 from protocol.names import VmDisk, VmName
 from protocol.naming import same_file
 
@@ -88,4 +89,4 @@ def _unknown_state(vm: VmRow, disk: VmDisk, names: list[str]) -> Declined:
         f"The present state of {disk.path} is unknown without the checkpoints of VM {vm.name}: "
         f"{cause}. It was last known to be in {newest.volume}/{newest.path}. {RESCUE_REMEDY}"
     )
-    return Declined(409, "disk-has-checkpoints", message)
+    return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)

@@ -13,6 +13,7 @@ from coordinator.store.rows import VmRow
 from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmDisk, VmName, VolumeName
 from protocol.naming import file_key, has_file, same_file
 from protocol.vm_files import folders_of, node_of, windows_path
@@ -99,11 +100,11 @@ def check_unlocked(state: CoreState, disk: VmDisk, is_changed: bool = True) -> D
     """Decline to change, or to read, a file that is mounted or that a job has locked."""
     if node := mounted_on(state, disk):
         message = f"{disk.volume}/{disk.path} is mounted on node {node}: run Dismount-VHD there."
-        return Declined(409, "vhd-mounted", message)
+        return Declined(ErrorCode.VHD_MOUNTED, message)
     if not (reason := disk_job_reason(state, disk, is_changed)):
         return None
     message = f"{disk.volume}/{disk.path} is busy, because {reason}: wait for that to finish."
-    return Declined(409, "vhd-busy", message)
+    return Declined(ErrorCode.VHD_BUSY, message)
 
 
 def is_path_used(state: CoreState, path: str) -> bool:

@@ -15,6 +15,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.vhd_rows import DetachedVhdRow, VhdChange
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import DiskJobEnded
 from protocol.messages.disk_jobs import VhdAction, VhdStep
 from protocol.names import DiskFile, VmDisk, VolumeName
@@ -94,7 +95,7 @@ class CopyVhdPlan(jobs.JobPlan[CopyVhd]):
                 f"{source.disk.volume}/{source.path} has no file yet, because no VM has started "
                 "with it: copy it, and delete the original."
             )
-            return Declined(409, "disk-missing", message, is_lab_limit=True)
+            return Declined(ErrorCode.DISK_MISSING, message, is_lab_limit=True)
         return dependents.check_changeable(state, source.disk, "moved")
 
     def result(self, state: CoreState) -> dict[str, Any]:
@@ -122,10 +123,10 @@ def _at(state: CoreState, disk: VmDisk, row: DiskRow, path: str) -> VmDisk | Dec
     refused = f"{disk.volume}/{disk.path} cannot become {row.volume}/{path}, because"
     if is_vhdx(path) != is_vhdx(disk.path):
         message = f"{refused} the extension says what format a disk has: convert it instead."
-        return Declined(422, "bad-path", message, is_lab_limit=True)
+        return Declined(ErrorCode.BAD_PATH, message, is_lab_limit=True)
     if len({node_of(row.volume), node_of(disk.volume)} - {None}) > 1:
         message = f"{refused} no node reaches both places: go by way of a shared volume."
-        return Declined(409, "local-storage", message, is_lab_limit=True)
+        return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
     if (parent := disk.parent) is None:
         return VmDisk(row.volume, path, disk.size_bytes, kind=disk.kind)
     return chains.new_child(state, f"{parent.volume}/{parent.path}", row.volume, path)
@@ -172,5 +173,5 @@ class ReserveSpacePlan(jobs.QueryPlan[ReserveSpace]):
         if not report.reason:
             return Accepted({"name": self.body.volume})
         message = f"{self.body.volume} cannot reserve {self.body.size_bytes} bytes: {report.reason}"
-        code = "no-space" if report.error == "VolumeFull" else "vhd-job-failed"
-        return Declined(409, code, message)
+        code = ErrorCode.NO_SPACE if report.error == "VolumeFull" else ErrorCode.VHD_JOB_FAILED
+        return Declined(code, message)

@@ -22,6 +22,7 @@ from coordinator.store.rows import VmRow
 from coordinator.store.vhd_rows import DetachedVhdRow, VhdChange
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
+from protocol.error_codes import ErrorCode
 from protocol.messages import DiskJobEnded
 from protocol.messages.disk_jobs import VhdAction, VhdStep
 from protocol.names import DiskFile, VhdKind, VmDisk
@@ -102,7 +103,7 @@ class InspectVhdPlan(jobs.QueryPlan[InspectVhd]):
             return located
         if self.body.checks and (vm := located[1].vm) and state.cache.vms[vm].live:
             message = f"VM {vm} is writing to {self.body.path}: stop it before testing the disk."
-            return Declined(409, "vm-on", message)
+            return Declined(ErrorCode.VM_ON, message)
         return VhdStep(VhdAction.CHECK if self.body.checks else VhdAction.INSPECT, located[1].disk)
 
     def result(self, state: CoreState, report: DiskJobEnded) -> Response:
@@ -113,7 +114,7 @@ class InspectVhdPlan(jobs.QueryPlan[InspectVhd]):
         is_pending = report.error == "NoSuchFile" and located[1].disk.file is DiskFile.NEW
         if report.reason and not (is_pending or report.error in DAMAGE):
             message = f"{data['full_path']} could not be read: {report.reason}"
-            return Declined(409, "vhd-job-failed", message)
+            return Declined(ErrorCode.VHD_JOB_FAILED, message)
         holder = located[1].vm and state.cache.vms[located[1].vm]
         children = dependents.children(state, located[1].disk)
         return Accepted(
@@ -193,7 +194,7 @@ def _check_resizable(old: VmDisk, new: VmDisk) -> Declined | None:
         problem = "cannot shrink, because it is fixed: convert it to a dynamic disk first"
     else:
         return None
-    return Declined(422, "bad-disk-size", f"{old.volume}/{old.path} {problem}.")
+    return Declined(ErrorCode.BAD_DISK_SIZE, f"{old.volume}/{old.path} {problem}.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +215,7 @@ class CompactVhdPlan(jobs.JobPlan[CompactVhd]):
                 f"{disk.volume}/{disk.path} cannot be compacted, because it is fixed: convert it "
                 "to a dynamic disk instead."
             )
-            return Declined(422, "fixed-disk", message)
+            return Declined(ErrorCode.FIXED_DISK, message)
         return dependents.check_changeable(core_state, disk, "compacted") or jobs.begin(
             core_state, "compacted", [VhdStep(VhdAction.COMPACT, disk)], changes=[]
         )
@@ -262,7 +263,7 @@ class MergeVhdPlan(jobs.JobPlan[MergeVhd]):
         """Return the chain from `top` to the destination."""
         name, chain = f"{top.volume}/{top.path}", top.chain
         if not top.parents:
-            return Declined(422, "bad-parent", f"{name} has no parent to be merged into.")
+            return Declined(ErrorCode.BAD_PARENT, f"{name} has no parent to be merged into.")
         if not self.body.into:
             return chain[:2]
         located = vhds.find_disk(state, self.body.into)
@@ -273,7 +274,7 @@ class MergeVhdPlan(jobs.JobPlan[MergeVhd]):
             return chain[: below.index(wanted) + 2]
         known = ", ".join("/".join(layer) for layer in below)
         message = f"{name} cannot be merged into {'/'.join(wanted)}: name one of {known}."
-        return Declined(422, "bad-parent", message)
+        return Declined(ErrorCode.BAD_PARENT, message)
 
     def result(self, state: CoreState) -> dict[str, Any]:
         return {"path": self.body.path}
@@ -306,7 +307,7 @@ class SetVhdParentPlan(jobs.JobPlan[SetVhdParent]):
         old = located[1].disk
         if old.kind is not VhdKind.DIFFERENCING:
             message = f"{old.volume}/{old.path} is a {old.kind} disk, which has no parent."
-            return Declined(422, "bad-parent", message)
+            return Declined(ErrorCode.BAD_PARENT, message)
         if refusal := dependents.check_changeable(
             core_state, located[1].disk, "given another parent"
         ):

@@ -30,6 +30,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from protocol.api.vms import VhdType
+from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, NodeName, VhdKind, VmDisk, VmName, VmSpec
 from protocol.naming import file_key, has_file, has_suffix, resolve, same_file
 from protocol.suggestions import unknown_name_message
@@ -64,11 +65,11 @@ def parse_path(
                 f"{text[:80]} is not on a shared volume: virtual disks are stored under "
                 f"C:\\{root}\\VOLUME."
             )
-            return Declined(422, "bad-path", message)
+            return Declined(ErrorCode.BAD_PATH, message)
         parts = parts[2:]
     if len(parts) < 2:
         message = f"Invalid path {text[:80]!r}: name a volume and a file, as in Volume1/data.vhd."
-        return Declined(422, "bad-path", message)
+        return Declined(ErrorCode.BAD_PATH, message)
     rows = {row.volume: row for row in state.cache.disks.values() if queries.has_files(row)}
     row = next((row for name, row in rows.items() if name == resolve(parts[0], rows)), None)
     if row is None:
@@ -94,7 +95,7 @@ def _find(
     message = unknown_name_message(
         "virtual disk", f"{row.volume}/{path}", known, "name one that `vhd list` shows"
     )
-    return Declined(404, "unknown-vhd", message)
+    return Declined(ErrorCode.UNKNOWN_VHD, message)
 
 
 def find_disk(
@@ -105,13 +106,13 @@ def find_disk(
     if isinstance(located, Declined) or located[1].size_bytes:
         return located
     message = f"{text} is a VM's configuration: name a virtual disk that `vhd list` shows."
-    return Declined(422, "bad-path", message)
+    return Declined(ErrorCode.BAD_PATH, message)
 
 
 def still_attached(vhd: usage.Vhd) -> Declined:
     name = f"{vhd.disk.volume}/{vhd.path}"
     message = f"{name} is attached to VM {vhd.vm}: remove it from there first."
-    return Declined(409, "vhd-attached", message)
+    return Declined(ErrorCode.VHD_ATTACHED, message)
 
 
 def find_detached(
@@ -163,7 +164,7 @@ def check_space(state: CoreState, row: DiskRow, sizes: list[int], subject: str) 
         f"{row.volume} has {exact_size(access.free_bytes)} free, but {subject} needs "
         f"{exact_size(needed)}: choose another volume or free up space."
     )
-    return Declined(409, "no-space", message)
+    return Declined(ErrorCode.NO_SPACE, message)
 
 
 def check_new_file(state: CoreState, row: DiskRow, disk: VmDisk) -> Declined | None:
@@ -190,7 +191,7 @@ def _check_file_name(state: CoreState, path: str, allows_suffix: bool) -> Declin
         problem = "the folder `saved` is reserved for saved states"
     else:
         return files.check_not_reserved(path)
-    return Declined(422, "bad-path", f"Invalid virtual disk path {path!r}: {problem}.")
+    return Declined(ErrorCode.BAD_PATH, f"Invalid virtual disk path {path!r}: {problem}.")
 
 
 def parse_new_path(
@@ -275,7 +276,7 @@ def _check_in_reach(state: CoreState, vm: VmRow, spec: VmSpec) -> Declined | Non
     if not vm.live:
         return None
     if reason := requirements.start_blocker(state, spec):
-        return Declined(409, "volume-offline", f"VM {vm.name} cannot open the disk: {reason}.")
+        return Declined(ErrorCode.VOLUME_OFFLINE, f"VM {vm.name} cannot open the disk: {reason}.")
     return files.check_node_access(state, vm.owner, spec)
 
 
@@ -320,7 +321,7 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
                 f"VM {vm.name} has its files on {vm.spec.home} and cannot use {row.volume} too, "
                 "because a dedicated disk holds all files of one VM."
             )
-            return Declined(409, "dedicated-disk", message, is_lab_limit=True)
+            return Declined(ErrorCode.DEDICATED_DISK, message, is_lab_limit=True)
         disk = as_attached(core_state, row, vhd)
         if refusal := dependents.check_no_foreign_layers(core_state, vm, disk):
             return refusal
@@ -381,7 +382,7 @@ class RemoveVmDiskPlan(Operation[RemoveVmDisk]):
         if not 1 <= self.body.number <= len(disks):
             known = f"name one of 1 to {len(disks)}" if disks else "it has none"
             message = f"VM {vm.name} has no virtual disk {self.body.number}: {known}."
-            return Declined(404, "unknown-vhd", message)
+            return Declined(ErrorCode.UNKNOWN_VHD, message)
         index = self.body.number - 1
         disk, slot = disks.pop(index), slots.hard_drives(vm.spec, vm.settings)[index].slot
         obstacle = hot_plug.disk_obstacle(vm, slot, index)
@@ -391,7 +392,7 @@ class RemoveVmDiskPlan(Operation[RemoveVmDisk]):
             return refusal
         if problem := check_workload_disks(vm.spec.workload, tuple(d.size_bytes for d in disks)):
             message = f"VM {vm.name} could not start without disk {self.body.number}. {problem}"
-            return Declined(422, "no-disk", message)
+            return Declined(ErrorCode.NO_DISK, message)
         row = queries.volume_row(core_state, disk.volume)
         puts = detach_puts(core_state, vm, disk)
         is_deleted = self.body.delete_file and bool(puts)

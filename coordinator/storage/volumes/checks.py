@@ -16,6 +16,7 @@ from coordinator.txn.pending import Cause, Responses, Waiter
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from protocol.disks import DiskId
+from protocol.error_codes import ErrorCode
 from protocol.messages import CheckVolume, VolumeChecked
 from protocol.names import Epoch
 
@@ -54,7 +55,7 @@ class CheckSharedVolumePlan(Operation[CheckSharedVolume]):
             return queries.unknown_volume(core_state, self.body.volume)
         if _online_owner(core_state, row) is None:
             message = f"{row.volume} has no owner that can check it: wait until it is Online."
-            return Declined(409, "volume-offline", message)
+            return Declined(ErrorCode.VOLUME_OFFLINE, message)
         return WriteSet()
 
 
@@ -99,7 +100,7 @@ class VolumeChecks(Component):
         self._context.pending.remove(result.check)
         if result.reason:
             refusal = Declined(
-                409, "not-checked", f"{pending.volume} was not checked: {result.reason}"
+                ErrorCode.NOT_CHECKED, f"{pending.volume} was not checked: {result.reason}"
             )
             self._context.answer(pending.request, refusal)
             return

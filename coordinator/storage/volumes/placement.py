@@ -6,6 +6,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
 from protocol.names import VmSpec
 from protocol.vm_files import initial_bytes
 
@@ -30,7 +31,7 @@ def assign_volume(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
             f"None of {names} is online with {needed} bytes free for the VM's files: wait, free "
             "up space, name a volume, or create the VM on local storage (--local)."
         )
-        return Declined(409, "no-volume", message)
+        return Declined(ErrorCode.NO_VOLUME, message)
     disks = tuple(replace(disk, volume=volume) for disk in spec.disks)
     return replace(spec, home=volume, disks=disks)
 
@@ -56,4 +57,4 @@ def _place_without_volumes(spec: VmSpec) -> VmSpec | Declined:
         "The cluster has no shared volume for the virtual disks: add one first (`csv add`), or "
         "create the VM on local storage (--local)."
     )
-    return Declined(422, "disk-without-volume", message)
+    return Declined(ErrorCode.DISK_WITHOUT_VOLUME, message)

@@ -16,6 +16,7 @@ from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import PART_ROWS, WriteSet
 from protocol.disks import DiskContent, DiskRole, volume_label
+from protocol.error_codes import ErrorCode
 from protocol.names import VolumeName
 from protocol.naming import name_key
 
@@ -44,7 +45,7 @@ class AddSharedVolumePlan(Operation[AddSharedVolume]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if not csv_enabled(core_state.cache.cluster):
             message = "Cluster Shared Volumes are not enabled: enable them first (`csv enable`)."
-            return Declined(409, "csv-disabled", message)
+            return Declined(ErrorCode.CSV_DISABLED, message)
         row = queries.by_name(core_state, self.body.disk)
         if row is None:
             return queries.unknown_disk(core_state, self.body.disk)
@@ -110,17 +111,17 @@ def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declin
             f"{row.name} has {row.size_bytes} bytes, but a volume needs {SIZE_MIN_BYTES}: use a "
             "larger LUN (5964)."
         )
-        return Declined(409, "disk-too-small", message)
+        return Declined(ErrorCode.DISK_TOO_SMALL, message)
     content = content_of(state, row)
     if content is DiskContent.UNKNOWN:
         message = f"No node has read {row.name} yet: try again in a moment."
-        return Declined(409, "disk-unread", message)
+        return Declined(ErrorCode.DISK_UNREAD, message)
     if content in (DiskContent.FOREIGN, DiskContent.DAMAGED) and not force:
         message = (
             f"{row.name} holds {content.value} (5964), and formatting would destroy it. Pass "
             "--force to `csv add` to format it anyway."
         )
-        return Declined(409, "disk-not-blank", message)
+        return Declined(ErrorCode.DISK_NOT_BLANK, message)
     return None
 
 
@@ -190,11 +191,11 @@ class RenameSharedVolumePlan(Operation[RenameSharedVolume]):
             return row
         if not FOLDER_NAME.fullmatch(self.body.name):
             message = f"Invalid volume name {self.body.name[:80]!r}: {FOLDER_NAME_HINT}"
-            return Declined(422, "bad-name", message)
+            return Declined(ErrorCode.BAD_NAME, message)
         others = _names_of_others(core_state, row)
         if self.body.name.lower() in others or self.body.name == row.volume:
             message = f"A volume or resource named {self.body.name!r} exists: choose another name."
-            return Declined(409, "volume-exists", message)
+            return Declined(ErrorCode.VOLUME_EXISTS, message)
         if refusal := dependents.check_volume_unused(core_state, row):
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
@@ -226,7 +227,7 @@ class RedirectVolumePlan(Operation[RedirectVolume]):
             message = (
                 f"Redirected access is already {'on' if self.body.on else 'off'} for {row.volume}."
             )
-            return Declined(409, "as-it-was", message)
+            return Declined(ErrorCode.AS_IT_WAS, message)
         log_entry = entries.redirection_set(row.name, row.volume, self.body.on)
         changed = replace(row, redirected=self.body.on)
         return WriteSet(puts=((disk_key(row.id), changed.data()),), log_entries=(log_entry,))

@@ -6,6 +6,7 @@ from coordinator.requests import Declined
 from coordinator.store.cache import StoreCache
 from coordinator.store.rows import ClusterRow
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
+from protocol.error_codes import ErrorCode
 from protocol.vm_files import node_of
 from protocol.windows.personalities import Feature
 
@@ -29,13 +30,13 @@ def validate_csv_property(cache: StoreCache, name: str, value: object) -> str | 
                 "Cluster Shared Volumes cannot be disabled once enabled (5947): move the volumes "
                 "back to Available Storage instead."
             )
-            return Declined(409, "cannot-disable", message)
+            return Declined(ErrorCode.CANNOT_DISABLE, message)
         message = f"EnableSharedVolumes can only be set to {ENABLED}, not to {value!r}."
-        return Declined(422, "out-of-range", message)
+        return Declined(ErrorCode.OUT_OF_RANGE, message)
     root = str(value)
     if root in (".", "..") or not FOLDER_NAME.fullmatch(root):
         message = f"Invalid volume root name {root[:80]!r}: {FOLDER_NAME_HINT}"
-        return Declined(422, "bad-name", message)
+        return Declined(ErrorCode.BAD_NAME, message)
     if users := sorted(
         vm.name for vm in cache.vms.values() if not all(map(node_of, vm.spec.volumes))
     ):
@@ -43,7 +44,7 @@ def validate_csv_property(cache: StoreCache, name: str, value: object) -> str | 
             f"The volume root is part of the paths of {', '.join(users)}: it can only be renamed "
             "while no VM has files there."
         )
-        return Declined(409, "volume-in-use", message)
+        return Declined(ErrorCode.VOLUME_IN_USE, message)
     return root
 
 

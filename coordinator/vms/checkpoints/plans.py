@@ -21,6 +21,7 @@ from coordinator.vms.checkpoints import configuration, workers
 from coordinator.vms.checkpoints.endings import with_tree
 from protocol.checkpoints.jobs import PREPARATION, Job, JobKind
 from protocol.checkpoints.tree import CHECKPOINTS_MAX, Checkpoint
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, SavedState, VmName
 from protocol.naming import file_key, same_name
 from protocol.suggestions import unknown_name_message
@@ -90,11 +91,11 @@ def find_checkpoint(state: CoreState, vm: VmRow, text: str) -> Checkpoint | Decl
     ]
     if len(matches) > 1:
         message = f"VM {vm.name} has {len(matches)} checkpoints named {text!r}: give the id of one."
-        return Declined(409, "ambiguous-checkpoint", message)
+        return Declined(ErrorCode.AMBIGUOUS_CHECKPOINT, message)
     if not matches:
         names, hint = [checkpoint.name for checkpoint in checkpoints], f"name one of VM {vm.name}"
         message = unknown_name_message("checkpoint", text, names, hint)
-        return Declined(404, "unknown-checkpoint", message)
+        return Declined(ErrorCode.UNKNOWN_CHECKPOINT, message)
     return matches[0]
 
 
@@ -102,10 +103,10 @@ def _check_ready(state: CoreState, vm: VmRow) -> Declined | None:
     held = vm.checkpoints
     if held.is_stale and held.failure:
         message = f"The checkpoints of VM {vm.name} cannot be read: {held.failure}"
-        return Declined(409, "vm-busy", message)
+        return Declined(ErrorCode.VM_BUSY, message)
     if held.is_stale:
         message = f"The checkpoints of VM {vm.name} are being read from its files: try again."
-        return Declined(409, "vm-busy", message)
+        return Declined(ErrorCode.VM_BUSY, message)
     if held.job is not None and held.job.kind is JobKind.MERGE:  # it gives way to a request
         vm = replace(vm, checkpoints=replace(held, job=None))
     return (
@@ -125,7 +126,7 @@ def _check_depth(vm: VmRow, job: Job) -> Declined | None:
                 f"Disk {disk.path} of VM {vm.name} would be a chain of more than "
                 f"{CHAIN_DEPTH_MAX} files: delete checkpoints, and let their disks merge."
             )
-            return Declined(409, "chain-too-deep", message, is_lab_limit=True)
+            return Declined(ErrorCode.CHAIN_TOO_DEEP, message, is_lab_limit=True)
     return None
 
 
@@ -193,16 +194,16 @@ class CreateCheckpointPlan(_CheckpointPlan[CreateCheckpoint]):
                 f"Checkpoints are disabled for VM {vm.name}: change its checkpoint type "
                 "(`vm set --checkpoint-type`)."
             )
-            return Declined(409, "checkpoints-disabled", message)
+            return Declined(ErrorCode.CHECKPOINTS_DISABLED, message)
         if len(vm.checkpoints.tree.checkpoints) >= CHECKPOINTS_MAX:
             message = f"VM {vm.name} has {CHECKPOINTS_MAX} checkpoints, the limit: delete one."
-            return Declined(409, "too-many-checkpoints", message)
+            return Declined(ErrorCode.TOO_MANY_CHECKPOINTS, message)
         if len({file_key(disk.path) for disk in vm.spec.disks}) < len(vm.spec.disks):
             message = f"Two disks of VM {vm.name} have one path on different volumes: detach one."
-            return Declined(409, "file-exists", message, is_lab_limit=True)
+            return Declined(ErrorCode.FILE_EXISTS, message, is_lab_limit=True)
         if self.body.memory and not vm.live and vm.spec.saved is None:
             message = f"VM {vm.name} is off, so it has no memory: start it, or leave memory out."
-            return Declined(409, "vm-off", message)
+            return Declined(ErrorCode.VM_OFF, message)
         return None
 
 
@@ -222,11 +223,11 @@ def _check_configuration(state: CoreState, vm: VmRow, checkpoint: Checkpoint) ->
         settings = configuration.applied_settings(vm, checkpoint)
     except ValueError as error:
         message = f"Checkpoint {checkpoint.name!r} of VM {vm.name} cannot be used: {error}."
-        return Declined(409, "bad-checkpoint", message)
+        return Declined(ErrorCode.BAD_CHECKPOINT, message)
     spec = configuration.applied_spec(vm.spec, checkpoint)
     if len(spec.disks) < len(checkpoint.spec.disks):
         message = f"VM {vm.name} lacks a disk of checkpoint {checkpoint.name!r}: attach it."
-        return Declined(409, "disk-missing", message)
+        return Declined(ErrorCode.DISK_MISSING, message)
     refusal = vm_checks.check_spec(state, spec) or slots.check(spec, settings)
     return refusal or firmware.check(spec, settings)
 
@@ -247,7 +248,7 @@ class ApplyCheckpointPlan(_CheckpointPlan[ApplyCheckpoint]):
                     f"Applying {job.subject.name!r} would detach disk {disk.path} from VM "
                     f"{vm.name}, but later checkpoints depend on it: delete those first."
                 )
-                return Declined(409, "disk-has-checkpoints", message, is_lab_limit=True)
+                return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
         return _check_configuration(state, vm, job.subject) or _check_depth(vm, job) or job
 
     def open(self, state: CoreState, vm: VmRow, job: Job) -> VmRow | Declined:
@@ -303,6 +304,6 @@ class ExportCheckpointPlan(_CheckpointPlan[ExportCheckpoint]):
                 f"The memory of {job.subject.name!r} is on node {saved.node}: move VM {vm.name} "
                 "there, or stop it."
             )
-            return Declined(409, "local-storage", message)
+            return Declined(ErrorCode.LOCAL_STORAGE, message)
         spec = replace(configuration.applied_spec(vm.spec, job.subject), saved=saved)
         return replace(job, checkpoint=replace(job.subject, spec=spec), folder=self.body.folder)

@@ -13,6 +13,7 @@ from coordinator.store.rows import VIEW, VmPhase, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, VmControl, WriteSet
 from protocol.checkpoints.jobs import CANCELLED, FIRST_ATTEMPT, Job, JobKind
+from protocol.error_codes import ErrorCode
 from protocol.names import DiskFile, Epoch, NodeName, VmName
 from protocol.vm_files import local_node
 from protocol.windows.personalities import Feature
@@ -75,7 +76,7 @@ def choose_agent(state: CoreState, vm: VmRow, job: Job, is_live: bool) -> Agent 
     if isinstance(agent, Declined) or agent.supports(Capability.CHECKPOINTS):
         return agent
     message = f"The agent of node {agent.node} is too old for checkpoints: upgrade the node."
-    return Declined(409, "old-agent", message)
+    return Declined(ErrorCode.OLD_AGENT, message)
 
 
 def _running_owner(state: CoreState, vm: VmRow) -> Agent | Declined:
@@ -85,7 +86,7 @@ def _running_owner(state: CoreState, vm: VmRow) -> Agent | Declined:
     if vm.on and vm.spec.saved is None and owner.is_online(vm.name, vm.epoch):
         return owner
     message = f"VM {vm.name} is starting or stopping: wait until it is running or off."
-    return Declined(409, "vm-pending", message)
+    return Declined(ErrorCode.VM_PENDING, message)
 
 
 def _idle_agent(state: CoreState, vm: VmRow, job: Job) -> Agent | Declined:
@@ -95,7 +96,7 @@ def _idle_agent(state: CoreState, vm: VmRow, job: Job) -> Agent | Declined:
     vm = replace(vm, spec=replace(vm.spec, disks=disks))
     if reason := requirements.start_blocker(state, vm.spec):
         message = f"The files of VM {vm.name} cannot be changed now: {reason}."
-        return Declined(409, "volume-offline", message)
+        return Declined(ErrorCode.VOLUME_OFFLINE, message)
     only = [row.owner for row in group_disks.rows_of(state, vm.spec)]
     if not vm.spec.home and (node := _only_node(vm, job)) is not None:
         only = [node]
@@ -103,12 +104,12 @@ def _idle_agent(state: CoreState, vm: VmRow, job: Job) -> Agent | Declined:
         agent = requirements.choose_copier(state, vm)
     elif only[0] is None or (only_agent := state.agents.by_node(only[0])) is None:
         message = f"The node with the files of VM {vm.name}, {only[0]}, is not connected."
-        return Declined(409, "volume-not-reached", message)
+        return Declined(ErrorCode.VOLUME_NOT_REACHED, message)
     else:
         agent = only_agent
     if isinstance(agent, Declined) or state.may_own(agent.node, agent.incarnation):
         return agent
-    return Declined(409, "volume-not-reached", f"Node {agent.node} is not Up: try again.")
+    return Declined(ErrorCode.VOLUME_NOT_REACHED, f"Node {agent.node} is not Up: try again.")
 
 
 def with_job(

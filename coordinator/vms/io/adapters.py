@@ -1,10 +1,11 @@
 """Routes and handlers for a VM's network adapters."""
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.route import CREATED, INVALID, OK, Call, Reply, error, route
+from coordinator.io.api.route import CREATED, OK, Call, Reply, error, route
 from coordinator.networks.io.adapter_schemas import NO_CHANGE, AdapterBody
 from coordinator.vms.adapters import AddAdapter, RemoveAdapter, SetAdapter
 from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
 from protocol.names import VmName
 
 
@@ -23,7 +24,7 @@ class AdapterHandlers:
         """Change, connect or disconnect a network adapter, given by its number or name."""
         vm, adapter = VmName(call.path_params["vm"]), call.path_params["adapter"]
         if not (changes := call.body.changes()):
-            return error(INVALID, "bad-request", NO_CHANGE)
+            return error(ErrorCode.BAD_REQUEST, NO_CHANGE)
         return await self._change_vm(SetAdapter(vm, adapter, changes), OK)
 
     @route("DELETE", "/vms/{vm}/adapters/{adapter}", Vm)

@@ -12,7 +12,6 @@ from coordinator.io.api.models import DryRunQuery
 from coordinator.io.api.route import (
     ACCEPTED,
     CREATED,
-    INVALID,
     NOT_FOUND,
     OK,
     Call,
@@ -39,6 +38,7 @@ from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.reconfigure import MoveStoppedVm, RenameVm, SetDefaultPaths, SetVm
 from coordinator.vms.roles import SetVmRole
 from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.io.boot_files import check_boot_files
 from protocol.io.disk_image import inspect_image
@@ -84,15 +84,15 @@ class VmHandlers:
         cluster = self._core.snapshot.state.cache.cluster
         generation = 1 if body.any_personality else dict(body)["generation"]
         if cluster and (problem := generation_problem(generation, cluster.personality)):
-            return error(INVALID, "wrong-generation", problem)
+            return error(ErrorCode.WRONG_GENERATION, problem)
         if body.boot == "disk" and not (body.disk_image or body.attach or body.parents):
             message = "There is nothing on the disk to boot: give a disk image, or attach a disk."
-            return error(INVALID, "bad-guest", message)
+            return error(ErrorCode.BAD_GUEST, message)
         if body.disk_image:
             try:
                 body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)
             except Refused as refused:
-                return error(INVALID, "bad-disk-image", refused.message)
+                return error(ErrorCode.BAD_DISK_IMAGE, refused.message)
         if body.start and (refusal := await self._check_boot_files(body.kernel, body.initrd)):
             return refusal
         request = create_vm_request(body)
@@ -117,7 +117,7 @@ class VmHandlers:
             if folders and is_shared:
                 await asyncio.to_thread(check_boot_files, kernel, initrd)
         except Refused as refused:
-            return error(INVALID, "bad-guest", refused.message)
+            return error(ErrorCode.BAD_GUEST, refused.message)
         return None
 
     @route("PATCH", "/vms/{vm}", Vm, body=VmSettingsBody)
@@ -128,9 +128,8 @@ class VmHandlers:
         request = SetVm(vm, body.model_dump(exclude_none=True))
         if not request.changes:
             fields = ", ".join(VmSettingsBody.model_fields)
-            return error(
-                INVALID, "bad-request", f"There is nothing to change: give one of {fields}."
-            )
+            message = f"There is nothing to change: give one of {fields}."
+            return error(ErrorCode.BAD_REQUEST, message)
         return with_vm(self._core, await self._core.ask(request, OK), vm)
 
     @route("POST", "/vms/{vm}/rename", Vm, body=RenameVmBody, query=DryRunQuery)
@@ -209,11 +208,11 @@ def check_guest(body: CreateBody) -> Reply | None:
             "The fields kernel, initrd, append, disk_image and boot are for Linux guests: set "
             "guest to linux."
         )
-        return error(INVALID, "bad-guest", message)
+        return error(ErrorCode.BAD_GUEST, message)
     try:
         _with_adapters(body, VmSpec(body.memory, body.workload, body.fill, 0))
     except ValueError as invalid:
-        return error(INVALID, "bad-adapter", str(invalid))
+        return error(ErrorCode.BAD_ADAPTER, str(invalid))
     return None
 
 
@@ -231,7 +230,7 @@ def _check_trace(spec: VmSpec, node_folders: tuple[str, ...]) -> Reply | None:
         ):
             load_trace_for(spec)
     except Refused as refused:
-        return error(INVALID, "bad-workload", refused.message)
+        return error(ErrorCode.BAD_WORKLOAD, refused.message)
     return None
 
 

@@ -1,7 +1,7 @@
 """Routes and handlers for a VM's drives and controllers."""
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.route import CREATED, INVALID, NOT_FOUND, OK, Call, Reply, error, route
+from coordinator.io.api.route import CREATED, OK, Call, Reply, error, route
 from coordinator.vms.drives import (
     AddDvdDrive,
     DriveRequest,
@@ -11,6 +11,7 @@ from coordinator.vms.drives import (
 )
 from coordinator.vms.io.drive_schemas import AddDvdDriveBody, SetDriveBody
 from protocol.api.vms import Vm
+from protocol.error_codes import ErrorCode
 from protocol.names import VmName
 from protocol.vm_settings.drives import Slot, iso_path_problem, parse_slot
 
@@ -37,7 +38,7 @@ class DriveHandlers:
             return slot
         if not body.model_dump(exclude_none=True, exclude={"unverified"}):
             message = "There is nothing to change: give a path, a slot or a setting."
-            return error(INVALID, "bad-request", message)
+            return error(ErrorCode.BAD_REQUEST, message)
         request = SetDrive(_vm(call), slot, body.choice, body.path, body.settings, body.unverified)
         return await self._ask(request, OK, body.path or "")
 
@@ -53,7 +54,7 @@ class DriveHandlers:
         number = call.path_params["number"]
         if not (number.isascii() and number.isdigit() and len(number) < 10):
             message = f"There is no SCSI controller {number[:80]!r}: name it by its number, from 0."
-            return error(NOT_FOUND, "unknown-controller", message)
+            return error(ErrorCode.UNKNOWN_CONTROLLER, message)
         return await self._ask(RemoveScsiController(_vm(call), int(number)))
 
     async def _ask(self, request: DriveRequest, status: int = OK, path: str = "") -> Reply:
@@ -79,4 +80,4 @@ def _slot(call: Call) -> Slot | Reply:
         if choice.bus and choice.controller is not None and choice.location is not None:
             return Slot(choice.bus, choice.controller, choice.location)
     message = f"There is no drive {text[:80]!r}: name it by its slot, such as IDE:1:0."
-    return error(NOT_FOUND, "unknown-drive", message)
+    return error(ErrorCode.UNKNOWN_DRIVE, message)

@@ -7,7 +7,8 @@ from http import HTTPStatus
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import ACCEPTED, OK, Reply
 from coordinator.vms.checkpoints.plans import DeleteCheckpoints
-from coordinator.vms.lifecycle import HAS_CHECKPOINTS, DeleteVm
+from coordinator.vms.lifecycle import DeleteVm
+from protocol.error_codes import ErrorCode
 
 MERGE_TIMEOUT_S = 45.0
 """After that the deletion is reported as partly done, and the merge goes on."""
@@ -21,7 +22,7 @@ async def delete_after_merge(core: CoreClient, request: DeleteVm) -> Reply:
     while True:
         reply = await core.ask(request, OK)
         vm = core.snapshot.state.cache.vms.get(request.vm)
-        if vm is None or _error_code(reply) != HAS_CHECKPOINTS:
+        if vm is None or _error_code(reply) != ErrorCode.HAS_CHECKPOINTS:
             return reply
         held = vm.checkpoints
         is_being_read = held.is_stale and not held.failure
@@ -29,7 +30,7 @@ async def delete_after_merge(core: CoreClient, request: DeleteVm) -> Reply:
             reply = await core.ask(DeleteCheckpoints(request.vm), ACCEPTED)
             if is_success(reply):
                 return await _delete_after_job(core, request, reply.data["job"], deadline)
-            if held.is_stale or _error_code(reply) != "vm-busy":
+            if held.is_stale or _error_code(reply) != ErrorCode.VM_BUSY:
                 return reply
         if not await _pause(deadline):
             return await core.ask(request, OK)
@@ -48,16 +49,17 @@ async def _delete_after_job(
     reply = await core.ask(request, OK)
     if reply.status != HTTPStatus.CONFLICT:
         return reply
-    code = "partly-done"
+    code = ErrorCode.PARTLY_DONE
     if ended is None:
         detail = "its checkpoints are still being deleted and merged. Repeat this afterwards."
     elif ended.changes:
         detail = f"as for its checkpoints, {ended.explanation}"
     elif ended.reason:
-        code, detail = HAS_CHECKPOINTS, f"it keeps its checkpoints, because {ended.reason}"
+        code = ErrorCode.HAS_CHECKPOINTS
+        detail = f"it keeps its checkpoints, because {ended.reason}"
     else:
         detail = f"its checkpoints were. {reply.data['error']['message']}"
-    error = {"code": code, "message": f"VM {request.vm} was not deleted; {detail}"}
+    error = {"code": code.value, "message": f"VM {request.vm} was not deleted; {detail}"}
     return replace(reply, data={"error": reply.data["error"] | error})
 
 

@@ -7,7 +7,7 @@ from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.models import PATH_CHARS_MAX, Body, Name, VhdPath
-from coordinator.io.api.route import ACCEPTED, INVALID, OK, Call, Reply, error, route
+from coordinator.io.api.route import ACCEPTED, OK, Call, Reply, error, route
 from coordinator.networks.io.adapter_schemas import AdapterBody
 from coordinator.requests import Request
 from coordinator.vms.io.api import check_guest, create_vm_request
@@ -17,6 +17,7 @@ from coordinator.vms.saving import DiscardState, SaveVm
 from coordinator.vms.transfers import CancelTransfer, ExportVm, ImportVm
 from protocol.api.vms import Vm
 from protocol.codec import PROTOCOL_VERSION
+from protocol.error_codes import ErrorCode
 from protocol.errors import BadFrame
 from protocol.names import Epoch, VhdKind, VmDisk, VmName, VmSpec
 from protocol.naming import file_name
@@ -100,7 +101,7 @@ def import_request(body: ImportBody) -> ImportVm | Reply:
     try:
         spec = _with_adapter_changes(_with_hardware(create.spec, body.hardware), body)
     except ValueError as exc:
-        return error(INVALID, "bad-request", f"The export's hardware is invalid: {exc}.")
+        return error(ErrorCode.BAD_REQUEST, f"The export's hardware is invalid: {exc}.")
     if body.disk_folder is not None:
         spec = _with_disks_in(spec, body.disk_folder, body.name)
     return ImportVm(replace(create, spec=spec), body.folder, body.processor or "", saved)

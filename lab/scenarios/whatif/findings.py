@@ -25,6 +25,7 @@ from lab.simulation.cluster import SimCluster
 from lab.simulation.topology.model import name_list
 from lab.topology.memory import usable_bytes, usual_reserve_mb
 from lab.topology.topology import Topology
+from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, VmName
 from protocol.naming import name_key
 from protocol.units import MIB, format_duration
@@ -154,13 +155,13 @@ class SettledCluster:
     def _obstacle(self, row: VmRow) -> Declined | None:
         """Return the refusal of the node that comes closest to taking the VM; None if one would."""
         if any(disk.local for disk in self.topology.vms[row.name].disks):
-            return Declined(409, "local-disk", "It has a disk on its node's own drive.")
+            return Declined(ErrorCode.LOCAL_DISK, "It has a disk on its node's own drive.")
         others = [node for node in self._nodes if node != row.owner or not row.live]
         others = [node for node in others if node not in self.topology.condition.paused]
         if not others:
-            return Declined(409, "no-other-node", "No other node is in service.")
+            return Declined(ErrorCode.NO_OTHER_NODE, "No other node is in service.")
         if not any(self._reach(row, node) for node in others):
-            return Declined(409, "no-storage", "No other node reaches its volumes.")
+            return Declined(ErrorCode.NO_STORAGE, "No other node reaches its volumes.")
         arrival = Arrival.LIVE if row.live else Arrival.AT_REST if row.is_off else Arrival.START
         rejections = Candidates(self._state, row, arrival, soon=True).explain(others)
         if len(rejections) < len(others):
@@ -170,7 +171,7 @@ class SettledCluster:
             return None  # the cause is not the nodes, and the VM's own reason names it
         refusal = rejections[0].obstacle.refusal
         if check is placement_rules.reaches_its_files:
-            return Declined(409, "no-storage", "No node that may run it reaches its volumes.")
+            return Declined(ErrorCode.NO_STORAGE, "No node that may run it reaches its volumes.")
         iso = PurePosixPath(self.topology.vms[row.name].iso or "").name
         cause = PLAIN_CAUSES.get(check, "").format(iso=iso, size=memory.gib(row.counted_bytes))
         is_everywhere = all(rejection.rule.check is check for rejection in rejections)
