@@ -6,6 +6,7 @@ from typing import Any
 
 from coordinator.eventlog.io.event_stream import EventStream
 from coordinator.io.api.registry import Handlers, routes
+from protocol.error_codes import ErrorCode
 from protocol.names import Timing
 from tests.coordinator.store.instant_store import InstantStore
 
@@ -49,10 +50,9 @@ def test_no_route_is_listed_twice() -> None:
     assert len(set(table())) == len(table())
 
 
-def test_every_documented_error_code_exists_in_source() -> None:
+def test_every_documented_error_code_is_declared() -> None:
     said = re.findall(r"^\| (\d{3} `.*?) \|", PAGE[PAGE.index("## Error codes") :], re.MULTILINE)
     codes = {code for cell in said for code in re.findall(r"`([a-z-]+)`", cell)}
-    sources = "".join(path.read_text() for path in (ROOT / "coordinator").rglob("*.py"))
 
     assert len(codes) > 20
-    assert not {code for code in codes if f'"{code}"' not in sources}
+    assert codes - set(ErrorCode) == set()

@@ -7,9 +7,10 @@ import pytest
 from agent.storage.csv.silence import SilenceDetector
 from agent.storage.iscsi.multipath import Paths
 from agent.storage.machine import Storage
-from coordinator.groups import ownership
+from coordinator.groups import ownership, placement, placement_rules
+from coordinator.groups.placement_rules import Obstacle, Rule
 from coordinator.membership.pauses import PauseNode
-from coordinator.requests import Accepted
+from coordinator.requests import Accepted, Declined
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, MoveType, SetGroup
 from lab.selftest.seeds.probes import PROBES
@@ -20,6 +21,7 @@ from lab.simulation.invariants import liveness
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.net import NetworkNoise
 from lab.simulation.storage.volume_operators import make_volumes
+from protocol.error_codes import ErrorCode
 from tests.mutants import instead
 
 NODES = ("node1", "node2", "node3")
@@ -118,7 +120,15 @@ def place_on_the_first_node_that_reconnects():
 
 
 def apply_anti_affinity_to_moves():
-    return instead(ownership, "without_anti_affinity", lambda _: lambda group: group)
+    def avoids_its_class(need, node):
+        if need.group.move_to != node or not placement._shares_a_class(
+            need.state, node, need.group
+        ):
+            return None
+        refusal = Declined(ErrorCode.NO_OTHER_OWNER, "The target has a group of its class.")
+        return Obstacle(refusal, "has a group of its class", "move that group")
+
+    return instead(placement_rules, "RULES", lambda rules: (*rules, Rule(avoids_its_class)))
 
 
 def never_register_after_a_loss():
