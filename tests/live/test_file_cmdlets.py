@@ -316,6 +316,12 @@ def test_move_that_its_target_refuses_leaves_the_files_where_they_are(ps):
     assert ps("(Get-VMHardDiskDrive big).Path") == [rf"{V1}\big\os.vhd"]
 
 
+def test_disk_that_another_program_has_just_created_is_found(ps, lab):
+    for name in ("a.vhd", "b.vhd", "c.vhd"):  # each lookup leaves the list of disks cached
+        lab.data("vhd", "create", f"Volume1/fresh/{name}", "1MiB")
+        assert ps(rf"Test-Path {V1}\fresh\{name}") == [True]
+
+
 def test_path_of_both_a_disk_and_a_file_is_an_error_until_one_has_gone(ps, lab):
     both = rf"{V1}\both\a.vhd"
     ps(f"$null = New-Item {both} -Value keep -Force")

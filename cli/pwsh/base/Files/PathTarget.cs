@@ -90,7 +90,7 @@ public sealed class PathTarget
     static bool IsOrdinary(string real) => FileCalls.Unfiltered(() =>
         Directory.Exists(real) || VolumeMirror.LengthOf(real) > 0 && !VolumeMirror.HasNotice(real));
 
-    static bool HasDiskName(string path) =>
+    internal static bool HasDiskName(string path) =>
         WindowsPath.GetFileName(path).Contains(".vhd", StringComparison.OrdinalIgnoreCase);
 
     HvlabException Conflict()

@@ -34,7 +34,7 @@ static class VolumeMirror
         if (Environment.GetEnvironmentVariable("HVLAB_NODE") is not { } node) return;
         lock (gate)
         {
-            if (Environment.TickCount64 - updatedAtMs >= MaxAgeMs || updatedAtWrite != Api.WriteCount)
+            if (Environment.TickCount64 - updatedAtMs >= MaxAgeMs || updatedAtWrite != Api.WriteCount || MayBeNewDisk(path))
             {
                 var writes = Api.WriteCount;
                 IsCurrent = Try(() => Read(node, Api.Session));
@@ -44,6 +44,10 @@ static class VolumeMirror
             if (Disks.GetValueOrDefault(path) is { } disk && disk.Str("kind") != "fixed" && measured.Add(path)) Try(() => Measure(disk));
         }
     }
+
+    /// <summary>Another program may have just created a disk, so only the coordinator can say that there is none.</summary>
+    static bool MayBeNewDisk(string path) =>
+        IsCurrent && PathTarget.HasDiskName(path) && !Disks.ContainsKey(path) && !Path.Exists(path);
 
     /// <summary>A disk's path as the API takes it.</summary>
     public static string Location(JsonNode disk) => $"{disk.Str("volume")}/{disk.Str("path")}";
