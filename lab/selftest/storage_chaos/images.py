@@ -9,10 +9,12 @@ import contextlib
 import functools
 import itertools
 import os
+import posixpath
+import re
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path, PureWindowsPath
+from pathlib import Path
 
 import numpy as np
 
@@ -21,11 +23,16 @@ from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, blocks_for, map_ran
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.csvfs.recovery import replay_journal
 from agent.storage.errors import NotMountable
+from protocol.naming import file_key
 
 SECTOR_BYTES = 512
 FIXED, DIFFERENCING = 2, 4
 UNUSED = 0xFFFFFFFF
+LOCATOR_AT = 576
 MERGED_AT = 780
+
+_VOLUME_OR_DRIVE = re.compile(r"^(C:/[^/]+/[^/]+|//[^/]+/C\$)")
+"""The start of an absolute locator."""
 
 _replay_cached = functools.lru_cache(maxsize=4)(replay_journal)
 """Each search for a parent reads every volume again, whose journal has seldom changed."""
@@ -45,6 +52,8 @@ class Piece:
 class ImageFile:
     image: Path
     node: Node
+    path: str
+    """From the root of its volume or drive."""
 
     def pieces(self, offset: int, length: int, start: int = 0) -> Iterator[Piece]:
         """Yield the written parts of a range of the file, numbered from `start`."""
@@ -90,18 +99,19 @@ def files_in(image: Path) -> dict[str, ImageFile]:
         superblock = read_superblock(read(Extent(0, HEAD_BLOCKS)), blocks)
         metadata = _replay_cached(superblock, read(superblock.metadata)).metadata
     nodes = (node for node in metadata.nodes.values() if not node.is_folder)
-    return {_path(metadata, node): ImageFile(image, node) for node in nodes}
+    files = (ImageFile(image, node, _path(metadata, node)) for node in nodes)
+    return {file.path: file for file in files}
 
 
 def files_on(drive: Path) -> dict[str, ImageFile]:
     """Like `files_in`, for the folder with a node's local storage. Each file is its own image."""
     sizes = {file: file.stat().st_size for file in drive.rglob("*") if file.is_file()}
-    return {
-        str(file.relative_to(drive)): ImageFile(
-            file, Node(0, ROOT, file.name, False, size, (Extent(0, blocks_for(size), True),))
-        )
-        for file, size in sizes.items()
-    }
+    files = {}
+    for file, size in sizes.items():
+        path = str(file.relative_to(drive))
+        node = Node(0, ROOT, file.name, False, size, (Extent(0, blocks_for(size), True),))
+        files[path] = ImageFile(file, node, path)
+    return files
 
 
 def _path(metadata: Metadata, node: Node) -> str:
@@ -153,12 +163,18 @@ def _runs(file: ImageFile, header: bytes, part: range) -> Iterator[tuple[range, 
 def _find_parent(
     child: ImageFile, header: bytes
 ) -> tuple[ImageFile, tuple[int, int, int, bytes]] | None:
-    """Copies keep their identifiers, so prefer the parent's file name, then the child's folder."""
+    """Copies keep their identifiers, so prefer the file that the child's locator names."""
     uuid = header[40:56]
-    name = PureWindowsPath(header[64:576].decode("utf-16-be", "replace").rstrip("\0")).name
+    length, at = struct.unpack_from(">8xI4xQ", header, LOCATOR_AT)
+    locator = child.read(at, length).decode("utf-16-le", "replace").replace("\\", "/")
+    is_relative = locator.startswith(".")
+    if is_relative:
+        locator = posixpath.join("/", posixpath.dirname(child.path), locator)
+    wanted = file_key(posixpath.normpath(_VOLUME_OR_DRIVE.sub("", locator)))
 
     def distance(file: ImageFile) -> tuple[bool, bool]:
-        return file.node.name.casefold() != name.casefold(), _folder_of(file) != _folder_of(child)
+        is_beside_child = _place_of(file) == _place_of(child)
+        return file_key(f"/{file.path}") != wanted, is_beside_child != is_relative
 
     for file in sorted(_files_near(child.image), key=distance):
         if (footer := file.footer()) is not None and footer[3] == uuid:
@@ -166,10 +182,10 @@ def _find_parent(
     return None
 
 
-def _folder_of(file: ImageFile) -> tuple[Path, int]:
-    """A folder's number is unique only within its volume. A local file is its own image."""
+def _place_of(file: ImageFile) -> Path:
+    """Return the file's LUN or its node's drive. A local file is its own image."""
     is_on_volume = file.image.suffix == ".img"
-    return (file.image if is_on_volume else file.image.parent), file.node.parent
+    return file.image if is_on_volume else file.image.parents[file.path.count("/")]
 
 
 def _files_near(near: Path) -> Iterator[ImageFile]:

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from agent.guests.checksummed_blocks import ENTRY, write_block
-from agent.storage.vhd.io.operations import merge_vhd, resize_vhd
+from agent.storage.vhd.io.operations import copy_file, merge_vhd, resize_vhd
 from lab.selftest.storage_chaos.disks import readable_entries, scan_entries
 from lab.selftest.storage_chaos.images import disk_pieces, files_in, read_pieces
 from protocol.names import VhdKind
@@ -61,3 +61,15 @@ async def test_entry_whose_bit_is_lost_is_not_readable(node, tmp_path):
         [readable],
         [],
     )
+
+
+async def test_copy_of_a_parent_that_lies_beside_the_child_is_not_taken_for_it(node, tmp_path):
+    dice = random.Random(1)
+    parent = VhdPath(VOLUME, "templates/base.vhd")
+    copy = VhdPath(VOLUME, "vm/base.vhd")
+    expected = await make_chain(node.volumes, dice, [parent, CHAIN[2]], VhdKind.FIXED)
+    await copy_file(node.volumes, parent, node.volumes, copy)
+    await scribble(node.volumes, copy, dice, bytearray(SIZE))
+
+    child = files_in(image_of(node, tmp_path))["vm/top.vhd"]
+    assert read_pieces(disk_pieces(child), SIZE) == expected
