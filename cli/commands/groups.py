@@ -144,7 +144,7 @@ async def report(watch: MemoryWatch, row: "Group", done: str) -> int:
 async def start_or_stop(session: Session, name: str, action: str, no_wait: bool) -> int:
     state, done = ("Online", "was started") if action == "start" else ("Offline", "was stopped")
     async with watch_memory(session, no_wait, group=name) as watch:
-        row = await session.api.post(path("groups", name, action))
+        row: Group = await session.api.post(path("groups", name, action))
         if not no_wait:
             row = await wait_for_group(session, name, state)
         return await report(watch, row, done)
@@ -208,7 +208,7 @@ async def refresh(session: Session, name: Name) -> int:
 @api_command
 async def reset_failures(session: Session, name: Name) -> int:
     """Set a group's restart and failover counts to 0, without starting or stopping it."""
-    row = await session.api.post(path("groups", name, "reset-failures"))
+    row: Group = await session.api.post(path("groups", name, "reset-failures"))
     session.show(row, lambda: [f"The restart and failover counts of {row['name']} are 0."])
     return EXIT_OK
 

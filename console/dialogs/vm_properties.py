@@ -27,7 +27,7 @@ TABS = ("General", "Failover", "Network for live migration")
 async def properties(page: Page, vm: str) -> None:
     where = path("groups", vm)
     group, networks, setting = await asyncio.gather(
-        page.api.get(where), page.api.get("/networks"), page.api.get("/migration-networks")
+        page.api.group(vm), page.api.get("/networks"), page.api.get("/migration-networks")
     )
     before = group["settings"] | {"PreferredOwners": group["preferred_owners"]}
 
@@ -51,7 +51,7 @@ async def properties(page: Page, vm: str) -> None:
             general, failover, network = (ui.tab(label) for label in TABS)
         with ui.tab_panels(tabs, value=general, animated=False):
             with ui.tab_panel(general):
-                description = text_field("Description", before["Description"])
+                description = text_field("Description", str(before["Description"]))
                 ui.label("Preferred owners").classes("hv-label")
                 ordering = Ordering.of(group["preferred_owners"], page.state.nodes)
                 states = {name: row["state"] for name, row in page.state.nodes.items()}

@@ -267,7 +267,7 @@ class SettingField:
 
 async def settings(page: Page, vm: str) -> None:
     where = path("vms", vm)
-    row, switches = await asyncio.gather(page.api.get(where), page.api.get("/switches"))
+    row, switches = await asyncio.gather(page.api.vm(vm), page.api.get("/switches"))
     is_stopped = row["wish"] == "off" and not page.read_only
     is_off = is_stopped and not row["saved"]
     now = When.OFF if is_off else When.OFF_OR_SAVED if is_stopped else When.ALWAYS

@@ -149,14 +149,14 @@ def check_refused(answer: Row | None, vm: str, before: Row, after: Row) -> Check
         return Check(
             False, f"a migration of {vm} was accepted while its node was busy with another"
         )
-    record = answer.get("record") or {}
+    record: Attempt | None = answer.get("record")
     return evaluate(
         [
             (
                 (answer["status"], answer["code"]) == (409, "node-busy"),
                 f"it was refused for another reason: {answer['message']}",
             ),
-            (record.get("outcome") == "refused", "the refusal left no record"),
+            (record is not None and record["outcome"] == "refused", "the refusal left no record"),
             (
                 (after["node"], after["epoch"]) == (before["node"], before["epoch"]),
                 f"{vm} changed node or epoch despite the refusal",

@@ -99,15 +99,15 @@ class NodePower:
         with contextlib.suppress(CliError):  # a coordinator of an earlier release lacks the route
             await cluster.post(f"{where}/shut-down")
             async for _ in Poll(DRAIN_TIMEOUT_S, POLL_INTERVAL_S):
-                if not (await cluster.get(where))["draining"]:
+                if not (await cluster.node(self.node))["draining"]:
                     break
         try:
             await cluster.post(f"{where}/stop")  # the drain may be stuck or have been cancelled
         except RequestRefused:
-            if not (await cluster.get(where))["stopped"]:
+            if not (await cluster.node(self.node))["stopped"]:
                 raise
         async for _ in Poll(SERVICE_STOP_TIMEOUT_S, POLL_INTERVAL_S):
-            if (await cluster.get(where))["state"] == "Down":
+            if (await cluster.node(self.node))["state"] == "Down":
                 break
 
     async def _start_service(self) -> None:

@@ -17,7 +17,7 @@ from cli.session import Command, Data, Session, examples
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 
 if TYPE_CHECKING:
-    from protocol.api.vms import Vhd, VmDisk
+    from protocol.api.vms import Vhd, VhdDetails, Vm, VmDisk
 
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
@@ -74,7 +74,7 @@ def add_disk(
         raise UsageError("pass either the SIZE of a new disk, or only --path for a detached one")
 
     async def command(session: Session) -> int:
-        row = await session.api.post(path("vms", name, "disks"), body | slot_fields(slot))
+        row: Vm = await session.api.post(path("vms", name, "disks"), body | slot_fields(slot))
         disk = row["disks"][-1]
         line = (
             f"{row['name']} has a disk {disk['number']}: {_location(disk)}, "
@@ -191,7 +191,7 @@ async def show(
 ) -> int:
     """Show what a virtual disk's file holds. Exits with 1 if it is unusable."""
     query = urlencode({"path": location, "check": "true" if check else "false"})
-    row = await session.api.get(f"/vhds/details?{query}")
+    row: VhdDetails = await session.api.get(f"/vhds/details?{query}")
     cells = [
         ["kind", f"{row['kind']} {row['format'].upper()}"],
         ["size", format_size(row["size_bytes"])],

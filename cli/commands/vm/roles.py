@@ -1,6 +1,6 @@
 """`hvlab vm make-ha` and `hvlab vm remove-role`."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -9,6 +9,10 @@ from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import tables
 from cli.session import Session, examples
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 
@@ -39,7 +43,7 @@ async def remove_role(session: Session, name: Name) -> int:
 
     A running VM keeps running. It stays on its node and no longer fails over.
     """
-    row = await session.api.post(path("vms", name, "remove-role"))
+    row: Vm = await session.api.post(path("vms", name, "remove-role"))
     line = f"{row['name']} is no longer highly available. It stays on {row['node']}."
     session.show(row, lambda: [line])
     return EXIT_OK

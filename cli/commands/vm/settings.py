@@ -1,6 +1,6 @@
 """`hvlab vm set`, `rename` and `upgrade`."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -11,6 +11,10 @@ from cli.paths import path
 from cli.render import tables
 from cli.session import Command, Session, examples
 from protocol.vm_settings.table import SETTINGS
+
+if TYPE_CHECKING:
+    from protocol.api.vms import Vm
+
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
 
@@ -37,7 +41,7 @@ def change(
         raise UsageError(f"nothing to change: pass {options} or --no-switch")
 
     async def command(session: Session) -> int:
-        row = await session.api.patch(path("vms", name), body)
+        row: Vm = await session.api.patch(path("vms", name), body)
         session.show(row, lambda: [tables.vm(row)])
         return EXIT_OK
 
@@ -54,7 +58,7 @@ async def rename(
 
     Its folder keeps the old name, as on Windows. A later VM of that name gets another folder.
     """
-    row = await session.api.post(path("vms", name, "rename"), {"name": new_name})
+    row: Vm = await session.api.post(path("vms", name, "rename"), {"name": new_name})
     files = f" Its files stay in {row['home']}/{row['folder']}." if row["home"] else ""
     session.show(row, lambda: [f"{name} was renamed to {row['name']}.{files}"])
     return EXIT_OK
@@ -66,7 +70,7 @@ async def upgrade(session: Session, name: Name) -> int:
 
     This cannot be undone, and the VM no longer runs on hosts that lack that version.
     """
-    row = await session.api.post(path("vms", name, "upgrade"))
+    row: Vm = await session.api.post(path("vms", name, "upgrade"))
     session.show(row, lambda: [f"{row['name']} has configuration version {row['version']}."])
     return EXIT_OK
 
