@@ -14,16 +14,13 @@ from lab.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
 from lab.rehearsal.pacing import Activity, activity_of, is_at_rest
 from lab.rehearsal.run import Place
-from lab.rehearsal.snapshot import COLLECTIONS, Row, Snapshot, build_snapshot
+from lab.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 
 POLL_INTERVAL_S = 0.15
 ABSENT = (404, 409)
 """The statuses for a list that this personality lacks, or that needs a cluster."""
-
-QUERIES = {"/groups": {"all": "true"}}
-"""Without its query, this list lacks the core groups."""
 
 READS_KEPT = 50
 """How many reading calls of one line the record keeps."""
@@ -83,13 +80,18 @@ class ClusterObserver:
         return is_at_rest(activity, quiet_s=began_at - self._active_at, lease_s=self._lease_s)
 
     async def snapshot(self) -> Snapshot:
-        rows = {where: await self.get(where, **QUERIES.get(where, {})) for where in COLLECTIONS}
+        lists = Lists(
+            nodes=await self.get("/nodes"),
+            vms=await self.get("/vms"),
+            groups=await self.get("/groups", all="true"),  # with the core groups
+            others={where: await self.get(where) for where in COLLECTIONS},
+        )
         checkpoints = {}
-        for vm in rows["/vms"]:
+        for vm in lists.vms:
             if vm["checkpoint_count"]:
                 tree = await self.cluster.api.get(path("vms", vm["name"], "checkpoints"))
                 checkpoints[vm["name"]] = tree["checkpoints"]
-        return build_snapshot(rows, checkpoints, await self.get("/quorum") or {}, self._boots())
+        return build_snapshot(lists, checkpoints, await self.get("/quorum") or {}, self._boots())
 
 
 class ScriptObserver:

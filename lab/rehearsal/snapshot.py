@@ -5,6 +5,9 @@ from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 from typing import Any
 
+from protocol.api.groups import Group
+from protocol.api.nodes import Node
+from protocol.api.vms import Vm
 from protocol.vm_settings.adapter_list import ADAPTER_SETTINGS
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.table import SETTINGS
@@ -12,10 +15,17 @@ from protocol.vm_settings.table import SETTINGS
 Row = Mapping[str, Any]
 
 COLLECTIONS = (
-    *("/nodes", "/vms", "/groups", "/vhds", "/volumes", "/disks", "/networks", "/switches"),
-    *("/affinity-rules", "/group-sets", "/cluster/properties", "/clusters"),
+    "/vhds",
+    "/volumes",
+    "/disks",
+    "/networks",
+    "/switches",
+    "/affinity-rules",
+    "/group-sets",
+    "/cluster/properties",
+    "/clusters",
 )
-"""The lists of the API that a snapshot is made from."""
+"""The lists of the API that a snapshot is made from, besides nodes, VMs and groups."""
 
 VM_KEYS = (*SETTINGS, "memory_bytes", "clustered", "home", "version", "compatible")
 
@@ -80,20 +90,30 @@ class Snapshot:
         return [item for item in self.items if (item.kind, item.identity) not in identities]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Lists:
+    """The responses that a snapshot is made from. `others` has the `COLLECTIONS`."""
+
+    nodes: Sequence[Node]
+    vms: Sequence[Vm]
+    groups: Sequence[Group]
+    others: Mapping[str, Sequence[Row]]
+
+
 def build_snapshot(
-    rows: Mapping[str, Sequence[Row]],
+    lists: Lists,
     checkpoints: Mapping[str, Sequence[Row]],
     quorum: Row,
     boots: Mapping[str, str],
 ) -> Snapshot:
-    """`rows` has the `COLLECTIONS`, `checkpoints` is by VM, and `boots` by running node."""
+    """`checkpoints` is by VM, and `boots` by running node."""
     nodes = {
         row["name"]: NodeState(
             is_up=row["state"] in ("Up", "Paused") and row["name"] in boots,
             is_paused=row["paused"],
             boot=boots.get(row["name"], ""),
         )
-        for row in rows["/nodes"]
+        for row in lists.nodes
     }
     vms = {
         row["name"]: VmState(
@@ -101,73 +121,75 @@ def build_snapshot(
             power=row["power_state"],
             is_wanted=row["wish"] == "on" and not row["paused"],
         )
-        for row in rows["/vms"]
+        for row in lists.vms
     }
     settings = {
         (owner, name): value
-        for owner, values in _settings(rows, quorum)
+        for owner, values in _settings(lists, quorum)
         for name, value in values.items()
         if name != "PersistentState"  # it follows the VM's power state
     }
     owners = {
-        (collection, row["name"]): row["owner"]
-        for collection in ("/volumes", "/groups")
-        for row in rows[collection]
-        if row["owner"] and row.get("type") != "VirtualMachine"
+        ("/volumes", row["name"]): row["owner"] for row in lists.others["/volumes"] if row["owner"]
     }
-    items = tuple(_items(rows, checkpoints))
+    for group in lists.groups:
+        if group["owner"] and group["type"] != "VirtualMachine":
+            owners["/groups", group["name"]] = group["owner"]
+    items = tuple(_items(lists, checkpoints))
     return Snapshot(nodes=nodes, vms=vms, items=items, settings=settings, owners=owners)
 
 
-def _items(
-    rows: Mapping[str, Sequence[Row]], checkpoints: Mapping[str, Sequence[Row]]
-) -> Iterator[Item]:
-    for row in rows["/vms"]:
-        yield Item(kind="VM", name=row["name"], identity=row["guid"])
-    for vm, tree in checkpoints.items():
+def _items(lists: Lists, checkpoints: Mapping[str, Sequence[Row]]) -> Iterator[Item]:
+    for node in lists.nodes:
+        yield Item(kind="node", name=node["name"], identity=node["name"])
+    for vm in lists.vms:
+        yield Item(kind="VM", name=vm["name"], identity=vm["guid"])
+    for owner, tree in checkpoints.items():
         for row in tree:
-            yield Item(kind="checkpoint", name=row["name"], identity=row["id"], vm=vm)
-    for row in rows["/vhds"]:
+            yield Item(kind="checkpoint", name=row["name"], identity=row["id"], vm=owner)
+    for row in lists.others["/vhds"]:
         if not PurePosixPath(row["path"]).suffix.startswith(".avhd"):  # a part of a checkpoint
             yield Item(kind="disk", name=row["path"], identity=row["path"])
-    for kind in ("cluster", "node", "volume", "affinity-rule", "group-set"):
-        for row in rows[f"/{kind}s"]:
+    for kind in ("cluster", "volume", "affinity-rule", "group-set"):
+        for row in lists.others[f"/{kind}s"]:
             yield Item(kind=kind.replace("-", " "), name=row["name"], identity=row["name"])
-    for row in rows["/switches"]:
+    for row in lists.others["/switches"]:
         yield Item(kind="switch", name=row["name"], identity=row["name"])
 
 
-def _settings(rows: Mapping[str, Sequence[Row]], quorum: Row) -> Iterator[tuple[str, Row]]:
+def _settings(lists: Lists, quorum: Row) -> Iterator[tuple[str, Row]]:
     def pick(row: Row, *keys: str) -> Row:
         return {key: row[key] for key in keys if key in row}
 
-    properties = rows["/cluster/properties"]
+    properties = lists.others["/cluster/properties"]
     yield "the cluster", {row["name"]: row["value"] for row in properties if row["writable"]}
     yield "the quorum", pick(quorum, "mode")
     yield "the witness", pick(quorum.get("witness") or {}, "name")
-    for row in rows["/nodes"]:
-        yield row["name"], pick(row, "weight", *HOST_SETTINGS)
-        if row["connected"]:
-            switches = [each["name"] for each in rows["/switches"] if row["name"] in each["nodes"]]
-            yield row["name"], {"switches": sorted(switches)}
-    for row in rows["/vms"]:
-        yield row["name"], pick(row, *VM_KEYS)
+    for node in lists.nodes:
+        yield node["name"], pick(node, "weight", *HOST_SETTINGS)
+        if node["connected"]:
+            switches = [
+                each["name"] for each in lists.others["/switches"] if node["name"] in each["nodes"]
+            ]
+            yield node["name"], {"switches": sorted(switches)}
+    for vm in lists.vms:
+        yield vm["name"], pick(vm, *VM_KEYS)
         devices = {
-            "disk sizes": [disk["size_bytes"] for disk in row["disks"]],
-            "DVDs": [drive["path"] for drive in row["drives"] if drive["kind"] != "disk"],
-            "adapter count": len(row["adapters"]),
+            "disk sizes": [disk["size_bytes"] for disk in vm["disks"]],
+            "DVDs": [drive["path"] for drive in vm["drives"] if drive["kind"] != "disk"],
+            "adapter count": len(vm["adapters"]),
         }
-        yield row["name"], devices
-        for adapter in row["adapters"]:
-            yield f"adapter {adapter['number']} of {row['name']}", pick(adapter, *ADAPTER_SETTINGS)
-    for row in rows["/groups"]:
-        yield row["name"], row["settings"]
-        for resource in row["resources"]:
+        yield vm["name"], devices
+        for adapter in vm["adapters"]:
+            yield f"adapter {adapter['number']} of {vm['name']}", pick(adapter, *ADAPTER_SETTINGS)
+    for group in lists.groups:
+        yield group["name"], group["settings"]
+        for resource in group["resources"]:
             yield resource["name"], resource["settings"]
-    for row in rows["/volumes"]:
+    for row in lists.others["/volumes"]:
         yield row["name"], pick(row, "maintenance", "redirected")
-    for row in rows["/disks"]:
+    for row in lists.others["/disks"]:
         if row["clustered"] and not row["volume"]:
             yield row["name"], pick(row, "maintenance", "role")
-    for row in rows["/networks"]:
+    for row in lists.others["/networks"]:
         yield f"network {row['name']}", pick(row, "role", "metric", "display_name")

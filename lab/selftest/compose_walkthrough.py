@@ -27,6 +27,7 @@ from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.polling import until
 from lab.topology.topology import load_topology
+from protocol.api.attempts import Attempt
 from protocol.tokens import TOKEN_VARIABLE
 
 TIMEOUT_S = 180.0
@@ -156,7 +157,7 @@ class Walkthrough:
             assert ssh.stdout is not None
             print("kept=21; echo ready", file=ssh.stdin, flush=True)
             _expect("the answer by ssh", "ready\n" in ssh.stdout, True)
-            moved = self._hvlab("migrate", vm, "--verify", "full")
+            moved: Attempt = self._hvlab("migrate", vm, "--verify", "full")
             _expect("the migration", (moved["outcome"], moved["verified"]), ("completed", True))
             answer, _ = ssh.communicate("echo $((kept * 2))\n", TIMEOUT_S)
             _expect("the same shell's answer", answer, "42\n")

@@ -16,6 +16,7 @@ from console.model.scripts.lines import (
     size,
 )
 from console.model.state import ClusterState, Data
+from protocol.api.vms import Vm
 from protocol.names import PAGE_BYTES
 from protocol.naming import same_name
 from protocol.units import SECTOR_BYTES
@@ -61,7 +62,7 @@ def _place(state: ClusterState, place: str) -> str:
     return windows_path(rest) if first.endswith(":") else place
 
 
-def lines(request: Request, state: ClusterState, row: Data) -> Iterator[Line]:
+def lines(request: Request, state: ClusterState, row: Vm) -> Iterator[Line]:
     name = row.get("name")
     vm = {"Name": name, "ComputerName": row.get("node")}
     of_vm = {"VMName": name, "ComputerName": row.get("node")}
@@ -207,7 +208,7 @@ def _new_disk(
     yield ps("$vm | Add-VMHardDiskDrive", Path=Code("$disk"))
 
 
-def _drives(request: Request, state: ClusterState, row: Data, of_vm: Data) -> Iterator[Line]:
+def _drives(request: Request, state: ClusterState, row: Vm, of_vm: Data) -> Iterator[Line]:
     name, iso = row["name"], request["path"]
     match request.method, *request.segments[2:]:
         case "POST", "disks":
@@ -239,8 +240,9 @@ def _drives(request: Request, state: ClusterState, row: Data, of_vm: Data) -> It
             yield sh("vm remove-drive", name, slot)
 
 
-def _adapter(request: Request, row: Data, of_vm: Data) -> Iterator[Line]:
-    values, old = request.all(), {"vlan_mode": "Untagged"}
+def _adapter(request: Request, row: Vm, of_vm: Data) -> Iterator[Line]:
+    values = request.all()
+    old_mode = "Untagged"
     options = {"adapter_name" if key == "name" else key: value for key, value in values.items()}
     mac, spoofs = values.get("static_mac"), values.get("mac_spoofing")
     if request.method == "POST":
@@ -258,6 +260,7 @@ def _adapter(request: Request, row: Data, of_vm: Data) -> Iterator[Line]:
         number = request.segments[3]
         for index, old in enumerate(row["adapters"]):
             if str(old["number"]) == number:
+                old_mode = old["vlan_mode"]
                 yield ps(f"$adapter = @({ps('Get-VMNetworkAdapter', **of_vm).text})[{index}]")
                 break
         else:
@@ -282,14 +285,14 @@ def _adapter(request: Request, row: Data, of_vm: Data) -> Iterator[Line]:
             MacAddressSpoofing=None if spoofs is None else ("Off", "On")[spoofs],
         )
     if any("vlan" in key for key in values):
-        mode = values.get("vlan_mode", old["vlan_mode"])
+        mode = values.get("vlan_mode", old_mode)
         is_access = mode == "Untagged" and values.get("vlan_id") and "vlan_mode" not in values
         mode = "Access" if is_access else mode
         ids = {name: values.get(key) for name, key in VLAN_PARAMETERS[mode].items()}
         yield ps(f"$adapter | Set-VMNetworkAdapterVlan -{mode}", **ids)
 
 
-def _checkpoint(request: Request, state: ClusterState, row: Data, vm: Data) -> Iterator[Line]:
+def _checkpoint(request: Request, state: ClusterState, row: Vm, vm: Data) -> Iterator[Line]:
     name, new = row["name"], request["name"]
     if len(request.segments) == 3:
         has_memory = row["wish"] == "on" or row["saved"]
