@@ -172,14 +172,24 @@ def _find_parent(
         locator = posixpath.join("/", posixpath.dirname(child.path), locator)
     wanted = file_key(posixpath.normpath(_VOLUME_OR_DRIVE.sub("", locator)))
 
-    def distance(file: ImageFile) -> tuple[bool, bool]:
+    def distance(file: ImageFile) -> tuple[bool, bool, bool]:
+        is_named = file_key(f"/{file.path}") == wanted
         is_beside_child = _place_of(file) == _place_of(child)
-        return file_key(f"/{file.path}") != wanted, is_beside_child != is_relative
+        # A LUN does not know its volume's name. A copy that was written since has another stamp.
+        has_stamp = is_named and _stamp_of(file) == header[56:60]
+        return not is_named, is_beside_child != is_relative, not has_stamp
 
     for file in sorted(_files_near(child.image), key=distance):
         if (footer := file.footer()) is not None and footer[3] == uuid:
             return file, footer
     return None
+
+
+def _stamp_of(file: ImageFile) -> bytes:
+    footer = file.footer()
+    is_fixed = footer is not None and footer[0] == FIXED
+    footer_at = file.node.size_bytes - SECTOR_BYTES if is_fixed else 0
+    return file.read(footer_at + 24, 4)
 
 
 def _place_of(file: ImageFile) -> Path:

@@ -76,8 +76,9 @@ def _absent_nodes(lists: Lists) -> set[str]:
 
 
 def _listed(promises: Promises, lists: Lists) -> list[str]:
-    """Those of an evicted node are listed again when it returns."""
-    return [*lists.vhds, *filter(lists.is_evicted, promises.ledgers)]
+    """Those of an evicted node are listed again when it returns. A VM may just have moved there."""
+    of_vms = [at for name in lists.vms for at in lists.disks_of(name)]
+    return [*lists.vhds, *filter(lists.is_evicted, [*promises.ledgers, *of_vms])]
 
 
 def _first_disk(lists: Lists, files: Files, vm: str) -> Ledger | None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from protocol.vm_files import node_of
+from protocol.vm_files import node_of, recorded_parent
 from tests.live.model.checkpoints import written_file
 from tests.live.model.file_names import ByPath, file_key, same_file, starts_with
 from tests.live.model.lists import Row
@@ -119,6 +119,8 @@ class Comparison:
         values: dict[str, object] = {}
         for at, fingerprint in snapshot.fingerprints.items():
             if file_key(at) in caught_up or at.endswith(SCRIPTS_SPACE):
+                continue
+            if recorded_parent(at):  # only a pointer to a child, which is checked when it is used
                 continue
             if starts_with(at, *in_use) or self._is_leftover(at) or self._is_created_late(at):
                 continue
