@@ -93,6 +93,9 @@ def _idle_agent(state: CoreState, vm: VmRow, job: Job) -> Agent | Declined:
     """Return a node that can write the VM's files. None can until a lost one has been fenced."""
     # The tree can be read, and a job be ended, without the disks that are gone.
     disks = tuple(disk for disk in vm.spec.disks if disk.file is not DiskFile.MISSING)
+    if job.kind is JobKind.MERGE and vm.checkpoints.is_stale:
+        # Nor does reading it change a parent of other disks: `may_merge` forbids that.
+        disks = tuple(disk for disk in disks if not dependents.children(state, disk))
     vm = replace(vm, spec=replace(vm.spec, disks=disks))
     if reason := requirements.start_blocker(state, vm.spec):
         message = f"The files of VM {vm.name} cannot be changed now: {reason}."

@@ -19,6 +19,7 @@ from coordinator.vms.checkpoints.plans import CreateCheckpoint
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.lifecycle import DeleteVm, StartVm, StopVm
 from coordinator.vms.saving import SaveVm
+from protocol.checkpoints.jobs import Job, JobKind
 from protocol.checkpoints.tree import Layer, Tree
 from protocol.messages import ListedVhd, RemoveFiles
 from protocol.messages.volume_listings import HeaderState
@@ -294,3 +295,14 @@ def test_layer_of_a_vm_that_is_listed_as_detached_is_kept_and_leaves_the_list():
     assert lab.world.ask(DeleteVhdFile(f"Volume1/{path}")).code == "disk-has-checkpoints"
     lab.relist()
     assert usage.vhd_at(lab.state, "Volume1", path) is None
+
+
+def test_outdated_checkpoints_are_read_although_the_disk_has_become_a_parent(lab):
+    differencing_disk(lab, OWN)
+    vm = lab.state.cache.vms[SQL]
+    vm = replace(vm, checkpoints=replace(vm.checkpoints, is_stale=True))
+
+    assigned = workers.with_job(lab.state, vm, Job(1, JobKind.MERGE, 0))
+
+    assert not isinstance(assigned, Declined)
+    assert not workers.may_merge(lab.state, assigned)
