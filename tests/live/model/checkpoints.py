@@ -53,7 +53,8 @@ def through_layers(lists: Lists, files: ByPath) -> ByPath:
         def ledger(path: str, among: list[str], vm=vm, tree=tree, bases=bases):
             layers = (layer for layer in tree.get("layers", ()) if layer["name"] in among)
             top = next((layer["name"] for layer in layers if layer["disk"] == path), None)
-            return files.get(f"{vm.home}/{vm.folder}/checkpoints/{top}" if top else bases.get(path))
+            base = bases.get(path, "")  # a restored row may lack a disk that the checkpoint has
+            return files.get(f"{vm.home}/{vm.folder}/checkpoints/{top}" if top else base)
 
         for checkpoint in tree.get("checkpoints", ()):
             paths = (disk["path"] for disk in checkpoint["spec"].get("disks", ()))
