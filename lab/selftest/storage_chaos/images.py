@@ -127,7 +127,10 @@ def disk_pieces(file: ImageFile, start: int = 0, stop: int | None = None) -> Ite
     kind, header_at, size, _ = footer
     wanted = [range(start, size if stop is None else min(stop, size))]
     while kind != FIXED:
-        header, missing = file.read(header_at, 1024), list[range]()
+        header = file.read(header_at, 1024)
+        # A merge appends a header, which extents that were read a moment ago do not cover.
+        assert header.startswith(b"cxsparse"), f"{file.path} has no header at byte {header_at}"
+        missing = list[range]()
         for part in wanted:
             for run, offset in _runs(file, header, part):
                 if offset is None or header[MERGED_AT]:
