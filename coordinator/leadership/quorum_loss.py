@@ -4,13 +4,15 @@ Quorum is missing in two ways: too few voters reach the coordinator, which then 
 reach the coordinator but not each other, so that no member has a lease. Neither is a loss at once,
 because agents reconnect and a witness is taken over from a dead holder.
 
-The loss is stored in the cluster row, so that followers show it and it is logged only once.
+The loss is stored in the cluster row, so that followers show it and it is logged only once. A
+stopped cluster has no quorum to lose, so turning its nodes off is stored without an event.
 """
 
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.leadership import leading, staleness
+from coordinator.membership.shutdown import RunState, run_state
 from coordinator.quorum import majority, service
 from coordinator.quorum.arbitration import have_quorum_with_witness, holds_witness, vote_configs
 from coordinator.quorum.assignment import leased_members, responsive_members
@@ -41,12 +43,10 @@ class RecordQuorum(InternalPlan):
         row, is_lost = core_state.cache.cluster, self.loss is not None
         if row is None or row.quorum_lost == is_lost:
             return None
-        return WriteSet(
-            puts=((CLUSTER, replace(row, quorum_lost=is_lost).data()),),
-            log_entries=()
-            if self.loss is None
-            else (self.loss, *service.entries_for_loss(core_state)),
-        )
+        puts = ((CLUSTER, replace(row, quorum_lost=is_lost).data()),)
+        if self.loss is None or run_state(core_state) is RunState.STOPPED:
+            return WriteSet(puts=puts)
+        return WriteSet(puts=puts, log_entries=(self.loss, *service.entries_for_loss(core_state)))
 
 
 class QuorumMonitor:

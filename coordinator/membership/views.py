@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.membership import dropouts, joining, links
+from coordinator.membership.shutdown import RunState, run_state
 from coordinator.membership.stopping import OPERATOR_STOPPED, QUARANTINED, leave_reason
 from coordinator.networks.networks import as_member
 from coordinator.quorum import arbitration, force, majority, service
@@ -21,7 +22,8 @@ LINKS_BROKEN = "its links to the remaining members are broken"
 OPERATOR_EVICTED = "an operator has evicted it"
 RESTARTED = "it restarted with a new incarnation"
 UNREACHABLE = "it missed heartbeats on all networks"
-PLANNED = (OPERATOR_STOPPED, OPERATOR_EVICTED, QUARANTINED)
+CLUSTER_STOPPED = "the cluster is stopped"
+PLANNED = (OPERATOR_STOPPED, OPERATOR_EVICTED, QUARANTINED, CLUSTER_STOPPED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,6 +272,8 @@ class CommitView(InternalPlan):
             return None
         before = set() if row.held is None else {m.incarnation for m in row.held.members}
         gone = [out for out in row.dropped if out.incarnation in before]
+        if run_state(core_state) is RunState.STOPPED:  # no node runs the service, so none can fail
+            gone = [replace(out, reason=CLUSTER_STOPPED) for out in gone]
         log_entries = [_removal_entry(core_state, out, self.number) for out in gone]
         cut_off = (out.node for out in gone if _was_cut_off(out))
         log_entries += service.entries_for_removal(core_state, cut_off)

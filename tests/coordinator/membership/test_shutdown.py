@@ -5,6 +5,7 @@ from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.quorum.force import ForceQuorum
 from coordinator.vms.lifecycle import StartVm
+from protocol.event_ids import EventId
 from protocol.names import Verify
 from tests.coordinator.driver import another, formed, with_vm
 from tests.coordinator.operating import accepted, add_vm, node_states, placement, refusal
@@ -127,3 +128,24 @@ def test_a_forced_start_that_ignores_persistent_state_restarts_nothing():
     assert world.vm("lost")["state"] == "Offline"
     accepted(world, StartVm("lost"))
     assert world.running()["a"] == ["here", "lost"]
+
+
+def test_turning_off_the_nodes_of_a_stopped_cluster_is_no_failure():
+    world, _, _ = stopped()
+    for node in "cba":
+        world.die(node)
+        world.after(3 * DETECTED_S)
+
+    assert EventId.NODE_LEFT in world.events()
+    assert EventId.NODE_REMOVED not in world.events()
+    assert EventId.QUORUM_LOST not in world.events()
+
+
+def test_quorum_can_be_lost_while_vms_are_still_stopping():
+    world = with_vm(formed())
+    world.die("a")
+    accepted(world, StopCluster(), 0)
+    world.die("b")
+    world.after(3 * DETECTED_S)
+
+    assert EventId.QUORUM_LOST in world.events()
