@@ -19,6 +19,7 @@ class HostSettings(TypedDict):
     migration_networks: Annotated[str, HOST["migration_networks"]]
     metering_interval_hours: Annotated[int, HOST["metering_interval_hours"]]
     memory_reserve_mb: Annotated[int, HOST["memory_reserve_mb"]]
+    logical_processors: Annotated[int, HOST["logical_processors"]]
 
 
 class VmSettings(TypedDict):

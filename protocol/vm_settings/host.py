@@ -78,5 +78,12 @@ _SETTINGS = (
         "Memory reserve",
         "MiB of the node's memory that the host keeps for itself, and gives to no VM.",
     )._replace(minimum=0, maximum=2**32 - 1, has_effect=True),
+    _setting(
+        "logical_processors",
+        0,
+        "Logical processors",
+        "How many logical processors the host has, or 0 if that is not stated. In a strict lab, "
+        "a VM with more virtual processors cannot run there.",
+    )._replace(minimum=0, maximum=4096, has_effect=True),
 )
 HOST_SETTINGS = {setting.name: setting for setting in _SETTINGS}

@@ -157,6 +157,8 @@ def _host_settings(node: str, values: Data) -> Iterator[Line]:
         yield ps_remark("The networks are not included: Add-VMMigrationNetwork adds one at a time.")
     if values.pop("memory_reserve_mb", None) is not None:
         yield ps_remark("The memory reserve is not included: Windows chooses its own.")
+    if values.pop("logical_processors", None) is not None:
+        yield ps_remark("The logical processors are not included: they are the host's hardware.")
     hours = values.pop("metering_interval_hours", None)
     given = {
         HOST_PARAMETERS[key]: literal(value) if isinstance(value, bool) else value

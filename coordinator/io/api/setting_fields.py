@@ -80,6 +80,7 @@ _DUMPED_ONLY_IF_SET = frozenset(
         "network_demand",
         "resource_metering",
         "memory_reserve_mb",
+        "logical_processors",
         "configuration_folder",
     }
 )
