@@ -7,7 +7,8 @@ from dataclasses import dataclass, replace
 from urllib.parse import unquote
 
 from hvlab.calls import Call
-from lab.rehearsal.plan import Case, Fault, was_restarted
+from lab.rehearsal.faults.case import Case
+from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.run import Place, Run, is_about
 from lab.rehearsal.snapshot import Item, Row
 from protocol.event_ids import EventId
@@ -117,17 +118,8 @@ def _finding(code: Code, harms: Iterable[Harm], prefix: str = "") -> list[Findin
 class _Comparison:
     def __init__(self, clean: Run, case: Case, run: Run) -> None:
         self.clean, self.case, self.run = clean, case, run
-        is_at_start = case.fault in (Fault.NODE_DOWN, Fault.NODE_PAUSED)
-        self.victims = run.killed | ({case.node} if is_at_start else set())
-        """The nodes that the fault has made unusable. A script may rightly leave them alone."""
-
-        failures = run.events_of(EventId.RESOURCE_FAILED)
-        self.displaced = {
-            *(name for name, vm in run.before.vms.items() if vm != clean.before.vms.get(name)),
-            *(name for node in run.killed for name in run.before.vms_on(node)),
-            *(event["vm"] for event in failures if event["node"] in run.killed),
-        }
-        """The VMs that the fault has stopped or moved."""
+        self.excuses = case.excuses(clean, run)
+        self.victims, self.displaced = self.excuses.nodes, self.excuses.vms
 
         # A call that the fault has stopped has sent nothing, so only the clean run has its targets.
         self.failed = [
@@ -277,7 +269,7 @@ class _Comparison:
                 yield f"{item} is still there"
         for vm in sorted(_exported(clean) - _exported(run) - self.displaced):
             yield f"{vm} was not exported"
-        for vm in sorted(_reverted(clean) - _reverted(run) - self.displaced):
+        for vm in sorted(_reverted(clean, self.case) - _reverted(run, self.case) - self.displaced):
             yield f"no checkpoint of {vm} was applied"
 
     def _wrong_settings(self) -> Iterator[tuple[tuple[str, str], object]]:
@@ -306,7 +298,7 @@ class _Comparison:
             was_paused = name in run.before.nodes and run.before.nodes[name].is_paused
             if node.is_paused and node.is_up and not was_paused and not resumes:
                 yield _last_call_on(pauses, name), f"{name} stays paused"
-        if self.case.fault is Fault.CALL_FAILS and self.case.call is self.clean.changes[-1]:
+        if self.excuses.cleanup:
             return
         done = [call for call in run.changes if call.result == "ok"] or run.changes
         for (owner, name), value in self._wrong_settings():
@@ -351,13 +343,12 @@ def _exported(run: Run) -> set[str]:
     return {vm for vm in run.before.vms if outcomes.get(vm) == EventId.TRANSFER_PROGRESSED}
 
 
-def _reverted(run: Run) -> set[str]:
+def _reverted(run: Run, case: Case) -> set[str]:
     """Return the VMs to which the script has applied a checkpoint."""
     calls = [
         call
         for call in run.changes
-        if any(write.endswith("/apply") for write in call.writes)
-        and (call.result != "failed" or call.fault == Fault.REPLY_LOST)
+        if any(write.endswith("/apply") for write in call.writes) and case.took_effect(call)
     ]
     return {vm for vm in run.before.vms if any(is_about(call, vm) for call in calls)}
 

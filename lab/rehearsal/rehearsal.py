@@ -8,8 +8,10 @@ from dataclasses import dataclass, replace
 from cli.errors import CliError, Inconclusive, UsageError
 from lab.errors import LabError
 from lab.home import Home
+from lab.rehearsal.faults.case import Case
+from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.judge import Code, find_disturbance, find_unanswered_prompt, judge
-from lab.rehearsal.plan import Case, plan_cases, was_restarted
+from lab.rehearsal.plan import plan_cases
 from lab.rehearsal.report import describe_place
 from lab.rehearsal.results import CaseResult, Evidence, Results
 from lab.rehearsal.run import Run

@@ -4,8 +4,9 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from lab.rehearsal.faults.case import Case
 from lab.rehearsal.judge import Code, Finding
-from lab.rehearsal.plan import Case, Fault
+from lab.rehearsal.plan import rank
 from lab.rehearsal.run import Place, Run
 from lab.rehearsal.subject import Subject
 from lab.scenarios.expectations import Verdict
@@ -71,10 +72,10 @@ class Results:
     def findings(self) -> list[Evidence]:
         """The gravest first."""
 
-        def rank(evidence: Evidence) -> tuple[int, int]:
-            return list(Code).index(evidence.finding.code), list(Fault).index(evidence.case.fault)
+        def order(evidence: Evidence) -> tuple[int, int]:
+            return list(Code).index(evidence.finding.code), rank(evidence.case)
 
-        return sorted(self.evidence.values(), key=rank)
+        return sorted(self.evidence.values(), key=order)
 
     def other_cases(self, evidence: Evidence) -> list[str]:
         """Return the names of the other cases that have the same finding on the same line."""

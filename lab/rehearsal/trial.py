@@ -7,31 +7,27 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from cli.errors import Inconclusive
-from cli.paths import path
 from lab.cluster import Cluster
 from lab.errors import LabError
-from lab.faults.armed import ArmedFault, Trigger, armed, on_trigger
 from lab.faults.breakpoints import Hit
-from lab.faults.power import NodePower
 from lab.home import Home
 from lab.polling import Poll
 from lab.process.procfs import send_signal, stat
 from lab.rehearsal.clock import Field, shared_clock
-from lab.rehearsal.labs import SLOW_IN_USE_BYTES, new_cluster, shortened
+from lab.rehearsal.faults.case import Case
+from lab.rehearsal.faults.injector import Injector
+from lab.rehearsal.labs import new_cluster, shortened
 from lab.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObserver
 from lab.rehearsal.pacing import BLOCKED_AFTER_S, BLOCKED_SPEED, Wait
-from lab.rehearsal.plan import Case, Fault
 from lab.rehearsal.run import Hang, Place, Run
 from lab.rehearsal.script_process import ScriptProcess, running_script
 from lab.rehearsal.subject import Subject
+from lab.rehearsal.writes import Effect, has_effect
 from lab.topology.topology import Topology
 from protocol.api.attempts import Attempt
-from protocol.migration_options import RATE_BYTES_PER_S_MIN
-from protocol.names import Step
 
-CRAWL_LEASES, CRAWL_SCRIPT_S = 1.5, 600.0
-"""How long a slow migration takes in real time, and for a script that sleeps meanwhile."""
+CRAWL_SCRIPT_S = 600.0
+"""How long a slow migration takes for a script that sleeps meanwhile."""
 
 LOOK_INTERVAL_S = 2.0
 """Between looks at the cluster while the script does not wait for one."""
@@ -61,14 +57,21 @@ class Setup:
         return min(self.hang_after_s, KNOWN_HANG_S if place in self.known_hangs else math.inf)
 
 
-async def run_trial(setup: Setup, case: Case | None, home: Home, *, is_patient: bool) -> Run:
-    """Return the run; the clean one without a case. Raises Inconclusive if the fault missed."""
-    topology = shortened(setup.topology, is_patient=is_patient, slow_vm=case.vm if case else "")
+async def run_trial(
+    setup: Setup, case: Case | None, home: Home, *, is_patient: bool, script_runs: int = 1
+) -> Run:
+    """Return the run; the clean one without a case. Raises Inconclusive if the fault missed.
+
+    `script_runs` is how often a clean run starts the script.
+    """
+    slow_vm = case.slow_vm if case else ""
+    topology = shortened(setup.topology, is_patient=is_patient, slow_vm=slow_vm)
     async with (
         new_cluster(topology.with_winrm(setup.subject.is_program), home) as cluster,
         contextlib.AsyncExitStack() as resources,
     ):
-        return await _Trial(replace(setup, topology=topology), case, cluster, resources).run()
+        trial = _Trial(replace(setup, topology=topology), case, cluster, resources)
+        return await trial.run(case.script_runs if case else script_runs)
 
 
 class _Trial:
@@ -79,34 +82,35 @@ class _Trial:
         cluster: Cluster,
         resources: contextlib.AsyncExitStack,
     ) -> None:
-        self.setup, self.case, self.resources = setup, case, resources
-        self.fault = case.fault if case else None
+        self.setup, self.case = setup, case
         self.cluster = ClusterObserver(cluster, lease_s=setup.topology.clocks.grant_s)
         self.script = ScriptObserver(cluster.lab)
         self.clock = resources.enter_context(shared_clock(self.script.folder))
-        self.armed: ArmedFault | None = None
+        self.injector = Injector(
+            cluster=cluster,
+            topology=setup.topology,
+            resources=resources,
+            settle=self._settle,
+            kill_script=self._interrupt,
+        )
         self.process: ScriptProcess | None = None
-        self.was_interrupted = False
         self.output = ""
         self.crawl_ends_s = math.inf
         """The total of skipped time at which a slow migration must be waited for in real time."""
 
-    async def run(self) -> Run:
+    async def run(self, script_runs: int) -> Run:
         await self._settle()
         if self.case is not None:
-            await self._inject(self.case)
+            await self.case.arm(self.injector)
         before, earlier_events = await self.cluster.snapshot(), len(self.cluster.events)
         began_at = time.time()
         ending = await self._execute()
-        if self.was_interrupted:
-            self.output += "\n(hvlab killed the script here, and ran it again)\n"
+        await self.injector.verify()
+        for _ in range(script_runs - 1):
+            if self.case is not None:
+                self.output += "\n(hvlab killed the script here, and ran it again)\n"
             ending = await self._execute()
-        elif self.fault is Fault.INTERRUPTED:
-            raise Inconclusive("the script did not make that call this time")
-        if self.armed is not None:
-            await self.armed.verify()
         self.script.read()
-        killed = self.armed.victims if self.armed and self.armed.name == "kill" else ()
         after = await self.cluster.snapshot()
         attempts: list[Attempt] = await self.cluster.get("/attempts")
         return Run(
@@ -120,7 +124,7 @@ class _Trial:
             gaps=self.script.gaps(),
             prompts=self.script.prompts(),
             output=self.output,
-            killed=frozenset(killed),
+            killed=self.injector.killed,
             sent_bytes={attempt["attempt"]: attempt["wire_bytes"] for attempt in attempts},
             began_at=began_at,
             seconds=time.time() - began_at,
@@ -128,57 +132,18 @@ class _Trial:
 
     # ---- faults
 
-    async def _inject(self, case: Case) -> None:
-        lab, call = self.cluster.lab, case.call
-        trigger = None if call is None else Trigger(call.cmdlet, nth=case.nth, line=call.line)
-        match case.fault:
-            case Fault.NODE_DOWN:
-                await NodePower(lab, case.node).shut_down()
-                await self._settle()
-            case Fault.NODE_PAUSED:
-                await self.cluster.cluster.api.post(path("nodes", case.node, "pause"), {})
-                await self._settle()
-            case Fault.INTERRUPTED if trigger is not None:
-                interrupting = on_trigger(lab, replace(trigger, after=True), self._interrupt)
-                await self.resources.enter_async_context(interrupting)
-            case Fault.TARGET_DIES | Fault.SOURCE_DIES:
-                role = "target" if case.fault is Fault.TARGET_DIES else "source"
-                await self._arm("kill", role, Trigger(Step.FIRST_ROUND.value, case.migration))
-            case Fault.MIGRATION_CRAWLS:
-                crawl_s = CRAWL_LEASES * self.setup.topology.clocks.grant_s
-                size_bytes = max(case.sent_bytes, SLOW_IN_USE_BYTES)
-                rate = max(RATE_BYTES_PER_S_MIN, round(size_bytes / crawl_s))
-                await self._arm(case.fault, case.vm, trigger, rate_bytes_per_s=rate)
-            case _:
-                await self._arm(case.fault, case.node, trigger)
-
-    async def _arm(
-        self, name: str, target: str, trigger: Trigger | None, **parameters: object
-    ) -> None:
-        arming = armed(self.cluster.lab, name, target, trigger, parameters=parameters, heals=False)
-        self.armed = await self.resources.enter_async_context(arming)
-
     async def _interrupt(self, hit: Hit) -> None:
         """Kill the script, and the pwsh that made the call: over WinRM, that is not its child."""
         assert self.process is not None
-        self.was_interrupted = True
         await self.process.kill()
         self.script.read()
         calls = [call for call in self.script.calls if call.cmdlet == hit["cmdlet"]]
         if calls and (caller := stat(calls[-1].pid)):
             send_signal(caller.process, signal.SIGKILL)
 
-    async def _has_hit(self, fault: Fault) -> bool:
-        if self.armed is None or self.fault is not fault:
-            return False
-        try:
-            await self.armed.verify()
-        except Inconclusive:
-            return False
-        return True
-
     async def _held_node(self) -> str:
-        return self.case.node if self.case and await self._has_hit(Fault.STAYS_DOWN) else ""
+        node = self.case.held_node if self.case else ""
+        return node if node and await self.injector.has_hit() else ""
 
     # ---- the script and its clock
 
@@ -256,7 +221,7 @@ class _Trial:
         call = self.script.open_change()
         if call is None or self.script.sleep_at > call.at:
             return self.script.spinning_at
-        if any(write.startswith("POWER ") for write in call.writes):
+        if has_effect(call, Effect.RESTART_NODE, Effect.POWER_OFF_NODE):
             # The cluster looks idle while the program that restarts the node is still loading.
             is_blocked = bool(await self._held_node())
         else:
@@ -269,11 +234,8 @@ class _Trial:
         clock, began_at = self.clock, time.time()
         is_at_rest = await self.cluster.look(await self._held_node())
         migrating = {vm["name"] for vm in self.cluster.vms if vm["attempt"] is not None}
-        is_crawling = (
-            self.case is not None
-            and self.case.vm in migrating
-            and await self._has_hit(Fault.MIGRATION_CRAWLS)
-        )
+        slow_vm = self.case.slow_vm if self.case else ""
+        is_crawling = slow_vm in migrating and await self.injector.has_hit()
         if is_crawling:
             self.crawl_ends_s = min(self.crawl_ends_s, clock[Field.SKIPPED_S] + CRAWL_SCRIPT_S)
         if not (is_at_rest or is_crawling):

@@ -4,8 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from lab.rehearsal.faults.calls import CallFails, ReplyLost
+from lab.rehearsal.faults.migrations import MigrationFails, TargetDies
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
-from lab.rehearsal.plan import Case, Fault
 from lab.rehearsal.run import Hang, Place
 from lab.rehearsal.snapshot import Item, VmState
 from tests.lab.rehearsal.runs import (
@@ -22,8 +23,8 @@ from tests.lab.rehearsal.runs import (
     run,
 )
 
-FAILS = Case(fault=Fault.MIGRATION_FAILS, call=DRAIN)
-DIES = Case(fault=Fault.TARGET_DIES, call=DRAIN)
+FAILS = MigrationFails(call=DRAIN)
+DIES = TargetDies(call=DRAIN)
 SAVE = event(2.5, 9034, "node2", "vm1")
 OFF = VmState(node="node2", power="Off", is_wanted=False)
 
@@ -64,7 +65,7 @@ def test_vm_is_left_down_unless_its_start_is_what_failed():
     clean = run(calls=[stop, start], events=[event(1.5, 1204, "node2", "vm1")])
     left = replace(clean, after=cluster(vm1=OFF), calls=[stop], exit_code=1)
     tried = replace(left, calls=[stop, call(3, "Start-VM", result="failed", fault="call-fails")])
-    case = Case(fault=Fault.CALL_FAILS, call=start)
+    case = CallFails(call=start)
 
     assert findings(clean, left) == [("outage", 1)]
     assert findings(clean, tried, case) == []
@@ -107,7 +108,7 @@ def test_volume_or_core_group_must_move_only_if_the_script_moves_it(key):
     clean = run(owned_by("node2"), owned_by("node1"), calls=[move])
     failed = call(4, "Move-It", result="failed", fault="call-fails")
     stayed = replace(clean, after=clean.before, calls=[failed])
-    case = Case(fault=Fault.CALL_FAILS, call=move)
+    case = CallFails(call=move)
 
     assert findings(clean, stayed, case) == [("false-success", 4)]
     assert findings(clean, replace(stayed, after=owned_by("node3")), case) == []
@@ -117,11 +118,12 @@ def test_volume_or_core_group_must_move_only_if_the_script_moves_it(key):
 
 def test_checkpoint_must_be_applied_but_the_reply_may_be_lost():
     restore = call(4, "Restore-VMSnapshot", "POST /vms/vm1/checkpoints/old/apply")
-    clean, case = run(calls=[restore]), Case(fault=Fault.CALL_FAILS, call=restore)
+    clean, case = run(calls=[restore]), CallFails(call=restore)
     failed = replace(restore, result="failed")
 
     assert findings(clean, run(calls=[failed]), case) == [("false-success", 4)]
-    assert findings(clean, run(calls=[replace(failed, fault="reply-lost")]), case) == []
+    lost = run(calls=[replace(failed, fault="reply-lost")])
+    assert findings(clean, lost, ReplyLost(call=restore)) == []
 
 
 def test_prompt_puts_harm_in_doubt_unless_the_clean_run_asked_too():

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import junitparser
 
+from lab.rehearsal.faults.calls import CallFails
 from lab.rehearsal.judge import Code, Finding
 from lab.rehearsal.page import as_html
-from lab.rehearsal.plan import Case, Fault
 from lab.rehearsal.report import as_json, as_junit, as_text
 from lab.rehearsal.results import CaseResult, Evidence, Results
 from lab.rehearsal.run import Place
@@ -19,7 +19,7 @@ MACHINE = Machine("a machine", (0, 0, 0))
 
 
 def results_with(text, code=Code.OUTAGE):
-    case, finding = Case(fault=Fault.CALL_FAILS, call=DRAIN), Finding(code, Place(SCRIPT, 1), text)
+    case, finding = CallFails(call=DRAIN), Finding(code, Place(SCRIPT, 1), text)
     run = replace(DRAINED, output=text, calls=[replace(DRAIN, error=text)])
     return Results(
         subject=Subject(name=text, arguments=[text], path=SCRIPT, text=text),

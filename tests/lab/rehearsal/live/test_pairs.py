@@ -10,7 +10,7 @@ import yaml
 from lab.home import Home
 from lab.process.fork_server import use_fork_server
 from lab.rehearsal.judge import judge
-from lab.rehearsal.plan import Fault, plan_cases
+from lab.rehearsal.plan import plan_cases
 from lab.rehearsal.rehearsal import Rehearsal
 from lab.rehearsal.results import Results
 from lab.rehearsal.subject import load_program, load_script
@@ -46,7 +46,7 @@ async def findings_of(pair, version, folder):
     assert (clean.exit_code, clean.gaps) == (0, []), clean.output
     cases = [case for case in plan_cases(clean) if case.name.partition(":")[0] == pair["case"]]
     # A patient lab crawls for longer, so that a slow script cannot miss it.
-    is_patient = cases[0].fault is Fault.MIGRATION_CRAWLS
+    is_patient = bool(cases[0].slow_vm)
     run = await rehearsal.undisturbed_run(cases[0], home, is_patient=is_patient)
 
     findings = judge(clean, cases[0], run)

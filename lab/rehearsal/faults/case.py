@@ -1,0 +1,126 @@
+"""The base class of a rehearsal's faults. An instance is one case: a fault at one place."""
+
+import abc
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import ClassVar, Self
+
+from hvlab.calls import Call
+from lab.faults.armed import Trigger
+from lab.rehearsal.faults.injector import Injector
+from lab.rehearsal.run import Run
+from protocol.event_ids import EventId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Excuses:
+    """What is the fault's doing, and so does not count against the script."""
+
+    nodes: frozenset[str] = frozenset()
+    """The fault has made them unusable. A script may rightly leave them alone."""
+
+    vms: frozenset[str] = frozenset()
+    """The fault has stopped or moved them."""
+
+    items: frozenset[str] = frozenset()
+    """The fault has created them. Each is the `str` of an `Item`."""
+
+    cleanup: bool = False
+    """Whether the fault defeats the very call that would undo the script's changes."""
+
+
+@dataclass(frozen=True, slots=True)
+class NotTried:
+    fault: str
+    """The name of a fault, or of one case."""
+
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Case(abc.ABC):
+    fault: ClassVar[str]
+    """The first part of a case's name."""
+
+    summary: ClassVar[str]
+    """What happens, with the placeholders {call} and {case}."""
+
+    advice: ClassVar[str]
+    """How a script guards against the fault."""
+
+    script_runs: ClassVar[int] = 1
+    """How often the script is started on the case's lab."""
+
+    call: Call | None = None
+    """The call of the clean run that the fault is armed for. None if the fault is there at once."""
+
+    nth: int = 1
+    """Which call of that cmdlet on that line it is."""
+
+    node: str = ""
+
+    # ---- where it fits
+
+    @classmethod
+    def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
+        """Yield the cases for a call that has not failed in the clean run."""
+        yield from ()
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        """Yield the cases that need no call, the most telling first."""
+        yield from ()
+
+    # ---- how it is armed
+
+    @abc.abstractmethod
+    async def arm(self, injector: Injector) -> None:
+        """Called on a cluster at rest, before the script starts."""
+
+    @property
+    def trigger(self) -> Trigger | None:
+        if self.call is None:
+            return None
+        return Trigger(self.call.cmdlet, nth=self.nth, line=self.call.line)
+
+    @property
+    def held_node(self) -> str:
+        """The node whose boot the fault holds up. The cluster is at rest without it."""
+        return ""
+
+    @property
+    def slow_vm(self) -> str:
+        """The VM whose migration the fault slows. The script's sleeps are skipped meanwhile."""
+        return ""
+
+    # ---- whom it excuses
+
+    def excuses(self, clean: Run, run: Run) -> Excuses:
+        failures = run.events_of(EventId.RESOURCE_FAILED)
+        vms = {
+            *(name for name, vm in run.before.vms.items() if vm != clean.before.vms.get(name)),
+            *(name for node in run.killed for name in run.before.vms_on(node)),
+            *(event["vm"] for event in failures if event["node"] in run.killed),
+        }
+        return Excuses(nodes=run.killed, vms=frozenset(vms))
+
+    def took_effect(self, call: Call) -> bool:
+        """Return whether a call of this case's run has done its work."""
+        return call.result != "failed"
+
+    # ---- its description
+
+    @property
+    def name(self) -> str:
+        if self.call is None:
+            return f"{self.fault}@{self.node}"
+        name = f"{self.fault}@{self.call.cmdlet}:{self.call.line}"
+        return name if self.nth == 1 else f"{name}:{self.nth}"
+
+    @property
+    def description(self) -> str:
+        call = "its restart"
+        if self.call is not None:
+            repetition = "" if self.nth == 1 else f", call {self.nth}"
+            call = f"{self.call.cmdlet} (line {self.call.line}{repetition})"
+        return self.summary.format(call=call, case=self)

@@ -1,0 +1,41 @@
+"""The fault of a restart: the node does not come back."""
+
+from collections.abc import Iterator
+from typing import Self
+
+from hvlab.calls import Call
+from lab.rehearsal.faults.case import Case
+from lab.rehearsal.faults.injector import Injector
+from lab.rehearsal.run import Run
+from lab.rehearsal.writes import Effect, targets_of
+
+
+def was_restarted(run: Run, node: str) -> bool:
+    before, after = run.before.nodes.get(node), run.after.nodes.get(node)
+    return before is not None and after is not None and after.boot not in ("", before.boot)
+
+
+class StaysDown(Case):
+    fault = "stays-down"
+    summary = "{case.node} does not return from {call}"
+    advice = "Wait for the node with a timeout, and stop if it has not come back."
+
+    @classmethod
+    def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
+        for node in targets_of(call, Effect.RESTART_NODE):
+            yield cls(call=call, node=node)
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        """A program such as shutdown.exe restarts a node without an entry in the call log."""
+        logged = {node for call in clean.changes for node in targets_of(call, Effect.RESTART_NODE)}
+        for name, node in clean.before.nodes.items():
+            if node.is_up and was_restarted(clean, name) and name not in logged:
+                yield cls(node=name)
+
+    async def arm(self, injector: Injector) -> None:
+        await injector.arm("stays-down", self.node, self.trigger)
+
+    @property
+    def held_node(self) -> str:
+        return self.node
