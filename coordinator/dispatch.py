@@ -22,6 +22,7 @@ import coordinator.properties
 import coordinator.quorum.force
 import coordinator.quorum.reconfigure
 import coordinator.resources.control
+import coordinator.resources.maintenance
 import coordinator.resources.names
 import coordinator.storage.disks.fence_override
 import coordinator.storage.disks.plans

@@ -179,7 +179,7 @@ def set_mode(name: str, what: str, on: bool) -> Command:
                     session,
                     path("vms", vm),
                     lambda now: now["state"] != "OfflinePending",
-                    lambda now: f"{now['name']} is still being turned off",
+                    lambda now: f"{now['name']} is still being stopped",
                 )
             return await watch.show(row, lambda: views.volume(row))
 
@@ -198,7 +198,7 @@ def redirect(name: Volume, state: OnOff) -> Command:
 )
 @api_command
 def maintenance(name: Volume, state: OnOff) -> Command:
-    """Turn maintenance mode on or off. VMs with files on the volume are turned off first."""
+    """Turn maintenance mode on or off. VMs with files on the volume are stopped first."""
     return set_mode(name, "maintenance", parse_on_off(state))
 
 

@@ -65,6 +65,7 @@ def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
         if spec.guest is not None and agent.supports(Capability.MULTIPLE_PROCESSORS):
             spec = replace(spec, booted_processors=vm.settings.processor_count)
         spec = mac_addresses.without_taken(state, vm.name, spec)
+        spec = mac_addresses.without_foreign(state, node, spec)
     return replace(
         vm,
         spec=mac_addresses.with_assigned(state, node, spec),

@@ -12,7 +12,7 @@ from coordinator import preconditions
 from coordinator.drives import isos
 from coordinator.groups import capabilities, capacity, migration_slots, processors, releases
 from coordinator.groups.rules import affinity
-from coordinator.networks import links, switches
+from coordinator.networks import links, mac_addresses, switches
 from coordinator.networks.networks import migration_networks
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
@@ -54,6 +54,7 @@ class Arrival(enum.Enum):
     """It stays off, and needs an owner because its own was lost or evicted."""
 
 
+STARTS = frozenset({Arrival.START, Arrival.RESTART, Arrival.COLD})
 MOVES = frozenset({Arrival.COLD, Arrival.QUICK, Arrival.LIVE, Arrival.AT_REST})
 """The arrivals for which the VM's owner is no candidate."""
 
@@ -295,6 +296,8 @@ def has_a_recent_agent(need: Need, node: NodeName) -> Obstacle | None:
 
 def connects_its_adapters(need: Need, node: NodeName) -> Obstacle | None:
     spec = need.vm.spec
+    if need.arrival in STARTS and mac_addresses.has_own_range(need.state, node):
+        spec = mac_addresses.without_foreign(need.state, node, spec)
     refusal = switches.check(need.state, node, need.vm.name, spec)
     if refusal is None:
         return None

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.requests import Request
+from coordinator.storage.vm.moves import DiskPaths
 from protocol.names import NodeName, Priority, Verify, VmName
 
 
@@ -23,3 +24,5 @@ class MigrateVm(Request):
     priority: Priority | None = None
     storage: str = ""
     """The shared volume or the folder of the target to which its files move with it, if any."""
+
+    disk_paths: DiskPaths = ()

@@ -42,7 +42,9 @@ def begin(
     if place is not None and options.encrypted:
         message = "Files are copied to local storage unencrypted: migrate without encryption."
         return Declined(ErrorCode.BAD_TRAVEL, message, is_lab_limit=True)
-    moving = moves.check_shared_nothing(state) or moves.begin(state, vm, body.storage, target)
+    moving = moves.check_shared_nothing(state) or moves.begin(
+        state, vm, body.storage, target, body.disk_paths
+    )
     if isinstance(moving, Declined):
         return moving
     assert moving.move is not None, vm.name

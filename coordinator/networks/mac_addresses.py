@@ -9,6 +9,7 @@ from coordinator.store.rows import NodeRow
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmName, VmSpec
 from protocol.vm_settings.adapter_list import adapters_of, macs_of, with_adapters
+from protocol.windows.personalities import Feature
 
 
 def mac_range(node: NodeRow) -> tuple[str, str]:
@@ -36,8 +37,7 @@ def _free(state: CoreState, node: NodeName, spec: VmSpec) -> Iterator[str]:
 
 def has_room(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """Return whether `node` has an address for each adapter that has none yet."""
-    row = state.cache.nodes.get(node)
-    if row is None or not (row.network.mac_minimum or row.network.mac_maximum):
+    if not has_own_range(state, node):
         return True
     needed = macs_of(spec).count("")
     return len(list(islice(_free(state, node, spec), needed))) == needed
@@ -53,6 +53,28 @@ def without_taken(state: CoreState, vm: VmName, spec: VmSpec) -> VmSpec:
         for adapter in adapters_of(spec)
     ]
     return with_adapters(spec, adapters)
+
+
+def without_foreign(state: CoreState, node: NodeName, spec: VmSpec) -> VmSpec:
+    """Return `spec` without the dynamic addresses that a cold start on `node` replaces.
+
+    Hyper-V replaces those outside the host's range. A saved VM resumes with the ones that it has.
+    """
+    row = state.cache.nodes.get(node)
+    if row is None or spec.saved is not None or not state.cache.supports(Feature.MAC_REGENERATION):
+        return spec
+    first, last = mac_range(row)
+    adapters = [
+        adapter if first <= adapter.dynamic_mac <= last else replace(adapter, dynamic_mac="")
+        for adapter in adapters_of(spec)
+    ]
+    return with_adapters(spec, adapters)
+
+
+def has_own_range(state: CoreState, node: NodeName) -> bool:
+    """Return whether an operator has set the node's range. Only such a range can be used up."""
+    row = state.cache.nodes.get(node)
+    return row is not None and bool(row.network.mac_minimum or row.network.mac_maximum)
 
 
 def with_assigned(state: CoreState, node: NodeName, spec: VmSpec) -> VmSpec:

@@ -183,7 +183,8 @@ def _must_go_offline(state: CoreState, vm: VmRow) -> bool:
     if node is not None and node.draining and node.drain and node.drain.force and not vm.on:
         return True  # one that is on was only to be moved, and can still be live migrated
     disks = requirements.rows_for(state, vm.spec)
-    return holding.is_stopped_with_cluster(state, vm) or any(d and d.offline for d in disks)
+    loses_disk = any(disk and (disk.offline or disk.maintenance) for disk in disks)
+    return loses_disk or holding.is_stopped_with_cluster(state, vm)
 
 
 @dataclass(frozen=True, slots=True)

@@ -142,6 +142,8 @@ class Feature(enum.Enum):
     CLUSTER_MIGRATION_LIMIT = "2022", "a limit on migrations for the whole cluster"
 
     CHECKPOINT_FILES = "2008r2", "showing a checkpoint's files beside the disk", ONLY_STRICT
+    MAC_REGENERATION = "2008r2", "a new dynamic MAC address on another host", ONLY_STRICT
+    MAINTENANCE_OFFLINE_ACTION = "2008r2", "the OfflineAction for disk maintenance", ONLY_STRICT
     DEFAULT_DVD_DRIVE = "2008r2", "a DVD drive in each new VM of generation 1", ONLY_STRICT
     DEFAULT_MEMORY_1_GIB = "2016", "1 GiB of memory for a new VM", ONLY_STRICT
     DEFAULT_PRODUCTION_CHECKPOINTS = "2016", "production checkpoints for a new VM", ONLY_STRICT

@@ -33,10 +33,16 @@ from tests.coordinator.builders import TIMING, config, spec
 class World:
     """A core, a store and agents. `spoil` can replace the result of a transaction."""
 
-    def __init__(self, names: str = "abc", leader: str = "c1", store: MemoryStore | None = None):
+    def __init__(
+        self,
+        names: str = "abc",
+        leader: str = "c1",
+        store: MemoryStore | None = None,
+        strict: bool = False,
+    ):
         self.store = store or MemoryStore()
         self.now = 100.0
-        self.core = CoordinatorCore(config(leader), self.now)
+        self.core = CoordinatorCore(replace(config(leader), strict=strict), self.now)
         self.inbox: collections.deque[Event] = collections.deque()
         self.answers: dict[int, Response] = {}
         self.actions: list[Action] = []
@@ -176,9 +182,9 @@ class World:
         return {name: sorted(agent.vms) for name, agent in sorted(self.agents.items())}
 
 
-def formed(names: str = "abc", **agents: Any) -> World:
+def formed(names: str = "abc", strict: bool = False, **agents: Any) -> World:
     """Return a cluster of `names` whose first view is committed."""
-    world = World(names)
+    world = World(names, strict=strict)
     for name, changed in agents.items():
         for key, value in changed.items():
             setattr(world[name], key, value)

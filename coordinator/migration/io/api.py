@@ -30,7 +30,14 @@ class MigrationHandlers:
         target = None if body.to is None else NodeName(body.to)
         overrides = tuple(option_overrides(body))
         request = MigrateVm(
-            vm, target, body.policy, body.verify, overrides, body.priority, body.storage or ""
+            vm,
+            target,
+            body.policy,
+            body.verify,
+            overrides,
+            body.priority,
+            body.storage or "",
+            tuple(body.disk_paths.items()),
         )
         response = await self._core.send(request)
         reply = to_reply(response, ACCEPTED)

@@ -98,6 +98,9 @@ class MigrateBody(Body):
         description="a shared volume or a folder of the target, such as hv2:/VMs, to which the "
         "VM's files move with it (default: they stay)",
     )
+    disk_paths: dict[str, VhdPath] = Field(
+        {}, description="with `storage`, new paths of its disks, as for a storage move"
+    )
 
 
 class AttemptsQuery(Query):

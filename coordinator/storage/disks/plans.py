@@ -1,4 +1,4 @@
-"""Operator requests for clustered disks: add, remove, move and maintenance mode."""
+"""Operator requests for clustered disks: add, remove and move."""
 
 import re
 from dataclasses import dataclass, replace
@@ -12,10 +12,10 @@ from coordinator.storage.disks.owners import removal_writes
 from coordinator.storage.disks.states import transition
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key, disk_tombstone_key
-from coordinator.store.rows import CLUSTER, vm_key
+from coordinator.store.rows import CLUSTER
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import PART_ROWS, InternalPlan, WriteSet
+from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName
@@ -136,7 +136,7 @@ class MoveClusterDiskPlan(Operation[MoveClusterDisk]):
     request: RequestId | None  # type: ignore[assignment]
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
-        row = _find_disk(core_state, self.body.disk, self.body.is_volume)
+        row = find_disk(core_state, self.body.disk, self.body.is_volume)
         if isinstance(row, Declined):
             return row if self.request is not None else None
         if self.request is not None and queries.is_csv(row) and not self.body.is_volume:
@@ -207,55 +207,7 @@ class ResumeRemoval(InternalPlan):
         return WriteSet(puts=((disk_key(leaving.id), leaving.data()),))
 
 
-@dataclass(frozen=True, slots=True)
-class MaintainDisk(Request):
-    """Turn maintenance mode on or off. With `is_volume`, only a shared volume matches."""
-
-    disk: str
-    on: bool
-    is_volume: bool = False
-
-
-class MaintainDiskPlan(Operation[MaintainDisk]):
-    """Turn maintenance mode on or off.
-
-    VMs with files on the disk are turned off and must be restarted manually. Those that do not
-    fit into the transaction are turned off before it, so no VM is on once the mode is set.
-    """
-
-    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _find_disk(core_state, self.body.disk, self.body.is_volume)
-        if isinstance(row, Declined):
-            return row
-        if row.role is DiskRole.WITNESS:
-            return not_available_storage(row)
-        if row.maintenance == self.body.on:
-            message = (
-                f"Maintenance mode is already {'on' if self.body.on else 'off'} for {row.name}."
-            )
-            return Declined(ErrorCode.AS_IT_WAS, message)
-        running = []
-        for name in queries.users_of(core_state, row.volume) if self.body.on else ():
-            vm = core_state.cache.vms[name]
-            if refusal := preconditions.check_vm_idle(vm):
-                return refusal
-            if vm.on:
-                running.append(vm)
-        puts = [
-            (vm_key(vm.name), replace(vm, on=False, waiting="").data())
-            for vm in running[:PART_ROWS]
-        ]
-        if len(running) > PART_ROWS:
-            return WriteSet(puts=tuple(puts), is_partial=True)
-        puts.insert(0, (disk_key(row.id), replace(row, maintenance=self.body.on).data()))
-        log_entry = entries.maintenance_set(row.name, row.volume, self.body.on)
-        return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
-
-    def answer(self, state: CoreState) -> dict[str, object]:
-        return {"disk": self.body.disk, "maintenance": self.body.on}
-
-
-def _find_disk(state: CoreState, name: str, volumes_only: bool) -> DiskRow | Declined:
+def find_disk(state: CoreState, name: str, volumes_only: bool) -> DiskRow | Declined:
     row = queries.by_name(state, name)
     if volumes_only:
         return (

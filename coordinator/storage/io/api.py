@@ -6,11 +6,11 @@ from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.models import DryRunQuery
 from coordinator.io.api.route import ACCEPTED, CREATED, OK, Call, Reply, route
 from coordinator.requests import Request
+from coordinator.resources.maintenance import MaintainDisk
 from coordinator.status.io import from_status
 from coordinator.storage.disks.fence_override import ForceDisk
 from coordinator.storage.disks.plans import (
     AddClusterDisk,
-    MaintainDisk,
     MoveClusterDisk,
     RemoveClusterDisk,
 )

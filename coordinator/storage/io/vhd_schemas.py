@@ -49,6 +49,11 @@ class MoveStorageBody(Body):
     to: VhdPath = Field(
         description="another shared volume, such as Volume2, or a local folder, such as hv1:/VMs"
     )
+    disk_paths: dict[str, VhdPath] = Field(
+        {},
+        description="for each disk that is not to keep its path, such as Volume1/web/os.vhd, its "
+        "path below the destination",
+    )
 
 
 class StorageMoveAsked(Answered):

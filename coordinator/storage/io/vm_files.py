@@ -68,7 +68,9 @@ class VmFileHandlers:
         """Move a VM's files to another volume."""
         vm = VmName(call.path_params["vm"])
         body: MoveStorageBody = call.body
-        return await self._core.ask(MoveVmStorage(vm, body.to), ACCEPTED)
+        return await self._core.ask(
+            MoveVmStorage(vm, body.to, tuple(body.disk_paths.items())), ACCEPTED
+        )
 
     @route("POST", "/vms/{vm}/cancel-storage-move", StorageMoveAsked, ACCEPTED)
     async def cancel_storage_move(self, call: Call) -> Reply:

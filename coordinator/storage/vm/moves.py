@@ -39,11 +39,14 @@ from protocol.names import (
     VolumeName,
 )
 from protocol.naming import file_key
-from protocol.vm_files import initial_bytes, node_of
+from protocol.vm_files import initial_bytes, is_vhdx, node_of
 from protocol.windows.personalities import Feature
 from protocol.workload import expected_memory_bytes
 
 Puts = list[tuple[str, dict[str, Any]]]
+
+DiskPaths = tuple[tuple[str, str], ...]
+"""Pairs of a disk, as `VOLUME/PATH`, and the path that it gets below the destination of a move."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +59,26 @@ def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
     spec = replace(spec, disks=tuple(_moved_disk(disk, volume) for disk in spec.disks))
     saved = spec.saved and replace(spec.saved, node=NodeName(""))
     return replace(spec, home=volume, saved=saved)
+
+
+def _with_paths(vm: VmRow, paths: DiskPaths) -> VmSpec | Declined:
+    """Return the VM's spec with the new paths of its disks."""
+    wanted = {file_key(name): path for name, path in paths}
+    disks = []
+    for disk in vm.spec.disks:
+        path = wanted.pop(file_key(f"{disk.volume}/{disk.path}"), disk.path)
+        if is_vhdx(path) != is_vhdx(disk.path):
+            message = (
+                f"{disk.volume}/{disk.path} cannot become {path}, because the extension says what "
+                "format a disk has: keep the extension."
+            )
+            return Declined(ErrorCode.BAD_PATH, message)
+        disks.append(replace(disk, path=path))
+    for name, _ in paths:
+        if file_key(name) in wanted:
+            message = f"VM {vm.name} has no virtual disk {name}: see `vm show`."
+            return Declined(ErrorCode.BAD_PATH, message)
+    return replace(vm.spec, disks=tuple(disks))
 
 
 def _moved_disk(disk: VmDisk, volume: VolumeName) -> VmDisk:
@@ -77,6 +100,7 @@ class MoveVmStorage(Request):
 
     vm: VmName
     volume: str
+    disk_paths: DiskPaths = ()
 
 
 class MoveVmStoragePlan(Operation[MoveVmStorage]):
@@ -86,7 +110,7 @@ class MoveVmStoragePlan(Operation[MoveVmStorage]):
         vm = core_state.cache.vms.get(self.body.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.body.vm)
-        moving = begin(core_state, vm, self.body.volume)
+        moving = begin(core_state, vm, self.body.volume, disk_paths=self.body.disk_paths)
         return moving if isinstance(moving, Declined) else begin_writes(core_state, moving)
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -94,7 +118,9 @@ class MoveVmStoragePlan(Operation[MoveVmStorage]):
         return {"vm": self.body.vm, "move": 0 if vm is None or vm.move is None else vm.move.number}
 
 
-def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) -> VmRow | Declined:
+def begin(
+    state: CoreState, vm: VmRow, to: str, node: NodeName | None = None, disk_paths: DiskPaths = ()
+) -> VmRow | Declined:
     """Return the VM's row with a move to the volume or local folder `to`.
 
     `node` is where a running VM migrates with it. One that is off follows its files anyway.
@@ -128,7 +154,9 @@ def begin(state: CoreState, vm: VmRow, to: str, node: NodeName | None = None) ->
                 f"them: name another volume, or first detach its disks outside {vm.spec.home}."
             )
         return Declined(ErrorCode.SAME_VOLUME, message, is_lab_limit=is_spread)
-    spec = moved_spec(vm.spec, row.volume)
+    if isinstance(renamed := _with_paths(vm, disk_paths), Declined):
+        return renamed
+    spec = moved_spec(renamed, row.volume)
     node = node or (node_of(row.volume) if vm.is_off else None) or vm.owner
     if node_of(row.volume) not in (None, node) and node == vm.owner:
         message = (
@@ -253,7 +281,15 @@ def commit(state: CoreState, vm: VmRow, move: StorageMove) -> tuple[VmRow, Write
     )
     if move.copier or move.attempt:  # no node has to switch
         decided = replace(decided, ended_at=state.wall)
-    return replace(vm, spec=with_created_disks(move.spec), move=decided), WriteSet(
+    pairs = zip(vm.spec.disks, move.spec.disks, strict=False)
+    tree = vm.checkpoints.tree.with_disk_paths({file_key(old.path): new.path for old, new in pairs})
+    moved = replace(
+        vm,
+        spec=with_created_disks(move.spec),
+        move=decided,
+        checkpoints=replace(vm.checkpoints, tree=tree),
+    )
+    return moved, WriteSet(
         read_set=(VIEW, *requirements.keys_for(state, move.spec)),
         puts=tuple(move_cleanup.orphan_puts(state, vm.folder, move.epoch, vm.spec)),
         log_entries=(entries.storage_moved(vm.name, vm.owner, vm.spec.own_volumes, move.volume),),

@@ -23,9 +23,9 @@ def on_volume(size_bytes: int = 1 << 20) -> VmSpec:
     return dataclasses.replace(spec(), disks=(disk,), home=V1)
 
 
-def clustered(names: str = "abc", count: int = 2) -> tuple[World, San]:
+def clustered(names: str = "abc", count: int = 2, strict: bool = False) -> tuple[World, San]:
     """All LUNs are in Available Storage, and online."""
-    world = formed(names)
+    world = formed(names, strict)
     san = with_san(world, count)
     for disk in san.luns:
         assert isinstance(world.ask(AddClusterDisk(disk)), Accepted)
@@ -33,9 +33,9 @@ def clustered(names: str = "abc", count: int = 2) -> tuple[World, San]:
     return world, san
 
 
-def shared(names: str = "abc") -> tuple[World, San, DiskId]:
+def shared(names: str = "abc", strict: bool = False) -> tuple[World, San, DiskId]:
     """The first LUN is Volume1 on all nodes."""
-    world, san = clustered(names)
+    world, san = clustered(names, strict=strict)
     world.ask(SetProperty("EnableSharedVolumes", "Enabled"))
     disk = next(iter(san.luns))
     added = world.ask(AddSharedVolume("Cluster Disk 1"))

@@ -12,7 +12,7 @@ from coordinator.membership.pauses import PauseNode
 from coordinator.membership.removing import RemoveCluster, RemoveClusterPlan
 from coordinator.membership.views import RESTARTED, CommitView
 from coordinator.requests import Accepted, Unknown
-from coordinator.storage.disks.plans import MaintainDisk, MaintainDiskPlan
+from coordinator.resources.maintenance import MaintainDisk, MaintainDiskPlan
 from coordinator.store.interface import ROWS_MAX, Applied, Put, StaleTerm, Txn, pack
 from coordinator.store.rows import VIEW, DroppedMember, VmRow, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key

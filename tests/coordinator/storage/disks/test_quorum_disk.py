@@ -8,9 +8,9 @@ from coordinator.membership.forming import FormCluster
 from coordinator.properties import SetProperty
 from coordinator.quorum.reconfigure import SetQuorum
 from coordinator.requests import Accepted, Declined
+from coordinator.resources.maintenance import MaintainDisk
 from coordinator.storage.disks.plans import (
     AddClusterDisk,
-    MaintainDisk,
     MoveClusterDisk,
     RemoveClusterDisk,
 )

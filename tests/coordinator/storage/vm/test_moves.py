@@ -6,7 +6,7 @@ import pytest
 
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Accepted, Declined
-from coordinator.storage.disks.plans import MaintainDisk
+from coordinator.resources.maintenance import MaintainDisk
 from coordinator.storage.vm.moves import CancelStorageMove, CommitMove, MoveVmStorage
 from coordinator.storage.vm.vhds import AddVmDisk
 from coordinator.storage.volumes.plans import AddSharedVolume, RemoveSharedVolume
@@ -269,3 +269,26 @@ def test_move_of_vm_with_files_on_both_volumes_is_refused_with_the_remedy() -> N
     assert isinstance(refused, Declined)
     assert refused.code == "same-volume"
     assert "detach its disks outside Volume1" in refused.message
+
+
+def test_disks_get_the_paths_that_the_move_names():
+    world, _, _ = with_two_volumes()
+    world.ask(MoveVmStorage(SQL, "Volume2", (("volume1/SQL01/disk1.vhd", "a/b/os.vhd"),)))
+    says(world, "a", StorageMirrored, 1)
+
+    assert [disk.path for disk in row(world).spec.disks] == ["a/b/os.vhd"]
+
+
+@pytest.mark.parametrize(
+    "paths",
+    [
+        ("Volume1/sql01/other.vhd", "a/os.vhd"),
+        ("Volume1/sql01/disk1.vhd", "a/os.vhdx"),
+        ("Volume1/sql01/disk1.vhd", "../os.vhd"),
+        ("Volume1/sql01/disk1.vhd", "sql01/saved/memory.vhd"),
+    ],
+)
+def test_move_with_a_wrong_disk_path_is_refused(paths):
+    world, _, _ = with_two_volumes()
+
+    assert world.ask(MoveVmStorage(SQL, "Volume2", (paths,))).code == "bad-path"

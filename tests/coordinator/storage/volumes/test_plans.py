@@ -5,9 +5,9 @@ import dataclasses
 from coordinator import properties
 from coordinator.properties import SetProperty
 from coordinator.requests import Accepted, Declined
+from coordinator.resources.maintenance import MaintainDisk
 from coordinator.storage.disks.plans import (
     AddClusterDisk,
-    MaintainDisk,
     MoveClusterDisk,
     RemoveClusterDisk,
 )
