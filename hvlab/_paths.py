@@ -31,6 +31,10 @@ _PRIVATE = _HERE / "_packages"
 ROOT = _PRIVATE if _PRIVATE.is_dir() else _HERE.parent
 """The folder that contains `agent/`, `lab/` and the other implementation packages."""
 
+FORK_SERVER_VARIABLE = "HVLAB_FORK_SERVER"
+FORK_SERVER_NAME = os.environ.get(FORK_SERVER_VARIABLE) or os.urandom(16).hex()
+"""Processes with the same name share a fork server, once one of them has started it."""
+
 
 def child_environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
     """Return `base`, changed so that a Python child process imports hvlab's packages first.
@@ -40,7 +44,12 @@ def child_environment(base: Mapping[str, str] = os.environ) -> dict[str, str]:
     """
     inherited = base.get("PYTHONPATH", "").split(os.pathsep)
     path = dict.fromkeys(filter(None, (str(ROOT), *inherited)))
-    return {**base, "PYTHONPATH": os.pathsep.join(path), "PYTHONSAFEPATH": "1"}
+    return {
+        **base,
+        "PYTHONPATH": os.pathsep.join(path),
+        "PYTHONSAFEPATH": "1",
+        FORK_SERVER_VARIABLE: FORK_SERVER_NAME,
+    }
 
 
 def package_files() -> Iterator[tuple[Path, Path]]:

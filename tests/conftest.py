@@ -13,11 +13,13 @@ import hypothesis
 import pytest
 import uvloop
 
+from lab.process.fork_server import use_fork_server
 from tests.support import scheduling
 from tests.support.virtual_time import VirtualTimeLoop
 
 FAILURE_LOGS = pytest.StashKey[list[Path]]()
 FAILED = pytest.StashKey[bool]()
+HAS_FORK_SERVER = pytest.StashKey[bool]()
 FAILURE_LOG_LINES = 200
 
 
@@ -72,6 +74,17 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     scheduling.basic_test = None if item.get_closest_marker("extended") else item.nodeid
+    if item.get_closest_marker("live"):
+        share_fork_server(item.config)
+
+
+def share_fork_server(config: pytest.Config) -> None:
+    """Start one fork server for all labs of this process and of the commands that it runs."""
+    if not config.stash.get(HAS_FORK_SERVER, False):
+        config.stash[HAS_FORK_SERVER] = True
+        stack = contextlib.ExitStack()
+        config.add_cleanup(stack.close)
+        stack.enter_context(use_fork_server())
 
 
 def pytest_collection() -> None:

@@ -1,174 +1,180 @@
-"""A fork server that starts agents and coordinators from pre-imported processes.
+"""The launcher's side of the fork server, which starts programs from pre-imported processes.
 
 Forking is about a hundred times faster than importing a program. A lab of sixteen nodes therefore
-starts nearly as fast as one of two, and a launcher's second lab starts much faster than its first.
-A forked child is an ordinary process: `ps` shows the command line of a direct start.
+starts nearly as fast as one of two, and a second lab much faster than the first. A forked program
+is an ordinary process in a session of its own, with its launcher's environment. It does not depend
+on the server. If no server answers, the launcher starts the program directly.
 
-There is one server process per program. They import their own modules in parallel, and each takes
-requests on a dedicated socket:
+One server serves the process that started it and all of that process's descendants, such as the
+`hvlab power` that a rehearsed script runs. It listens on one abstract Unix socket for each program,
+forks at each connection, and leaves the rest to the child (see `fork_server_main`):
 
-    launcher -> server   argv as JSON, with the descriptors of the log and the ready pipe
-    server -> launcher   the pid
+    launcher -> child   a `Request` as JSON, with the descriptors of the log and the ready pipe
+    child -> launcher   its pid and start time
+
+So the server never holds a lab's data, and a launcher that gets no reply has started nothing.
 """
 
 import contextlib
-import gc
-import importlib
+import hashlib
 import json
 import os
+import resource
 import signal
 import socket
+import struct
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import TypedDict
 
-from hvlab._paths import ROOT, child_environment
+from hvlab._paths import FORK_SERVER_NAME, FORK_SERVER_VARIABLE, ROOT, child_environment
+from lab.process.procfs import Process
 
-PROGRAMS = ("coordinator", "agent")
-SHARED = ("protocol.messages", "protocol.io.link")
-"""Slow imports that both programs need."""
+PROGRAM_GROUPS = (("coordinator", "lab.relay"), ("agent", "san"))
+"""The programs of a group use the same libraries, and are forked from one process."""
 
-REQUEST_BYTES_MAX = 64 * 1024
+PROGRAMS = tuple(program for group in PROGRAM_GROUPS for program in group)
+
+REQUEST_BYTES_MAX = 128 * 1024
 TITLE_BYTES_MAX = 8 * 1024
+ENVIRONMENT_SPARE_BYTES = 16 * 1024
+REPLY_TIMEOUT_S = 60.0
+"""The first reply waits for the server's imports, perhaps on a busy machine."""
+
+STARTUP_VARIABLES = ("PYTHON", "LANG", "LC_", "TZ", "LD_", "MALLOC_", "GLIBC_", "OPENSSL_")
+"""Prefixes of the variables that the interpreter and its libraries read only when they load."""
+
+NAMESPACES = ("user", "mnt", "pid", "net", "uts", "ipc")
+STATUS_FIELDS = ("Uid", "Gid", "Groups", "Cap", "NoNewPrivs", "Seccomp", "Cpus_allowed")
+LIMITS = (
+    resource.RLIMIT_AS,
+    resource.RLIMIT_CPU,
+    resource.RLIMIT_DATA,
+    resource.RLIMIT_FSIZE,
+    resource.RLIMIT_MEMLOCK,
+    resource.RLIMIT_NPROC,
+    resource.RLIMIT_RTPRIO,
+)
 
 
-class ForkServer:
-    """The launcher's handle on the fork server."""
-
-    def __init__(self) -> None:
-        self._links = dict[str, socket.socket]()
-        with contextlib.ExitStack() as opened:
-            server_fds = list[int]()
-            for program in PROGRAMS:
-                pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-                self._links[program] = pair[0]
-                server_fds.append(opened.enter_context(pair[1]).fileno())
-            # The last argument reserves space for the children's process titles.
-            args = (*map(str, server_fds), " " * TITLE_BYTES_MAX)
-            self._process = subprocess.Popen(
-                [sys.executable, "-m", "lab.process.fork_server", *args],
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.DEVNULL,
-                stderr=subprocess.DEVNULL,
-                start_new_session=True,
-                cwd=ROOT,
-                env=child_environment(),
-                pass_fds=server_fds,
-            )
-
-    def fork(self, argv: Sequence[str], log: int, ready: int) -> int | None:
-        """Fork the program once it is imported. Return its pid, or None if the server is gone."""
-        link = self._links[argv[2]]
-        try:
-            socket.send_fds(link, [json.dumps(argv).encode()], [log, ready])
-            return int(link.recv(16) or 0) or None
-        except OSError:
-            return None
-
-    def close(self) -> None:
-        """Kill the server. Its children have their own sessions and keep running."""
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.wait()
-        for link in self._links.values():
-            link.close()
-
-
-_active: list[ForkServer] = []
-"""This launcher's fork server, if one is running."""
+class Request(TypedDict):
+    argv: Sequence[str]
+    environment: dict[str, str]
+    open_files_max: int
+    """The soft limit, which pwsh and others raise for themselves."""
 
 
 @contextlib.contextmanager
 def use_fork_server() -> Iterator[None]:
-    """Start programs through the fork server while the context is open. Reentrant."""
-    if _active:  # the outermost context closes it
+    """Run a fork server while the context is open, unless one serves this process already.
+
+    The server exits with this process, however that ends. Its programs keep running.
+    """
+    os.environ[FORK_SERVER_VARIABLE] = FORK_SERVER_NAME
+    server = _start_server()
+    if server is None:
         yield
         return
-    _active.append(ForkServer())
     try:
         yield
     finally:
-        _active.pop().close()
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(server.pid, signal.SIGKILL)
+        server.communicate()
 
 
-def try_fork(argv: Sequence[str], log: int, ready: int) -> int | None:
-    """Fork `argv` with its output in `log`.
-
-    Return the pid, or None if it must be spawned directly.
-    """
-    is_known = tuple(argv[:2]) == (sys.executable, "-m") and argv[2] in PROGRAMS
-    return _active[0].fork(argv, log, ready) if is_known and _active else None
-
-
-# The rest runs in the fork server and its children.
-
-
-def _serve(link: socket.socket) -> list[str]:
-    """Fork on request. Return the argv in each child; never return in the server."""
-    while True:
-        request, descriptors, _, _ = socket.recv_fds(link, REQUEST_BYTES_MAX, 2)
-        if not request:
-            os._exit(0)  # the launcher has exited
-        # Reap only now: the launcher may have needed to inspect a child that exited at once.
-        with contextlib.suppress(ChildProcessError):
-            while os.waitpid(-1, os.WNOHANG)[0]:
-                pass
-        pid = os.fork()
-        if pid == 0:
-            log, ready = descriptors
-            os.setsid()
-            link.close()
-            os.dup2(log, 1)
-            os.dup2(log, 2)
-            os.close(log)
-            return [*json.loads(request), "--ready-fd", str(ready)]
-        for descriptor in descriptors:
-            os.close(descriptor)
-        link.send(str(pid).encode())
+def try_fork(argv: Sequence[str], log: int, ready: int) -> Process | None:
+    """Fork `argv` with its output in `log`. Return None if it must be spawned directly."""
+    if tuple(argv[:2]) != (sys.executable, "-m") or argv[2] not in PROGRAMS:
+        return None
+    open_files_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    request = Request(argv=argv, environment=child_environment(), open_files_max=open_files_max)
+    message = json.dumps(request).encode()
+    if len(message) > REQUEST_BYTES_MAX:
+        return None
+    with contextlib.suppress(OSError), _new_socket() as link:
+        link.settimeout(REPLY_TIMEOUT_S)
+        link.connect(_address(argv[2]))
+        if is_same_user(link):  # anybody may take the address of a server that has died
+            socket.send_fds(link, [message], [log, ready])
+            if reply := _read_reply(link):
+                return Process(*json.loads(reply))
+    return None
 
 
-def _set_process_title(argv: Sequence[str]) -> None:
-    """Overwrite the command line that `ps` shows, if the kernel permits it."""
-    fields = Path("/proc/self/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
-    begin, end = int(fields[45]), int(fields[46])  # arg_start and arg_end
-    args = "\0".join(argv).encode()[: end - begin - 1]
-    with contextlib.suppress(OSError), Path("/proc/self/mem").open("r+b", 0) as memory:
-        memory.seek(begin)
-        memory.write(args.ljust(end - begin, b"\0"))
+def is_same_user(link: socket.socket) -> bool:
+    """Return whether the peer runs as our user. An abstract socket has no permissions."""
+    credentials = struct.Struct("iII")
+    raw = link.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, credentials.size)
+    _pid, user, _group = credentials.unpack(raw)
+    return bool(user == os.geteuid())
 
 
-def _import_main(program: str) -> Callable[[], int]:
-    """Import `program` with its dependencies and return its main function."""
-    if program == "agent":
-        from agent import __main__ as agent
-
-        agent.import_agent()
-        return agent.main
-    from coordinator import __main__ as coordinator
-
-    return coordinator.main
+def _read_reply(link: socket.socket) -> bytes:
+    try:
+        return link.recv(REQUEST_BYTES_MAX)
+    except TimeoutError:
+        link.shutdown(socket.SHUT_RD)  # a child that cannot reply exits
+        return link.recv(REQUEST_BYTES_MAX)
 
 
-def main() -> int:
-    links = [socket.socket(fileno=int(number)) for number in sys.argv[1 : 1 + len(PROGRAMS)]]
-    gc.disable()  # imported objects stay alive; collecting would take a tenth of the time
-    for name in SHARED:
-        importlib.import_module(name)
-    program, link = PROGRAMS[0], links[0]
-    if os.fork() == 0:
-        program, link = PROGRAMS[1], links[1]
-    for other in links:
-        if other is not link:
-            other.close()
-    program_main = _import_main(program)
-    gc.freeze()  # keep the collector from causing copy-on-write of shared pages
-    gc.enable()
-    argv = _serve(link)
-    _set_process_title(argv)
-    sys.argv[1:] = argv[3:]
-    return program_main()
+def _start_server() -> "subprocess.Popen[bytes] | None":
+    """Start a server, or return None if its addresses are taken."""
+    with contextlib.ExitStack() as opened:
+        listeners = [opened.enter_context(_new_socket()) for _ in PROGRAMS]
+        try:
+            for program, listener in zip(PROGRAMS, listeners, strict=True):
+                listener.bind(_address(program))
+                listener.listen()
+        except OSError:
+            return None
+        descriptors = [listener.fileno() for listener in listeners]
+        # A lab's settings and tokens come with each request. The spaces reserve memory for the
+        # command line and the environment that a child shows in /proc.
+        environment = {
+            name: value
+            for name, value in child_environment().items()
+            if not name.startswith("HVLAB_")
+        }
+        environment["HVLAB_RESERVED"] = " " * ENVIRONMENT_SPARE_BYTES
+        arguments = (*map(str, descriptors), " " * TITLE_BYTES_MAX)
+        return subprocess.Popen(
+            [sys.executable, "-m", "lab.process.fork_server_main", *arguments],
+            stdin=subprocess.PIPE,  # the server exits when this closes
+            stdout=subprocess.PIPE,  # closes when all of its processes have exited
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+            cwd=ROOT,
+            env=environment,
+            pass_fds=descriptors,
+        )
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def _new_socket() -> socket.socket:
+    return socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+
+
+def _address(program: str) -> str:
+    """Return where a server listens whose children are as if this process had started them."""
+    digest = hashlib.sha256(repr((FORK_SERVER_NAME, _inherited_state())).encode()).hexdigest()
+    return f"\0hvlab/{digest[:32]}/{program}"
+
+
+def _inherited_state() -> list[object]:
+    """Return what a child inherits from its parent, and a request cannot give it."""
+    own = Path("/proc/thread-self")
+    status = (own / "status").read_text(encoding="utf-8", errors="replace").splitlines()
+    environment = sorted(child_environment().items())
+    return [
+        Path(sys.executable).parent,
+        [(name, value) for name, value in environment if name.startswith(STARTUP_VARIABLES)],
+        [line for line in status if line.startswith(STATUS_FIELDS)],
+        [path.readlink() for name in NAMESPACES if (path := own / "ns" / name).is_symlink()],
+        (own / "cgroup").read_bytes() if (own / "cgroup").exists() else b"",
+        [resource.getrlimit(limit) for limit in LIMITS],
+        resource.getrlimit(resource.RLIMIT_NOFILE)[1],
+        os.getpriority(os.PRIO_PROCESS, 0),
+        os.sched_getscheduler(0),
+    ]

@@ -71,11 +71,13 @@ def spawn(
                     env=child_environment(),
                 )
 
-            pid = fork_server.try_fork(argv, output.fileno(), writer) if not namespace else None
-            if pid is None:
+            process = fork_server.try_fork(argv, output.fileno(), writer) if not namespace else None
+            if process is None:
                 child = run_in_namespace(namespace, begin) if namespace else begin()
                 _children[child.pid] = child
-                pid = child.pid
+                now = stat(child.pid)
+                assert now is not None, "a child stays in the table until it is reaped"
+                process = now.process
     except OSError as exc:
         pipe.close()
         raise StartFailed(f"cannot start {name} ({argv[0]}: {exc.strerror or exc})") from exc
@@ -83,9 +85,7 @@ def spawn(
         os.close(writer)
     if not reports_ready:
         pipe.close()
-    now = stat(pid)
-    assert now is not None, "a child stays in the table until it is reaped"
-    return SpawnedProcess(name, now.process, pipe, log, log_from)
+    return SpawnedProcess(name, process, pipe, log, log_from)
 
 
 async def wait_until_ready(started: SpawnedProcess, within_s: float) -> dict[str, Any]:

@@ -8,15 +8,7 @@ import pytest
 from cli.errors import EXIT_OK
 from lab.home import Home
 from lab.net.netns import records
-from lab.process.fork_server import use_fork_server
 from tests.live.bad_input_lab import TOPOLOGY, BadInputLab
-
-
-@pytest.fixture(scope="session", autouse=True)
-def _fork_server() -> Iterator[None]:
-    """Use a fork server, because imports dominate the programs' startup time."""
-    with use_fork_server():
-        yield
 
 
 @pytest.fixture(scope="module")

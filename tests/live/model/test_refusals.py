@@ -11,7 +11,7 @@ from tests.live.model.refusals import Comparison
 SITE_CUSTOMIZE = """
 import sys
 
-if {"lab.process.fork_server", "coordinator"} & set(sys.orig_argv):
+if {"lab.process.fork_server_main", "coordinator"} & set(sys.orig_argv):
     from tests import mutants
 
     mutant = mutants.commit_before_checking_space()

@@ -8,7 +8,6 @@ import pytest
 import yaml
 
 from lab.home import Home
-from lab.process.fork_server import use_fork_server
 from lab.rehearsal.judge import judge
 from lab.rehearsal.plan import plan_cases
 from lab.rehearsal.rehearsal import Rehearsal
@@ -22,12 +21,6 @@ pytestmark = needs_pwsh
 
 PAIRS = yaml.safe_load(Path(__file__).with_name("pairs.yaml").read_text())
 LAB = yaml.safe_load(Path(__file__).with_name("lab.yaml").read_text())
-
-
-@pytest.fixture(scope="module", autouse=True)
-def _fork_server():
-    with use_fork_server():
-        yield
 
 
 async def findings_of(pair, version, folder):
