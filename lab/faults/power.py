@@ -22,7 +22,7 @@ BOOT_TIMEOUT_S = 120.0
 QUORUM_TIMEOUT_S = 30.0
 """How long a restart waits for the quorum that the cluster lost with the node."""
 
-POLL_INTERVAL_S = 0.1
+POLL_INTERVAL_S = 0.2
 OFF_S = 3.0
 """How long a restarting node stays off, so that sessions with it break and scripts see it go."""
 

@@ -6,15 +6,18 @@ from the user's labs, and from the other labs of that name.
 
 import contextlib
 import itertools
+import math
 import os
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterator
 
 import psutil
 
+from agent.guests.workloads import rate_bytes_per_s
 from cli.io.client import Client
 from cli.io.event_loop import run
 from cli.pwsh.io.launch import prepare
+from coordinator.vms.load import BYTES_PER_PROCESSOR_S
 from lab.cluster import ANY_PORT, Cluster, prepare_linux_guests
 from lab.deploy.capacity import check_heartbeat_load, find_overload, usable_processors
 from lab.deploy.leaders import leading_api
@@ -29,6 +32,7 @@ from lab.process.spawn import kill
 from lab.scenarios.live.speed import faster_topology
 from lab.topology.checks import check_machine
 from lab.topology.topology import Timing, Topology, Vm
+from protocol.workload import DISK_WORKLOADS, SERVICE_BYTES_MIN
 
 SPEED = 60
 """Divides timers such as the four minutes for which VMs wait for an isolated node."""
@@ -73,10 +77,23 @@ def shortened(topology: Topology, *, is_patient: bool, slow_vm: str = "") -> Top
 
 
 def _lightened(vm: Vm, in_use_bytes: int) -> Vm:
-    """An idle guest keeps its size, but has only a few pages to migrate."""
-    if vm.guest != "synthetic" or vm.workload != "idle" or dict(vm)["dynamic_memory"]:
+    """A guest keeps its size and the load that it reports, but has only a few pages to migrate.
+
+    One that writes its disk is left alone, because a script can see the file grow.
+    """
+    workload, settings = vm.parsed_workload, dict(vm)
+    if vm.guest != "synthetic" or settings["dynamic_memory"]:
         return vm
-    return vm.model_copy(update={"memory_in_use": min(vm.memory, in_use_bytes), "fill": "random"})
+    if workload.name in (*DISK_WORKLOADS, "trace"):
+        return vm
+    changes: dict[str, object] = {"fill": "random"}
+    if workload.name == "service":
+        in_use_bytes = max(in_use_bytes, SERVICE_BYTES_MIN)
+    elif workload.name != "idle":
+        busy_processors = min(1.0, rate_bytes_per_s(workload) / BYTES_PER_PROCESSOR_S)
+        percent = math.ceil(100 * busy_processors / settings["processor_count"])
+        changes |= {"workload": "idle", "processor_demand": settings["processor_demand"] or percent}
+    return vm.model_copy(update={**changes, "memory_in_use": min(vm.memory, in_use_bytes)})
 
 
 def count_fitting(topology: Topology) -> int:

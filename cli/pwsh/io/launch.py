@@ -97,6 +97,8 @@ def prepare(
     temp = environ.get("TMPDIR") or "/tmp"
     session = {
         "DOTNET_STARTUP_HOOKS": str(runtime / ASSEMBLY),
+        # A session is short. By default, .NET spends more on optimising it than that saves.
+        "DOTNET_TC_CallCountThreshold": "1000",  # hexadecimal
         "PATH": _search_path(runtime / "bin", environ.get("PATH", os.defpath)),
         "PSModulePath": _prepend(MODULES, environ.get("PSModulePath", "")),
         "HVLAB_API": api_url,
