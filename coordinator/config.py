@@ -60,6 +60,9 @@ class CoordinatorConfig:
     strict: bool = False
     """Whether the lab is strict, and so each cluster that is formed in it."""
 
+    logical_processors: int = 0
+    """How many logical processors a node has that states none. 0 sets no limit."""
+
     policy: str = "2008r2"
     """Migration policy that drains use to decide when pre-copy ends."""
 

@@ -234,6 +234,7 @@ class ErrorCode(enum.StrEnum):
     TOO_MANY_CHECKPOINTS = "too-many-checkpoints", 409, LASTING
     TOO_MANY_CLUSTERS = "too-many-clusters", 409, LASTING
     TOO_MANY_DISKS = "too-many-disks", 409, LASTING
+    TOO_MANY_PROCESSORS = "too-many-processors", 409, LASTING, Win32.NODE_CANT_HOST_RESOURCE
     TOO_MANY_SUBSCRIBERS = "too-many-subscribers", 503, LASTING
     UNKNOWN_ADAPTER = "unknown-adapter", 404, LASTING
     UNKNOWN_ATTEMPT = "unknown-attempt", 404, LASTING

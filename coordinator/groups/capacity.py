@@ -66,6 +66,13 @@ def unowned_bytes(state: CoreState, node: NodeName) -> int:
     return node_memory_bytes(state, node) - taken
 
 
+def logical_processors(state: CoreState, node: NodeName) -> int:
+    """Return how many logical processors the node has, or 0 if that is not known."""
+    row = state.cache.nodes.get(node)
+    stated = dict(row.settings).get("logical_processors") if row is not None else None
+    return int(stated or state.config.logical_processors)
+
+
 def free_bytes(state: CoreState, node: NodeName) -> int:
     return unowned_bytes(state, node) - reserved_bytes(state).get(node, 0)
 

@@ -24,6 +24,7 @@ from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, NodeState, VmName
 from protocol.units import format_size
+from protocol.windows.personalities import Feature
 
 
 class Arrival(enum.Enum):
@@ -339,6 +340,25 @@ def has_its_processor_features(need: Need, node: NodeName) -> Obstacle | None:
     return Obstacle(refusal, f"{reason} (21502)", remedy)
 
 
+def has_enough_processors(need: Need, node: NodeName) -> Obstacle | None:
+    """Hyper-V lets a VM have more processors than its host, but does not start it there."""
+    vm = need.vm
+    needed = vm.settings.processor_count
+    stays_off = need.arrival is Arrival.NEW and not vm.on
+    if needed == 1 or stays_off or not need.state.cache.supports(Feature.PROCESSOR_LIMIT):
+        return None
+    present = capacity.logical_processors(need.state, node)
+    if present == 0 or needed <= present:
+        return None
+    remedy = "lower the VM's processor_count, or use a node with more logical_processors"
+    message = (
+        f"VM {vm.name} has {needed} virtual processors, but node {node} has only {present} "
+        f"logical processors: {remedy}."
+    )
+    reason = f"has fewer than {needed} logical processors"
+    return Obstacle(Declined(ErrorCode.TOO_MANY_PROCESSORS, message), reason, remedy)
+
+
 def has_usable_volumes(need: Need, node: NodeName) -> Obstacle | None:
     """No node may open a VM's files while, for example, a node that has left is not yet fenced."""
     vm = need.vm
@@ -429,6 +449,7 @@ RULES: tuple[Rule, ...] = (
     Rule(opens_its_isos),
     # An import may bring a saved state that the node cannot resume. It can be discarded later.
     Rule(has_its_processor_features, skips={Arrival.NEW, Arrival.STRANDED}, suggests_nodes=True),
+    Rule(has_enough_processors, skips={Arrival.AT_REST, Arrival.STRANDED}, suggests_nodes=True),
     # A creation checks its volumes when it chooses them. A running VM has its files open already.
     Rule(has_usable_volumes, skips={Arrival.NEW, Arrival.LIVE, Arrival.STRANDED}),
     Rule(reaches_its_files),

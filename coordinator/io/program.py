@@ -46,7 +46,7 @@ from protocol.io.link import serve_links
 from protocol.io.log_rotation import LogRotation
 from protocol.io.peer_owner import PeerOwners
 from protocol.names import Timing
-from protocol.windows.personalities import Personality
+from protocol.windows.personalities import STRICT_LOGICAL_PROCESSORS, Personality
 
 SHUTDOWN_TIMEOUT_S = 2.0
 """How long responses in flight may take during shutdown."""
@@ -331,6 +331,7 @@ def _config(settings: Settings, secret: bytes, slot: int) -> CoordinatorConfig:
         node_folders=settings.node_folders,
         personality=settings.personality,
         strict=settings.strict,
+        logical_processors=STRICT_LOGICAL_PROCESSORS if settings.strict else 0,
         forecasts=True,
         survives_plan_errors=True,
     )

@@ -3,10 +3,11 @@
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups.capacity import free_bytes, node_memory_bytes
+from coordinator.groups.capacity import free_bytes, logical_processors, node_memory_bytes
 from coordinator.groups.migration_slots import slots_per_node
 from coordinator.groups.releases import release_of
 from coordinator.membership import joining, shutdown
+from coordinator.membership.shutdown import RunState, run_state
 from coordinator.networks.mac_addresses import mac_range
 from coordinator.quorum import service
 from coordinator.status import flags
@@ -187,9 +188,19 @@ def _installation(state: CoreState, agent: Agent) -> Data:
             method.value: method in installation.managed_by for method in Management
         },
         "memory_bytes": agent.hello.memory_bytes,
+        "logical_processors": logical_processors(state, agent.node),
+        "cluster_service_stopped": _is_service_stopped(state, agent.node),
         "addresses": dict(endpoint.addresses),
         "services": {name: port for name, port in services.items() if not port.endswith(" 0")},
     }
+
+
+def _is_service_stopped(state: CoreState, node: NodeName) -> bool:
+    """Return whether the node is a member whose cluster service does not run."""
+    row = state.cache.nodes.get(node)
+    if row is None:
+        return False
+    return row.stopped or run_state(state) is RunState.STOPPED or service.is_stopped(state, node)
 
 
 def available_data(state: CoreState) -> tuple[Data, ...]:

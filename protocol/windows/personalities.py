@@ -17,6 +17,11 @@ ONLY_STRICT = True
 STRICT_DEFAULTS: Mapping[str, int | str] = {"QuorumGraceTime": 0, "OfflineVmsHoldMemory": 0}
 """The cluster properties with which a new cluster of a strict lab differs, in every release."""
 
+STRICT_LOGICAL_PROCESSORS = 64
+"""Those of a strict lab's node that states none. With the machine's own count, a script would pass
+on one machine and fail on another.
+"""
+
 
 class Personality(enum.Enum):
     """The Windows release whose behaviour the cluster follows. Each extends the previous one."""
@@ -97,6 +102,7 @@ class Personality(enum.Enum):
 class Feature(enum.Enum):
     """A behaviour that a lenient lab of 2008 R2 lacks, and the first release that has it."""
 
+    PROCESSOR_LIMIT = "2008r2", "refusing a VM with more processors than its node", ONLY_STRICT
     WITNESS_RESTART_POLICY = "2008r2", "a failed witness that waits for its retry", ONLY_STRICT
 
     ADAPTER_FEATURES = "2012", "advanced features of VM network adapters"

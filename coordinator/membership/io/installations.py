@@ -55,6 +55,8 @@ class Installation(Answered):
         description=f"whether each method is enabled: {MANAGEMENT_METHODS}"
     )
     memory_bytes: int = Field(description="the node's memory for VMs")
+    logical_processors: int = Field(description="the most that a VM may have; 0 if not known")
+    cluster_service_stopped: bool = Field(description="it is a member, but its service is stopped")
     addresses: dict[str, str] = Field(description="adapter addresses by network")
     services: dict[str, str] = Field(
         description="the services that the node listens for, with their ports"
