@@ -20,7 +20,7 @@ FaultName = Literal[
     "isolate", "drop-outbound", "drop-inbound", "cut", "packet-loss", "delay", "limit-bandwidth",
     "witness-down", "cut-san", "kill-san", "pause-san", "slow-san",
     "call-fails", "reply-lost", "migration-fails", "migration-crawls", "stays-down",
-    "cancel", "cancel-twice", "stalled-readers",
+    "job-fails", "cancel", "cancel-twice", "stalled-readers",
 ]  # fmt: skip
 """The live faults; see docs/reference/faults.md."""
 

@@ -330,7 +330,7 @@ class Lab:
         kind: FaultName,
         target: str = "",
         *,
-        at: str,
+        at: str | None = None,
         nth: int = 1,
         line: int | None = None,
         after: bool = False,
@@ -341,10 +341,12 @@ class Lab:
         `target` is a name, or a role such as `source` or `target`. `line` counts only the calls
         from that line, and `after` fires when the call returns. If the fault has not fired when the
         test or the lab ends, `Inconclusive` is raised. `options` are those of `hvlab fault arm`.
+        Without `at`, the fault applies at once.
 
         ```python
         await lab.arm("kill", "target", at="S5", nth=2)
         await lab.arm("reply-lost", at="New-VM")
+        await lab.arm("migration-fails", "sql01")
         ```
         """
         self._require_local("faults")

@@ -13,6 +13,7 @@ import re
 import time
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
+from pathlib import PureWindowsPath
 
 from cli.errors import CliError, Inconclusive, UsageError
 from cli.io.client import Client
@@ -43,6 +44,9 @@ class Trigger:
     line: int | None = None
     """Count only the calls from this line of a script."""
 
+    script: str | None = None
+    """Count only the calls from a file of this name, or with "" those from inline code."""
+
     after: bool = False
     """Fire when the call returns."""
 
@@ -71,6 +75,8 @@ class Trigger:
     def matches(self, hit: Hit) -> bool:
         if self.is_step:
             return True
+        if self.script is not None and PureWindowsPath(hit["script"]).name != self.script:
+            return False
         return same_name(hit["cmdlet"], self.at) and self.line in (None, hit["line"])
 
     def __str__(self) -> str:

@@ -4,6 +4,7 @@
 |---|---|
 | `call`, `return` | a pwsh, before and after a cmdlet |
 | `S3` to `S14` | an agent, before that step of a migration |
+| `job` | an agent, before it commits an export, a new checkpoint or a storage move |
 | `boot` | `hvlab power restart`, while the node is off |
 """
 

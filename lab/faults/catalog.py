@@ -267,11 +267,12 @@ _FAULT_TYPES = (
         "Cut a volume's owner off from the SAN.",
         simulation_id="owner loses path",
     ),
-    # Calls, migrations and restarts
+    # Calls, migrations, jobs and restarts
     FaultType("call-fails", "Fail a cmdlet call before it has any effect."),
     FaultType("reply-lost", "Let a cmdlet call take effect, and then fail it."),
     FaultType("migration-fails", "Break the connections of each live migration for good."),
     FaultType("migration-crawls", "Slow the first round of each live migration to 1 MB/s."),
+    FaultType("job-fails", "Fail each export, new checkpoint and storage move before its commit."),
     FaultType("stays-down", "Keep each node that is restarted from booting."),
     # Operator actions and API clients
     FaultType(

@@ -239,6 +239,7 @@ LIVE_FAULTS: dict[str, LiveFault] = {
     ),
     "migration-fails": LiveFault(operations.MigrationFails, TargetKind.ALL, is_timed=False),
     "migration-crawls": LiveFault(operations.MigrationCrawls, TargetKind.ALL, is_timed=False),
+    "job-fails": LiveFault(operations.JobFails, TargetKind.ALL, is_timed=False),
     "stays-down": LiveFault(operations.StaysDown, TargetKind.ALL, is_timed=False),
     "cancel": LiveFault(api_clients.Cancel, TargetKind.ALL, "a migration", is_timed=False),
     "cancel-twice": LiveFault(

@@ -1,4 +1,4 @@
-"""Faults of single operations: cmdlet calls, migrations and restarts. They act at breakpoints."""
+"""Faults of single operations: cmdlet calls, migrations, jobs and restarts, at breakpoints."""
 
 import abc
 import asyncio
@@ -12,6 +12,7 @@ from lab.faults.interface import Fault, wait_for_effect
 from lab.home import read_record
 from lab.process.procfs import is_running
 from lab.topology.marked_yaml import did_you_mean
+from protocol.io.breakpoints import JOB, JobKind
 from protocol.migration_options import RATE_BYTES_PER_S_MIN
 from protocol.names import Step
 from protocol.naming import same_name
@@ -141,6 +142,23 @@ class MigrationCrawls(OperationFault):
 
     async def reply(self) -> Reply:
         return {"rate_bytes_per_s": self.rate_bytes_per_s}
+
+
+@dataclass
+class JobFails(OperationFault):
+    """Fail each export, new checkpoint and storage move just before its commit."""
+
+    points = (JOB,)
+    noun = "job"
+
+    kind: JobKind | None = None
+    """Fail only the jobs of this kind."""
+
+    async def on_hit(self, hit: Hit) -> Reply:
+        return await super().on_hit(hit) if self.kind in (None, hit.get("kind")) else None
+
+    async def reply(self) -> Reply:
+        return {"fails": "The request could not be performed because of an I/O device error."}
 
 
 @dataclass

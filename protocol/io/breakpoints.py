@@ -10,11 +10,16 @@ import json
 import socket
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from protocol.io.unix_path import short_path
 
 FOLDER = "breakpoints"
+
+JOB = "job"
+"""The point just before the commit of a job on a VM's files."""
+
+JobKind = Literal["export", "checkpoint", "move"]
 
 
 def report_hit(folder: Path, hit: Mapping[str, Any], timeout_s: float | None) -> dict[str, Any]:

@@ -25,7 +25,7 @@ name: armed
 timing: {delay: 1000ms, threshold: 10}
 networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
 nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}, node3: {memory: 1GiB}}
-san: {luns: [{name: data, size: 1GiB, use: volume}]}
+san: {luns: [{name: data, size: 1GiB, use: volume}, {name: more, size: 1GiB, use: volume}]}
 vms: {sql01: {memory: 64MiB, node: node1}, web01: {memory: 16MiB, node: node3}}
 """
 CALLS = """$ErrorActionPreference = 'Stop'; function Code { '{0:X}' -f $_.Exception.HResult }
@@ -40,6 +40,23 @@ Get-VM -Credential ([pscredential]::new('me', $secure))
 Set-ClusterQuorum -CloudWitness -AccountName a -AccessKey hunter2 -Cluster nowhere
 Get-ClusterResource 'Cluster Name' | Set-ClusterParameter PrimaryToken hunter2
 Get-ClusterResource 'Cluster Name' | Set-ClusterParameter -Multiple @{ Password = 'hunter2' }
+"""
+JOBS = r"""
+$vm = New-VM filed -MemoryStartupBytes 32MB -Path C:\ClusterStorage\Volume1 `
+    -NewVHDPath C:\ClusterStorage\Volume1\filed.vhd -NewVHDSizeBytes 8MB
+function Jobs {
+    (Export-VM $vm -Path C:\Exports -AsJob | Wait-Job).State.ToString()
+    (Checkpoint-VM $vm -AsJob | Wait-Job).State.ToString()
+    (Move-VMStorage $vm C:\ClusterStorage\Volume2 -AsJob | Wait-Job).State.ToString()
+}
+$ErrorActionPreference = 'Stop'
+"$(Jobs)"
+Start-VM $vm
+"$(Jobs)"
+Stop-VM $vm -TurnOff -Force
+"$(Test-Path C:\Exports\filed) $(@(Get-VMSnapshot $vm).Count) $(($vm | Get-VMHardDiskDrive).Path)"
+Remove-VM $vm -Force
+try { Remove-Item C:\ClusterStorage\Volume1\filed.vhd } catch { '{0:X}' -f $_.Exception.HResult }
 """
 
 
@@ -74,6 +91,23 @@ async def test_failed_call_has_no_effect_and_a_lost_reply_has(lab, tmp_path):
     ]
     assert calls[-1].arguments == {"Notes": "hello", "VM": ["sql01"]}
     assert (await lab.run("calls", changes=True))["calls"][-1]["cmdlet"] == "Set-VM"
+
+
+async def test_jobs_fail_after_their_start_and_no_injected_error_is_a_gap(lab, tmp_path):
+    script = tmp_path / "jobs.ps1"
+    script.write_text(JOBS)
+    faults = await asyncio.gather(lab.arm("job-fails"), lab.arm("call-fails", at="Remove-Item"))
+
+    result = await lab.powershell(script, within_s=300)
+
+    await asyncio.gather(*(fault.heal() for fault in faults))
+    of_stopped_vm, of_running_vm, what_is_left, removal = result.output
+    assert of_stopped_vm == "Failed Failed Failed"
+    assert of_running_vm == "Failed Failed Failed"
+    assert what_is_left == r"False 0 C:\ClusterStorage\Volume1\filed.vhd"
+    assert removal == "800706BA"
+    assert [gap for gap in result.gaps if gap.is_ours] == []
+    assert any("I/O device error" in event.text for event in await lab.events())
 
 
 async def test_calls_over_winrm_meet_faults_and_are_logged_without_secrets(lab):

@@ -166,6 +166,7 @@ class CopyJob:
             new = await storage.create_and_open(order.vm, order.epoch, target)
             stack.push_async_callback(storage.close, new)
             await storage.run(self._move_files(old.disks, new.disks, target))
+            await storage.before_commit("move", order.vm)
         await storage.write_configuration(order.vm, target, new.identities)
 
     async def _move_files(
@@ -195,6 +196,7 @@ class CopyJob:
                 await self._storage.run_for(order.spec, work)
             finally:
                 await self._storage.close(opened)
+            await self._storage.before_commit("export", order.vm)
             self._check_wanted()
 
     async def _export_files(self, export_folder: LocalFolder, disks: Sequence[VirtualDisk]) -> None:

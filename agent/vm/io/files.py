@@ -21,12 +21,14 @@ from agent.storage.vdisk.io.interface import DiskThread, VhdFolder, VirtualDisk
 from agent.vm.checkpoints.io.copies import copy_frozen
 from agent.vm.checkpoints.io.files import CheckpointFiles
 from agent.vm.configuration import Identities, format_configuration
+from agent.vm.io.job_breakpoint import pass_job_breakpoint
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
 from agent.vm.io.vm_disks import OpenDisks, VmDisks, update_configuration
 from protocol.checkpoints.files import tree_path
 from protocol.checkpoints.tree import NO_TREE, Tree
 from protocol.errors import Refused
+from protocol.io.breakpoints import JobKind
 from protocol.names import NO_VOLUME, Epoch, VmDisk, VmName, VmSpec
 from protocol.vm_files import VhdPath, configuration_path, registration_name, state_folder
 from protocol.workload import check_workload_disks
@@ -56,6 +58,10 @@ class VmStorage:
     def scratch(self) -> LocalFolder:
         """The node's folder for temporary files."""
         return LocalFolder(self._folder / ".scratch")
+
+    async def before_commit(self, kind: JobKind, vm: VmName) -> None:
+        """Call this last before a job commits. Raises Refused if an armed fault fails the job."""
+        await pass_job_breakpoint(self._folder.parent, kind, vm)
 
     # ---- disks
 

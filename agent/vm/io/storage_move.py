@@ -70,6 +70,7 @@ class StorageMover:
             new_disks = self._opening.result()
             self._is_mirrored = True
             await self._storage.run(self._copy(new_disks))
+            await storage.before_commit("move", order.vm)
             if order.spec.home:
                 await self._storage.write_configuration(order.vm, order.spec, new_disks.identities)
         except TimeoutError:

@@ -18,6 +18,7 @@ public class HvlabException : MethodException
     {
         (Status, Body, ExitCode, HResult) = (other.Status, other.Body, other.ExitCode, other.HResult);
         (IsLabLimit, IsGapRecorded) = (other.IsLabLimit, other.IsGapRecorded);
+        IsInjected = other.IsInjected;
     }
 
     public string Code { get; }
@@ -35,6 +36,9 @@ public class HvlabException : MethodException
 
     /// <summary>Whether the cause is a limit that only hvlab has. Throwing the error then records a gap.</summary>
     public bool IsLabLimit { get; init; }
+
+    /// <summary>Whether an armed fault has raised the error. It is then no gap of hvlab.</summary>
+    public bool IsInjected { get; init; }
 
     /// <summary>Whether a gap already stands for this error, so that throwing the error, or throwing it again, adds none.</summary>
     internal bool IsGapRecorded { get; set; }

@@ -56,10 +56,12 @@ class CheckpointJob:
         guest: Guest | None = None,
         may_merge: Callable[[], bool] = lambda: True,
         is_cancelled: Callable[[], bool] = lambda: False,
+        before_commit: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         self._order, self._job, self._files, self._guest = order, order.job, files, guest
         self._may_merge = may_merge
         self._is_cancelled = is_cancelled
+        self._before_commit = before_commit
         self._staging = memory_folder(files.folder, order.job.number)
         """The folder in which the job builds its memory."""
 
@@ -142,6 +144,8 @@ class CheckpointJob:
             new = job.change(old, order.epoch)
             await self._check_merges(new)
             await self._create_files(old, new)
+            if self._before_commit and job.kind is JobKind.CREATE and order.attempt != PREPARATION:
+                await self._before_commit()
             self._check_wanted()
             if order.attempt == PREPARATION:
                 return old

@@ -91,6 +91,7 @@ class CheckpointRunner:
             guest,
             may_merge=lambda: not unwanted.is_set(),
             is_cancelled=lambda: order.vm in self._cancelled,
+            before_commit=partial(storage.before_commit, "checkpoint", order.vm),
         )
         result = await storage.run_for(spec, job.run())
         if order.job.kind is JobKind.EXPORT and result.tree is not None and not result.reason:

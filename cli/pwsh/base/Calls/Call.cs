@@ -143,7 +143,10 @@ sealed class Call
     }
 
     static HvlabException ErrorOf(JsonNode fault) =>
-        new HvlabException(fault.Str("code"), fault.Str("message"), Enum.Parse<ErrorCategory>(fault.Str("category"))).WithHResult((uint)fault.Long("hresult"));
+        new HvlabException(fault.Str("code"), fault.Str("message"), Enum.Parse<ErrorCategory>(fault.Str("category")))
+        {
+            IsInjected = true,
+        }.WithHResult((uint)fault.Long("hresult"));
 
     void Log(JsonObject entry)
     {

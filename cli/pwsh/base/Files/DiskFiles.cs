@@ -8,9 +8,13 @@ namespace Hvlab.Windows;
 sealed class DiskFiles : DriveFilter
 {
     const int SharingViolation = unchecked((int)0x80070020), DiskFull = unchecked((int)0x80070070), NotSupported = unchecked((int)0x80070032);
+    const int NotReady = unchecked((int)0x80070015);
     const int RemovalTimeoutMs = 15_000, RetryIntervalMs = 250;
 
     static readonly string[] InUseCodes = ["vm-on", "vm-saved", "vm-busy", "vhd-busy", "vhd-mounted", "disk-has-checkpoints", "vhd-has-children", "dependents-unknown"];
+
+    /// <summary>With the status 503, these say that a part of the cluster has failed, as it could on Windows.</summary>
+    static readonly string[] OutageCodes = ["no-api", "node-down", "node-unreachable", "volume-offline", "volume-moving"];
 
     public override void Refresh(string path) => Update(path.TrimEnd('\\'));
 
@@ -189,10 +193,15 @@ sealed class DiskFiles : DriveFilter
                 if (error.Code == "local-storage") Gaps.Record(GapKind.Missing, "A disk between local storage", error.Message);
                 throw InUseCodes.Contains(error.Code) ? InUse(path, error.Message)
                     : error.Code == "no-space" ? new IOException($"There is not enough space on the disk. {error.Message}", DiskFull)
+                    : IsOutage(error) ? Outage(error)
                     : Unsupported(error.Message);
             }
         }
     }
+
+    static bool IsOutage(HvlabException error) => error.IsInjected || error.Status == 503 || OutageCodes.Contains(error.Code);
+
+    static IOException Outage(HvlabException error) => new(error.Message, error.IsInjected ? error.HResult : NotReady);
 
     /// <summary>The disk at a path as it is now, or null. A stray placeholder is one that a program has copied.</summary>
     static JsonNode DiskAt(string path, bool mayBeStray = false)
@@ -201,7 +210,8 @@ sealed class DiskFiles : DriveFilter
         try { target = PathTarget.InSession(path); }
         catch (HvlabException conflict) { throw new IOException(conflict.Message, NotSupported); }
         if (target.Disk != null || !IsPlaceholder(path) || IsCurrent && mayBeStray) return target.Disk;
-        throw Unsupported($"{path} is the placeholder of a virtual disk that this node cannot reach now.");
+        var message = $"{path} is the placeholder of a virtual disk that this node cannot reach now.";
+        throw IsCurrent ? Unsupported(message) : new IOException(message, NotReady);
     }
 
     static void CheckNotRunning(string path, JsonNode disk)
