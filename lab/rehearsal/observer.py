@@ -1,7 +1,8 @@
 """Watches one lab of a rehearsal: its cluster through the API, and its script in the journal."""
 
+import math
 import time
-from collections import Counter
+from collections import Counter, deque
 from typing import Any
 
 from cli.errors import RequestRefused
@@ -12,7 +13,7 @@ from hvlab.io.journal import JournalReader
 from lab.cluster import Cluster
 from lab.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
-from lab.rehearsal.pacing import Activity, activity_of, is_at_rest
+from lab.rehearsal.pacing import SPINNING_STEP_S, Activity, Blocked, activity_of, is_at_rest
 from lab.rehearsal.run import Place
 from lab.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
 from protocol.api.nodes import Node
@@ -26,6 +27,8 @@ READS_KEPT = 50
 """How many reading calls of one line the record keeps."""
 
 SPINNING_CALLS = 1000
+CALLS_PER_CHECK = 10
+"""Within so many repeats of a call, its loop is taken to have looked at the clock."""
 
 
 class ClusterObserver:
@@ -103,11 +106,14 @@ class ScriptObserver:
         self.sleep_place, self.sleep_at = Place(), 0.0
         """Of the latest sleep that has asked for a look at the cluster."""
 
-        self.spinning_at: Place | None = None
-        """The line that repeats one call without a pause."""
+        self.spinning: Blocked | None = None
+        """Set while a line repeats one call without a pause."""
 
         self._calls = JournalReader(self.folder, "calls")
         self._sleeps = JournalReader(self.folder, "sleeps")
+        self._waits = JournalReader(self.folder, "waits")
+        self._latest_waits: dict[tuple[int, str], Row] = {}
+        self._repeated_at = deque[float](maxlen=CALLS_PER_CHECK)
         self._entries: dict[str, list[Row]] = {}
         self._reads = Counter[Place]()
         self._repeats = Counter[tuple[Place, str]]()
@@ -117,7 +123,9 @@ class ScriptObserver:
             self.sleep_place, self.sleep_at = Place(entry["script"], entry["line"]), entry["time"]
         if has_slept:
             self._repeats.clear()
-        self.spinning_at, has_news = None, False
+        for entry in self._waits.read():
+            self._latest_waits[entry["pid"], entry["cmdlet"]] = entry
+        self.spinning, has_news = None, False
         for entry in self._calls.read():
             if "cmdlet" in entry:
                 self._begin(entry)
@@ -132,9 +140,12 @@ class ScriptObserver:
         call = place, f"{entry['cmdlet']} {entry['arguments']}"
         if call not in self._repeats:  # the script is getting on
             self._repeats = Counter(dict.fromkeys(self._repeats, 0))
+            self.spinning = None
         self._repeats[call] += 1
         if self._repeats[call] >= SPINNING_CALLS:
-            self.spinning_at = place
+            self._repeated_at.append(entry["time"])
+            checked_at = self._repeated_at[0] if len(self._repeated_at) == CALLS_PER_CHECK else 0.0
+            self.spinning = Blocked(place=place, checked_at=checked_at, step_s=SPINNING_STEP_S)
         if entry["cmdlet"].startswith(READING_VERBS):
             self._reads[place] += 1
             if self._reads[place] > READS_KEPT:
@@ -145,6 +156,14 @@ class ScriptObserver:
         """Return the latest changing call, if it has not returned and its process lives."""
         call = next((call for call in reversed(self.calls) if call.changes), None)
         return call if call and call.result == "running" and stat(call.pid) else None
+
+    def blocked_in(self, call: Call) -> Blocked | None:
+        """Return the latest report of a call that it goes on waiting."""
+        entry = self._latest_waits.get((call.pid, call.cmdlet))
+        if entry is None or entry["checked_at"] < call.at:
+            return None
+        step_s = math.inf if entry["left_s"] is None else entry["left_s"]
+        return Blocked(place=Place.of(call), checked_at=entry["checked_at"], step_s=step_s)
 
     def prompts(self) -> list[Place]:
         entries = JournalReader(self.folder, "prompts").read()

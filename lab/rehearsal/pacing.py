@@ -4,6 +4,7 @@ import enum
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from lab.rehearsal.run import Place
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 
@@ -16,11 +17,8 @@ STUCK_S, STUCK_LEASES = 6.0, 3
 BLOCKED_AFTER_S = 20.0
 """How long a call must wait on a cluster at rest before it counts as stuck."""
 
-BLOCKED_SPEED = 1000
-"""How much faster the clock runs while a script waits without sleeping."""
-
-REACTION_S = 3.0
-"""The real time that a blocked script gets to notice that its own time-out has passed."""
+SPINNING_STEP_S = 150.0
+"""By how much the clock advances at a time while a script polls without a pause."""
 
 HANG_SLEEPS = 1000
 """Sleeps cost little, so a script with long ones is watched for at least this many."""
@@ -64,21 +62,36 @@ def is_at_rest(activity: Activity, quiet_s: float, lease_s: float) -> bool:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Blocked:
+    """A script's own word that it waits without sleeping: in one call, or by repeating one."""
+
+    place: Place
+    checked_at: float
+    """After this Unix time it has looked at its condition and its clock, and has gone on."""
+
+    step_s: float
+    """How far its clock may be advanced before it must look again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Wait:
-    """What a script has done since the cluster last changed."""
+    """What a script has done since the cluster last changed.
 
-    seconds: float
-    """On the script's clock."""
+    A hang rests only on what the script was seen to do. The time that it did not get to run, as on
+    a busy machine, can make a run inconclusive but never a hang.
+    """
 
-    sleeps: int
-    is_blocked: bool
-    """Whether it is stuck in one call, or polls without a pause."""
+    blocked_s: float = 0.0
+    """The time on its clock at which it last chose to go on waiting without a sleep."""
 
-    since_advance_s: float
-    """The real time since the rehearsal last advanced the clock of the blocked script."""
+    slept_s: float = 0.0
+    sleeps: int = 0
+    has_skipped: bool = False
+    """Whether any of the sleeps was cut short."""
 
     def is_hang(self, hang_after_s: float, *, is_out_of_time: bool) -> bool:
-        """Real time alone never makes a hang, or a slow machine would cause findings."""
-        enough = POLLING_SLEEPS if is_out_of_time else min(HANG_SLEEPS, hang_after_s)
-        is_stuck = self.is_blocked and self.since_advance_s >= REACTION_S
-        return self.seconds >= hang_after_s and (is_stuck or self.sleeps >= enough)
+        # Of skipped sleeps, a faster machine would have seen more, and perhaps the last.
+        has_seen_all = is_out_of_time and not self.has_skipped
+        enough = POLLING_SLEEPS if has_seen_all else min(HANG_SLEEPS, hang_after_s)
+        is_polling = self.slept_s >= hang_after_s and self.sleeps >= enough
+        return is_polling or self.blocked_s >= hang_after_s

@@ -13,12 +13,12 @@ from lab.faults.breakpoints import Hit
 from lab.home import Home
 from lab.polling import Poll
 from lab.process.procfs import send_signal, stat
-from lab.rehearsal.clock import Field, shared_clock
+from lab.rehearsal.clock import Field, Reading, shared_clock
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.injector import Injector
 from lab.rehearsal.labs import new_cluster, shortened
 from lab.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObserver
-from lab.rehearsal.pacing import BLOCKED_AFTER_S, BLOCKED_SPEED, Wait
+from lab.rehearsal.pacing import BLOCKED_AFTER_S, Blocked
 from lab.rehearsal.run import Hang, Place, Run
 from lab.rehearsal.script_process import ScriptProcess, running_script
 from lab.rehearsal.subject import Subject
@@ -171,63 +171,61 @@ class _Trial:
         await self._settle()
         return ending
 
-    def _script_time_s(self) -> float:
-        return time.monotonic() + self.clock[Field.SKIPPED_S] + self.clock[Field.ADDED_S]
-
     async def _watch(self, process: ScriptProcess) -> int | Hang:
         clock, setup = self.clock, self.setup
-        deadline, looked_at = time.monotonic() + setup.timeout_s, time.time()
-        sleeps = changed_at_sleeps = int(clock[Field.SLEEPS])
-        states, changed_at_s = self.cluster.states, self._script_time_s()
-        advanced_at = time.monotonic()
+        deadline = time.monotonic() + setup.timeout_s
+        looked_at = advanced_at = time.time()
+        states = self.cluster.states
+        now = changed = Reading.of(clock)
         async for _ in Poll(math.inf, POLL_INTERVAL_S):
             if process.exit_code is not None:
                 break
-            has_slept, sleeps = sleeps != clock[Field.SLEEPS], int(clock[Field.SLEEPS])
+            earlier, now = now, Reading.of(clock)
+            has_slept = now.sleeps != earlier.sleeps
             self.script.read(has_slept=has_slept)
-            blocked_at = None if has_slept else await self._blocked_at()
+            blocked = None if has_slept else await self._blocked()
             is_asked = has_slept or self.script.sleep_at > clock[Field.REST_SEEN_AT]
-            if not (is_asked or blocked_at or time.time() - looked_at > LOOK_INTERVAL_S):
+            if not (is_asked or blocked or time.time() - looked_at > LOOK_INTERVAL_S):
                 continue
             looked_at = time.time()
             is_at_rest = await self._publish_rest()
             if states != self.cluster.states:
-                states, changed_at_s = self.cluster.states, self._script_time_s()
-                changed_at_sleeps = sleeps
-            wait = Wait(
-                seconds=self._script_time_s() - changed_at_s,
-                sleeps=sleeps - changed_at_sleeps,
-                is_blocked=blocked_at is not None,
-                since_advance_s=time.monotonic() - advanced_at,
-            )
+                states, changed = self.cluster.states, Reading.of(clock)
+            if blocked and blocked.checked_at < max(advanced_at, clock[Field.REST_SINCE]):
+                blocked = None  # it has yet to see the present cluster and clock
+            wait = now.since(changed, blocked)
             is_out_of_time = time.monotonic() > deadline
-            place = blocked_at or self.script.sleep_place
+            place = blocked.place if blocked else self.script.sleep_place
             hang_after_s = setup.hang_after_s_at(place)
             if is_at_rest and wait.is_hang(hang_after_s, is_out_of_time=is_out_of_time):
-                return Hang(place=place, watched_s=wait.seconds)
+                return Hang(place=place, watched_s=max(wait.blocked_s, wait.slept_s))
             if is_out_of_time:
                 last = f" (its last call: {self.script.calls[-1]})" if self.script.calls else ""
                 raise OutOfTime(
                     f"the script had not ended after {setup.timeout_s:g} s{last}: raise --timeout"
                 )
-            if is_at_rest and blocked_at and not setup.is_real_time and wait.seconds < hang_after_s:
-                clock[Field.ADDED_S] += BLOCKED_SPEED * POLL_INTERVAL_S
-                advanced_at = time.monotonic()
+            if is_at_rest and blocked and not setup.is_real_time:
+                clock[Field.ADDED_S] += min(blocked.step_s, hang_after_s - wait.blocked_s)
+                advanced_at = time.time()
         assert process.exit_code is not None
         return process.exit_code
 
-    async def _blocked_at(self) -> Place | None:
-        """Return the line on which the script waits without sleeping, if it does."""
+    async def _blocked(self) -> Blocked | None:
+        """Return where the script waits without sleeping, if it does."""
         call = self.script.open_change()
         if call is None or self.script.sleep_at > call.at:
-            return self.script.spinning_at
+            return self.script.spinning
         if has_effect(call, Effect.RESTART_NODE, Effect.POWER_OFF_NODE):
             # The cluster looks idle while the program that restarts the node is still loading.
             is_blocked = bool(await self._held_node())
         else:
             rest_since = self.clock[Field.REST_SINCE] or math.inf
             is_blocked = time.time() - max(call.at, rest_since) > BLOCKED_AFTER_S
-        return Place.of(call) if is_blocked else None
+        if not is_blocked:
+            return None
+        # A call that has not reported yet still asks for a look at the cluster.
+        unconfirmed = Blocked(place=Place.of(call), checked_at=0.0, step_s=0.0)
+        return self.script.spinning or self.script.blocked_in(call) or unconfirmed
 
     async def _publish_rest(self) -> bool:
         """Look at the cluster, tell the script whether to skip its sleeps, and return the rest."""

@@ -66,9 +66,12 @@ public abstract class HvlabCmdlet : PSCmdlet
     protected bool WaitUntil(Func<bool> done, double? timeoutS = null)
     {
         var clock = ScriptStopwatch.StartNew();
+        var report = new WaitReport(MyInvocation.MyCommand.Name);
         while (!done())
         {
-            if (clock.Elapsed.TotalSeconds >= timeoutS) return false;
+            var leftS = timeoutS - clock.Elapsed.TotalSeconds;
+            if (leftS <= 0) return false;
+            report.StillWaiting(leftS);
             Thread.Sleep(PollIntervalMs);
             if (Stopping) throw new PipelineStoppedException();
         }

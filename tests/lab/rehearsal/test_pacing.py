@@ -2,7 +2,9 @@
 
 import pytest
 
-from lab.rehearsal.pacing import Activity, Wait, is_at_rest
+from lab.rehearsal.clock import Reading
+from lab.rehearsal.pacing import Activity, Blocked, is_at_rest
+from lab.rehearsal.run import Place
 
 
 def test_stuck_transition_becomes_rest_but_work_never_does():
@@ -13,25 +15,43 @@ def test_stuck_transition_becomes_rest_but_work_never_does():
     assert rest_after(60) == [True, True, False]
 
 
+def is_hang(*, at, checked_at=None, is_out_of_time=False, hang_after_s=3900, **clock):
+    blocked = checked_at and Blocked(place=Place(), checked_at=checked_at, step_s=1)
+    wait = Reading(at=at, **clock).since(Reading(at=0), blocked)
+    return wait.is_hang(hang_after_s, is_out_of_time=is_out_of_time)
+
+
 @pytest.mark.parametrize(
-    ("seconds", "sleeps", "is_blocked", "is_out_of_time", "expected"),
+    ("slept_s", "sleeps", "is_out_of_time", "expected"),
     [
-        pytest.param(4000, 4000, False, False, True, id="polls"),
-        pytest.param(4000, 0, True, False, True, id="stuck in a call"),
-        pytest.param(9000, 1, False, True, False, id="one long sleep"),
-        pytest.param(6000, 100, False, False, False, id="long sleeps are watched for longer"),
-        pytest.param(1800, 1800, False, True, False, id="slow machine"),
+        pytest.param(4000, 4000, False, True, id="polls"),
+        pytest.param(9000, 1, True, False, id="one long sleep"),
+        pytest.param(6000, 100, False, False, id="long sleeps are watched for longer"),
+        pytest.param(6000, 100, True, False, id="also if the machine is too slow for that"),
+        pytest.param(3800, 3800, True, False, id="slow calls between the sleeps do not count"),
     ],
 )
-def test_hang_is_measured_on_the_scripts_clock(
-    seconds, sleeps, is_blocked, is_out_of_time, expected
-):
-    wait = Wait(seconds=seconds, sleeps=sleeps, is_blocked=is_blocked, since_advance_s=10)
+def test_hang_is_measured_in_the_scripts_sleeps(slept_s, sleeps, is_out_of_time, expected):
+    clock = {"slept_s": slept_s, "skipped_s": slept_s, "sleeps": sleeps}
 
-    assert wait.is_hang(3900, is_out_of_time=is_out_of_time) == expected
+    assert is_hang(at=300, is_out_of_time=is_out_of_time, **clock) == expected
 
 
-def test_blocked_script_gets_real_time_to_notice_its_own_timeout():
-    wait = Wait(seconds=4000, sleeps=0, is_blocked=True, since_advance_s=0.2)
+def test_real_sleeps_are_a_hang_at_the_timeout():
+    assert is_hang(at=300, slept_s=290, sleeps=29, hang_after_s=120, is_out_of_time=True)
 
-    assert not wait.is_hang(3900, is_out_of_time=False)
+
+def test_sleeps_side_by_side_count_once():
+    assert not is_hang(at=1000, slept_s=4000, sleeps=4000)
+
+
+def test_call_that_still_waits_after_the_limit_hangs():
+    assert is_hang(at=10, added_s=3900, checked_at=9)
+
+
+def test_silent_call_does_not_hang_however_long_the_machine_takes():
+    assert not is_hang(at=9000, added_s=3900, is_out_of_time=True)
+
+
+def test_time_since_the_calls_last_check_does_not_count():
+    assert not is_hang(at=9000, added_s=900, checked_at=9)

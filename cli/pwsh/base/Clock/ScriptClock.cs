@@ -8,7 +8,7 @@ namespace Hvlab;
 /// <remarks>All pwsh processes of a lab share it in a file. lab/rehearsal/clock.py creates the file and describes its fields.</remarks>
 public static class ScriptClock
 {
-    const int SkippedS = 0, Sleeps = 8, AddedS = 16, RestSince = 24, RestSeenAt = 32, SkippedMaxS = 40;
+    const int SkippedS = 0, Sleeps = 8, AddedS = 16, RestSince = 24, RestSeenAt = 32, SkippedMaxS = 40, SleptS = 48;
     const int PollIntervalMs = 20;
 
     /// <summary>After this many sleeps in which nothing has changed, a line only polls, and need not wait for a new look at the cluster.</summary>
@@ -25,6 +25,7 @@ public static class ScriptClock
     public static DateTime UtcNow => DateTime.UtcNow.AddSeconds(AheadS);
 
     internal static bool IsShared => shared != null;
+    internal static bool IsClusterAtRest => shared != null && shared.ReadDouble(RestSince) > 0;
     internal static double AheadS => shared == null ? 0 : shared.ReadDouble(SkippedS) + shared.ReadDouble(AddedS);
 
     static MemoryMappedViewAccessor Open() =>
@@ -50,11 +51,13 @@ public static class ScriptClock
         {
             if (shared.ReadDouble(RestSeenAt) > (isPolling ? 0 : beganAt) && maySkip())
             {
-                var leftS = Math.Max(seconds, count > CoarseAfterSleeps ? 1 : 0) - slept.Elapsed.TotalSeconds;
-                if (TrySkip(leftS)) return;
+                seconds = Math.Max(seconds, count > CoarseAfterSleeps ? 1 : 0);
+                if (TrySkip(seconds - slept.Elapsed.TotalSeconds)) break;
             }
             Thread.Sleep(PollIntervalMs);
         }
+        if (isStopping()) return;
+        lock (sleepsAtRest) shared.Write(SleptS, shared.ReadDouble(SleptS) + seconds);
     }
 
     /// <summary>Returns how often a line has slept since the cluster came to rest and this process last wrote to it.</summary>
