@@ -160,6 +160,25 @@ def _parse_personality(text: str) -> str:
     return name
 
 
+PersonalityOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="VERSION",
+        parser=_parse_personality,
+        help=f"Windows Server version to emulate: {', '.join(PERSONALITIES)}. Nodes that name "
+        "their own keep it. Default: as in the topology, else 2008r2.",
+    ),
+]
+StrictOption = Annotated[
+    bool,
+    typer.Option(
+        "--strict",
+        help="Behave as that version of Windows also where hvlab is otherwise lenient: refuse "
+        "what it refuses, and use its defaults.",
+    ),
+]
+
+
 def up(
     ctx: typer.Context,
     topology: Annotated[
@@ -169,23 +188,8 @@ def up(
             help="A topology file, or a built-in name (see hvlab topology list).",
         ),
     ] = "demo",
-    personality: Annotated[
-        str | None,
-        typer.Option(
-            metavar="VERSION",
-            parser=_parse_personality,
-            help=f"Windows Server version to emulate: {', '.join(PERSONALITIES)}. Nodes that name "
-            "their own keep it. Default: as in the topology, else 2008r2.",
-        ),
-    ] = None,
-    strict: Annotated[
-        bool,
-        typer.Option(
-            "--strict",
-            help="Behave as that version of Windows also where hvlab is otherwise lenient: refuse "
-            "what it refuses, and use its defaults.",
-        ),
-    ] = False,
+    personality: PersonalityOption = None,
+    strict: StrictOption = False,
     fabric: Annotated[
         str | None,
         typer.Option(

@@ -38,6 +38,12 @@ class Subject:
     """The file of `text`: the script, or the first text file on a program's command line."""
 
     text: str = ""
+    loaded: Sequence["Subject"] = ()
+    """The scripts and modules that it loads, and the stub files."""
+
+    @property
+    def is_powershell(self) -> bool:
+        return not self.is_program or self.path.lower().endswith(".ps1")
 
     @property
     def lines(self) -> list[str]:
@@ -45,12 +51,31 @@ class Subject:
         return re.split(r"\r\n|\r|\n", self.text.rstrip()) if self.text else []
 
 
-def load_script(name: str, arguments: Sequence[str]) -> Subject:
+def typed_path(name: str) -> str:
+    r"""Return the file that a Windows path such as .\patch.ps1 means, or else `name` itself."""
+    posix = name.replace("\\", "/")
+    if re.match(r"[A-Za-z]:/", posix):  # where WSL mounts the drives
+        posix = f"/mnt/{posix[0].lower()}{posix[2:]}"
+    return posix if os.path.lexists(posix) and not os.path.lexists(name) else name
+
+
+def _hint_for_unreadable(name: str) -> str:
+    if "\\" in name:
+        return " (each backslash was also tried as /)"
+    if name.startswith(".") and name[1:2].isalnum() and os.path.lexists(name[1:]):
+        return f" (if you typed .\\{name[1:]}, your shell has removed the backslash: use ./)"
+    return ""
+
+
+def load_script(name: str, arguments: Sequence[str], *, what: str = "the script") -> Subject:
+    name = typed_path(name)
     try:
         text = read_text_file(Path(name), FILE_BYTES_MAX)
     except OSError as exc:
-        hint = "for a program, pass --command"
-        raise UsageError(f"cannot read the script {name}: {exc.strerror} ({hint})") from exc
+        hint = _hint_for_unreadable(name)
+        if not (hint or name.lower().endswith(".ps1")):
+            hint = " (for a program, pass --command)"
+        raise UsageError(f"cannot read {what} {name}: {exc.strerror}{hint}") from exc
     path = os.path.abspath(name)  # noqa: PTH100 - as pwsh, keep symbolic links
     return Subject(name=name, arguments=arguments, path=path, text=text)
 

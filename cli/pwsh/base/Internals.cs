@@ -70,6 +70,9 @@ static class Internals
     public static void Register(PSCmdlet cmdlet, PSSession session) =>
         ((RunspaceRepository)Property(typeof(PSCmdlet), "RunspaceRepository").GetValue(cmdlet)).Add(session);
 
+    /// <summary>The jobs that Get-Job lists.</summary>
+    public static List<Job> JobsOf(Runspace runspace) => ((JobRepository)Get(runspace, "JobRepository")).Jobs;
+
     /// <summary>Leave a member out when members are enumerated.</summary>
     public static void Hide(PSMemberInfo member) => Property(typeof(PSMemberInfo), "IsHidden").SetValue(member, true);
 

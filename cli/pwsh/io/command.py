@@ -15,7 +15,7 @@ from cli.errors import CliError, UsageError
 from cli.io.client import Client
 from cli.io.event_loop import run
 from cli.io.session import FILE_BYTES_MAX
-from cli.pwsh.io.launch import prepare
+from cli.pwsh.io.launch import Launch, prepare
 from cli.pwsh.io.shell import Request, run_prompt, run_request
 from cli.pwsh.options import ShellOptions, default_node, named_node
 from cli.session import Data
@@ -63,9 +63,14 @@ def run_shell(
 def check_script(file: str, *, as_json: bool, out: Console, stderr: Console) -> int:
     """List the gaps in a script's text, and return the exit code. This needs no lab."""
     request = replace(_request(ShellOptions(file=file), as_json), mode="check")
+    return run_request(prepare_without_lab(), request, out.file, stderr.file)
+
+
+def prepare_without_lab() -> Launch:
+    """Return how to start a pwsh that has the commands of the newest release, and asks no lab."""
     launch = prepare(api_url="")
     launch.env.update(HVLAB_STRICT="0", HVLAB_RELEASE=list(Personality)[-1].value)
-    return run_request(launch, request, out.file, stderr.file)
+    return launch
 
 
 @contextlib.contextmanager

@@ -24,7 +24,7 @@ PROMPT_SETUP = (
 class Request:
     """What hvlab's PowerShell host is to run. base/Shell/Request.cs reads it."""
 
-    mode: Literal["script", "unattended", "stdin", "serve", "check"]
+    mode: Literal["script", "unattended", "stdin", "serve", "check", "inspect", "find-missing"]
     as_json: bool = False
     text: str = ""
     file: str = ""

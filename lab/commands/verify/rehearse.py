@@ -12,14 +12,17 @@ from cli.errors import Interrupted, UsageError
 from cli.io.runner import prompt_terminal, run
 from cli.session import Json, examples
 from lab.commands.inventory import check_groups
-from lab.commands.labs import home, print_json, progress_printer
+from lab.commands.labs import PersonalityOption, StrictOption, home, print_json, progress_printer
 from lab.commands.verify.scenarios import check_folders
+from lab.commands.verify.script_arguments import CommandWithScriptArguments
 from lab.process.fork_server import use_fork_server
 from lab.process.interrupts import cancel_on_signals
 from protocol.units import parse_seconds
 
 if TYPE_CHECKING:
+    from lab.rehearsal.stubs import Stubs
     from lab.rehearsal.subject import Subject
+    from lab.topology.topology import Topology
 
 TOPOLOGY, TIMEOUT, HANG_AFTER = "sample", "5min", "65min"
 
@@ -34,6 +37,35 @@ def rehearse(
     topology: Annotated[
         str, typer.Option(metavar="FILE", help="Topology file, or a built-in name.")
     ] = TOPOLOGY,
+    personality: PersonalityOption = None,
+    strict: StrictOption = False,
+    cluster_name: Annotated[
+        str | None,
+        typer.Option(metavar="NAME", help="Name of the cluster. Default: as in the topology."),
+    ] = None,
+    node_names: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME,...", help="Give the default topology these nodes, such as HV01,HV02."
+        ),
+    ] = None,
+    stub_names: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--stubs",
+            metavar="FILE",
+            help="Script whose functions replace commands of the same names, in every "
+            "PowerShell session. Repeatable.",
+        ),
+    ] = None,
+    is_offline: Annotated[
+        bool,
+        typer.Option(
+            "--offline",
+            help="Record mail and web requests instead of sending them. Where user namespaces "
+            "are allowed, also run the labs without a network.",
+        ),
+    ] = False,
     is_program: Annotated[
         bool,
         typer.Option(
@@ -88,18 +120,20 @@ def rehearse(
     Exit codes: 0 no finding, 1 a finding, 4 inconclusive.
     """
     from lab.rehearsal import labs, report
+    from lab.rehearsal.inspection import inspect
     from lab.rehearsal.rehearsal import Rehearsal, Selection
     from lab.rehearsal.results import Results
-    from lab.rehearsal.subject import load_program, load_script
+    from lab.rehearsal.stubs import load_stub_file
+    from lab.rehearsal.subject import load_program, load_script, typed_path
+    from lab.rehearsal.surroundings import surroundings
     from lab.rehearsal.trial import Setup
     from lab.report.page import Machine
     from lab.scenarios.results import EXIT_CODES
     from lab.topology.effects import unused_keys
-    from lab.topology.topology import find_topology
 
     setup = Setup(
         subject=(load_program if is_program else load_script)(script, arguments or ()),
-        topology=find_topology(topology),
+        topology=_topology(topology, personality, cluster_name, node_names, is_strict=strict),
         timeout_s=_duration("--timeout", timeout),
         hang_after_s=_duration("--hang-after", hang_after),
         is_real_time=is_real_time,
@@ -107,27 +141,42 @@ def rehearse(
     )
     check_groups(setup.groups)
     check_folders(junit, html)
-    _check_not_overwritten([setup.subject.path, topology], [junit, html])
+    stub_files = [load_stub_file(name) for name in stub_names or ()]
+    inputs = [setup.subject.path, typed_path(topology), *(file.path for file in stub_files)]
+    _check_not_overwritten(inputs, [junit, html])
     options = [
         *(["--command"] if is_program else []),
         *(["--topology", topology] if topology != TOPOLOGY else []),
+        *(["--personality", personality] if personality else []),
+        *(["--strict"] if strict else []),
+        *(["--cluster-name", cluster_name] if cluster_name else []),
+        *(["--node-names", node_names] if node_names else []),
+        *(f"--stubs={file.name}" for file in stub_files),
         *(f"--group={group}" for group in setup.groups),
         *(["--timeout", timeout] if timeout != TIMEOUT else []),
         *(["--hang-after", hang_after] if hang_after != HANG_AFTER else []),
         *(["--real-time"] if is_real_time else []),
     ]
-    results, machine = Results(subject=setup.subject, options=options), Machine.current()
     selection = Selection(names=names or (), every_call=every_call, cases_max=max_cases)
     fitting = labs.count_fitting(setup.topology)
     for message in unused_keys(setup.topology):
         typer.echo(f"{setup.topology.name}: {message}", err=True)
-    _warn(setup.subject, may_ask=not as_json)
+    subject, stubs = inspect(setup.subject, stub_files, setup.timeout_s)
+    is_offline = _warn(subject, stubs, is_offline=is_offline, may_ask=not as_json)
+    options += ["--offline"] if is_offline else []
+    results, machine = Results(subject=subject, options=options), Machine.current()
     os.environ.pop("HVLAB_TOKEN", None)  # it is another lab's, and the new labs would refuse it
     note = progress_printer(as_json)
     rehearsal = Rehearsal(setup, results, lambda line: note(report.printable(line)))
     try:
-        with use_fork_server(), labs.private_homes(home(), jobs or fitting) as homes:
-            labs.prepare_machine(setup.topology, note)
+        labs.prepare_machine(setup.topology, note)  # it may download
+        with (
+            labs.private_homes(home(), jobs or fitting) as homes,
+            surroundings(stubs, is_offline=is_offline) as network,
+            use_fork_server(),
+        ):
+            if network.note:
+                typer.echo(network.note, err=True)
             run(cancel_on_signals(rehearsal.run(selection, homes)))
     finally:  # an interrupted rehearsal leaves partial reports
         if junit is not None:
@@ -143,6 +192,33 @@ def rehearse(
         note("")
         typer.echo(report.as_text(results))
     raise typer.Exit(EXIT_CODES[results.verdict])
+
+
+def _topology(
+    name: str,
+    personality: str | None,
+    cluster_name: str | None,
+    node_names: str | None,
+    *,
+    is_strict: bool,
+) -> "Topology":
+    from lab.rehearsal.node_names import with_node_names
+    from lab.rehearsal.subject import typed_path
+    from lab.topology.topology import builtin, find_topology
+
+    if node_names is None:
+        topology = find_topology(typed_path(name), personality=personality)
+    elif name == TOPOLOGY:
+        topology = builtin(name, personality=personality)
+    else:
+        raise UsageError(f"--node-names changes only the default topology: name them in {name}")
+    if is_strict:
+        topology = topology.with_strict()
+    if cluster_name is not None:
+        topology = topology.with_name(cluster_name)
+    if node_names is not None:
+        topology = with_node_names(topology, [node.strip() for node in node_names.split(",")])
+    return topology
 
 
 def _duration(option: str, text: str) -> float:
@@ -163,26 +239,38 @@ def _check_not_overwritten(inputs: list[str], reports: list[Path | None]) -> Non
         taken.append(file.resolve())
 
 
-def _warn(subject: "Subject", *, may_ask: bool) -> None:
-    """Say what the runs can do to the world, also with --json. A person is asked first."""
+def _warn(subject: "Subject", stubs: "Stubs", *, is_offline: bool, may_ask: bool) -> bool:
+    """Say what the runs can do to the world, also with --json. A person is asked first.
+
+    Return whether to run offline.
+    """
     from lab.rehearsal.report import printable
-    from lab.rehearsal.subject import outside_commands
+    from lab.rehearsal.surroundings import describe_outside_commands
 
     warning = f"{subject.name} will run many times, with your rights on this machine."
     typer.echo(printable(warning), err=True)
-    if commands := outside_commands(subject):
-        listed = ", ".join(f"{name} (line {line})" for name, line in commands.items())
-        typer.echo(f"These may reach outside the lab, each time: {listed}", err=True)
-        answer = prompt_terminal("Go on? [y/N]") if may_ask else None
-        if answer is not None and answer.lower() not in ("y", "yes"):
-            raise Interrupted("the script was not run")
+    if not (commands := printable(", ".join(describe_outside_commands(subject, stubs)))):
+        return is_offline
+    if is_offline:
+        typer.echo(f"These are known to reach outside a lab: {commands}", err=True)
+        return True
+    typer.echo(f"These may reach outside the lab, each time: {commands}", err=True)
+    typer.echo("--offline records mail and web requests instead of sending them.", err=True)
+    answer = prompt_terminal("Go on? [y]es, [o]ffline, [N]o") if may_ask else None
+    if answer is None or answer.lower() in ("y", "yes"):
+        return False
+    if answer.lower() in ("o", "offline"):
+        return True
+    raise Interrupted("the script was not run")
 
 
 def add_to(app: typer.Typer) -> None:
     app.command(
+        cls=CommandWithScriptArguments,
         epilog=examples(
             "hvlab rehearse patch-node.ps1 -- -Node node2",
+            "hvlab rehearse patch.ps1 --personality 2022 --node-names HV01,HV02 --offline",
             "hvlab rehearse patch-node.ps1 --topology cluster.yaml --html report.html",
             "hvlab rehearse --command ansible-playbook --junit results.xml -- patch.yml",
-        )
+        ),
     )(rehearse)

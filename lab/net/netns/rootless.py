@@ -32,23 +32,28 @@ def create_user_namespace() -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET):
         raise _not_permitted(f"cannot create a user namespace ({os.strerror(ctypes.get_errno())})")
-    _write_proc("setgroups", "deny")
-    _write_proc("uid_map", f"0 {user} 1")
-    _write_proc("gid_map", f"0 {group} 1")
+    map_ids(f"0 {user} 1", f"0 {group} 1")
     _mount(libc, b"none", b"/", None, MS_REC | MS_PRIVATE)
     _mount(libc, b"hvlab", b"/run", b"tmpfs", 0)
     FOLDER.mkdir()
     from pyroute2 import netns
 
     netns.attach(OUTSIDE.name, "self")
-    run_in_thread(_enable_loopback)
+    run_in_thread(enable_loopback)
+
+
+def map_ids(users: str, groups: str) -> None:
+    """Write the id maps of the user namespace that this process has just created."""
+    _write_proc("setgroups", "deny")
+    _write_proc("uid_map", users)
+    _write_proc("gid_map", groups)
 
 
 def _not_permitted(problem: str) -> LabError:
     return LabError(f"{problem}: {REMEDY}")
 
 
-def _enable_loopback() -> None:
+def enable_loopback() -> None:
     """The etcd members run in this namespace, and reach each other through its loopback."""
     from pyroute2 import IPRoute
 

@@ -11,7 +11,7 @@ sealed class ByteEncoding : EncodingProvider
     public override Encoding GetEncoding(int codepage) => null;
 
     public override Encoding GetEncoding(string name) =>
-        name.Equals("Byte", StringComparison.OrdinalIgnoreCase) && Internals.RunningCommand() is Builtin.ContentCommandBase ? Marker : null;
+        "Byte".Equals(name, StringComparison.OrdinalIgnoreCase) && Internals.RunningCommand() is Builtin.ContentCommandBase ? Marker : null;
 
     public static void Apply(object dynamicParameters)
     {

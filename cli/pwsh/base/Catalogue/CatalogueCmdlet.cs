@@ -54,6 +54,7 @@ public abstract class CatalogueCmdlet : HvlabCmdlet
     {
         var isFirst = !isChecked;
         isChecked = true;
+        if (Declaration.State == "refused") new Rehearsal.Stub("command", Declaration.Name).Suggest();
         if (Declaration.State == "refused") throw Refusal(Declaration, MyInvocation.InvocationName.Contains('-') ? MyInvocation.InvocationName : Declaration.Name);
         if (isFirst && !IsStrict && (MyInvocation.BoundParameters.Count > 0 || Declaration.Has("since")))
         {

@@ -9,11 +9,13 @@ static class CheckCommand
 
     public static int Run(ScriptBlockAst script, bool asJson)
     {
-        var check = new ScriptCheck(script, new InstalledCommands());
-        var gaps = check.Gaps().Where(gap => gap != null).Distinct().OrderBy(gap => gap.Place.Line).ToList();
+        var installed = new InstalledCommands();
+        var loaded = new LoadedScripts(script);
+        var checks = loaded.Scripts.ConvertAll(file => new ScriptCheck(file, loaded, installed));
+        var gaps = checks.SelectMany(check => check.Gaps().Where(gap => gap != null).Distinct().OrderBy(gap => gap.Place.Line)).ToList();
         if (asJson)
         {
-            var commands = check.Commands().Select(call => new JsonObject { ["name"] = call.Name, ["line"] = call.Line });
+            var commands = checks.SelectMany(check => check.Commands()).Select(call => ToJson(call.Name, call.Extent, script));
             Shell.Report.Print(new JsonObject
             {
                 ["gaps"] = new JsonArray([.. gaps.Select(gap => gap.ToJson())]),
@@ -27,5 +29,12 @@ static class CheckCommand
         }
         if (gaps.Exists(gap => !gap.IsOurs)) return HvlabException.ExitFailed;
         return gaps.Count > 0 ? HvlabException.ExitInconclusive : 0;
+    }
+
+    static JsonObject ToJson(string command, IScriptExtent call, ScriptBlockAst script)
+    {
+        var entry = new JsonObject { ["name"] = command, ["line"] = call.StartLineNumber };
+        if (call.File != script.Extent.File) entry["script"] = call.File;
+        return entry;
     }
 }

@@ -8,7 +8,7 @@ static class CmdletCheck
         foreach (var problem in Problems(cmdlet, arguments)) yield return new(GapKind.NotOnWindows, cmdlet.Name, problem);
         if (cmdlet.State == "refused")
         {
-            yield return new(GapKind.Missing, cmdlet.Name, $"hvlab does not emulate {cmdlet.Name}.");
+            yield return new(GapKind.Missing, cmdlet.Name, $"hvlab does not emulate {cmdlet.Name}.") { Stub = new("command", cmdlet.Name) };
             yield break;
         }
         foreach (var (word, value) in arguments.Values)

@@ -4,19 +4,8 @@ using System.Text.RegularExpressions;
 namespace Hvlab.Check;
 
 /// <summary>Finds the gaps in a script's syntax tree, and says what it cannot judge.</summary>
-sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
+sealed class ScriptCheck(ScriptBlockAst script, LoadedScripts loaded, InstalledCommands installed)
 {
-    readonly HashSet<string> ownCommands = new(
-        script.All<FunctionDefinitionAst>().Where(function => function.Parent is not FunctionMemberAst).Select(function => function.Name.Split(':')[^1])
-            .Concat(CallsOf(script, "Set-Alias", "New-Alias").SelectMany(call => call.Words().Take(1))),
-        StringComparer.OrdinalIgnoreCase);
-
-    /// <summary>Whether the script loads other scripts, which may define commands and types.</summary>
-    readonly bool loadsScripts = script.All<CommandAst>().Any(call => call.InvocationOperator == TokenKind.Dot)
-        || CallsOf(script, "Import-Module", "ipmo").Any(ImportsFile);
-
-    readonly bool addsTypes = CallsOf(script, "Add-Type").Any();
-    readonly HashSet<string> ownTypes = new(script.All<TypeDefinitionAst>().Select(type => type.Name), StringComparer.OrdinalIgnoreCase);
     readonly Dictionary<string, Gap> gapsByType = [];
 
     /// <summary>The result may contain nulls, for what is no gap.</summary>
@@ -28,14 +17,14 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
             .Concat(OfRequiredModules())
             .Concat(script.All<StringConstantExpressionAst>().Select(word => HostCheck.OfPath(word.Value).At(word)))
             .Concat(new PropertyCheck(installed).Gaps(script));
-        return WindowsPowerShell.IsWaivedBy(script) ? gaps.Where(gap => gap?.Kind != GapKind.PowerShell7) : gaps;
+        return WindowsPowerShell.IsWaivedBy(script) || WindowsPowerShell.IsWaivedBy(loaded.Scripts[0]) ? gaps.Where(gap => gap?.Kind != GapKind.PowerShell7) : gaps;
     }
 
-    public IEnumerable<(string Name, int Line)> Commands() =>
+    public IEnumerable<(string Name, IScriptExtent Extent)> Commands() =>
         from call in script.All<CommandAst>()
         let name = NameOf(call)
-        where name != null && !ownCommands.Contains(name)
-        select (installed.Find(name)?.Name ?? name, call.Extent.StartLineNumber);
+        where name != null && !loaded.Commands.Contains(name)
+        select (installed.Find(name)?.Name ?? name, call.Extent);
 
     public static Gap Unchecked(string name, string reason) => new(GapKind.Unchecked, name, $"Cannot judge {name}: {reason}.");
 
@@ -43,18 +32,15 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
     public static string NameOf(CommandAst call) =>
         call.GetCommandName() is { Length: > 0 } name ? Regex.Replace(name, @"^\w[\w.-]*\\(?=\w+-\w+$)", "") : null;
 
-    static IEnumerable<CommandAst> CallsOf(Ast tree, params string[] names) =>
-        tree.All<CommandAst>().Where(call => names.Contains(NameOf(call), StringComparer.OrdinalIgnoreCase));
-
     static bool ImportsFile(CommandAst call) =>
         new LiteralArguments(call).Strings("Name") is not { } names || names.Any(name => name.IndexOfAny(['/', '\\']) >= 0);
 
     IEnumerable<Gap> OfCall(CommandAst call)
     {
-        if (call.CommandElements[0] is ScriptBlockExpressionAst) return [];
+        if (call.CommandElements[0] is ScriptBlockExpressionAst || loaded.IsFollowed(call)) return [];
         if (NameOf(call) is not { } name) return [Unchecked(call.CommandElements[0].Extent.Text, "the command's name is computed")];
-        if (ownCommands.Contains(name) && call.GetCommandName() == name) return [];
-        if (name.EndsWith(".ps1", StringComparison.OrdinalIgnoreCase)) return [Unchecked(name, "it is another script, so check it by itself")];
+        if (loaded.Commands.Contains(name) && call.GetCommandName() == name) return [];
+        if (name.EndsWith(".ps1", StringComparison.OrdinalIgnoreCase)) return [Unchecked(name, "it is another script, which cannot be found or parsed")];
         if (installed.Find(name) is not { } command) return [OfUnknownCommand(name)];
         if (command is ApplicationInfo)
             return [CommandGaps.OfWindowsProgram(command) ?? CommandGaps.OfProgram(command) ?? OfProgram(name)];
@@ -70,7 +56,7 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
     {
         if (Catalogue.Find("host", "command", name) != null) return CommandGaps.OfUnknown(name);
         if (installed.IsInOtherModule(name)) return WindowsPowerShell.OfCmdlet(name);
-        return loadsScripts ? Unchecked(name, "hvlab has no such command, but a script that is loaded may define it") : CommandGaps.OfUnknown(name);
+        return loaded.IsIncomplete ? Unchecked(name, "hvlab has no such command, but a script that is loaded may define it") : CommandGaps.OfUnknown(name);
     }
 
     IEnumerable<Gap> OfOtherCmdlet(CommandInfo command, CommandAst call, LiteralArguments arguments)
@@ -150,12 +136,12 @@ sealed class ScriptCheck(ScriptBlockAst script, InstalledCommands installed)
     Gap JudgeType(string name)
     {
         var parts = name.Split('[', ']', ',');
-        if (Names.Same(name, "ordered") || parts.Any(ownTypes.Contains)) return null;
+        if (Names.Same(name, "ordered") || parts.Any(loaded.Types.Contains)) return null;
         var namespaces = script.UsingStatements.Where(line => line.UsingStatementKind == UsingStatementKind.Namespace).Select(line => $"{line.Name.Value}.");
         foreach (var prefix in namespaces.Prepend(""))
         {
             if (LanguagePrimitives.TryConvertTo(prefix + name, out Type type)) return HostCheck.WorksOnlyOnWindows(type) ? ErrorWatch.OfType(name) : null;
         }
-        return loadsScripts || addsTypes ? Unchecked($"[{name}]", "hvlab has no such type, but the script may add it") : ErrorWatch.OfType(name);
+        return loaded.IsIncomplete || loaded.AddsTypes ? Unchecked($"[{name}]", "hvlab has no such type, but the script may add it") : ErrorWatch.OfType(name);
     }
 }

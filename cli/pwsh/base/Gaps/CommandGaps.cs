@@ -18,7 +18,7 @@ public static class CommandGaps
         if (name.EndsWith(".ps1", StringComparison.OrdinalIgnoreCase)) return null;
         return Catalogue.Cmdlet(name) != null
             ? new(GapKind.NotOnWindows, name, $"This release of Windows has no command {name}.")
-            : new(GapKind.Missing, name, $"hvlab has no command {name}.");
+            : new(GapKind.Missing, name, $"hvlab has no command {name}.") { Stub = new("command", name) };
     }
 
     internal static Gap OfUnknownParameter(CommandInfo command, string parameter)
@@ -34,7 +34,7 @@ public static class CommandGaps
     }
 
     internal static Gap OfUnknownModule(string name) =>
-        name.IndexOfAny(['/', '\\']) >= 0 ? null : new(GapKind.Missing, name, $"hvlab has no module {name}.");
+        name.IndexOfAny(['/', '\\']) >= 0 ? null : new(GapKind.Missing, name, $"hvlab has no module {name}.") { Stub = new("module", name) };
 
     /// <summary>A script that only asks for such a module takes another branch here than on Windows.</summary>
     internal static Gap OfWindowsModule(string name) =>

@@ -56,6 +56,7 @@ static class ErrorWatch
         var command = record.InvocationInfo?.MyCommand;
         var id = record.FullyQualifiedErrorId.Split(',')[0];
         var cause = error.GetBaseException();
+        foreach (var module in (cause as ScriptRequiresException)?.MissingPSSnapIns ?? new([])) new Rehearsal.Stub("module", module).Suggest();
         return id switch
         {
             "CommandNotFoundException" or "CouldNotAutoLoadModule" when command == null => CommandGaps.OfUnknown($"{record.TargetObject}"),

@@ -8,6 +8,9 @@ sealed record Gap(GapKind Kind, string Name, string Message, ScriptPlace Place =
 {
     static readonly string[] KindNames = ["missing", "ignored", "default", "not-on-windows", "powershell-7", "unchecked"];
 
+    /// <summary>The command or module that a rehearsal's stub file could define to close the gap, or null.</summary>
+    public Rehearsal.Stub Stub { get; init; }
+
     /// <summary>Whether hvlab falls short, and not the script.</summary>
     public bool IsOurs => Kind is not (GapKind.NotOnWindows or GapKind.PowerShell7);
 

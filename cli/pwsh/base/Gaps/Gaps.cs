@@ -36,6 +36,7 @@ public static class Gaps
             if (recorded.Any(other => other.Place == gap.Place && other.Name.StartsWith(gap.Name + '\\', StringComparison.Ordinal))) return;
             recorded.Add(gap);
             if (!Journal.Append(Stream, gap.ToJson(), gap.Place)) unwritten.Add(gap);
+            gap.Stub?.Suggest();
         }
     }
 

@@ -28,9 +28,11 @@ public sealed record ScriptPlace(string Script, int Line)
     }
 
     /// <summary>Whether the code belongs to hvlab's modules, to PowerShell or to Pester.</summary>
-    internal static bool IsTooling(IScriptExtent extent) => extent?.File is { } file
-        && (file.Contains("/cli/pwsh/") || file.Contains("/Pester/") || file.EndsWith("/Pester.psm1", StringComparison.Ordinal)
-            || file.StartsWith(AppContext.BaseDirectory, StringComparison.Ordinal) || file.StartsWith(Modules.Cache, StringComparison.Ordinal));
+    internal static bool IsTooling(IScriptExtent extent) => extent?.File is { } file && IsTooling(file);
+
+    internal static bool IsTooling(string file) =>
+        file.Contains("/cli/pwsh/") || file.Contains("/Pester/") || file.EndsWith("/Pester.psm1", StringComparison.Ordinal)
+        || file.StartsWith(AppContext.BaseDirectory, StringComparison.Ordinal) || file.StartsWith(Modules.Cache, StringComparison.Ordinal);
 
     internal static bool HasFile(IScriptExtent extent) => !string.IsNullOrEmpty(extent?.File);
 

@@ -27,6 +27,8 @@ static class Program
         return request.Mode switch
         {
             "script" or "unattended" => RunScript(runner, report, request, syntaxError.Result),
+            "inspect" => Rehearsal.Inspection.Run(request, report),
+            "find-missing" => Rehearsal.Inspection.FindMissing(request),
             "stdin" => RunInput(runner, report),
             _ => Serve(runner, report),
         };
@@ -44,6 +46,8 @@ static class Program
     {
         if (error != null) return report.Refuse("bad-script", error.Describe(), HvlabException.ExitUsage);
         var code = request.File == null ? runner.RunText(request.Text) : runner.RunFile(request.File, request.Text, request.Arguments);
+        // A script that has failed takes its jobs with it, as powershell.exe -File does: it has had no chance to stop them.
+        if (ScriptClock.IsShared && code == 0 && !runner.Interrupted) runner.WaitForJobs();
         if (runner.Interrupted) return report.Refuse("interrupted", "interrupted before completion", HvlabException.ExitFailed);
         return report.Finish(code);
     }

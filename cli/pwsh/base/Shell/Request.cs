@@ -4,7 +4,7 @@ namespace Hvlab.Shell;
 
 /// <summary>What `hvlab shell` is to run. cli/pwsh/io/shell.py writes it to the descriptor that HVLAB_REQUEST names.</summary>
 /// <param name="Mode">"script", "unattended" (a script with the exit code of powershell.exe -File), "stdin" (statement by statement),
-/// "check" (run nothing), or "serve" (one JSON string a line, each answered in JSON).</param>
+/// "check" (run nothing), "inspect" and "find-missing" (see Rehearsal/Inspection.cs), or "serve" (one JSON string a line, each answered in JSON).</param>
 /// <param name="File">The path that the text was read from, or null.</param>
 sealed record Request(string Mode, bool AsJson, string Text, string File, string[] Arguments)
 {

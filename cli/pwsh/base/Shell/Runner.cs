@@ -52,9 +52,10 @@ sealed class Runner : IDisposable
         // By name, because a CommandInfo would be bound as an advanced script, without $args.
         var lookups = host.Local.SessionStateProxy.InvokeCommand;
         var script = Internals.MainScript(host.Local, path, ClockCommands.Redirect(text));
+        var others = lookups.PreCommandLookupAction;
         lookups.PreCommandLookupAction = (_, lookup) =>
         {
-            if (lookup.CommandName == path) (lookup.Command, lookup.StopSearch, lookups.PreCommandLookupAction) = (script, true, null);
+            if (lookup.CommandName == path) (lookup.Command, lookup.StopSearch, lookups.PreCommandLookupAction) = (script, true, others);
         };
         var command = new Command(path, isScript: false, useLocalScope: false);
         var shell = PowerShell.Create(host.Local);
@@ -67,6 +68,16 @@ sealed class Runner : IDisposable
             else command.Parameters.Add(named.Groups[1].Value, AsSwitchValue(named.Groups[2].Value));
         }
         return Run(shell, text);
+    }
+
+    /// <summary>Wait for the jobs that a script has left running, and print their output as it comes.</summary>
+    public void WaitForJobs()
+    {
+        Job[] jobs = [.. Internals.JobsOf(host.Local).Where(job => job.JobStateInfo.State is JobState.NotStarted or JobState.Running)];
+        if (jobs.Length == 0) return;
+        report.Note($"(the script has ended, and hvlab waits for its jobs: {string.Join(", ", jobs.Select(job => job.Name))})");
+        var receive = new CmdletInfo("Receive-Job", typeof(Microsoft.PowerShell.Commands.ReceiveJobCommand));
+        Run(PowerShell.Create(host.Local).AddCommand(receive).AddParameter("Job", jobs).AddParameter("Wait").AddParameter("ErrorAction", "Continue"), "");
     }
 
     static object AsSwitchValue(string text) => bool.TryParse(text.TrimStart('$'), out var value) ? value : text;

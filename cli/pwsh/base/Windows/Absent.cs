@@ -21,6 +21,7 @@ public sealed class AbsentCommand : PSCmdlet
     {
         var name = MyInvocation.MyCommand.Name;
         var call = name == "New-Object" ? "New-Object -ComObject" : name;
+        if (call == name) new Rehearsal.Stub("command", name).Suggest();
         var error = Unmodelled.Missing(call, new CommandNotFoundException(Message(PartOf(name), call)) { CommandName = name });
         var record = new ErrorRecord(error, nameof(CommandNotFoundException), ErrorCategory.ObjectNotFound, name);
         if (!StartsTask(name)) ThrowTerminatingError(record);

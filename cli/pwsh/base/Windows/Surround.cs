@@ -68,6 +68,7 @@ public static class Surround
             foreach (var type in types) Redirect($"{space}.{type.Name}", type);
         }
         if (ScriptClock.IsShared) Redirect("System.Diagnostics.Stopwatch", typeof(ScriptStopwatch));
+        if (Rehearsal.Offline.IsOn) GoOffline();
         foreach (var (name, type) in Cim.Wmi.Accelerators) Redirect(name, type);
         foreach (var name in DirectoryService.TypeNames) Redirect(name, typeof(DirectoryService));
         Internals.CachedProviders(core)[RegistryProvider.Name] = RegistryProvider.Entry;
@@ -106,6 +107,12 @@ public static class Surround
         {
             // Modules can be imported without a lab. The first cmdlet reports it.
         }
+    }
+
+    static void GoOffline()
+    {
+        Rehearsal.WebRecorder.Install();
+        foreach (var name in new[] { "System.Net.Mail.SmtpClient", "Mail.SmtpClient", "SmtpClient" }) Redirect(name, typeof(Rehearsal.SmtpClient));
     }
 
     static void Redirect(string name, Type type)
@@ -160,6 +167,8 @@ public sealed class RunspaceSetup : CmdletProvider
     internal static void Apply(SessionState session)
     {
         SystemDrive.Mount(session);
+        Rehearsal.Stubs.Install(session); // first, so that the other hooks see a stub and not what it replaces
+        Rehearsal.Offline.Install(session);
         Boundary.Install(session);
         session.InvokeCommand.PostCommandLookupAction += OnCommandFound;
         session.InvokeCommand.PostCommandLookupAction += Preamble.OnCommandFound;

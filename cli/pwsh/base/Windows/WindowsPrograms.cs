@@ -63,7 +63,7 @@ static class WindowsPrograms
         var name = Path.GetFileName(path);
         var message = $"hvlab does not run {name}, which would act on the real Windows and not on the lab: "
             + $"replace it with a function, or add {name} to {AllowVariable}.";
-        return new(GapKind.Missing, name, message);
+        return new(GapKind.Missing, name, message) { Stub = new("command", name) };
     }
 
     static bool IsOfWindows(string path)

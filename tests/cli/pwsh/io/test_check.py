@@ -81,9 +81,33 @@ def test_neither_the_script_nor_what_it_loads_is_run(api, tmp_path, monkeypatch)
     result = check(api, tmp_path, text)
 
     assert not (tmp_path / "ran").exists()
-    assert "script.ps1:5: unchecked: " in result.out
+    assert "script.ps1:5: missing: " in result.out
     assert "\x1b" not in result.out
     assert result.code == EXIT_INCONCLUSIVE
+
+
+def test_dot_sourced_files_and_modules_are_followed(api, tmp_path):
+    files = {
+        "lib/first.ps1": 'function First { }\n. "$PSScriptRoot\\..\\script.ps1"\nGet-InFirst',
+        "Own/Own.psd1": "@{ RootModule = 'Own.psm1' }",
+        "Own/Own.psm1": "function Second { Get-InModule }",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    text = """$here = Split-Path -Parent $MyInvocation.MyCommand.Path
+        . (Join-Path $here 'lib\\first.ps1'); Import-Module -Force $PSScriptRoot\\Own
+        First; Second; Third
+    """
+
+    result = check(api, tmp_path, text, "--json")
+
+    gaps = [(gap["kind"], gap["name"], gap["script"], gap["line"]) for gap in result.data["gaps"]]
+    assert gaps == [
+        ("missing", "Third", f"{tmp_path}/script.ps1", 3),
+        ("missing", "Get-InFirst", f"{tmp_path}/lib/first.ps1", 3),
+        ("missing", "Get-InModule", f"{tmp_path}/Own/Own.psm1", 1),
+    ]
 
 
 @pytest.mark.parametrize(
