@@ -4,11 +4,13 @@ from cli.errors import CliError
 from cli.io import runner
 from lab.commands.labs import find_api, find_folder
 from lab.commands.program import program as program
+from lab.commands.program import program_to_run
 from lab.errors import LabError
 
 
 def main() -> None:
-    runner.main(program, runner.LiveRunner(find_api, find_folder=find_folder), (CliError, LabError))
+    live = runner.LiveRunner(find_api, find_folder=find_folder)
+    runner.main(program_to_run, live, (CliError, LabError))
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from lab.deploy import supervisor
 from lab.deploy.capacity import find_overload
 from lab.deploy.differences import differences
 from lab.deploy.fabrics import FABRICS
-from lab.deploy.launch import Launch
+from lab.deploy.launch import Launch, Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note, Provisioner
 from lab.deploy.winrm import remove_endpoints, start_endpoints
@@ -143,7 +143,7 @@ async def _start_all(
     witness_folders.bring_online(folder)  # or an empty witness would take its place
     layout = FABRICS[fabric]().allocate(topology, home)
     launch = Launch(
-        topology, layout, supervisor.PROGRAMS, folder, fabric, supervisor.READY_TIMEOUT_S, previous
+        topology, layout, Programs(), folder, fabric, supervisor.READY_TIMEOUT_S, previous
     )
     try:
         return await launch.run()

@@ -23,8 +23,8 @@ from lab.recording.live import LiveRecorder
 from lab.scenarios.history import History, Span, build_history
 from lab.scenarios.lab_state import LabState
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD, topology_for
+from lab.topology.constants import CLOCK_RATES
 from lab.topology.topology import Topology
-from lab.topology.values import CLOCK_RATES
 from protocol.names import QuorumMode
 
 RUN_DURATION_S = 300.0

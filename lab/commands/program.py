@@ -1,6 +1,8 @@
 """Builds the full `hvlab` program from the modules of the command that is asked for."""
 
 import functools
+import json
+from pathlib import Path
 
 import typer
 
@@ -40,8 +42,21 @@ COMMAND_MODULES = {
     "lab.commands.machine": ("doctor", "image"),
 }
 
+SUMMARIES = Path(__file__).with_name("summaries.json")
+"""The first paragraph of each top-level command's help. `make docs` generates it."""
+
 
 @functools.cache
 def program(command: str = "") -> typer.Typer:
     """Build the program with only the modules of `command`, or with all if it is unknown."""
     return build(command, COMMAND_MODULES)
+
+
+def program_to_run(first_argument: str) -> typer.Typer:
+    """As `program`. The top-level help only lists the commands, so it imports none of them."""
+    if first_argument not in ("--help", "-h"):
+        return program(first_argument)
+    app = build(modules={})
+    for name, summary in json.loads(SUMMARIES.read_text(encoding="utf-8")).items():
+        app.command(name, help=summary)(lambda: None)
+    return app

@@ -1,9 +1,12 @@
-"""`hvlab trace`: record, import and describe traces of a guest's memory writes."""
+"""`hvlab trace`: record, import and describe traces of a guest's memory writes.
+
+The modules of traces are imported on demand, because they load numpy.
+"""
 
 import os
 from dataclasses import replace
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.text import Text
@@ -16,12 +19,12 @@ from lab.commands.labs import print_json
 from protocol.error_codes import ErrorCode
 from protocol.errors import Refused
 from protocol.naming import file_name
-from protocol.traces.csv_import import InUse, import_csv
-from protocol.traces.io.files import load_trace, read_text, save_trace
-from protocol.traces.recording import read_recording
-from protocol.traces.trace import MICROSECONDS, Trace, parse_memory, summarize
+from protocol.traces.in_use import InUse
 from protocol.units import format_duration, format_rate, format_size, parse_seconds, plural
 from protocol.workload import BUILTIN_TRACES
+
+if TYPE_CHECKING:
+    from protocol.traces.trace import Trace
 
 RETRY_S = 15.0
 """How long a recording waits for a coordinator or a node that does not answer."""
@@ -72,6 +75,8 @@ def record(
 
     A migration of the VM ends the recording. What it has by then is saved, and the exit code is 1.
     """
+    from protocol.traces.recording import read_recording
+
     url, output = path("vms", vm, "recordings"), file or Path(f"{file_name(vm)}.trace.json")
     _check_output(output, force)
 
@@ -139,6 +144,10 @@ def import_table(
     as_json: Json = False,
 ) -> None:
     """Convert a CSV file of memory writes into a trace."""
+    from protocol.traces.csv_import import import_csv
+    from protocol.traces.io.files import read_text
+    from protocol.traces.trace import MICROSECONDS, parse_memory
+
     try:
         memory_bytes = 0 if memory is None else parse_memory(memory)
         if not (interval_us := round(parse_seconds(interval) * MICROSECONDS)):
@@ -165,6 +174,9 @@ def show(
     as_json: Json = False,
 ) -> None:
     """Validate a trace, and print its size and write rate."""
+    from protocol.traces.io.files import load_trace
+    from protocol.traces.trace import summarize
+
     try:
         _print({"trace": name, **summarize(load_trace(name))}, as_json)
     except Refused as refused:
@@ -178,7 +190,10 @@ def _check_output(file: Path, force: bool) -> None:
         raise UsageError(f"{file} exists: choose another name, or add --force")
 
 
-def _save(trace: Trace, file: Path) -> dict[str, Any]:
+def _save(trace: "Trace", file: Path) -> dict[str, Any]:
+    from protocol.traces.io.files import save_trace
+    from protocol.traces.trace import summarize
+
     try:
         save_trace(trace, file)
     except OSError as error:

@@ -9,7 +9,7 @@ from agent.io.clock import ClockPage
 from cli.errors import Inconclusive
 from lab.errors import LabError
 from lab.home import LabRecord
-from lab.topology.values import CLOCK_RATES
+from lab.topology.constants import CLOCK_RATES
 
 
 def clock_path(folder: Path, node: str) -> Path:

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-import aiohttp
-
 from lab.errors import LabError
 from lab.polling import Poll
 from lab.process.procfs import Process, is_running
@@ -130,6 +128,8 @@ async def until_healthy(
     url: str, within_s: float, process: Process | None = None, log: Path | None = None
 ) -> None:
     """Wait until the member responds and has a leader. Raise LabError if it exits or times out."""
+    import aiohttp  # deferred: slow to import, and few labs have etcd
+
     where = "" if log is None else f" (log: {log})"
     timeout = aiohttp.ClientTimeout(total=1.0)
     async with aiohttp.ClientSession(timeout=timeout) as http:

@@ -1,13 +1,32 @@
-"""The available fabrics, by the name used in `hvlab up --fabric` and lab.json."""
+"""The available fabrics, by the name used in `hvlab up --fabric` and lab.json.
+
+Each is imported when it is first used, because most commands need one of them or none.
+"""
 
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
-from lab.containers.fabric import ComposeFabric
 from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.net.fabric.loopback import Loopback
-from lab.net.netns.fabric import NetnsFabric
+
+
+def _loopback() -> Fabric:
+    from lab.net.fabric.loopback import Loopback
+
+    return Loopback()
+
+
+def _netns() -> Fabric:
+    from lab.net.netns.fabric import NetnsFabric
+
+    return NetnsFabric()
+
+
+def _compose() -> Fabric:
+    from lab.containers.fabric import ComposeFabric
+
+    return ComposeFabric()
+
 
 FABRICS: Mapping[str, Callable[[], Fabric]] = MappingProxyType(
-    {"loopback": Loopback, "netns": NetnsFabric, COMPOSE: ComposeFabric}
+    {"loopback": _loopback, "netns": _netns, COMPOSE: _compose}
 )

@@ -8,13 +8,12 @@ import dataclasses
 import signal
 from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from lab.containers.launch import ContainerLaunch
 from lab.deploy.clock_control import create_clock, open_clock
 from lab.deploy.console_record import running_console
 from lab.deploy.etcd import until_healthy
 from lab.deploy.fabrics import FABRICS
-from lab.deploy.launch import Launch, Programs
 from lab.deploy.winrm import restart_endpoint, start_endpoints
 from lab.errors import LabError, StartFailed
 from lab.home import (
@@ -44,20 +43,21 @@ from lab.process.procfs import (
     send_signal,
 )
 from lab.process.spawn import kill, spawn, terminate, wait_until_ready
-from lab.topology.checks import check_machine
-from lab.topology.topology import Topology
+
+if TYPE_CHECKING:
+    from lab.deploy.launch import Programs
+    from lab.topology.topology import Topology
 
 COORDINATOR = "coordinator"
-PROGRAMS = Programs()
 READY_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 5.0
 
 
 async def start_lab(
-    topology: Topology,
+    topology: "Topology",
     home: Home,
     fabric: Fabric,
-    programs: Programs = PROGRAMS,
+    programs: "Programs | None" = None,
     *,
     ready_within_s: float = READY_TIMEOUT_S,
     on_checked: Callable[[], None] = lambda: None,
@@ -67,6 +67,12 @@ async def start_lab(
     A failed or cancelled start stops what it started and leaves only the logs. `on_checked` is
     called once all preconditions have passed.
     """
+    # Deferred: the topology's models are slow to import, and the other functions do without them.
+    from lab.containers.launch import ContainerLaunch
+    from lab.deploy.launch import Launch, Programs
+    from lab.topology.checks import check_machine
+
+    programs = programs or Programs()
     if refusal := check_machine(topology, machine_memory_bytes()):
         raise LabError(refusal)
     with home.starting(topology.name) as folder:

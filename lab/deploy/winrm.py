@@ -11,7 +11,6 @@ from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.deploy.tokens import create_secret
 from lab.errors import LabError, StartFailed
 from lab.home import WINRM_HOST, EndpointRecord, Home, LabRecord, update_record
-from lab.net.fabric.loopback import first_in_use
 from lab.process.procfs import is_running
 from lab.process.spawn import SpawnedProcess, kill, spawn, terminate, wait_until_ready
 
@@ -159,4 +158,6 @@ def _free_port(taken: Collection[int]) -> int:
 
 
 def _is_in_use(port: int) -> bool:
+    from lab.net.fabric.loopback import first_in_use  # deferred: slow to import
+
     return first_in_use([("TCP", WINRM_HOST, port)]) is not None

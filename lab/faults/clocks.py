@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from cli.errors import Inconclusive
 from lab.deploy.clock_control import open_clock, set_rate
 from lab.faults.interface import Fault, wait_for_effect
-from lab.topology.values import CLOCK_RATES
+from lab.topology.constants import CLOCK_RATES
 from protocol.units import plural
 
 OSCILLATION_INTERVAL_S = 0.5

@@ -15,7 +15,6 @@ from lab.containers.launch import call_engine, container, wait_for_programs
 from lab.faults import process_ops
 from lab.faults.process_ops import ProcessOperation, find_program
 from lab.home import LabRecord, NodeRecord, ProgramRecord, update_record
-from lab.net.fabric.layout import COMPOSE
 from lab.process.procfs import Process, stat
 
 READY_TIMEOUT_S = 30.0
@@ -79,8 +78,3 @@ OPERATIONS: Mapping[str, ProcessOperation] = {
     "resume": thaw,
     "restart": restart,
 }
-
-
-def operations_for(record: LabRecord) -> Mapping[str, ProcessOperation]:
-    """Return the process operations for the lab's fabric."""
-    return OPERATIONS if record.fabric == COMPOSE else process_ops.OPERATIONS

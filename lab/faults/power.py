@@ -11,7 +11,7 @@ from cli.io.client import Client
 from cli.paths import path
 from lab.errors import LabError
 from lab.faults.breakpoints import BOOT
-from lab.faults.container_ops import operations_for
+from lab.faults.fabric_ops import operations_for
 from lab.home import LabRecord
 from lab.polling import Poll, until
 from protocol.io.breakpoints import FOLDER, report_hit

@@ -22,7 +22,7 @@ from lab.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreR
 from lab.polling import Poll
 from lab.process.procfs import Process, command_name, stat
 from lab.process.procfs import send_signal as send
-from lab.topology.san import SAN
+from lab.topology.constants import SAN
 
 ProcessOperation = Callable[[LabRecord, str, bool], Awaitable[tuple[Process, ...]]]
 """An operation on the named program. The flag limits it to the agent if the program is a node."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from cli.errors import Inconclusive
 from lab.faults import process_ops
-from lab.faults.container_ops import operations_for
+from lab.faults.fabric_ops import operations_for
 from lab.faults.interface import Fault
 from lab.home import read_record
 from lab.process.procfs import Process, is_frozen, is_running

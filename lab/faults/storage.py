@@ -8,7 +8,7 @@ from lab.faults import process_ops, san_admin, witness_folders
 from lab.faults.interface import Fault
 from lab.faults.programs import Pause
 from lab.process.procfs import is_running
-from lab.topology.san import SAN
+from lab.topology.constants import SAN
 from protocol.units import plural
 
 

@@ -18,6 +18,7 @@ import psutil
 
 from coordinator.history.io.log_rotator import rotating
 from hvlab._paths import child_environment
+from lab.deploy.etcd import find_executable
 from lab.errors import LabError
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
 from protocol.io.log_rotation import LogRotation
@@ -193,8 +194,6 @@ async def _until_listening(children: list[Child]) -> None:
 def _executable(kind: str) -> tuple[str, ...]:
     if kind != "etcd":
         return (sys.executable, "-m", kind)
-    from lab.deploy.etcd import find_executable  # imports aiohttp, which most hosts do not need
-
     return (find_executable(),)
 
 

@@ -28,10 +28,11 @@ from lab.scenarios.conditions import (
 from lab.scenarios.requests import OPERATOR_COMMANDS, matches, parse_setting
 from lab.scenarios.script import Line, Script, ScriptError
 from lab.scenarios.triggers import Trigger
+from lab.topology.constants import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.parts import WITNESS_KINDS
 from lab.topology.san import SAN
-from lab.topology.values import CLOCK_RATES, check_name
+from lab.topology.values import check_name
 from protocol.names import QuorumMode
 from protocol.suggestions import closest_match
 from protocol.units import plural

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
+from lab.topology.constants import SAN as SAN
 from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import Part
 from lab.topology.values import check_name
@@ -16,9 +17,6 @@ from protocol.units import SIZE_SCHEMA_PATTERN, exact_size, parse_size
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
-
-SAN = "san"
-"""The SAN's name in commands, and the name of its process."""
 
 STAND_IN_LUN = "stand-in"
 """The LUN on which an import puts the files that are on no shared volume of the real cluster."""

@@ -5,6 +5,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, BeforeValidator, PlainSerializer, WithJsonSchema
 
+from lab.topology.constants import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
 from protocol.naming import VM_NAME_HINT, is_vm_name
@@ -19,9 +20,6 @@ from protocol.units import (
     parse_seconds,
     parse_size,
 )
-
-CLOCK_RATES = (0.99, 1.01)
-"""The lowest and highest rate of a node's clock, relative to the host's."""
 
 CLOCK_DRIFT = 0.01
 """The drift that leases allow for in a lab with such clocks."""

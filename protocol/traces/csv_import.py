@@ -1,7 +1,6 @@
 """Converts a table of timed writes, as other tools and spreadsheets save it, into a trace."""
 
 import csv
-import enum
 import io
 import itertools
 import re
@@ -13,6 +12,7 @@ from decimal import Decimal
 import numpy as np
 
 from protocol.names import PAGE_BYTES
+from protocol.traces.in_use import InUse
 from protocol.traces.trace import (
     DURATION_S_MAX,
     INTERVALS_MAX,
@@ -45,14 +45,6 @@ _GROUPED = re.compile(r"[1-9][0-9]{0,2}(?:[,.'’\s][0-9]{3})+")
 _GROUPED_TIME = re.compile(r"([1-9][0-9]{0,2}([,.'’\s])[0-9]{3}(?:\2[0-9]{3})*)(?!\2)([.,][0-9].*)")
 _COMMENT = re.compile(r"\s*(?:```|#(?![^\sa-z]+[!?]|N/?[AVD]\b|#+[,;\t|]))")
 """The start of a comment. Excludes a spreadsheet's error values, such as #DIV/0!, #N/A or ####."""
-
-
-class InUse(enum.Enum):
-    """The pages that are not zero at the start, which a table does not say."""
-
-    ALL = "all"
-    WRITTEN = "written"
-    NONE = "none"
 
 
 @dataclass(frozen=True, slots=True)

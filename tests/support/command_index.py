@@ -1,5 +1,6 @@
-"""Generates the manual's index of commands. Run it to update the page."""
+"""Generates the manual's index of commands, and that of `hvlab --help`. Run it to update them."""
 
+import json
 from pathlib import Path
 
 import typer
@@ -7,6 +8,7 @@ from typer.core import TyperGroup
 
 from lab.__main__ import program
 from lab.command_reference import prose, table, walk
+from lab.commands.program import SUMMARIES
 
 PAGE = Path(__file__).parents[2] / "docs/reference/commands.md"
 
@@ -34,5 +36,16 @@ def page():
     return f"{INTRODUCTION}\n\n{table(('command', 'purpose'), rows)}\n"
 
 
+def summaries():
+    commands = typer.main.get_group(program()).commands
+    by_name = {
+        name: " ".join((command.short_help or command.help).split("\n\n")[0].split())
+        for name, command in sorted(commands.items())
+        if not command.hidden
+    }
+    return json.dumps(by_name, indent=2) + "\n"
+
+
 if __name__ == "__main__":
     PAGE.write_text(page(), encoding="utf-8")
+    SUMMARIES.write_text(summaries(), encoding="utf-8")

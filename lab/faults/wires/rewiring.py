@@ -6,8 +6,9 @@ import dataclasses
 from functools import partial
 
 from cli.errors import Inconclusive
+from lab.deploy.launch import Programs
 from lab.deploy.relay import relay_argv, relay_record
-from lab.deploy.supervisor import PROGRAMS, READY_TIMEOUT_S
+from lab.deploy.supervisor import READY_TIMEOUT_S
 from lab.errors import LabError
 from lab.home import Home, LabRecord, read_record, update_record
 from lab.net.fabric.layout import DEFAULT_PORTS
@@ -61,7 +62,7 @@ def _start_relay(record: LabRecord, switch: str, new: LinkConfig) -> LabRecord:
 
     No traffic uses it yet.
     """
-    argv, log = relay_argv(PROGRAMS.relay, record), record.log_path(RELAY)
+    argv, log = relay_argv(Programs().relay, record), record.log_path(RELAY)
     started = spawn(RELAY, argv, log, namespace=switch)
     relay = relay_record(started, argv, (path.network for path in new.detours), switch)
     updated = update_record(record, lambda now: dataclasses.replace(now, relays=(relay,)))

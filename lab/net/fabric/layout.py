@@ -1,12 +1,14 @@
 """The `Fabric` interface, and the addresses and ports that a fabric assigns to a lab."""
 
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from lab.home import Home
 from lab.net.vmswitch.config import GuestNetwork
-from lab.topology.san import SAN
-from lab.topology.topology import Topology
+from lab.topology.constants import SAN
+
+if TYPE_CHECKING:
+    from lab.topology.topology import Topology
 
 COMPOSE = "compose"
 """The name of the fabric that runs programs as containers."""
@@ -116,10 +118,10 @@ class Fabric(Protocol):
     @property
     def name(self) -> str: ...
 
-    def warnings(self, topology: Topology) -> tuple[str, ...]:
+    def warnings(self, topology: "Topology") -> tuple[str, ...]:
         """Return one warning for each part of `topology` that this fabric accepts but ignores."""
 
-    def allocate(self, topology: Topology, home: Home) -> Layout:
+    def allocate(self, topology: "Topology", home: Home) -> Layout:
         """Create the networks of `topology`. On LabError, nothing has been created."""
 
     def release(self, home: Home, lab: str) -> None:

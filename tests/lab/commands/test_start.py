@@ -5,16 +5,17 @@ import sys
 
 import pytest
 import typer.main
+from typer.testing import CliRunner
 
 from cli.app import build
-from lab.commands.program import COMMAND_MODULES, program
+from lab.commands.program import COMMAND_MODULES, program, program_to_run
 
 SAYS_WHAT_IS_LOADED = """
 import sys, lab.__main__, cli.pwsh.io.command
-lab.__main__.program("shell")
+{statement}
 print(*sys.modules)
 """
-SLOW = {"aiohttp", "pydantic", "yaml", "lab.simulation.cluster", "lab.commands.faults"}
+SLOW = {"aiohttp", "numpy", "pydantic", "yaml", "lab.simulation.cluster"}
 
 
 def commands(app: typer.Typer) -> set[str]:
@@ -22,12 +23,24 @@ def commands(app: typer.Typer) -> set[str]:
 
 
 @pytest.mark.live
-def test_cli_startup_does_not_import_slow_modules() -> None:
+@pytest.mark.parametrize(
+    ("statement", "unwanted"),
+    [
+        ("lab.__main__.program('shell')", {*SLOW, "lab.commands.faults"}),
+        ("lab.__main__.program_to_run('--help')", {*SLOW, "cli.commands.vm"}),
+        ("lab.__main__.program()", SLOW),
+        ("import lab.commands.power, lab.faults.power", SLOW),
+        ("import lab.deploy.form_cluster, lab.resume", {"aiohttp", "numpy"}),
+    ],
+    ids=["shell", "help", "all", "power", "up"],
+)
+def test_cli_startup_does_not_import_slow_modules(statement, unwanted) -> None:
+    script = SAYS_WHAT_IS_LOADED.format(statement=statement)
     result = subprocess.run(
-        [sys.executable, "-c", SAYS_WHAT_IS_LOADED], capture_output=True, text=True, check=True
+        [sys.executable, "-c", script], capture_output=True, text=True, check=True
     )
 
-    assert not SLOW & {*result.stdout.split()}
+    assert not unwanted & {*result.stdout.split()}
 
 
 def test_every_command_is_loaded_by_its_name() -> None:
@@ -41,3 +54,11 @@ def test_every_command_is_loaded_by_its_name() -> None:
 @pytest.mark.parametrize("word", ["", "--help", "statsu"])
 def test_all_commands_are_loaded_if_no_known_command_is_given(word: str) -> None:
     assert commands(build(word, COMMAND_MODULES)) == commands(program())
+
+
+def test_help_from_the_summaries_is_that_of_the_commands() -> None:
+    listed = CliRunner().invoke(program_to_run("--help"), ["--help"])
+    loaded = CliRunner().invoke(program(), ["--help"])
+
+    assert "rehearse" in listed.stdout
+    assert listed.stdout == loaded.stdout, "run make docs"

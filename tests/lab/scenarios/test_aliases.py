@@ -10,7 +10,7 @@ from lab.scenarios.live.lab import topology_for
 from lab.scenarios.script import parse
 from lab.scenarios.script_checks import find_error
 from lab.scenarios.simulated.runner import SimScenarioRunner
-from lab.topology.values import CLOCK_RATES
+from lab.topology.constants import CLOCK_RATES
 
 PAIRS = [
     ("freeze node1; thaw node1", "pause-agent node1; unpause node1"),

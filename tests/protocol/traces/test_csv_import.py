@@ -1,6 +1,7 @@
 import pytest
 
-from protocol.traces.csv_import import InUse, import_csv
+from protocol.traces.csv_import import import_csv
+from protocol.traces.in_use import InUse
 from protocol.traces.trace import trace_data
 
 
