@@ -62,6 +62,12 @@ def encode_frame(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
     return content.ljust(frame.blocks * BLOCK_BYTES, b"\0")
 
 
+def declared_blocks(first_block: bytes) -> int:
+    """Return how many blocks a frame has by its header, which may be damaged or no header."""
+    _, length, *_ = _HEADER.unpack_from(first_block)
+    return blocks_for(HEADER_BYTES + length)
+
+
 def decode_frame(kind: bytes, uuid: bytes, area: bytes, at: int, wraps: bool) -> Frame | None:
     """Decode the frame at block `at` of `area`, or return None if there is no intact frame."""
     start = at * BLOCK_BYTES

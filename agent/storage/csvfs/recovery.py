@@ -13,7 +13,15 @@ from agent.storage.csvfs.directory import Metadata
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.group_commit import Committer
-from agent.storage.csvfs.journal import RECORD, SLOT, Frame, Journal, decode_frame, encode_frame
+from agent.storage.csvfs.journal import (
+    RECORD,
+    SLOT,
+    Frame,
+    Journal,
+    declared_blocks,
+    decode_frame,
+    encode_frame,
+)
 from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock, read_superblock, refuse_if_deposed
 from agent.storage.csvfs.transaction import Transaction, Write
 from agent.storage.errors import Damaged, Deposed
@@ -48,7 +56,7 @@ def mount(head: bytes, area: bytes, epoch: int, blocks: int) -> MountResult:
     """Mount a volume at `epoch`.
 
     `head` is the disk's first `HEAD_BLOCKS` blocks, and `area` is the content of the
-    `superblock.metadata` extent.
+    `superblock.metadata` extent. Of each slot, only its `checkpoint_blocks` matter.
     """
     superblock = read_superblock(head, blocks)
     refuse_if_deposed(superblock, epoch)
@@ -122,9 +130,15 @@ def replay_journal(superblock: Superblock, area: bytes) -> Replay:
     return replay
 
 
+def checkpoint_blocks(superblock: Superblock, first_block: bytes) -> int:
+    """Return how many blocks of the slot that begins with `first_block` a mount looks at."""
+    return min(declared_blocks(first_block), superblock.slot_blocks)
+
+
 def _read_checkpoint(superblock: Superblock, area: bytes, index: int) -> Frame | None:
     start = (superblock.slots[index] - HEAD_BLOCKS) * BLOCK_BYTES
-    slot = area[start : start + superblock.slot_blocks * BLOCK_BYTES]
+    blocks = checkpoint_blocks(superblock, area[start : start + BLOCK_BYTES])
+    slot = area[start : start + blocks * BLOCK_BYTES]
     return decode_frame(SLOT, superblock.uuid, slot, 0, wraps=False)
 
 

@@ -14,8 +14,8 @@ from typing import Any, TypeVar
 from agent.storage.block_device import BlockDevice
 from agent.storage.csvfs.extents import BLOCK_BYTES, Run, blocks_for, map_range
 from agent.storage.csvfs.filesystem import FileInfo, Filesystem
-from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
-from agent.storage.csvfs.recovery import mount
+from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock, read_superblock
+from agent.storage.csvfs.recovery import checkpoint_blocks, mount
 from agent.storage.csvfs.transaction import Transaction, Write
 from agent.storage.errors import BadRange, Conflict, DiskError, NoSpace, PathLost
 from protocol.names import Epoch
@@ -39,6 +39,17 @@ async def read_blocks(device: BlockDevice, block: int, blocks: int) -> bytes:
         await device.read_into(first + done // device.block_bytes, piece)
         done += len(piece)
     return bytes(content)
+
+
+async def _read_metadata(device: BlockDevice, superblock: Superblock) -> bytes:
+    """Read the metadata area. The unused rest of each slot, often most of it, is left as zeros."""
+    parts = [await read_blocks(device, superblock.journals[0], 2 * superblock.journal_blocks)]
+    for start in superblock.slots:
+        first = await read_blocks(device, start, 1)
+        used = checkpoint_blocks(superblock, first)
+        rest = await read_blocks(device, start + 1, used - 1)
+        parts += [first, rest, bytes((superblock.slot_blocks - used) * BLOCK_BYTES)]
+    return b"".join(parts)
 
 
 def capacity_blocks(device: BlockDevice) -> int:
@@ -138,8 +149,7 @@ class Mount:
         """Replay the journal and write the epoch. Return the mount and the repairs made."""
         blocks = capacity_blocks(device)
         head = await read_blocks(device, 0, HEAD_BLOCKS)
-        metadata = read_superblock(head, blocks).metadata
-        area = await read_blocks(device, metadata.start, metadata.blocks)
+        area = await _read_metadata(device, read_superblock(head, blocks))
         mounted = mount(head, area, int(epoch), blocks)
         await write_transaction(device, mounted.transaction)
         return cls(device, mounted.filesystem, on_fault), mounted.repairs

@@ -1,0 +1,40 @@
+"""What a mount reads of a volume's checkpoints."""
+
+import pytest
+
+from agent.storage.csv.io.mount import Mount, capacity_blocks, write_transaction
+from agent.storage.csvfs.extents import BLOCK_BYTES
+from agent.storage.csvfs.layout import HEAD_BLOCKS
+from agent.storage.csvfs.mkfs import format_volume
+from agent.storage.csvfs.transaction import Transaction
+from protocol.disks import RegistrationKey
+from protocol.names import Epoch
+from tests.agent.storage.memory_san import MemoryDisk, MemoryLun
+
+NAMES = [f"/{'long name ' * 10}{number}" for number in range(100)]
+
+
+async def mounted(lun):
+    return await Mount.open(lun, Epoch(1), lambda _reason: None)
+
+
+@pytest.mark.parametrize("length", [None, 0, 2**32 - 1])
+async def test_checkpoint_of_several_blocks_is_read_whole_unless_its_length_is_damaged(length):
+    lun = MemoryLun("a", MemoryDisk())
+    lun.use(RegistrationKey(b"lifeAAA\1"))
+    lun.admit(9)
+    head = bytes(HEAD_BLOCKS * BLOCK_BYTES)
+    await write_transaction(lun, format_volume(head, capacity_blocks(lun), bytes(16), "V", 1))
+    mount, _ = await mounted(lun)
+    await mount.change(lambda filesystem: [filesystem.make_folder(name) for name in NAMES])
+    checkpoint = mount.filesystem.committer.checkpoint()
+    assert len(checkpoint.content) > 2 * BLOCK_BYTES
+    await write_transaction(lun, Transaction(((checkpoint,),)))
+    if length is not None:
+        start = checkpoint.block * BLOCK_BYTES
+        lun.there.content[start + 4 : start + 8] = length.to_bytes(4, "big")
+
+    mount, repairs = await mounted(lun)
+
+    assert all(map(mount.filesystem.exists, NAMES))
+    assert len(repairs) == (0 if length is None else 1)
