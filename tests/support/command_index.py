@@ -39,7 +39,7 @@ def page():
 def summaries():
     commands = typer.main.get_group(program()).commands
     by_name = {
-        name: " ".join((command.short_help or command.help).split("\n\n")[0].split())
+        name: (command.short_help or command.help).split("\n\n")[0]
         for name, command in sorted(commands.items())
         if not command.hidden
     }
