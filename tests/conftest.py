@@ -14,6 +14,7 @@ import pytest
 import uvloop
 
 from lab.process.fork_server import use_fork_server
+from lab.process.watchdog import use_watchdog
 from tests.support import scheduling
 from tests.support.virtual_time import VirtualTimeLoop
 
@@ -47,6 +48,14 @@ def pytest_configure(config: pytest.Config) -> None:
     # A background job ignores Ctrl-C, and its children would inherit that.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+    if not hasattr(config, "workerinput"):  # this one watches the workers too
+        keep_until_exit(config, use_watchdog())
+
+
+def keep_until_exit(config: pytest.Config, context: contextlib.AbstractContextManager) -> None:
+    stack = contextlib.ExitStack()
+    config.add_cleanup(stack.close)
+    stack.enter_context(context)
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -82,9 +91,7 @@ def share_fork_server(config: pytest.Config) -> None:
     """Start one fork server for all labs of this process and of the commands that it runs."""
     if not config.stash.get(HAS_FORK_SERVER, False):
         config.stash[HAS_FORK_SERVER] = True
-        stack = contextlib.ExitStack()
-        config.add_cleanup(stack.close)
-        stack.enter_context(use_fork_server())
+        keep_until_exit(config, use_fork_server())
 
 
 def pytest_collection() -> None:

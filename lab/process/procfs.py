@@ -9,7 +9,7 @@ the start time in lab.json, because it shifts when the wall clock is set.
 import contextlib
 import os
 import signal
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -151,6 +151,19 @@ def send_signal(process: Process, sig: signal.Signals) -> bool:
 def all_processes() -> tuple[Stat, ...]:
     """Return a snapshot of all processes, for reuse across calls to `descendants`."""
     return tuple(_all())
+
+
+def with_variable(name: str, matches: Callable[[str], bool]) -> tuple[Process, ...]:
+    """Return the processes that were started with a matching value of an environment variable."""
+    import psutil
+
+    processes: list[Process] = []
+    for entry in _all():
+        with contextlib.suppress(psutil.Error, OSError):
+            value = psutil.Process(entry.process.pid).environ().get(name)
+            if value is not None and matches(value):
+                processes.append(entry.process)
+    return tuple(processes)
 
 
 def descendants(*leaders: Process, among: Iterable[Stat] | None = None) -> tuple[Process, ...]:

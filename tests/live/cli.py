@@ -17,6 +17,7 @@ from lab.commands.labs import find_api
 from lab.commands.program import program
 from lab.errors import LabError
 from lab.home import Home
+from tests.support.environment import without_settings
 
 ROOT = Path(__file__).parent.parent.parent
 WITHIN_S = 120.0
@@ -32,15 +33,13 @@ class Cli:
         self.home = Home(folder / "home")
         self.topology = folder / "lab.yaml"
         self.topology.write_text(topology)
-        kept = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
         passed_on = (
             "HVLAB_PWSH",
             "HVLAB_LINUX_TRACKER",
             "HVLAB_DEBIAN_MIRROR",
             "HVLAB_DEBIAN_KEYRING",
         )
-        kept |= {key: value for key, value in os.environ.items() if key in passed_on}
-        self.env = {**kept, "HVLAB_HOME": str(self.home.root)}
+        self.env = {**without_settings(*passed_on), "HVLAB_HOME": str(self.home.root)}
 
     def argv(self, *args: str) -> list[str]:
         return [sys.executable, "-m", "lab", *args]

@@ -18,6 +18,7 @@ from pyroute2 import IPRoute
 
 from hvlab._paths import child_environment
 from lab.process.namespaces import run_in_namespace
+from tests.support.environment import without_settings
 
 WITHIN_S = 120.0
 # The machine lasts until its standard input closes, so it cannot outlive the test.
@@ -42,7 +43,7 @@ class Machines:
         for name, script in (("ssh", SSH), ("scp", SCP)):
             (folder / "bin" / name).write_text(script)
             (folder / "bin" / name).chmod(0o755)
-        kept = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
+        kept = without_settings()
         path = [str(folder / "bin"), str(Path(sys.executable).parent), os.environ["PATH"]]
         self._env = child_environment(kept) | {
             "HOME": str(folder / "home"),

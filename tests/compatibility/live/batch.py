@@ -2,13 +2,13 @@
 
 import contextlib
 import json
-import os
 import shlex
 import subprocess
 import sys
 import time
 
 from tests.compatibility.pins import ROOT, key_paths
+from tests.support.environment import without_settings
 
 TIMEOUT_S = 60.0
 NOT_YET = {
@@ -28,7 +28,7 @@ checkpoint affinity group-set switch incident trace"""
 
 def environment(folder):
     """The environment of a command that uses this checkout and keeps its labs in `folder`."""
-    inherited = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
+    inherited = without_settings()
     return {**inherited, "PYTHONPATH": str(ROOT), "HVLAB_HOME": str(folder / "home")}
 
 

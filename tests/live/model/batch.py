@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import os
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import Any, Self
 
 from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from hvlab._paths import child_environment
+from tests.support.environment import without_settings
 
 COMMAND_TIMEOUT_S = 200.0
 """Longer than a command's own wait, so that only a hang reaches it."""
@@ -51,11 +51,7 @@ class Result:
 
 def environment_in(folder: Path) -> dict[str, str]:
     """Return an environment that knows only the lab whose home is in `folder`."""
-    inherited = {
-        key: value
-        for key, value in os.environ.items()
-        if key == "HVLAB_PWSH" or not key.startswith("HVLAB_")
-    }
+    inherited = without_settings("HVLAB_PWSH")
     return child_environment({**inherited, "HVLAB_HOME": str(folder / "home"), "HVLAB_DEBUG": "1"})
 
 

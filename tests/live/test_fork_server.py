@@ -1,0 +1,147 @@
+"""The shared fork server: whom it serves, and what happens when it or its owner dies."""
+
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+
+import psutil
+import pytest
+
+from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
+from lab.deploy.supervisor import kill_node, restart_node
+from lab.home import read_record
+from lab.polling import until
+from lab.process.fork_server import use_fork_server
+from lab.process.procfs import is_running, stat, with_variable
+from lab.process.spawn import kill
+from tests.live.cli import ROOT
+from tests.live.cluster import live_cluster
+from tests.support.other_user import needs_other_user
+from tests.support.unprivileged import NOBODY
+
+SERVER = "lab.process.fork_server_main"
+
+HANGING_TEST = """
+import asyncio, pathlib, pytest
+from tests.live.cluster import live_cluster
+
+async def hang(folder):
+    async with live_cluster(1, folder, []) as cluster:
+        await cluster.create("vm1", "16MiB", "node1", "wave")
+        (folder / "running").touch()
+        await asyncio.Event().wait()
+
+@pytest.mark.live
+def test_hangs():
+    asyncio.run(hang(pathlib.Path(__file__).parent))
+"""
+
+# A child of the server would wait for the request, and not close the connection.
+CONNECT_AS = """
+import os, socket, sys
+os.setuid(int(sys.argv[1]))
+link = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+link.connect(sys.argv[2].replace("@", "\\0"))
+assert link.recv(1) == b""
+"""
+
+
+def server_addresses():
+    """Return the addresses of the fork server that this process has started."""
+    (server,) = [child for child in psutil.Process().children() if SERVER in child.cmdline()]
+    return [link.laddr for link in server.net_connections("unix")]
+
+
+def is_forked(program):
+    return SERVER in psutil.Process(program.pid).parent().cmdline()
+
+
+async def restart_by_command(cluster, node, **variables):
+    await kill_node(cluster.lab, node)
+    home = str(cluster.lab.state_dir.parents[1])
+    command = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-m", "lab", "fault", "restart", node),
+        env=child_environment({**os.environ, "HVLAB_HOME": home, **variables}),
+    )
+    assert await command.wait() == 0
+    return read_record(cluster.lab.state_dir).node(node)
+
+
+async def test_descendant_is_served_with_its_environment_unless_python_would_differ(
+    tmp_path, failure_logs, monkeypatch
+):
+    monkeypatch.setenv("OF_THE_TEST", "1")
+    async with live_cluster(2, tmp_path, failure_logs) as cluster:
+        monkeypatch.delenv("OF_THE_TEST")
+        assert all(map(is_forked, cluster.lab.programs))
+        assert "OF_THE_TEST" in psutil.Process(cluster.lab.node("node1").pid).environ()
+
+        node = await restart_by_command(cluster, "node1", OF_THE_COMMAND="1")
+        assert is_forked(node)
+        assert "OF_THE_COMMAND" in psutil.Process(node.pid).environ()
+        assert "OF_THE_TEST" not in psutil.Process(node.pid).environ()
+
+        node = await restart_by_command(cluster, "node2", PYTHONPATH=str(tmp_path))
+        assert not is_forked(node)
+
+
+async def test_lab_outlives_its_fork_server(tmp_path, failure_logs, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))  # to get a server of this test's own
+    with use_fork_server():
+        async with live_cluster(3, tmp_path, failure_logs) as cluster:
+            server = psutil.Process(cluster.lab.coordinators[0].pid).parent()
+            assert SERVER in server.cmdline()
+            os.killpg(server.pid, signal.SIGKILL)
+
+            await cluster.create("vm1", "16MiB", "node1", "wave")
+            assert all(is_running(program.process) for program in cluster.lab.programs)
+
+            await kill_node(cluster.lab, "node2")
+            await cluster.wait_for_node("node2", "Down")
+            await restart_node(cluster.lab, "node2")
+            await cluster.wait_for_node("node2", "Up")
+            vm = await cluster.create("vm2", "16MiB", "node2", "wave")
+            assert vm["node"] == "node2"
+
+
+@needs_other_user
+def test_other_user_is_turned_away():
+    ours = [path for path in server_addresses() if path.endswith("/coordinator")]
+    script = [sys.executable, "-IS", "-c", CONNECT_AS, str(NOBODY), *ours]
+
+    assert ours
+    assert subprocess.run(script, timeout=120, check=False).returncode == 0
+
+
+@pytest.mark.parametrize("is_server_dead", [False, True])
+async def test_killed_test_run_leaves_no_process(tmp_path, is_server_dead):
+    (tmp_path / "test_hanging.py").write_text(HANGING_TEST)
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = live")
+    environment = child_environment({**os.environ, "OF_THE_RUN": str(tmp_path)})
+    del environment[FORK_SERVER_VARIABLE]
+
+    def processes():
+        return with_variable("OF_THE_RUN", lambda value: value == str(tmp_path))
+
+    async def is_lab_running():
+        return (tmp_path / "running").exists() or None
+
+    async def is_all_gone():
+        return not processes() or None
+
+    argv = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "-c", tmp_path / "pytest.ini"]
+    with subprocess.Popen([*argv, tmp_path], cwd=ROOT, env=environment) as run:  # noqa: ASYNC220
+        try:
+            await until("the lab did not start", is_lab_running, 120)
+            children = psutil.Process(run.pid).children()
+            (server,) = [child for child in children if SERVER in child.cmdline()]
+            assert stat(server.pid).process in processes()
+            if is_server_dead:
+                os.killpg(server.pid, signal.SIGKILL)
+            run.kill()
+
+            assert await until("processes were left", is_all_gone, 60, every_s=0.2)
+        finally:
+            await kill(processes())

@@ -1,0 +1,19 @@
+"""The environment for commands that a test runs."""
+
+import os
+
+from hvlab._paths import FORK_SERVER_VARIABLE
+from lab.process.watchdog import TAGS_VARIABLE
+
+
+def without_settings(*kept):
+    """Return this process's environment without the user's settings of hvlab, except `kept`.
+
+    The test run's fork server and watchdog stay known.
+    """
+    passed_on = {FORK_SERVER_VARIABLE, TAGS_VARIABLE, *kept}
+    return {
+        name: value
+        for name, value in os.environ.items()
+        if name in passed_on or not name.startswith("HVLAB_")
+    }
