@@ -1,6 +1,7 @@
 """`hvlab rehearse`: run a user's script on a healthy lab, then under each fault that fits it.
 
 Start reading at `rehearsal`. `plan` derives the cases from `faults`, `trial` runs one on a new lab,
-and `judge` compares that run with the clean one. `plan`, `judge`, `pacing`, `snapshot`, `run` and
+and `judge` finds the harm in that run. `story`, `explanation` and `advice` put the results into
+words for `report` and `page`. `plan`, `judge` and its rules, `pacing`, `snapshot`, `run` and
 `writes` are pure.
 """

@@ -13,6 +13,7 @@ from hvlab.io.journal import JournalReader
 from lab.cluster import Cluster
 from lab.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
+from lab.rehearsal.exports import find_exports
 from lab.rehearsal.pacing import SPINNING_STEP_S, Activity, Blocked, activity_of, is_at_rest
 from lab.rehearsal.run import Place
 from lab.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
@@ -94,7 +95,9 @@ class ClusterObserver:
             if vm["checkpoint_count"]:
                 tree = await self.cluster.api.get(path("vms", vm["name"], "checkpoints"))
                 checkpoints[vm["name"]] = tree["checkpoints"]
-        return build_snapshot(lists, checkpoints, await self.get("/quorum") or {}, self._boots())
+        quorum = await self.get("/quorum") or {}
+        exports = find_exports(self.cluster.lab.state_dir / "drives")
+        return build_snapshot(lists, checkpoints, quorum, self._boots(), exports)
 
 
 class ScriptObserver:

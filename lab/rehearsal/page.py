@@ -3,12 +3,14 @@
 import itertools
 from collections.abc import Iterator, Mapping
 
-from lab.rehearsal.report import describe_place, printable, summary
-from lab.rehearsal.results import Evidence, Results
+from lab.rehearsal.explanation import Explanation, explain, source_lines
+from lab.rehearsal.report import headline, healthy_run, not_tried, printable, summary
+from lab.rehearsal.results import Results
 from lab.rehearsal.run import Place, Run
 from lab.rehearsal.subject import Subject
 from lab.report.page import Machine, Section, Table, render_page
 from lab.report.templating import render
+from lab.scenarios.expectations import Verdict
 from lab.scenarios.report import CAPTION
 from lab.scenarios.time_line import BROKEN, DONE, Bar, Lane, render_lanes
 from protocol.event_ids import EventId
@@ -22,43 +24,48 @@ VM_RUNNING_EVENTS = (EventId.GROUP_ONLINE, EventId.MIGRATION_COMMITTED, EventId.
 VM_STATES = {
     EventId.RESOURCE_FAILED: "failed",
     EventId.GROUP_OFFLINE: "off",
-    EventId.SAVE_COMPLETED: "saved",
+    EventId.SAVE_COMPLETED: "stopped (saved state)",
     EventId.VM_PAUSED: "paused",
 }
 
 
 def as_html(results: Results, machine: Machine, command: str) -> str:
-    rows = [
-        (result.case.name, result.case.description, result.verdict.value, result.outcome)
-        for result in results.cases
-    ]
-    tables = [Table("", ("case", "fault", "verdict", "outcome"), rows)] if rows else []
+    """The verdict comes first, then the findings, and then what they were found in."""
+    remarks = [text for text in (results.reason, *results.notes) if text]
+    if results.verdict is Verdict.PASS:
+        remarks.append(f"Not tried: {'; '.join(not_tried(results))}.")
     sections = [
-        Section(summary(results), results.reason, tables),
-        *(_finding_section(results, evidence) for evidence in results.findings),
+        Section(summary(results), healthy_run(results), remarks=remarks),
+        *(_finding_section(results, explanation) for explanation in explain(results)),
     ]
+    if results.cases:
+        rows = [
+            (each.case.name, each.case.description, results.verdict_of(each).value, each.outcome)
+            for each in results.cases
+        ]
+        table = Table("", ("case", "fault", "verdict", "outcome"), rows)
+        sections.append(Section("The cases", "Each ran on a new lab, with one fault.", [table]))
     if results.clean is not None:
-        picture = _picture(results.subject, results.clean, Place(), repeat="")
+        picture = _picture(results.subject, results.clean, Place())
         about = "On a healthy lab. Every case is compared with this run."
         sections.append(Section("The clean run", about, pictures=[(picture, "")]))
-    title = f"hvlab rehearse: {results.subject.name}"
+    title = f"hvlab rehearse: {headline(results)}"
     return printable(render_page(title, machine, command, sections, "rehearsal/page.html"))
 
 
-def _finding_section(results: Results, evidence: Evidence) -> Section:
-    finding, repeat = evidence.finding, results.repeat_command(evidence.case)
-    return Section(
-        f"{finding.code} at {describe_place(finding.place)}",
-        f"When {evidence.case.description}: {finding.consequence}.",
-        pictures=[(_picture(results.subject, evidence.run, finding.place, repeat), "")],
-    )
+def _finding_section(results: Results, explanation: Explanation) -> Section:
+    facts = [f"{label.capitalize()}: {text}" for label, text in explanation.rows()]
+    picture = _picture(results.subject, explanation.evidence.run, explanation.finding.place)
+    return Section(explanation.title, facts[0], remarks=facts[1:], pictures=[(picture, "")])
 
 
-def _picture(subject: Subject, run: Run, place: Place, repeat: str) -> str:
-    blamed = place.line if place.script == subject.path else 0
+def _picture(subject: Subject, run: Run, place: Place) -> str:
+    """Show the file that has the place, or else the subject."""
+    source = source_lines(subject, place.script)
+    blamed = place.line if source else 0
     lines = [
         (number, text)
-        for number, text in enumerate(subject.lines, start=1)
+        for number, text in enumerate(source or subject.lines, start=1)
         if not blamed or abs(number - blamed) <= CONTEXT_LINES
     ]
     return render(
@@ -68,7 +75,6 @@ def _picture(subject: Subject, run: Run, place: Place, repeat: str) -> str:
         time_line=render_lanes(_lanes(run), max(run.seconds, 0.001)),
         caption=CAPTION,
         run=run,
-        repeat=repeat,
     )
 
 

@@ -10,13 +10,14 @@ from lab.errors import LabError
 from lab.home import Home
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.restarts import was_restarted
-from lab.rehearsal.judge import Code, find_disturbance, find_unanswered_prompt, judge
+from lab.rehearsal.findings import Code, Finding
+from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge, judge_clean
 from lab.rehearsal.plan import plan_cases
-from lab.rehearsal.report import describe_place
-from lab.rehearsal.results import CaseResult, Evidence, Results
-from lab.rehearsal.run import Run
+from lab.rehearsal.results import CLEAN, CaseResult, Evidence, Results
+from lab.rehearsal.run import Place, Run, describe_place
 from lab.rehearsal.trial import OutOfTime, Setup, run_trial
 from protocol.units import plural
+from protocol.windows.personalities import Personality
 
 TRIES = 3
 """How many labs a run may use up if they are disturbed, or its fault misses."""
@@ -35,11 +36,12 @@ class Selection:
         if not self.names:
             return planned
         known = {case.name.lower(): case for case in plan_cases(clean, every_call=True)}
-        for name in self.names:
+        names = [name for name in self.names if name.lower() != CLEAN]
+        for name in names:
             if name.lower() not in known:
                 choices = ", ".join(case.name for case in planned)
                 raise UsageError(f"the script has no case {name!r}: choose from {choices}")
-        return [known[name] for name in dict.fromkeys(map(str.lower, self.names))]
+        return [known[name] for name in dict.fromkeys(map(str.lower, names))]
 
 
 class Rehearsal:
@@ -47,8 +49,16 @@ class Rehearsal:
 
     def __init__(self, setup: Setup, results: Results, note: Callable[[str], None]) -> None:
         self.setup, self.results, self.note = setup, results, note
+        results.personality = Personality(setup.topology.personality)
+        results.topology = setup.topology.name
+        results.is_strict = setup.topology.strict
         self._is_busy = False
         """Whether a lab was disturbed. All later labs then get long leases."""
+
+        self._repeated_clean: Run | None = None
+        """A clean run that has started the script twice. It is made when a case first needs it."""
+
+        self._repeated_clean_lock = asyncio.Lock()
 
     async def run(self, selection: Selection, homes: Sequence[Home]) -> None:
         """Run one lab at a time in each home."""
@@ -64,8 +74,9 @@ class Rehearsal:
             clean = self.results.clean = await self.undisturbed_run(None, homes[0])
         except Inconclusive as error:
             return f"there is no clean run: {error}"
+        doubt = await self._confirm(judge_clean(clean), None, homes[0])
         if problem := _check_clean_run(clean):
-            return "; ".join(filter(None, [problem, _describe_gaps(clean)]))
+            return "; ".join(filter(None, [problem, doubt, _describe_gaps(clean)]))
         planned = selection.choose(clean)
         cases = planned[: selection.cases_max]
         self.note(
@@ -77,7 +88,7 @@ class Rehearsal:
             for home in homes:
                 workers.create_task(self._work(clean, waiting, len(cases), home))
         self.results.cases.sort(key=lambda result: cases.index(result.case))
-        reasons = [_describe_gaps(clean)]
+        reasons = [doubt, _describe_gaps(clean)]
         if len(planned) > len(cases):
             reasons.append(f"only {len(cases)} of {len(planned)} cases ran: raise --max-cases")
         return "; ".join(filter(None, reasons))
@@ -93,44 +104,78 @@ class Rehearsal:
             self.note(f"[{len(self.results.cases)}/{total}] {case.name}: {result.outcome}")
 
     async def _try_case(self, clean: Run, case: Case, home: Home) -> CaseResult:
-        run, confirmed = await self.undisturbed_run(case, home), self.results.evidence
+        run = await self.undisturbed_run(case, home)
+        findings = await self._judge(case, run, home)
+        reasons = [run.unfinished]
         known_gaps = {gap.name for gap in clean.gaps}
         if any(gap.name not in known_gaps for gap in run.gaps):
-            raise Inconclusive(_describe_gaps(run))
-        findings = judge(clean, case, run)
-        if prompt := find_unanswered_prompt(clean, run, findings):
-            raise Inconclusive(
+            reasons.append(_describe_gaps(run))
+        unasked = {finding.key for finding in judge_clean(clean)}
+        in_doubt = [finding for finding in findings if finding.key not in unasked]
+        if prompt := find_unanswered_prompt(clean, run, in_doubt):
+            reasons.append(
                 f"the script asks for input at {describe_place(prompt)}, and the outcome depends "
-                f"on the operator. Without an answer: {findings[0].consequence}"
+                f"on the operator. Without an answer: {in_doubt[0].consequence}"
             )
-        if new_keys := {finding.key for finding in findings} - confirmed.keys():
-            repeat = await self.undisturbed_run(case, home, is_patient=True)
-            for finding in judge(clean, case, repeat):
-                if finding.key in new_keys:
-                    evidence = Evidence(finding=finding, case=case, run=repeat)
-                    confirmed.setdefault(finding.key, evidence)
-            hangs = frozenset(place for code, place in confirmed if code is Code.HANG)
-            self.setup = replace(self.setup, known_hangs=hangs)
-        doubts = [
-            f"{finding.code} ({finding.consequence}) was seen once, but not in the repeat"
-            for finding in findings
-            if finding.key not in confirmed and not finding.is_warning
-        ]
+            findings = [finding for finding in findings if finding.key in unasked]
+        reasons.append(await self._confirm(findings, case, home))
         return CaseResult(
             case=case,
-            findings=[finding for finding in findings if finding.key in confirmed],
-            reason="; ".join(doubts),
+            findings=[finding for finding in findings if finding.key in self.results.evidence],
+            reason="; ".join(filter(None, reasons)),
             exit_code=run.exit_code,
         )
 
+    async def _judge(self, case: Case | None, run: Run, home: Home) -> list[Finding]:
+        clean = self.results.clean
+        assert clean is not None
+        if case is None:
+            return judge_clean(run)
+        findings = judge(clean, case, run)
+        if not findings or case.script_runs == 1:
+            return findings
+        async with self._repeated_clean_lock:
+            if self._repeated_clean is None:
+                self._repeated_clean = await self.undisturbed_run(
+                    None, home, script_runs=case.script_runs
+                )
+        return judge(clean, case, run, self._repeated_clean)
+
+    async def _confirm(self, findings: Sequence[Finding], case: Case | None, home: Home) -> str:
+        """Keep the new findings that a second lab shows too. Return what remains in doubt."""
+        confirmed = self.results.evidence
+        outcome = "not in the repeat"
+        if new_keys := {finding.key for finding in findings} - confirmed.keys():
+            try:
+                repeat = await self.undisturbed_run(case, home, is_patient=True)
+                for finding in await self._judge(case, repeat, home):
+                    if finding.key in new_keys:
+                        evidence = Evidence(finding=finding, case=case, run=repeat)
+                        confirmed.setdefault(finding.key, evidence)
+            except Inconclusive as error:
+                outcome = f"the repeat has failed: {error}"
+            hangs = frozenset(
+                Place(place.script, place.line) for code, place in confirmed if code is Code.HANG
+            )
+            self.setup = replace(self.setup, known_hangs=hangs)
+        return "; ".join(
+            f"{finding.code} ({finding.consequence}) was seen once, but {outcome}"
+            for finding in findings
+            if finding.key not in confirmed and not finding.is_warning
+        )
+
     async def undisturbed_run(
-        self, case: Case | None, home: Home, *, is_patient: bool = False
+        self, case: Case | None, home: Home, *, is_patient: bool = False, script_runs: int = 1
     ) -> Run:
         """Raises Inconclusive if no lab gives a run that can be judged."""
         for _ in range(TRIES):
             try:
                 run = await run_trial(
-                    self.setup, case, home, is_patient=is_patient or self._is_busy
+                    self.setup,
+                    case,
+                    home,
+                    is_patient=is_patient or self._is_busy,
+                    script_runs=script_runs,
                 )
             except OutOfTime as error:
                 raise Inconclusive(str(error)) from None
@@ -147,9 +192,11 @@ class Rehearsal:
 
 def _check_clean_run(clean: Run) -> str:
     """Return why the cases cannot be compared with this run, or ""."""
+    if clean.unfinished:
+        return f"there is no clean run: {clean.unfinished}"
     if clean.hang is not None:
         return f"the script hangs on a healthy lab, at {describe_place(clean.hang.place)}"
-    if clean.exit_code != 0:
+    if clean.exit_code != 0 and not clean.died_with_node:
         return f"the script fails on a healthy lab, with exit code {clean.exit_code}"
     has_restarted = any(was_restarted(clean, node) for node in clean.before.nodes)
     if not has_restarted and all(call.result == "failed" for call in clean.changes):

@@ -4,13 +4,17 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from lab.rehearsal.faults.case import Case
-from lab.rehearsal.judge import Code, Finding
+from lab.rehearsal.faults.case import Case, NotTried
+from lab.rehearsal.findings import Code, Finding, Key
 from lab.rehearsal.plan import rank
-from lab.rehearsal.run import Place, Run
+from lab.rehearsal.run import Run
 from lab.rehearsal.subject import Subject
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.results import worst_verdict
+from protocol.windows.personalities import Personality
+
+CLEAN = "clean"
+"""The name of the clean run, where a case has its name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,15 +28,9 @@ class CaseResult:
     seconds: float = 0.0
 
     @property
-    def verdict(self) -> Verdict:
-        if any(not finding.is_warning for finding in self.findings):
-            return Verdict.FAIL
-        return Verdict.INCONCLUSIVE if self.reason else Verdict.PASS
-
-    @property
     def outcome(self) -> str:
         if self.findings:
-            return ", ".join(finding.code for finding in self.findings)
+            return ", ".join(dict.fromkeys(finding.code for finding in self.findings))
         return self.reason or ("succeeded" if self.exit_code == 0 else "stopped and said so")
 
 
@@ -41,8 +39,18 @@ class Evidence:
     """A finding that has repeated, with the case and the run that showed it."""
 
     finding: Finding
-    case: Case
+    case: Case | None
+    """None for harm in the clean run."""
+
     run: Run
+
+    @property
+    def case_name(self) -> str:
+        return self.case.name if self.case else CLEAN
+
+    @property
+    def fault(self) -> str:
+        return self.case.description if self.case else "the cluster is healthy"
 
 
 @dataclass(kw_only=True)
@@ -50,6 +58,11 @@ class Results:
     """Only the runs of distinct findings are kept, so memory does not grow with the cases."""
 
     subject: Subject
+    personality: Personality = Personality.R2008
+    topology: str = ""
+    """The file or the built-in name, as the user gave it."""
+
+    is_strict: bool = False
     options: Sequence[str] = ()
     """The options that a command needs to repeat a case."""
 
@@ -58,35 +71,52 @@ class Results:
     """Why the rehearsal as a whole cannot pass."""
 
     cases: list[CaseResult] = field(default_factory=list)
-    evidence: dict[tuple[Code, Place], Evidence] = field(default_factory=dict)
+    evidence: dict[Key, Evidence] = field(default_factory=dict)
+    accepted: dict[Key, str] = field(default_factory=dict)
+    """The user's reasons for the findings that fail nothing."""
+
+    not_tried: list[NotTried] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    """Sentences about how the rehearsal ran, for every report."""
+
     seconds: float = 0.0
 
     @property
+    def windows(self) -> str:
+        return f"Windows Server {self.personality.release.title}"
+
+    @property
+    def lab(self) -> str:
+        strictness = " (strict)" if self.is_strict else ""
+        return f"{self.windows}{strictness}, topology {self.topology}"
+
+    @property
     def verdict(self) -> Verdict:
-        if self.clean is None or self.clean.gaps:  # a gap may be the cause of a finding
-            return Verdict.INCONCLUSIVE
-        own = Verdict.INCONCLUSIVE if self.reason else Verdict.PASS
-        return worst_verdict([own, *(result.verdict for result in self.cases)])
+        """Harm that is known outweighs whatever is still unknown."""
+        if any(self.is_failure(evidence.finding) for evidence in self.evidence.values()):
+            return Verdict.FAIL
+        own = Verdict.INCONCLUSIVE if self.reason or self.clean is None else Verdict.PASS
+        return worst_verdict([own, *map(self.verdict_of, self.cases)])
+
+    def verdict_of(self, result: CaseResult) -> Verdict:
+        if any(map(self.is_failure, result.findings)):
+            return Verdict.FAIL
+        return Verdict.INCONCLUSIVE if result.reason else Verdict.PASS
+
+    def is_failure(self, finding: Finding) -> bool:
+        return not finding.is_warning and finding.key not in self.accepted
 
     @property
     def findings(self) -> list[Evidence]:
-        """The gravest first."""
+        """The gravest first, and among those the likeliest."""
 
-        def order(evidence: Evidence) -> tuple[int, int]:
-            return list(Code).index(evidence.finding.code), rank(evidence.case)
+        def order(evidence: Evidence) -> tuple[int, int, int]:
+            likelihood = rank(evidence.case) if evidence.case else -1
+            return list(Code).index(evidence.finding.code), likelihood, evidence.finding.place.line
 
         return sorted(self.evidence.values(), key=order)
 
-    def other_cases(self, evidence: Evidence) -> list[str]:
-        """Return the names of the other cases that have the same finding on the same line."""
-        return [
-            result.case.name
-            for result in self.cases
-            if result.case is not evidence.case
-            and any(finding.key == evidence.finding.key for finding in result.findings)
-        ]
-
-    def repeat_command(self, case: Case) -> str:
+    def repeat_command(self, case_name: str) -> str:
         arguments = ["--", *self.subject.arguments] if self.subject.arguments else []
-        options = [*self.options, "--case", case.name]
+        options = [*self.options, "--case", case_name]
         return shlex.join(["hvlab", "rehearse", self.subject.name, *options, *arguments])

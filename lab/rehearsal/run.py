@@ -1,12 +1,18 @@
 """The record of one run of a script on one lab."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from pathlib import PurePath
 
-from hvlab.calls import Call
+from hvlab.calls import READING_VERBS, Call
 from hvlab.gaps import Gap
 from lab.rehearsal.snapshot import Row, Snapshot
+from lab.rehearsal.writes import Effect, has_effect
+from protocol.event_ids import EventId
 from protocol.naming import same_name
+
+NODE_LOST_EVENTS = (EventId.NODE_REMOVED, EventId.NODE_ISOLATED)
+NODE_STOPS = (Effect.RESTART_NODE, Effect.POWER_OFF_NODE, Effect.STOP_NODE)
 
 
 def is_about(call: Call, *names: str | None) -> bool:
@@ -23,9 +29,28 @@ class Place:
     line: int = 0
     """Counted from 1, or 0 if it is unknown."""
 
+    task: str = ""
+    """The task of a play. `line` then counts within that task's inline script."""
+
+    host: str = field(default="", compare=False)
+    """The host on which the task ran. A task is one place on all hosts."""
+
+    @property
+    def name(self) -> str:
+        return f"{PurePath(self.script).name or self.task or 'inline'}:{self.line}"
+
     @classmethod
     def of(cls, call: Call | None) -> "Place":
         return cls() if call is None else cls(call.script, call.line)
+
+
+def describe_place(place: Place) -> str:
+    if place.script:
+        return f"{PurePath(place.script).name}:{place.line}"
+    if place.task:
+        line = f", line {place.line} of its script" if place.line else ""
+        return f"task '{place.task}' on {place.host}{line}"
+    return f"line {place.line} of an inline script" if place.line else "an unknown line"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,8 +64,20 @@ class Hang:
 class Run:
     before: Snapshot
     after: Snapshot
+    script: str = ""
+    """The path of the script that was started."""
+
+    script_node: str = ""
+    """The node with which the script dies, or "" if it runs on a management machine."""
+
     exit_code: int | None = 0
-    """None if the script hung."""
+    """None if the script hung, or ran out of time."""
+
+    unfinished: str = ""
+    """Why the run was given up before the script had ended and the cluster had settled."""
+
+    died_with_node: bool = False
+    """Whether the script was killed because the node on which it ran went off."""
 
     hang: Hang | None = None
     calls: Sequence[Call] = ()
@@ -51,6 +88,9 @@ class Run:
     gaps: Sequence[Gap] = ()
     prompts: Sequence[Place] = ()
     """The lines that have asked for input, and got none."""
+
+    tasks: Sequence[tuple[float, str]] = ()
+    """When each task of a play began, and its name."""
 
     output: str = ""
     killed: frozenset[str] = frozenset()
@@ -65,10 +105,21 @@ class Run:
     @property
     def changes(self) -> list[Call]:
         """The calls that changed something, or tried to."""
-        return [call for call in self.calls if call.changes or call.fault]
+        return [
+            call
+            for call in self.calls
+            if call.changes or (call.fault and not call.cmdlet.startswith(READING_VERBS))
+        ]
 
     def events_of(self, *ids: int) -> list[Row]:
         return [event for event in self.events if event["id"] in ids]
+
+    def place_of(self, call: Call | None) -> Place:
+        """Return the line of a call, with its task and host if a play has made it."""
+        tasks = [name for began_at, name in self.tasks if call and began_at <= call.at]
+        if call is None or not tasks:
+            return Place.of(call)
+        return replace(Place.of(call), task=tasks[-1], host=call.node)
 
     def cause_of(self, event: Row) -> Call | None:
         """Return the last change before an event, preferring one of the event's VM or node."""
@@ -83,5 +134,8 @@ class Run:
         before, after = self.before.nodes.get(node), self.after.nodes.get(node)
         if before is None or after is None or before.boot != after.boot:
             return True
-        stops = (f"/nodes/{node}/stop".lower(), "/cluster/stop")
-        return any(write.lower().endswith(stops) for call in self.calls for write in call.writes)
+        return any(
+            has_effect(call, Effect.STOP_CLUSTER)
+            or (has_effect(call, Effect.STOP_NODE) and is_about(call, node))
+            for call in self.calls
+        )

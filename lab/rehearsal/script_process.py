@@ -16,6 +16,7 @@ from lab.errors import LabError
 from lab.home import WINRM_HOST, WINRM_USER, Home, LabRecord
 from lab.process.procfs import stat
 from lab.process.spawn import kill
+from lab.rehearsal.plays import LOG_NAME
 from lab.rehearsal.subject import Subject
 from lab.winrm.inventory import Connection, build_inventory
 
@@ -91,6 +92,7 @@ def _start(
         if subject.is_program:
             argv, inherited = [subject.name, *subject.arguments], []
             environment["ANSIBLE_INVENTORY"] = str(_write_inventory(lab, groups))
+            environment["ANSIBLE_LOG_PATH"] = str(journal / LOG_NAME)
         else:
             launch = prepare(
                 api,

@@ -60,11 +60,11 @@ class Item:
     """Survives a rename, but differs between labs."""
 
     vm: str = ""
-    """The VM of a checkpoint."""
+    """The VM of a checkpoint or an export."""
 
     @property
     def holds_data(self) -> bool:
-        return self.kind in ("VM", "disk", "checkpoint")
+        return self.kind in ("VM", "disk", "checkpoint", "export")
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}" + (f" of {self.vm}" if self.vm else "")
@@ -80,6 +80,12 @@ class Snapshot:
 
     owners: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """The nodes of the volumes and of the groups without a VM, by collection and name."""
+
+    resource_groups: Mapping[str, str] = field(default_factory=dict)
+    """The group of each resource. A VM's group has the VM's name."""
+
+    disk_users: Mapping[str, str] = field(default_factory=dict)
+    """The VM that needs each disk or parent disk, by the disk's path. The file may be gone."""
 
     def vms_on(self, node: str) -> set[str]:
         return {name for name, vm in self.vms.items() if vm.node == node}
@@ -105,6 +111,7 @@ def build_snapshot(
     checkpoints: Mapping[str, Sequence[Row]],
     quorum: Row,
     boots: Mapping[str, str],
+    exports: Sequence[Item],
 ) -> Snapshot:
     """`checkpoints` is by VM, and `boots` by running node."""
     nodes = {
@@ -135,8 +142,30 @@ def build_snapshot(
     for group in lists.groups:
         if group["owner"] and group["type"] != "VirtualMachine":
             owners["/groups", group["name"]] = group["owner"]
-    items = tuple(_items(lists, checkpoints))
-    return Snapshot(nodes=nodes, vms=vms, items=items, settings=settings, owners=owners)
+    return Snapshot(
+        nodes=nodes,
+        vms=vms,
+        items=(*_items(lists, checkpoints), *exports),
+        settings=settings,
+        owners=owners,
+        resource_groups={
+            resource["name"]: group["name"]
+            for group in lists.groups
+            for resource in group["resources"]
+        },
+        disk_users=_disk_users(lists),
+    )
+
+
+def _disk_users(lists: Lists) -> dict[str, str]:
+    parents = {row["full_path"]: row["parent_full_path"] for row in lists.others["/vhds"]}
+    users: dict[str, str] = {}
+    for row in lists.others["/vhds"]:
+        path = row["full_path"]
+        while row["vm"] and path and path not in users:
+            users[path] = row["vm"]
+            path = parents.get(path)
+    return users
 
 
 def _items(lists: Lists, checkpoints: Mapping[str, Sequence[Row]]) -> Iterator[Item]:
@@ -148,8 +177,9 @@ def _items(lists: Lists, checkpoints: Mapping[str, Sequence[Row]]) -> Iterator[I
         for row in tree:
             yield Item(kind="checkpoint", name=row["name"], identity=row["id"], vm=owner)
     for row in lists.others["/vhds"]:
-        if not PurePosixPath(row["path"]).suffix.startswith(".avhd"):  # a part of a checkpoint
-            yield Item(kind="disk", name=row["path"], identity=row["path"])
+        is_checkpoint = PurePosixPath(row["path"]).suffix.startswith(".avhd")
+        if not is_checkpoint and not row.get("missing"):
+            yield Item(kind="disk", name=row["full_path"], identity=row["full_path"])
     for kind in ("cluster", "volume", "affinity-rule", "group-set"):
         for row in lists.others[f"/{kind}s"]:
             yield Item(kind=kind.replace("-", " "), name=row["name"], identity=row["name"])

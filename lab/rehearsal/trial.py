@@ -19,6 +19,7 @@ from lab.rehearsal.faults.injector import Injector
 from lab.rehearsal.labs import new_cluster, shortened
 from lab.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObserver
 from lab.rehearsal.pacing import BLOCKED_AFTER_S, Blocked
+from lab.rehearsal.plays import read_tasks
 from lab.rehearsal.run import Hang, Place, Run
 from lab.rehearsal.script_process import ScriptProcess, running_script
 from lab.rehearsal.subject import Subject
@@ -104,25 +105,31 @@ class _Trial:
             await self.case.arm(self.injector)
         before, earlier_events = await self.cluster.snapshot(), len(self.cluster.events)
         began_at = time.time()
-        ending = await self._execute()
-        await self.injector.verify()
-        for _ in range(script_runs - 1):
-            if self.case is not None:
-                self.output += "\n(hvlab killed the script here, and ran it again)\n"
+        ending: int | Hang | OutOfTime
+        try:
             ending = await self._execute()
+            await self.injector.verify()
+            for _ in range(script_runs - 1):
+                if self.case is not None:
+                    self.output += "\n(hvlab killed the script here, and ran it again)\n"
+                ending = await self._execute()
+        except OutOfTime as error:  # the harm that it has done so far still counts
+            ending = error
         self.script.read()
         after = await self.cluster.snapshot()
         attempts: list[Attempt] = await self.cluster.get("/attempts")
         return Run(
             before=before,
             after=after,
-            exit_code=None if isinstance(ending, Hang) else ending,
+            exit_code=ending if isinstance(ending, int) else None,
+            unfinished=str(ending) if isinstance(ending, OutOfTime) else "",
             hang=ending if isinstance(ending, Hang) else None,
             calls=self.script.calls,
             events=self.cluster.events[earlier_events:],
             set_up_events=self.cluster.events[:earlier_events],
             gaps=self.script.gaps(),
             prompts=self.script.prompts(),
+            tasks=read_tasks(self.script.folder),
             output=self.output,
             killed=self.injector.killed,
             sent_bytes={attempt["attempt"]: attempt["wire_bytes"] for attempt in attempts},

@@ -21,20 +21,20 @@ def find_manifest(folder: Path) -> Path:
     usual = folder / f"{folder.name}.json"
     if usual.exists():
         return usual
-    manifests = sorted(filter(_is_manifest, folder.glob("*.json")))
+    manifests = sorted(filter(read_exported_name, folder.glob("*.json")))
     if len(manifests) > 1:
         names = ", ".join(manifest.name for manifest in manifests)
         raise Refused(f"{folder} describes several VMs: keep one of {names}.")
     return manifests[0] if manifests else usual
 
 
-def _is_manifest(file: Path) -> bool:
+def read_exported_name(file: Path) -> str:
+    """Return the name of the VM if the file is the manifest of an export, or else ""."""
     try:
         data = parse_json(read_text_file(file, MANIFEST_BYTES_MAX)) if file.is_file() else None
     except (OSError, ValueError):
-        return False
-    return (
-        isinstance(data, dict)
-        and "memory_bytes" in data
-        and file_name(str(data.get("name"))) == file.stem
-    )
+        return ""
+    if not isinstance(data, dict) or "memory_bytes" not in data:
+        return ""
+    name = str(data.get("name"))
+    return name if file_name(name) == file.stem else ""

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from lab.rehearsal.faults.calls import CallFails, ReplyLost
+from lab.rehearsal.faults.calls import CallFails, Interrupted, ReplyLost
 from lab.rehearsal.faults.migrations import MigrationFails, TargetDies
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
 from lab.rehearsal.run import Hang, Place
-from lab.rehearsal.snapshot import Item, VmState
+from lab.rehearsal.snapshot import Item, NodeState, VmState
 from tests.lab.rehearsal.runs import (
     DOWN,
     DRAIN,
@@ -26,6 +26,7 @@ from tests.lab.rehearsal.runs import (
 FAILS = MigrationFails(call=DRAIN)
 DIES = TargetDies(call=DRAIN)
 SAVE = event(2.5, 9034, "node2", "vm1")
+FAULT = {"result": "failed", "fault": "call-fails"}
 OFF = VmState(node="node2", power="Off", is_wanted=False)
 
 
@@ -33,11 +34,11 @@ def findings(clean, faulty, case=FAILS):
     return [(finding.code, finding.place.line) for finding in judge(clean, case, faulty)]
 
 
-def test_saved_vm_is_an_outage_unless_the_clean_run_saved_it_too():
+def test_saved_vm_is_an_outage_even_if_the_clean_run_saved_it_too():
     saved = replace(PATCHED, events=[SAVE])
 
     assert findings(PATCHED, saved) == [("outage", 2)]
-    assert findings(saved, saved) == []
+    assert findings(saved, saved) == [("outage", 2)]
 
 
 def test_vm_that_died_with_the_faults_node_is_no_outage():
@@ -68,7 +69,8 @@ def test_vm_is_left_down_unless_its_start_is_what_failed():
     case = CallFails(call=start)
 
     assert findings(clean, left) == [("outage", 1)]
-    assert findings(clean, tried, case) == []
+    assert findings(clean, tried, case) == [("left-changed", 3)]
+    assert findings(clean, replace(tried, calls=[*tried.calls, tried.calls[-1]]), case) == []
     assert findings(clean, replace(tried, exit_code=0), case) == [("false-success", 3)]
 
 
@@ -148,7 +150,7 @@ def test_names_and_notes_with_the_time_in_them_are_no_difference():
     assert findings(backed_up("10:00"), backed_up("10:01")) == []
 
 
-@pytest.mark.parametrize("kind", ["VM", "disk", "checkpoint"])
+@pytest.mark.parametrize("kind", ["VM", "disk", "checkpoint", "export"])
 def test_removed_item_is_lost_only_if_the_clean_run_kept_it(kind):
     before = cluster([Item(kind=kind, name="a", identity="1")])
     removed = run(before=before, calls=[call(5, "Remove-It", "DELETE /it")], exit_code=1)
@@ -160,9 +162,115 @@ def test_removed_item_is_lost_only_if_the_clean_run_kept_it(kind):
 def test_vm_that_is_removed_without_its_export_is_lost():
     before = cluster([Item(kind="VM", name="vm1", identity="1")])
     removed = run(before=before, calls=[call(5, "Remove-VM", "DELETE /vms/vm1")], exit_code=1)
-    archived = replace(removed, events=[event(1, 9038, "node2", "vm1")])
+    archived = replace(
+        removed, calls=[call(1, "Export-VM", "POST /vms/vm1/export"), *removed.calls]
+    )
 
     assert findings(archived, removed) == [("data-loss", 5)]
+
+
+def checkpoints(*names):
+    return cluster(
+        [Item(kind="checkpoint", name=name, identity=name, vm=name[:3]) for name in names]
+    )
+
+
+def test_interrupted_rotation_may_have_rotated_each_vm_once_or_twice():
+    before = checkpoints("vm1 a", "vm1 b", "vm2 a", "vm2 b")
+    take = call(1, "Checkpoint-VM", "POST /vms/vm1/checkpoints")
+    calls = [take, call(2, "Remove-VMSnapshot", "DELETE /vms/vm1/checkpoints/a")]
+    once = run(checkpoints("vm1 b", "vm1 c", "vm2 b", "vm2 c"), before, calls=calls)
+    twice = replace(once, after=checkpoints("vm1 c", "vm1 d", "vm2 c", "vm2 d"))
+    mixed = replace(once, after=checkpoints("vm1 e", "vm1 f", "vm2 b", "vm2 e"))
+    short = replace(once, after=checkpoints("vm1 e", "vm2 b", "vm2 e"))
+    case = Interrupted(call=take)
+
+    assert judge(once, case, mixed, twice) == []
+    assert [finding.code for finding in judge(once, case, short, twice)] == ["data-loss"]
+
+
+def test_stopped_cluster_service_is_left_changed_unless_its_start_is_what_failed():
+    stop = call(1, "Stop-ClusterNode", "POST /nodes/node3/stop")
+    start = call(3, "Start-ClusterNode", "POST /nodes/node3/start")
+    clean = run(calls=[stop, start])
+    left = run(cluster(node3=NodeState(is_up=False, boot="first")), calls=[stop], exit_code=1)
+    tried = replace(left, calls=[stop, call(3, "Start-ClusterNode", **FAULT)])
+
+    assert findings(clean, left) == [("left-changed", 1)]
+    assert findings(clean, tried, CallFails(call=start)) == []
+
+
+def test_vm_that_the_script_means_to_shut_down_may_be_saved_but_not_lose_power():
+    stop = call(1, "Stop-VM", "POST /vms/vm1/shut-down")
+    off = call(2, "Stop-Computer", "POWER /nodes/node2/off")
+    after = cluster(node2=DOWN, vm1=OFF)
+    clean = run(after, calls=[stop, off], events=[event(1.5, 1204, "node2", "vm1")])
+    saved = run(after, calls=[call(1, "Stop-VM", **FAULT), off], events=[SAVE], exit_code=1)
+    cut = replace(saved, events=[event(2.5, 1069, "node2", "vm1")])
+
+    assert findings(clean, saved, CallFails(call=stop)) == []
+    assert findings(clean, cut, CallFails(call=stop)) == [("outage", 2)]
+
+
+def test_hosts_may_go_off_after_a_failed_stop_cluster_only_if_no_vm_runs():
+    stop_vm = call(1, "Stop-VM", "POST /vms/vm1/shut-down")
+    stop = call(2, "Stop-Cluster", "POST /cluster/stop")
+    off = call(3, "Stop-Computer", "POWER /nodes/node2/off")
+    vm_off = event(1.5, 1204, "node2", "vm1")
+    after = cluster(node1=DOWN, node2=DOWN, node3=DOWN, vm1=OFF)
+    clean = run(after, calls=[stop_vm, stop, off], events=[vm_off])
+    calls = [stop_vm, call(2, "Stop-Cluster", **FAULT), off]
+    orderly = run(after, calls=calls, events=[vm_off, event(4, 1177)], exit_code=1)
+    with_vm = replace(orderly, events=[event(4, 1177)])
+
+    assert findings(clean, orderly, CallFails(call=stop)) == []
+    assert findings(clean, with_vm, CallFails(call=stop)) == [("outage", 3)]
+
+
+def test_vm_that_was_off_need_not_move_and_should_stay_off():
+    stop = call(1, "Stop-VM", "POST /vms/vm1/shut-down")
+    start = call(3, "Start-VM", "POST /vms/vm1/start")
+    backed_up = run(calls=[stop, start], events=[event(1.5, 1204, "node2", "vm1")])
+    skipped = run(cluster(node2=PAUSED, vm1=OFF), cluster(vm1=OFF), calls=[DRAIN])
+    started = run(before=cluster(vm1=OFF), calls=[start])
+
+    assert findings(DRAINED, skipped) == []
+    assert findings(backed_up, started) == [("left-changed", 3)]
+
+
+def test_run_that_was_given_up_has_its_outage_but_no_unmet_goal():
+    unfinished = run(calls=[DRAIN], exit_code=None, unfinished="out of time")
+    harmful = replace(unfinished, after=PATCHED.after, calls=PATCHED.calls, events=[SAVE])
+
+    assert findings(DRAINED, unfinished) == []
+    assert findings(DRAINED, harmful) == [("outage", 2)]
+
+
+FAILED_DRAIN = replace(DRAIN, result="failed", error="vm1 could not be moved")
+PROBE = call(0.5, "Get-VM", result="failed", error="no such VM")
+LATE_FAILURE = event(1.5, 1677, "node2", text="the drain has failed")
+
+
+@pytest.mark.parametrize(
+    ("calls", "events", "expected"),
+    [
+        ([FAILED_DRAIN], [], "vm1 could not be moved"),
+        ([PROBE, FAILED_DRAIN], [], "vm1 could not be moved"),
+        ([DRAIN], [LATE_FAILURE], "the drain has failed"),
+        ([DRAIN], [LATE_FAILURE, event(1.7, 9025, "node2")], None),
+        ([FAILED_DRAIN, replace(DRAIN, at=1.5)], [], None),
+        ([DRAIN, call(3, "Resume-ClusterNode", **FAULT)], [], None),
+    ],
+)
+def test_ignored_error_is_an_unusual_one_before_the_harm_that_no_retry_made_good(
+    calls, events, expected
+):
+    clean = replace(PATCHED, calls=[PROBE, *PATCHED.calls])
+    faulty = replace(PATCHED, calls=[*calls, RESTART], events=[*events, SAVE])
+
+    (finding,) = judge(clean, FAILS, faulty)
+
+    assert (finding.ignored and finding.ignored.message) == expected
 
 
 @pytest.mark.parametrize("number", [1135, 1673, 1592, 1177])

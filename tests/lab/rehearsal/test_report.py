@@ -1,32 +1,57 @@
-"""The verdict, and that a script's text and output stay text in every report."""
+"""What the reports say, and that a script's text and output stay text in each of them."""
 
 from dataclasses import replace
 
 import junitparser
+import pytest
 
+from lab.rehearsal.advice import advise
 from lab.rehearsal.faults.calls import CallFails
-from lab.rehearsal.judge import Code, Finding
+from lab.rehearsal.faults.case import NotTried
+from lab.rehearsal.findings import Code, Cure, Finding, IgnoredError
+from lab.rehearsal.judge import judge
 from lab.rehearsal.page import as_html
+from lab.rehearsal.plays import LOG_NAME, read_tasks
 from lab.rehearsal.report import as_json, as_junit, as_text
 from lab.rehearsal.results import CaseResult, Evidence, Results
 from lab.rehearsal.run import Place
+from lab.rehearsal.story import tell
 from lab.rehearsal.subject import Subject
 from lab.report.page import Machine
-from tests.lab.rehearsal.runs import DRAIN, DRAINED, SCRIPT
+from protocol.windows.personalities import Personality
+from tests.lab.rehearsal.runs import DRAIN, DRAINED, PATCHED, RESTART, SCRIPT, call, event, run
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 MACHINE = Machine("a machine", (0, 0, 0))
+WINDOWS = Personality("2012r2")
+CASE = CallFails(call=DRAIN)
+IGNORED = IgnoredError(call=DRAIN, place=Place(SCRIPT, 1), message="the server is unavailable")
+OUTAGE = Finding(Code.OUTAGE, Place(SCRIPT, 2), "vm1 stopped", Cure.STOP_ON_ERROR, IGNORED)
+UNMET = Finding(Code.FALSE_SUCCESS, Place(SCRIPT, 1), "not moved", Cure.STOP_ON_ERROR, IGNORED)
+REPORTS = [as_text, as_junit, lambda results: as_html(results, MACHINE, ""), as_json]
 
 
-def results_with(text, code=Code.OUTAGE):
-    case, finding = CallFails(call=DRAIN), Finding(code, Place(SCRIPT, 1), text)
-    run = replace(DRAINED, output=text, calls=[replace(DRAIN, error=text)])
-    return Results(
+def results_of(*findings, clean=PATCHED, case=CASE, **fields):
+    defaults = {
+        "subject": Subject(name="patch.ps1", path=SCRIPT, text="first line\nsecond line"),
+        "personality": WINDOWS,
+        "topology": "lab.yaml",
+        "reason": "",
+        "cases": [CaseResult(case=case, findings=findings)] if case else [],
+        "evidence": {each.key: Evidence(finding=each, case=case, run=clean) for each in findings},
+    }
+    return Results(clean=clean, **defaults | fields)
+
+
+def results_with(text):
+    ignored = replace(IGNORED, message=text, place=Place("", 1, text, text))
+    finding = Finding(Code.OUTAGE, Place(SCRIPT, 1), text, Cure.STOP_ON_ERROR, ignored)
+    return results_of(
+        finding,
+        clean=replace(DRAINED, output=text, calls=[replace(DRAIN, error=text)]),
         subject=Subject(name=text, arguments=[text], path=SCRIPT, text=text),
-        clean=run,
-        reason="",
-        cases=[CaseResult(case=case, findings=[finding])],
-        evidence={finding.key: Evidence(finding=finding, case=case, run=run)},
+        topology=text,
+        notes=[text],
     )
 
 
@@ -48,10 +73,145 @@ def test_control_characters_are_spelled_out_in_text_and_junit():
 
 
 def test_warning_passes_but_an_unfinished_rehearsal_does_not():
-    warned = results_with("paused", Code.LEFT_CHANGED)
-    unfinished = Results(subject=warned.subject, clean=DRAINED)
+    warned = results_of(Finding(Code.LEFT_CHANGED, Place(SCRIPT, 1), "paused"))
+    unfinished = results_of(reason="it was stopped")
 
     assert as_json(warned)["verdict"] == "pass"
     assert "<failure" not in as_junit(warned)
     assert as_json(unfinished)["verdict"] == "inconclusive"
     assert "<error" in as_junit(unfinished)
+
+
+def test_harm_in_the_clean_run_fails_although_the_rest_is_inconclusive():
+    results = results_of(OUTAGE, case=None, reason="the script fails on a healthy lab")
+
+    report = as_json(results)
+
+    assert report["verdict"] == "fail"
+    assert report["findings"][0]["repeat"].endswith("--case clean")
+    assert "<failure" in as_junit(results)
+
+
+def test_accepted_finding_is_listed_and_fails_nothing():
+    results = results_of(OUTAGE, accepted={OUTAGE.key: "a test VM"})
+
+    assert as_json(results)["verdict"] == "pass"
+    assert "a test VM" in as_text(results)
+    assert "<failure" not in as_junit(results)
+
+
+def test_text_begins_with_the_lab_and_what_the_script_does_on_it():
+    first, second, *_ = as_text(results_of()).splitlines()
+
+    assert first == "patch.ps1 on Windows Server 2012 R2, topology lab.yaml"
+    assert second == "On a healthy cluster it paused node2, moved vm1, restarted node2."
+
+
+@pytest.mark.parametrize("report", REPORTS)
+@pytest.mark.parametrize(
+    "fact", ["2012 R2", "restarted node2", "patch.ps1:2", IGNORED.message, "`-ErrorAction Stop`"]
+)
+def test_every_report_has_the_lab_the_line_the_error_and_the_cure(report, fact):
+    assert fact in " ".join(str(report(results_of(OUTAGE))).split())
+
+
+@pytest.mark.parametrize("report", REPORTS)
+def test_pass_says_what_was_not_tried(report):
+    text = str(report(results_of(not_tried=[NotTried("witness-failed", "there is no witness")])))
+
+    assert "witness-failed (there is no witness)" in text
+    assert "two copies" in text
+
+
+def test_findings_with_one_cure_are_one_finding():
+    (finding,) = as_json(results_of(UNMET, OUTAGE))["findings"]
+
+    assert finding["id"] == "outage@patch.ps1:2"
+    assert [other["id"] for other in finding["related"]] == ["false-success@patch.ps1:1"]
+
+
+def test_finding_has_the_advice_for_each_of_its_causes():
+    quorum = replace(OUTAGE, cure=Cure.CHECK_VOTES, ignored=None)
+    results = results_of(OUTAGE)
+    results.cases.append(CaseResult(case=CallFails(call=RESTART), findings=[quorum]))
+
+    (finding,) = as_json(results)["findings"]
+
+    assert len(finding["advice"]) == 2
+    assert "Get-ClusterQuorum" in finding["advice"][1]
+
+
+def test_junit_has_all_findings_of_a_case_in_its_one_failure():
+    (suite,) = junitparser.JUnitXml.fromstring(as_junit(results_of(OUTAGE, UNMET)))
+
+    (failure,) = list(suite)[1].result
+
+    assert OUTAGE.consequence in failure.message
+    assert UNMET.consequence in failure.message
+
+
+def test_finding_in_a_module_has_its_source_line(tmp_path):
+    module = tmp_path / "Tools.psm1"
+    module.write_text("function Restart-Node {\n    Restart-Computer $args[0]\n}")
+    results = results_of(replace(OUTAGE, place=Place(str(module), 2)))
+
+    assert "Tools.psm1:2: Restart-Computer $args[0]" in as_text(results)
+    assert "Restart-Computer $args[0]" in as_html(results, MACHINE, "")
+
+
+def test_finding_in_a_play_has_its_task_and_host(tmp_path):
+    (tmp_path / LOG_NAME).write_text(
+        "2026-01-02 03:04:05,000 p=1 u=me n=ansible INFO| TASK [Drain [a] node] *****\n"
+        "2026-01-02 03:04:06,000 p=1 u=me n=ansible INFO| changed: [node2]\n"
+        "2026-01-02 03:04:07,000 p=1 u=me n=ansible | TASK [Say so] *****\n"
+    )
+    tasks = read_tasks(tmp_path)
+    failed = replace(DRAIN, script="", node="node2", at=tasks[0][0] + 1, result="failed")
+
+    findings = judge(DRAINED, CASE, run(calls=[failed], tasks=tasks))
+
+    assert len(tasks) == 2
+    assert "false-success at task 'Drain [a] node' on node2" in as_text(results_of(*findings))
+
+
+@pytest.mark.parametrize("cure", Cure)
+def test_every_cure_has_advice(cure):
+    assert advise(replace(OUTAGE, cure=cure), "", WINDOWS).endswith(".")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "source", "expected"),
+    [
+        ({}, "", "add `-ErrorAction Stop`"),
+        ({"ErrorAction": "Ignore"}, "", "replace `-ErrorAction Ignore`"),
+        ({}, "$ErrorActionPreference = 'Stop'; try {} catch {}", "`throw` it again"),
+        ({"AsJob": True}, "", "State is Completed"),
+        ({}, "Start-Job {}", "Receive-Job"),
+    ],
+)
+def test_advice_fits_the_way_in_which_the_error_was_lost(arguments, source, expected):
+    ignored = replace(IGNORED, call=replace(DRAIN, arguments=arguments))
+
+    assert expected in advise(replace(OUTAGE, ignored=ignored), source, WINDOWS)
+
+
+def test_story_joins_like_steps_and_counts_many_vms():
+    names = ["a", "b", "c", "d"]
+    export = ("POST /vms/a/checkpoints", "POST /vms/a/checkpoints/1/export")
+    calls = [
+        replace(DRAIN, arguments={"Drain": True}),
+        *(call(2, "Stop-VM", f"POST /vms/{name}/shut-down") for name in names),
+        call(3, "Export-VM", *export, "DELETE /vms/a/checkpoints/1"),
+        call(4, "Export-VM", "POST /vms/b/export"),
+        call(5, "New-VHD", "POST /vhds"),
+        call(6, "Stop-Cluster", "POST /cluster/stop"),
+    ]
+
+    assert tell(run(calls=calls, events=[event(1.5, 20418, "node3", "vm1")])) == [
+        "drained node2",
+        "moved vm1",
+        "shut down 4 VMs",
+        "exported a and b",
+        "ran New-VHD",
+        "stopped the cluster",
+    ]

@@ -15,6 +15,7 @@ from lab.rehearsal.results import Results
 from lab.rehearsal.subject import load_program, load_script
 from lab.rehearsal.trial import Setup
 from lab.topology.topology import parse_topology
+from protocol.windows.personalities import Personality
 from tests.support.pwsh import needs_pwsh
 
 pytestmark = needs_pwsh
@@ -33,7 +34,8 @@ async def findings_of(pair, version, folder):
     topology = parse_topology(yaml.safe_dump(LAB | pair.get("topology", {})))
     hang_after_s = pair.get("hang_after_s", 1000)
     setup = Setup(subject=subject, topology=topology, timeout_s=300, hang_after_s=hang_after_s)
-    rehearsal, home = Rehearsal(setup, Results(subject=subject), print), Home(folder / version)
+    results = Results(subject=subject, personality=Personality(topology.personality), topology="")
+    rehearsal, home = Rehearsal(setup, results, print), Home(folder / version)
 
     clean = await rehearsal.undisturbed_run(None, home)
     assert (clean.exit_code, clean.gaps) == (0, []), clean.output

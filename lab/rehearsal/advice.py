@@ -1,0 +1,133 @@
+"""Says how to mend a script, so that a rehearsal of the mended script passes."""
+
+import re
+
+from lab.rehearsal.findings import Cure, Finding, IgnoredError
+from lab.rehearsal.run import describe_place
+from protocol.windows.personalities import Feature, Personality
+
+ADVICE = {
+    Cure.EMPTY_NODE: (
+        "Empty {node} before it goes down: {drain}. Then throw if "
+        "`Get-VM -ComputerName {node} | Where-Object State -eq Running` still lists a VM. "
+        "If the VMs are meant to stop, say so with Stop-VM or Save-VM."
+    ),
+    Cure.MOVE_LIVE: (
+        "Move a running VM with `Move-ClusterVirtualMachineRole -ErrorAction Stop`, which migrates "
+        "it live, and leave Move-ClusterGroup to the other groups. If the interruption is meant, "
+        "say so with -MigrationType Quick."
+    ),
+    Cure.DRAIN_LIVE: (
+        "A drain saves a VM whose priority is below MoveTypeThreshold, and with -ForceDrain one "
+        "that cannot migrate. First move each running VM with "
+        "`Move-ClusterVirtualMachineRole -ErrorAction Stop`, and then drain without -ForceDrain."
+    ),
+    Cure.STOP_VMS_FIRST: (
+        "This call takes away what a running VM needs. Check for such VMs first, and move them, "
+        "shut them down with Stop-VM, or throw."
+    ),
+    Cure.CHECK_VOTES: (
+        "Before this line, check that the cluster can spare a vote. Throw if "
+        "`Get-ClusterNode | Where-Object State -eq Down` lists a node, or if there is a witness "
+        "and `(Get-ClusterQuorum).QuorumResource.State` is not Online. Two nodes need a witness."
+    ),
+    Cure.ONE_NODE_AT_A_TIME: (
+        "Take down one node at a time. Restart it with `-Wait -Timeout 900 -ErrorAction Stop`, and "
+        "go on to the next only when Get-ClusterNode no longer shows it as Down."
+    ),
+    Cure.STOP_CLUSTER_FIRST: (
+        "Shut down the VMs, and call `Stop-Cluster -Force` before the first host goes off. "
+        "If only some hosts are to go off, first throw if a node is Down or the witness has failed."
+    ),
+    Cure.START_AGAIN: (
+        "Put this line and the steps after it into `try`, and start the VM again in `finally`. "
+        "Give each VM its own `try`, so that one error does not leave the others stopped."
+    ),
+    Cure.RETRY_START: "If the start fails, wait a few seconds and try once more before giving up.",
+    Cure.KEEP_POWER_STATE: "Note whether the VM is running, and start it again only if it was.",
+    Cure.CHECK_USE: (
+        "Before you delete or move a disk, read the disks of the VMs on every node with "
+        "`-ErrorAction Stop`, and their parents with Get-VHD. Leave those files alone."
+    ),
+    Cure.DELETE_LAST: (
+        "Delete last. First make the new checkpoint, export or copy with `-ErrorAction Stop`, wait "
+        "for it, and check that it exists."
+    ),
+    Cure.KEEP_NEWEST: (
+        "Leave the newest out of what you delete, as with "
+        "`Sort-Object CreationTime -Descending | Select-Object -Skip 1`."
+    ),
+    Cure.CHECK_RESULT: (
+        "Wait for the work to end, read the state that it should have reached, and throw or "
+        "`exit 1` if that does not hold."
+    ),
+    Cure.SET_DEADLINE: (
+        "Give this wait or retry a limit, and throw when it is reached: `-Timeout 900 -ErrorAction "
+        "Stop` for a cmdlet, or a deadline or a number of tries for a loop."
+    ),
+    Cure.UNDO: "Put this line and the steps after it into `try`, and undo it in `finally`.",
+    Cure.RESUME_NODE: (
+        "Put this line and the steps after it into `try`, and call Resume-ClusterNode in `catch` "
+        "or `finally`."
+    ),
+    Cure.RUN_ELSEWHERE: (
+        "No line runs after the script's own node has gone off. Run the script on another machine, "
+        "or finish the work from a task that runs at startup."
+    ),
+    Cure.REMEMBER_STATE: (
+        "A second run cannot see what the first one found. Write the original state to a file "
+        "before you change it, use that file if it exists, and delete it at the end."
+    ),
+}
+NEEDS_THE_FAULTS_ADVICE = (Cure.CHECK_RESULT, Cure.STOP_VMS_FIRST)
+"""These are general, and the fault can say what to check."""
+
+
+def advise(finding: Finding, source: str, personality: Personality) -> str:
+    """`source` is the text of the script or play."""
+    if finding.cure is Cure.STOP_ON_ERROR:
+        assert finding.ignored is not None
+        return " ".join(_stop_on_error(finding.ignored, source))
+    node = finding.node or "NODE"
+    drain = f"`Suspend-ClusterNode {node} -Drain -Wait -ErrorAction Stop`"
+    if not personality.supports(Feature.BACKGROUND_DRAIN, strict=True):
+        drain = "pause it, and move each VM with `Move-ClusterVirtualMachineRole -ErrorAction Stop`"
+    return ADVICE[finding.cure].format(node=node, drain=drain)
+
+
+def _stop_on_error(ignored: IgnoredError, source: str) -> list[str]:
+    def has(pattern: str) -> bool:
+        return re.search(pattern, source, re.IGNORECASE) is not None
+
+    call = ignored.call
+    sentences = [f"Stop when {call.cmdlet} at {describe_place(ignored.place)} fails: "]
+    action = call.arguments.get("ErrorAction")
+    is_terminating = action == "Stop" or (
+        action is None and has(r"\$ErrorActionPreference\s*=\s*.Stop")
+    )
+    if call.arguments.get("AsJob"):
+        sentences[0] += "wait for its job, and throw unless the job's State is Completed."
+    elif ignored.came_later and call.cmdlet == "Suspend-ClusterNode":
+        sentences[0] += "add `-Wait -ErrorAction Stop`, because a drain fails after it has begun."
+    elif ignored.came_later:
+        sentences[0] += "it only starts the work, so wait for that, and throw if it has failed."
+    elif is_terminating and has(r"\b(catch|trap)\b"):
+        sentences[0] += "its error is caught, so `throw` it again in the `catch` block."
+        sentences.append("If a function reports the failure instead, throw in its caller.")
+    elif call.cmdlet.startswith("."):
+        sentences[0] += "set `$ErrorActionPreference = 'Stop'` before it."
+    elif action not in (None, "Stop"):
+        sentences[0] += f"replace `-ErrorAction {action}` with `-ErrorAction Stop`."
+    elif action is None:
+        sentences[0] += "add `-ErrorAction Stop`."
+    else:
+        sentences[0] += "pass its error on to the caller."
+    if not is_terminating and has(r"\b(catch|trap)\b"):
+        sentences.append("A `catch` block around it must `throw` again.")
+    if ignored.place.task:
+        sentences.append("The task must then fail: remove its ignore_errors or failed_when.")
+    elif has(r"\bStart-(Thread)?Job\b"):
+        sentences.append("Collect a job with `Receive-Job -Wait -ErrorAction Stop`.")
+    elif has(r"\bInvoke-Command\b"):
+        sentences.append("An Invoke-Command around it needs `-ErrorAction Stop` too.")
+    return sentences

@@ -1,0 +1,105 @@
+"""What the judge finds: harm, the line that is to blame, and the kind of change that cures it."""
+
+import enum
+from dataclasses import dataclass
+
+from hvlab.calls import Call
+from lab.rehearsal.run import Place, describe_place
+
+
+class Code(enum.StrEnum):
+    """The gravest first."""
+
+    OUTAGE = "outage"
+    DATA_LOSS = "data-loss"
+    FALSE_SUCCESS = "false-success"
+    HANG = "hang"
+    LEFT_CHANGED = "left-changed"
+
+
+class Cure(enum.Enum):
+    """A kind of change to a script. `advice` has the words for each."""
+
+    STOP_ON_ERROR = enum.auto()
+    EMPTY_NODE = enum.auto()
+    MOVE_LIVE = enum.auto()
+    DRAIN_LIVE = enum.auto()
+    STOP_VMS_FIRST = enum.auto()
+    CHECK_VOTES = enum.auto()
+    ONE_NODE_AT_A_TIME = enum.auto()
+    STOP_CLUSTER_FIRST = enum.auto()
+    START_AGAIN = enum.auto()
+    RETRY_START = enum.auto()
+    KEEP_POWER_STATE = enum.auto()
+    CHECK_USE = enum.auto()
+    DELETE_LAST = enum.auto()
+    KEEP_NEWEST = enum.auto()
+    CHECK_RESULT = enum.auto()
+    SET_DEADLINE = enum.auto()
+    UNDO = enum.auto()
+    RESUME_NODE = enum.auto()
+    RUN_ELSEWHERE = enum.auto()
+    REMEMBER_STATE = enum.auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Harm:
+    """One thing that is wrong in a run."""
+
+    code: Code
+    subject: str
+    """What was harmed, in words that are the same in every lab."""
+
+    text: str
+    cure: Cure
+    call: Call | None = None
+    """The call that is to blame."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IgnoredError:
+    """An error after which the script went on."""
+
+    call: Call
+    place: Place
+    message: str
+    came_later: bool = False
+    """Whether the call returned without an error, and the work that it had started failed."""
+
+    def __str__(self) -> str:
+        return f"{self.call.cmdlet} at {describe_place(self.place)}: {self.message}"
+
+
+Key = tuple[Code, Place]
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    code: Code
+    place: Place
+    consequence: str
+    cure: Cure = Cure.CHECK_RESULT
+    ignored: IgnoredError | None = None
+    node: str = ""
+    """The node that the blamed call has acted on."""
+
+    @property
+    def key(self) -> Key:
+        """Findings with the same key are one flaw of the script, in any case and any rehearsal."""
+        return self.code, self.place
+
+    @property
+    def name(self) -> str:
+        """The key as a user writes it, such as `outage@patch.ps1:2`."""
+        return f"{self.code}@{self.place.name}"
+
+    @property
+    def cure_key(self) -> tuple[Cure, Place]:
+        """One edit of the script cures all findings that have this in common."""
+        if self.cure is Cure.STOP_ON_ERROR and self.ignored is not None:
+            return self.cure, self.ignored.place
+        return self.cure, self.place
+
+    @property
+    def is_warning(self) -> bool:
+        return self.code is Code.LEFT_CHANGED
