@@ -2,46 +2,26 @@
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 
-from cli.errors import CliError, Inconclusive, UsageError
+from cli.errors import CliError, Inconclusive
 from lab.errors import LabError
 from lab.home import Home
 from lab.rehearsal.faults.case import Case
+from lab.rehearsal.faults.injector import Unfit
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.findings import Code, Finding
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge, judge_clean
-from lab.rehearsal.plan import plan_cases
-from lab.rehearsal.results import CLEAN, CaseResult, Evidence, Results
+from lab.rehearsal.results import CaseResult, Evidence, Results
 from lab.rehearsal.run import Place, Run, describe_place
+from lab.rehearsal.selection import Agenda, Selection
 from lab.rehearsal.trial import OutOfTime, Setup, run_trial
 from protocol.units import plural
 from protocol.windows.personalities import Personality
 
 TRIES = 3
 """How many labs a run may use up if they are disturbed, or its fault misses."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Selection:
-    """Which cases to run."""
-
-    names: Sequence[str] = ()
-    every_call: bool = False
-    cases_max: int
-
-    def choose(self, clean: Run) -> list[Case]:
-        planned = plan_cases(clean, every_call=self.every_call)
-        if not self.names:
-            return planned
-        known = {case.name.lower(): case for case in plan_cases(clean, every_call=True)}
-        names = [name for name in self.names if name.lower() != CLEAN]
-        for name in names:
-            if name.lower() not in known:
-                choices = ", ".join(case.name for case in planned)
-                raise UsageError(f"the script has no case {name!r}: choose from {choices}")
-        return [known[name] for name in dict.fromkeys(map(str.lower, names))]
 
 
 class Rehearsal:
@@ -77,34 +57,34 @@ class Rehearsal:
         doubt = await self._confirm(judge_clean(clean), None, homes[0])
         if problem := _check_clean_run(clean):
             return "; ".join(filter(None, [problem, doubt, _describe_gaps(clean)]))
-        planned = selection.choose(clean)
-        cases = planned[: selection.cases_max]
+        agenda = selection.choose(clean)
         self.note(
             f"The clean run made {plural(len(clean.changes), 'change')}: "
-            f"{plural(len(cases), 'case')}, {min(len(homes), len(cases))} at a time"
+            f"{plural(len(agenda.cases), 'case')}, {min(len(homes), len(agenda.cases))} at a time"
         )
-        waiting = iter(cases)
         async with asyncio.TaskGroup() as workers:
             for home in homes:
-                workers.create_task(self._work(clean, waiting, len(cases), home))
-        self.results.cases.sort(key=lambda result: cases.index(result.case))
-        reasons = [doubt, _describe_gaps(clean)]
-        if len(planned) > len(cases):
-            reasons.append(f"only {len(cases)} of {len(planned)} cases ran: raise --max-cases")
-        return "; ".join(filter(None, reasons))
+                workers.create_task(self._work(clean, agenda, home))
+        self.results.cases.sort(key=lambda result: agenda.cases.index(result.case))
+        self.results.not_tried = agenda.not_tried
+        return "; ".join(filter(None, [doubt, _describe_gaps(clean), agenda.problem]))
 
-    async def _work(self, clean: Run, waiting: Iterator[Case], total: int, home: Home) -> None:
-        for case in waiting:
+    async def _work(self, clean: Run, agenda: Agenda, home: Home) -> None:
+        for case in agenda.take():
             began_at = time.monotonic()
             try:
-                result = await self._try_case(clean, case, home)
+                result = await self._try_case(clean, case, agenda, home)
             except Inconclusive as error:
+                if agenda.drop(case, str(error)):
+                    self.note(f"{case.name} is left out: {error}")
+                    continue
                 result = CaseResult(case=case, reason=str(error))
             self.results.cases.append(replace(result, seconds=time.monotonic() - began_at))
-            self.note(f"[{len(self.results.cases)}/{total}] {case.name}: {result.outcome}")
+            self.note(f"[{len(self.results.cases)}/{agenda.total}] {case.name}: {result.outcome}")
 
-    async def _try_case(self, clean: Run, case: Case, home: Home) -> CaseResult:
+    async def _try_case(self, clean: Run, case: Case, agenda: Agenda, home: Home) -> CaseResult:
         run = await self.undisturbed_run(case, home)
+        agenda.follow_up(clean, case, run)
         findings = await self._judge(case, run, home)
         reasons = [run.unfinished]
         known_gaps = {gap.name for gap in clean.gaps}
@@ -118,6 +98,9 @@ class Rehearsal:
                 f"on the operator. Without an answer: {in_doubt[0].consequence}"
             )
             findings = [finding for finding in findings if finding.key in unasked]
+        has_news = any(finding.key not in unasked for finding in findings)
+        if any(reasons) and not has_news and not agenda.requires(case):
+            raise Inconclusive("; ".join(filter(None, reasons)))
         reasons.append(await self._confirm(findings, case, home))
         return CaseResult(
             case=case,
@@ -177,13 +160,13 @@ class Rehearsal:
                     is_patient=is_patient or self._is_busy,
                     script_runs=script_runs,
                 )
-            except OutOfTime as error:
+            except (OutOfTime, Unfit) as error:
                 raise Inconclusive(str(error)) from None
             except (CliError, LabError) as error:
                 problem, is_patient = str(error), True
                 continue
             if not (disturbance := find_disturbance(run)):
-                return run
+                return replace(run, script=self.setup.subject.path)
             self._is_busy = True
             problem = f"the machine is too busy ({disturbance}): lower --jobs"
             self.note(f"{case.name if case else 'The clean run'} is discarded: {disturbance}")

@@ -22,6 +22,10 @@ class Effect(enum.Enum):
     CHECKPOINT = enum.auto()
     APPLY_CHECKPOINT = enum.auto()
     EXPORT = enum.auto()
+    MOVE_STORAGE = enum.auto()
+    FILL_DISK = enum.auto()
+    """It creates a virtual disk, or makes one larger."""
+
     OTHER = enum.auto()
 
 
@@ -83,5 +87,13 @@ _EFFECTS = [
         "POST /vms/*/checkpoints": Effect.CHECKPOINT,
         "POST /vms/*/checkpoints/*/apply": Effect.APPLY_CHECKPOINT,
         "POST /vms/*/export": Effect.EXPORT,
+        "POST /vms/*/checkpoints/*/export": Effect.EXPORT,
+        "POST /vms/*/move-storage": Effect.MOVE_STORAGE,
+        "POST /imports": Effect.FILL_DISK,
+        "POST /vhds": Effect.FILL_DISK,
+        "POST /vhds/convert": Effect.FILL_DISK,
+        "POST /vhds/copy": Effect.FILL_DISK,
+        "POST /vhds/import": Effect.FILL_DISK,
+        "POST /vhds/resize": Effect.FILL_DISK,
     }.items()
 ]

@@ -1,17 +1,37 @@
-"""Faults of one call: it fails, its reply is lost, or the script dies after it."""
+"""Faults of one call: it fails, once or for good, its reply is lost, or the script dies."""
 
+import re
+import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Self
 
 from hvlab.calls import Call
-from lab.rehearsal.faults.case import Case, Excuses
+from lab.rehearsal.faults.case import Case, Excuses, file_name
 from lab.rehearsal.faults.injector import Injector
 from lab.rehearsal.run import Run
+
+FOREVER = sys.maxsize
+REMOTE_READS = re.compile(
+    r"(Get|Test|Measure|Compare)-(VM|VHD|Cluster|Cim|Wmi|Service|Counter|WinEvent|EventLog"
+    r"|Volume|Disk|Partition|PhysicalDisk|VirtualDisk|StorageJob|Net(Adapter|IPAddress))\w*"
+)
+"""The reads that a service answers on Windows, so that they can fail with an RPC error."""
+
+
+def _is_same_line(call: Call, other: Call) -> bool:
+    is_alike = call.line == other.line and call.cmdlet == other.cmdlet
+    return is_alike and file_name(call) == file_name(other)
+
+
+def _count_equal(run: Run, call: Call) -> int:
+    return sum(_is_same_line(call, each) and call.arguments == each.arguments for each in run.calls)
 
 
 class AtChange(Case):
     """Fits every call that changes something."""
+
+    unfit = "the script changes nothing through a cmdlet"
 
     @classmethod
     def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
@@ -29,6 +49,65 @@ class CallFails(AtChange):
 
     def excuses(self, clean: Run, run: Run) -> Excuses:
         return replace(super().excuses(clean, run), cleanup=self.call is clean.changes[-1])
+
+    def follow_ups(self, clean: Run, run: Run) -> Iterator[Case]:
+        failed = next((call for call in run.calls if call.fault), None)
+        if failed is None or self.call is None:
+            return
+        # An argument may have the time in it, so each run is compared with its own call.
+        if _count_equal(run, failed) > _count_equal(clean, self.call):
+            yield KeepsFailing(call=self.call, nth=self.nth, file=self.file)
+
+
+class KeepsFailing(AtChange):
+    fault = "keeps-failing"
+    summary = "{call} fails, and so does every retry"
+    advice = "Limit the retries, and stop with an error if the last one fails too."
+    unfit = "the script retried no call that failed"
+    is_follow_up = True
+
+    async def arm(self, injector: Injector) -> None:
+        assert self.trigger is not None
+        await injector.arm("call-fails", "", replace(self.trigger, times=FOREVER))
+
+    def excuses(self, clean: Run, run: Run) -> Excuses:
+        assert self.call is not None
+        is_last_line = _is_same_line(self.call, clean.changes[-1])
+        return replace(super().excuses(clean, run), cleanup=is_last_line)
+
+
+class ReadFails(Case):
+    """The failure lasts, so that one case shows both a wrong decision and an endless wait."""
+
+    fault = "read-fails"
+    summary = "{call} fails, then and each time after"
+    advice = "A read that fails returns nothing: give it -ErrorAction Stop before you act on it."
+    unfit = "the script reads nothing from the cluster before a change"
+
+    @classmethod
+    def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
+        if not REMOTE_READS.fullmatch(call.cmdlet):
+            return
+        changes = clean.changes
+        if not changes or changes[-1].at < call.at:
+            return  # no change depends on it
+        # How often a loop polls differs from run to run, so only its first call can be found again.
+        earlier = [each for each in clean.calls if _is_same_line(call, each) and each.at < call.at]
+        if not _polls([*earlier, call], changes):
+            yield cls(call=call)
+
+    async def arm(self, injector: Injector) -> None:
+        assert self.trigger is not None
+        await injector.arm("call-fails", "", replace(self.trigger, times=FOREVER))
+
+
+def _polls(reads: list[Call], changes: list[Call]) -> bool:
+    """Return whether a read was repeated although the script had changed nothing meanwhile."""
+    seen = {
+        (sum(change.at < read.at for change in changes), read.node, repr(read.arguments))
+        for read in reads
+    }
+    return len(seen) < len(reads)
 
 
 class ReplyLost(AtChange):

@@ -3,13 +3,20 @@
 import abc
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import PureWindowsPath
 from typing import ClassVar, Self
 
 from hvlab.calls import Call
 from lab.faults.armed import Trigger
 from lab.rehearsal.faults.injector import Injector
 from lab.rehearsal.run import Run
+from lab.topology.topology import Topology
 from protocol.event_ids import EventId
+
+
+def file_name(call: Call) -> str:
+    """The folder is left out, because it may be a lab's or a temporary one."""
+    return PureWindowsPath(call.script).name
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,6 +55,12 @@ class Case(abc.ABC):
     advice: ClassVar[str]
     """How a script guards against the fault."""
 
+    unfit: ClassVar[str]
+    """Why a script has no case of this fault."""
+
+    is_follow_up: ClassVar[bool] = False
+    """Whether a case runs only by name, or because another case's run has shown that it fits."""
+
     script_runs: ClassVar[int] = 1
     """How often the script is started on the case's lab."""
 
@@ -57,7 +70,14 @@ class Case(abc.ABC):
     nth: int = 1
     """Which call of that cmdlet on that line it is."""
 
+    is_last_pass: bool = False
+    """Whether an earlier call from that line has the same fault, and no later one."""
+
+    file: str = ""
+    """The name of the call's file, unless that is the script itself."""
+
     node: str = ""
+    vm: str = ""
 
     # ---- where it fits
 
@@ -71,6 +91,15 @@ class Case(abc.ABC):
         """Yield the cases that need no call, the most telling first."""
         yield from ()
 
+    def follow_ups(self, clean: Run, run: Run) -> Iterator["Case"]:
+        """Yield the cases that fit what the script did in this case's run."""
+        yield from ()
+
+    @classmethod
+    def family(cls) -> type["Case"]:
+        """Return the same class for faults between which the cluster's own choices decide."""
+        return cls
+
     # ---- how it is armed
 
     @abc.abstractmethod
@@ -81,7 +110,12 @@ class Case(abc.ABC):
     def trigger(self) -> Trigger | None:
         if self.call is None:
             return None
-        return Trigger(self.call.cmdlet, nth=self.nth, line=self.call.line)
+        call = self.call
+        return Trigger(call.cmdlet, nth=self.nth, line=call.line, script=file_name(call))
+
+    def adapt(self, topology: Topology) -> Topology:
+        """Return the topology of the case's lab. Prefer `arm`: another topology costs time."""
+        return topology
 
     @property
     def held_node(self) -> str:
@@ -113,8 +147,10 @@ class Case(abc.ABC):
     @property
     def name(self) -> str:
         if self.call is None:
-            return f"{self.fault}@{self.node}"
-        name = f"{self.fault}@{self.call.cmdlet}:{self.call.line}"
+            target = self.vm or self.node
+            return f"{self.fault}@{target}" if target else self.fault
+        line = f"{self.file}:{self.call.line}" if self.file else self.call.line
+        name = f"{self.fault}@{self.call.cmdlet}:{line}"
         return name if self.nth == 1 else f"{name}:{self.nth}"
 
     @property
@@ -122,5 +158,6 @@ class Case(abc.ABC):
         call = "its restart"
         if self.call is not None:
             repetition = "" if self.nth == 1 else f", call {self.nth}"
-            call = f"{self.call.cmdlet} (line {self.call.line}{repetition})"
+            line = f"{self.file}:{self.call.line}" if self.file else f"line {self.call.line}"
+            call = f"{self.call.cmdlet} ({line}{repetition})"
         return self.summary.format(call=call, case=self)

@@ -6,9 +6,14 @@ from dataclasses import dataclass
 
 from cli.errors import Inconclusive
 from lab.cluster import Cluster
+from lab.errors import LabError
 from lab.faults.armed import ArmedFault, Trigger, armed, on_trigger
 from lab.faults.breakpoints import Hit
 from lab.topology.topology import Topology
+
+
+class Unfit(LabError):
+    """The fault cannot be set up in this lab. Another try would not help."""
 
 
 @dataclass(kw_only=True)

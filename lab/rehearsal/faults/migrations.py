@@ -27,7 +27,11 @@ def migrations_of(clean: Run, call: Call) -> dict[int, Row]:
     return {number: event for number, event in starts if clean.cause_of(event) is call}
 
 
-class MigrationFails(Case):
+class AtMigration(Case):
+    unfit = "the script migrates no VM"
+
+
+class MigrationFails(AtMigration):
     fault = "migration-fails"
     summary = "live migrations fail from {call} on"
     advice = "Check that the VMs have moved before you go on, and stop if one has not."
@@ -42,14 +46,13 @@ class MigrationFails(Case):
 
 
 @dataclass(frozen=True, kw_only=True)
-class MigrationCrawls(Case):
+class MigrationCrawls(AtMigration):
     fault = "migration-crawls"
     summary = "a live migration takes ten minutes after {call}"
     advice = "Wait until the VMs have moved, not for a fixed time."
 
-    vm: str = ""
     sent_bytes: int = 0
-    """What that VM's migration has sent in the clean run."""
+    """What the migration of `vm` has sent in the clean run."""
 
     @classmethod
     def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
@@ -69,7 +72,7 @@ class MigrationCrawls(Case):
 
 
 @dataclass(frozen=True, kw_only=True)
-class NodeDies(Case):
+class NodeDies(AtMigration):
     """One end of a migration loses power during the copy."""
 
     advice = "After a failed move, read where the VM is and which nodes are up before you go on."
@@ -84,8 +87,14 @@ class NodeDies(Case):
             commits = clean.events_of(EventId.MIGRATION_COMMITTED)
             targets = [event["node"] for event in commits if event["attempt"] == start["attempt"]]
             # A script cannot be blamed for what follows the death of its own machine.
-            if cls.role == ("source" if call.node in targets else "target"):
+            own_nodes = {call.node, clean.script_node}
+            role = "source" if own_nodes.intersection(targets) else "target"
+            if cls.role == role and not (role == "source" and start["node"] in own_nodes):
                 yield cls(call=call, migration=number)
+
+    @classmethod
+    def family(cls) -> type[Case]:
+        return TargetDies
 
     async def arm(self, injector: Injector) -> None:
         await injector.arm("kill", self.role, Trigger(Step.FIRST_ROUND.value, self.migration))

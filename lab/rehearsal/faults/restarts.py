@@ -19,6 +19,7 @@ class StaysDown(Case):
     fault = "stays-down"
     summary = "{case.node} does not return from {call}"
     advice = "Wait for the node with a timeout, and stop if it has not come back."
+    unfit = "the script restarts no node"
 
     @classmethod
     def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:

@@ -1,4 +1,4 @@
-"""Faults that are there before the script starts."""
+"""The cluster is not healthy when the script starts: a node, the witness or a VM is unfit."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -6,10 +6,21 @@ from typing import Self
 
 from cli.paths import path
 from lab.faults.power import NodePower
+from lab.polling import until
 from lab.rehearsal.faults.case import Case, Excuses
-from lab.rehearsal.faults.injector import Injector
-from lab.rehearsal.run import Run, is_about
+from lab.rehearsal.faults.injector import Injector, Unfit
+from lab.rehearsal.faults.restarts import was_restarted
+from lab.rehearsal.run import NODE_STOPS, Run, is_about
+from lab.rehearsal.writes import has_effect
+from lab.topology.san import witness_lun
+from lab.topology.topology import Topology
+from protocol.api.groups import Group
+from protocol.api.nodes import Node
 from protocol.event_ids import EventId
+from protocol.units import MIB
+
+WITNESS_TIMEOUT_S = 60.0
+POLL_INTERVAL_S = 0.1
 
 
 def _nodes_relied_on(clean: Run) -> list[str]:
@@ -20,8 +31,19 @@ def _nodes_relied_on(clean: Run) -> list[str]:
     return sorted(reversed(running), key=lambda node: (node in named, node not in targets))
 
 
+def _moved_vms(clean: Run) -> list[str]:
+    """Return the running VMs that have left their nodes in the clean run, if only for a while."""
+    migrated = {event["vm"] for event in clean.events_of(EventId.MIGRATION_STARTED)}
+    return sorted(
+        name
+        for name, vm in clean.before.vms.items()
+        if vm.is_running and (name in migrated or clean.after.vms.get(name, vm).node != vm.node)
+    )
+
+
 class NodeUnusable(Case):
     advice = "Check first that the nodes which you rely on are Up, and stop if one is not."
+    unfit = "the cluster has no other node that is up"
 
     def excuses(self, clean: Run, run: Run) -> Excuses:
         excuses = super().excuses(clean, run)
@@ -36,7 +58,7 @@ class NodeDown(NodeUnusable):
     def at_start(cls, clean: Run) -> Iterator[Self]:
         own_node = clean.calls[0].node if clean.calls else ""
         for node in _nodes_relied_on(clean):
-            if node != own_node:
+            if node not in (own_node, clean.script_node):
                 yield cls(node=node)
 
     async def arm(self, injector: Injector) -> None:
@@ -56,4 +78,115 @@ class NodePaused(NodeUnusable):
 
     async def arm(self, injector: Injector) -> None:
         await injector.cluster.api.post(path("nodes", self.node, "pause"), {})
+        await injector.settle()
+
+
+class NoRoom(Case):
+    """The hosts keep their free memory for themselves, so that the cluster has no further VM."""
+
+    fault = "no-room"
+    summary = "the other nodes have no memory free for the VMs of {case.node}"
+    advice = "Check that the VMs have moved before you go on, and stop if one has not."
+    unfit = "the script moves no running VM"
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        moved = _moved_vms(clean)
+        starts = clean.events_of(EventId.MIGRATION_STARTED)
+        in_order = [event["vm"] for event in starts if event["vm"] in moved] + moved
+        for node in dict.fromkeys(clean.before.vms[vm].node for vm in in_order):
+            yield cls(node=node)
+
+    async def arm(self, injector: Injector) -> None:
+        api = injector.cluster.api
+        nodes: list[Node] = await api.get("/nodes")
+        for node in nodes:
+            if node["name"] != self.node:
+                reserve_mb = node["memory_reserve_mb"] + max(0, node["memory_free_bytes"]) // MIB
+                settings = path("nodes", node["name"], "settings")
+                await api.patch(settings, {"memory_reserve_mb": reserve_mb})
+        await injector.settle()
+
+    def excuses(self, clean: Run, run: Run) -> Excuses:
+        return replace(super().excuses(clean, run), nodes=frozenset(run.before.nodes) - {self.node})
+
+
+class WitnessFailed(Case):
+    fault = "witness-failed"
+    summary = "the witness has already failed"
+    advice = (
+        "Before you take a node down, stop unless (Get-ClusterQuorum).QuorumResource is Online."
+    )
+    unfit = "the cluster has no witness, or the script takes no node down"
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        settings = clean.before.settings
+        if ("the witness", "name") not in settings or settings["the quorum", "mode"] == "DiskOnly":
+            return
+        if any(has_effect(call, *NODE_STOPS) for call in clean.changes) or any(
+            was_restarted(clean, node) for node in clean.before.nodes
+        ):
+            yield cls()
+
+    def adapt(self, topology: Topology) -> Topology:
+        """One LUN cannot fail by itself, so such a witness has to be a folder from the start."""
+        if witness_lun(topology) is None:
+            return topology
+        condition = topology.condition.model_copy(update={"witness_failed": True})
+        return topology.model_copy(update={"condition": condition})
+
+    async def arm(self, injector: Injector) -> None:
+        async def is_noticed() -> bool | None:
+            witness = (await injector.cluster.api.get("/quorum"))["witness"]
+            return witness["state"] == "Unreachable" or None
+
+        if witness_lun(injector.topology) is not None:
+            raise Unfit("the witness is a LUN, which cannot fail alone in a copy of a lab")
+        if not injector.topology.condition.witness_failed:
+            await injector.arm("witness-down", "", None)
+        failure = "the cluster did not notice that its witness has failed"
+        await until(failure, is_noticed, WITNESS_TIMEOUT_S, POLL_INTERVAL_S)
+        await injector.settle()
+
+
+class VmOff(Case):
+    fault = "vm-off"
+    summary = "{case.vm} is off"
+    advice = "Read each VM's state first, and do not wait for one that was not running."
+    unfit = "the script moves or changes no running VM"
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        running = sorted(name for name, vm in clean.before.vms.items() if vm.is_running)
+        named = [vm for vm in running if any(is_about(call, vm) for call in clean.changes)]
+        for vm in dict.fromkeys([*named, *_moved_vms(clean)]):
+            yield cls(vm=vm)
+
+    async def arm(self, injector: Injector) -> None:
+        await injector.cluster.api.post(path("vms", self.vm, "stop"))
+        await injector.settle()
+
+
+class VmPinned(Case):
+    """Unlike under `MigrationFails`, the other VMs move, so that a drain is nearly complete."""
+
+    fault = "vm-pinned"
+    summary = "{case.vm} cannot migrate, because its node is its only possible owner"
+    advice = "Check that every VM has moved before you go on, and stop if one has not."
+    unfit = "the script moves no running clustered VM"
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        for vm in reversed(_moved_vms(clean)):
+            if clean.before.settings.get((vm, "clustered")):
+                yield cls(vm=vm)
+
+    async def arm(self, injector: Injector) -> None:
+        api = injector.cluster.api
+        group: Group = await api.get(path("groups", self.vm))
+        for resource in group["resources"]:
+            if resource["type"] == "Virtual Machine":
+                settings = {"PossibleOwners": [group["owner"]]}
+                await api.patch(path("resources", resource["name"]), {"settings": settings})
         await injector.settle()

@@ -33,7 +33,9 @@ def event(at, number, node=None, vm=None, **fields):
 
 
 def run(after=None, before=None, **fields):
-    return Run(before=before or cluster(), after=after or cluster(), seconds=10, **fields)
+    return Run(
+        before=before or cluster(), after=after or cluster(), script=SCRIPT, seconds=10, **fields
+    )
 
 
 DRAIN = call(1, "Suspend-ClusterNode", "POST /nodes/NODE2/pause")

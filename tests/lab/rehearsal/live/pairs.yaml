@@ -122,6 +122,17 @@ keep-the-original-value-in-a-variable:
     $group.Priority = [int](Get-Content C:\priority.txt)
     Remove-Item C:\priority.txt
 
+take-a-failed-read-for-an-empty-node:
+  topology: {personality: 2008r2}
+  case: read-fails@Get-VM
+  finding: [outage, 1]
+  flawed: |
+    if (-not (Get-VM -ComputerName node2)) { Stop-Computer node2 -Force }
+    Suspend-ClusterNode node3 -ErrorAction Stop
+  mended: |
+    if (-not (Get-VM -ComputerName node2 -ErrorAction Stop)) { Stop-Computer node2 -Force }
+    Suspend-ClusterNode node3 -ErrorAction Stop
+
 play-that-ignores-errors:
   is_play: true
   topology:

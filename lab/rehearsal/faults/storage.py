@@ -1,0 +1,88 @@
+"""Faults of what a script does with files: a job fails half-way, or a volume is nearly full."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Self
+
+from hvlab.calls import Call
+from lab.rehearsal.faults.case import Case, Excuses
+from lab.rehearsal.faults.injector import Injector, Unfit
+from lab.rehearsal.run import Run
+from lab.rehearsal.writes import Effect, has_effect
+from protocol.api.vms import Vm
+from protocol.io.breakpoints import JobKind
+from protocol.units import MIB
+from protocol.workload import DISK_WORKLOADS
+
+JOBS: dict[Effect, JobKind] = {
+    Effect.EXPORT: "export",  # first, because the export of a running VM takes a checkpoint too
+    Effect.CHECKPOINT: "checkpoint",
+    Effect.MOVE_STORAGE: "move",
+}
+
+FILLER = "other-data.vhd"
+FREE_BYTES_MIN = MIB // 4
+"""A full volume keeps between this and 1 MiB more, which is enough for its own records."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobFails(Case):
+    fault = "job-fails"
+    summary = "the work of {call} fails after it has begun"
+    advice = "Stop unless the work has completed. For a job, use Receive-Job -ErrorAction Stop."
+    unfit = "the script makes no export, checkpoint or storage move"
+
+    kind: JobKind = "export"
+
+    @classmethod
+    def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
+        for effect, kind in JOBS.items():
+            if has_effect(call, effect):
+                yield cls(call=call, kind=kind)
+                return
+
+    async def arm(self, injector: Injector) -> None:
+        await injector.arm("job-fails", "", self.trigger, kind=self.kind)
+
+
+class VolumeFull(Case):
+    fault = "volume-full"
+    summary = "the shared volumes have about 1 MB free"
+    advice = "Check the volume's free space first, and stop if the files could not be written."
+    unfit = "the script adds no disk or checkpoint to a shared volume"
+
+    @classmethod
+    def at_start(cls, clean: Run) -> Iterator[Self]:
+        effects = (Effect.CHECKPOINT, Effect.MOVE_STORAGE, Effect.FILL_DISK)
+        takes_space = any(has_effect(call, *effects) for call in clean.changes) or any(
+            item.kind == "disk" for item in clean.after.items_not_in(clean.before)
+        )
+        if takes_space and any(item.kind == "volume" for item in clean.before.items):
+            yield cls()
+
+    async def arm(self, injector: Injector) -> None:
+        api = injector.cluster.api
+        spared = _growing_volumes(await api.get("/vms"))
+        volumes = [row for row in await api.get("/volumes") if row["name"] not in spared]
+        if not volumes:
+            raise Unfit("each volume has a growing disk, whose VM a full volume would pause")
+        for volume in volumes:
+            size_bytes = (volume["free_bytes"] - FREE_BYTES_MIN) // MIB * MIB
+            if size_bytes > 0:
+                await api.post("/vhds", {"path": f"{volume['name']}/{FILLER}", "size": size_bytes})
+        await injector.settle()
+
+    def excuses(self, clean: Run, run: Run) -> Excuses:
+        fillers = frozenset(str(item) for item in run.before.items if item.name.endswith(FILLER))
+        return replace(super().excuses(clean, run), items=fillers)
+
+
+def _growing_volumes(vms: Sequence[Vm]) -> set[str]:
+    """Return the volumes on which a guest needs space by itself, whatever a script does."""
+    return {
+        disk["volume"]
+        for vm in vms
+        if vm["running"] and vm["workload"].partition(":")[0] in ("linux", *DISK_WORKLOADS)
+        for disk in vm["disks"]
+        if disk["kind"] != "fixed" or vm["checkpoint_count"]
+    }
