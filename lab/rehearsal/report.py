@@ -211,8 +211,8 @@ def _harm_json(finding: Finding) -> dict[str, Any]:
 def as_junit(results: Results) -> str:
     """As for `hvlab play`, what is inconclusive is an error, so that it never passes a build."""
     suite = junitparser.TestSuite(printable(results.subject.name))
-    suite.add_property("windows", results.windows)  # type: ignore[no-untyped-call]
-    suite.add_property("topology", printable(results.topology))  # type: ignore[no-untyped-call]
+    suite.add_property("windows", results.windows)
+    suite.add_property("topology", printable(results.topology))
     suite.add_testcases(
         [_clean_test(results), *(_case_test(results, each) for each in results.cases)]
     )
@@ -225,7 +225,7 @@ def as_junit(results: Results) -> str:
 def _clean_test(results: Results) -> junitparser.TestCase:
     findings = [evidence.finding for evidence in results.findings if evidence.case is None]
     test = junitparser.TestCase(CLEAN, printable(results.subject.name))
-    test.result = _problems(results, None, findings, results.reason)
+    test.result = list(_problems(results, None, findings, results.reason))
     log = [
         headline(results),
         healthy_run(results),
@@ -243,7 +243,7 @@ def _case_test(results: Results, result: CaseResult) -> junitparser.TestCase:
     test = junitparser.TestCase(
         printable(case.name), printable(results.subject.name), round(result.seconds, 3)
     )
-    test.result = _problems(results, case, result.findings, result.reason)
+    test.result = list(_problems(results, case, result.findings, result.reason))
     log = [case.description, results.repeat_command(case.name)]
     log += [_describe(results, case, finding) for finding in result.findings]
     log += {evidence.run.output for evidence in results.findings if evidence.case is case}
