@@ -179,6 +179,13 @@ def _add_lab_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--clock", type=Path, metavar="FILE", help="clock file that sets this node's drift"
     )
+    parser.add_argument(
+        "--copied",
+        nargs=2,
+        type=Path,
+        metavar=("ORIGINAL", "COPY"),
+        help="use the folder COPY for a witness that the cluster has in the folder ORIGINAL",
+    )
 
 
 def _add_storage_options(parser: argparse.ArgumentParser) -> None:

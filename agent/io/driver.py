@@ -94,6 +94,7 @@ class Driver:
         vm_switch: VmSwitchConfig | None = None,
         auth: Authenticator = NO_SECRET,
         linux_tracker: str = KERNEL,
+        copied: tuple[Path, Path] | None = None,
     ) -> None:
         self._state = state
         self._log = Logger(part="agent")
@@ -136,7 +137,7 @@ class Driver:
         self._breakpoints = StepBreakpoints(
             state.path, lambda lost: loop.call_soon(self._feed, lost)
         )
-        locator = WitnessLocator(None if disks is None else disks.witnesses)
+        locator = WitnessLocator(None if disks is None else disks.witnesses, copied)
         self._witness = WitnessRunner(
             self._feed, loop.call_later, loop.call_soon_threadsafe, locator.records
         )

@@ -112,6 +112,7 @@ async def _run_node(
         vm_switch=args.vm_switch,
         auth=auth,
         linux_tracker=args.linux_tracker,
+        copied=args.copied and tuple(args.copied),
     )
     beats, migrations = await driver.listen(
         args.heartbeat_port, args.migration_port, dict(advertised)

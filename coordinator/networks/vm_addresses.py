@@ -56,6 +56,21 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     return _with_free_address(state, spec, network, subnet)
 
 
+def with_current_address(state: CoreState, spec: VmSpec) -> VmSpec:
+    """Return `spec` with a new address, if its own is from a loopback subnet that the lab has left.
+
+    A lab that was copied or resumed may have other addresses, and another lab those that it had.
+    """
+    if not spec.address or not (address := IPv4Address(spec.address)).is_loopback:
+        return spec
+    for network in current_networks(state):
+        subnets = filter(None, (network.subnet, network.vms, network.linux_vms))
+        if any(address in IPv4Network(subnet) for subnet in subnets):
+            return spec
+    renewed = with_address(state, spec)
+    return spec if isinstance(renewed, Declined) or not renewed.address else renewed
+
+
 def _with_linux_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     """Give a Linux VM an address, if a VM switch serves a client network. It runs without, too."""
     for network in current_networks(state):

@@ -22,7 +22,7 @@ from coordinator.groups.placement_rules import Arrival
 from coordinator.groups.restarting import reset_failures
 from coordinator.groups.rules import affinity, preemption, start_order
 from coordinator.networks import mac_addresses
-from coordinator.networks.vm_addresses import with_address
+from coordinator.networks.vm_addresses import with_address, with_current_address
 from coordinator.requests import Declined, Request
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import (
@@ -402,6 +402,7 @@ class StartVmPlan(VmStatePlan[StartVm]):
         if vm.live or vm.checkpoints.keeps_off:
             # It starts once it has stopped, or its merge has been interrupted.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
+        wanted = replace(wanted, spec=with_current_address(core_state, wanted.spec))
         if reason := start_order.obstacle(core_state, vm):
             row = replace(wanted, waiting=reason, waiting_status=Waiting.DEPENDENCIES)
             return WriteSet(

@@ -37,7 +37,7 @@ async def add_disks(
                 await with_retry(partial(api.post, "/volumes", {"disk": disk}))
             if lun.folder is not None:
                 await _rename_volume(api, disk, lun.folder)
-            await _until(api, "/volumes", partial(_is_usable, disk))
+            await _until(api, "/volumes", partial(is_usable, disk))
 
 
 async def _rename_volume(api: Client, disk: str, folder: str) -> None:
@@ -50,7 +50,7 @@ def _is_online(disk: str, row: Mapping[str, Any]) -> bool:
     return bool(row["id"] == disk and row["clustered"] and row["state"] == "Online")
 
 
-def _is_usable(disk: str, row: Mapping[str, Any]) -> bool:
+def is_usable(disk: str, row: Mapping[str, Any]) -> bool:
     modes = [entry["access"] for entry in row["nodes"]]
     return bool(row["disk_id"] == disk and modes and set(modes) <= {"direct", "redirected"})
 

@@ -20,6 +20,7 @@ from cli.pwsh.io.launch import prepare
 from coordinator.vms.load import BYTES_PER_PROCESSOR_S
 from lab.cluster import ANY_PORT, Cluster, prepare_linux_guests
 from lab.deploy.capacity import check_heartbeat_load, find_overload, usable_processors
+from lab.deploy.copying import start_copy
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
 from lab.deploy.supervisor import start_lab, stop_lab
@@ -29,6 +30,7 @@ from lab.home import Home, locked
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes, stat
 from lab.process.spawn import kill
+from lab.rehearsal.template import Template
 from lab.scenarios.live.speed import faster_topology
 from lab.topology.checks import check_machine
 from lab.topology.topology import Timing, Topology, Vm
@@ -147,29 +149,45 @@ def private_homes(user_home: Home, count: int) -> Iterator[list[Home]]:
 
 
 @contextlib.asynccontextmanager
-async def new_cluster(topology: Topology, home: Home) -> AsyncIterator[Cluster]:
+async def new_cluster(
+    topology: Topology, home: Home, template: Template | None = None
+) -> AsyncIterator[Cluster]:
     """Like `running_cluster`, but Ctrl-C is not ignored meanwhile: some lab is always stopping."""
     try:
-        record = await start_lab(topology, home, ANY_PORT)
-        api = Client(await leading_api(record), timeout_s=API_TIMEOUT_S)
-        luns = record.san.ready["luns"] if record.sans else {}
-        await Provisioner(api, topology, lambda _message: None, record.state_dir, luns).provision()
-        await apply_faults(record, topology)
-        yield Cluster(record, api)
+        yield await start_cluster(topology, home, template)
     finally:
         await _clear(home)
+
+
+async def start_cluster(
+    topology: Topology, home: Home, template: Template | None = None
+) -> Cluster:
+    """Provision a lab in place of what the home has, or copy `template`. The caller clears it."""
+    await _clear(home)
+    if template is None:
+        record = await start_lab(topology, home, ANY_PORT)
+    else:
+        record = await start_copy(template.folder, topology, home, ANY_PORT)
+    cluster = Cluster(record, Client(await leading_api(record), timeout_s=API_TIMEOUT_S))
+    if template is None:
+        luns = record.san.ready["luns"] if record.sans else {}
+        await Provisioner(cluster.api, topology, lambda _: None, record.state_dir, luns).provision()
+    else:
+        await template.restore(cluster, topology)
+    await apply_faults(record, topology)
+    return cluster
 
 
 async def _clear(home: Home) -> None:
     if not home.root.exists():
         return
-    await _kill_scripts(home)  # first, because one of them may be about to start a node
+    await kill_scripts(home)  # first, because one of them may be about to start a node
     for record in home.labs():
         await stop_lab(record, timeout_s=0.0)
     shutil.rmtree(home.root, ignore_errors=True)
 
 
-async def _kill_scripts(home: Home) -> None:
+async def kill_scripts(home: Home) -> None:
     """Kill what writes to a journal in this home: the script, its daemons, and WinRM commands."""
     entries = []
     for process in psutil.process_iter():

@@ -23,6 +23,7 @@ from lab.rehearsal.plays import read_tasks
 from lab.rehearsal.run import Hang, Place, Run
 from lab.rehearsal.script_process import ScriptProcess, running_script
 from lab.rehearsal.subject import Subject
+from lab.rehearsal.template import Template
 from lab.rehearsal.writes import Effect, has_effect
 from lab.topology.topology import Topology
 from protocol.api.attempts import Attempt
@@ -51,6 +52,9 @@ class Setup:
     hang_after_s: float
     is_real_time: bool = False
     groups: Sequence[str] = ()
+    template: Template | None = None
+    """The lab of which each run gets a copy. Without one, each lab is provisioned."""
+
     known_hangs: frozenset[Place] = frozenset()
     """The lines that have hung twice. Watching them to the end again would only cost time."""
 
@@ -67,11 +71,23 @@ async def run_trial(
     """
     slow_vm = case.slow_vm if case else ""
     topology = shortened(setup.topology, is_patient=is_patient, slow_vm=slow_vm)
-    async with (
-        new_cluster(topology.with_winrm(setup.subject.is_program), home) as cluster,
-        contextlib.AsyncExitStack() as resources,
-    ):
-        trial = _Trial(replace(setup, topology=topology), case, cluster, resources)
+    topology = setup.template.fit(topology) if setup.template else topology
+    with_winrm = topology.with_winrm(setup.subject.is_program)
+    async with new_cluster(with_winrm, home, setup.template) as cluster:
+        ready_at = time.time()
+        run = await run_on(cluster, replace(setup, topology=topology), case, script_runs)
+    if setup.template is None:
+        return run
+    # A copy's log also has what the set-up file did, and the stop of the original.
+    return replace(run, set_up_events=[row for row in run.set_up_events if row["at"] >= ready_at])
+
+
+async def run_on(
+    cluster: Cluster, setup: Setup, case: Case | None = None, script_runs: int = 1
+) -> Run:
+    """Run the script on a lab that was started from `setup.topology`."""
+    async with contextlib.AsyncExitStack() as resources:
+        trial = _Trial(setup, case, cluster, resources)
         return await trial.run(case.script_runs if case else script_runs)
 
 

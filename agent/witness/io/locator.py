@@ -24,19 +24,27 @@ class Disks(Protocol):
 class WitnessLocator:
     """Returns the store for a witness path. Called from threads.
 
-    `disks` is None on a node without a SAN, which can use only folders.
+    `disks` is None on a node without a SAN, which can use only folders. `copied` has the folder of
+    the lab from which this one was copied, and this lab's: the cluster still names the first.
     """
 
-    def __init__(self, disks: Disks | None) -> None:
+    def __init__(self, disks: Disks | None, copied: tuple[Path, Path] | None = None) -> None:
         self._disks = disks
+        self._copied = copied
 
     def records(self, path: Path) -> WitnessStore:
         disk = witness_disk(str(path))
-        return WitnessFolder(path) if disk is None else self._disk(disk)
+        return WitnessFolder(self._folder(path)) if disk is None else self._disk(disk)
 
     def copies(self, path: Path) -> CopyStore:
         disk = witness_disk(str(path))
-        return CopyFolder(path) if disk is None else self._disk(disk)
+        return CopyFolder(self._folder(path)) if disk is None else self._disk(disk)
+
+    def _folder(self, path: Path) -> Path:
+        if self._copied is None:
+            return path
+        original, copy = self._copied
+        return copy / path.relative_to(original) if path.is_relative_to(original) else path
 
     def _disk(self, disk: DiskId) -> DiskStore:
         if self._disks is None:

@@ -49,6 +49,15 @@ def rehearse(
             metavar="NAME,...", help="Give the default topology these nodes, such as HV01,HV02."
         ),
     ] = None,
+    setup_name: Annotated[
+        str | None,
+        typer.Option(
+            "--setup",
+            metavar="FILE",
+            help="Script that runs once. Every run starts from the files, VMs and settings that "
+            "it leaves.",
+        ),
+    ] = None,
     stub_names: Annotated[
         list[str] | None,
         typer.Option(
@@ -123,6 +132,7 @@ def rehearse(
     from lab.rehearsal.inspection import inspect
     from lab.rehearsal.rehearsal import Rehearsal, Selection
     from lab.rehearsal.results import Results
+    from lab.rehearsal.setup_file import load_setup_file, set_up
     from lab.rehearsal.stubs import load_stub_file
     from lab.rehearsal.subject import load_program, load_script, typed_path
     from lab.rehearsal.surroundings import surroundings
@@ -143,6 +153,8 @@ def rehearse(
     check_folders(junit, html)
     stub_files = [load_stub_file(name) for name in stub_names or ()]
     inputs = [setup.subject.path, typed_path(topology), *(file.path for file in stub_files)]
+    setup_file = None if setup_name is None else load_setup_file(setup_name)
+    inputs += [setup_file.path] if setup_file else []
     _check_not_overwritten(inputs, [junit, html])
     options = [
         *(["--command"] if is_program else []),
@@ -151,6 +163,7 @@ def rehearse(
         *(["--strict"] if strict else []),
         *(["--cluster-name", cluster_name] if cluster_name else []),
         *(["--node-names", node_names] if node_names else []),
+        *([f"--setup={setup_file.name}"] if setup_file else []),
         *(f"--stubs={file.name}" for file in stub_files),
         *(f"--group={group}" for group in setup.groups),
         *(["--timeout", timeout] if timeout != TIMEOUT else []),
@@ -177,7 +190,9 @@ def rehearse(
         ):
             if network.note:
                 typer.echo(network.note, err=True)
-            run(cancel_on_signals(rehearsal.run(selection, homes)))
+            with set_up(setup, setup_file, home(), note) as prepared:
+                rehearsal.setup = prepared
+                run(cancel_on_signals(rehearsal.run(selection, homes)))
     finally:  # an interrupted rehearsal leaves partial reports
         if junit is not None:
             junit.write_text(report.as_junit(results), encoding="utf-8")

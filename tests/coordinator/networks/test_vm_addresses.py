@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from coordinator.config import Network
-from coordinator.networks.vm_addresses import with_address
+from coordinator.networks.vm_addresses import with_address, with_current_address
 from coordinator.requests import Declined
 from protocol.names import LinuxGuest, NetworkName, VmSpec, Workload
 from tests.coordinator.builders import spec
@@ -53,6 +53,22 @@ def test_service_vm_behind_relay_gets_address_from_relay_subnet() -> None:
     )
     harness.state.config = replace(harness.state.config, networks=networks)
     assert given(harness) == "127.9.101.254"
+
+
+@pytest.mark.parametrize(
+    ("address", "expected"),
+    [("127.8.101.7", "127.9.101.254"), ("127.9.101.7", "127.9.101.7"), ("10.5.5.5", "10.5.5.5")],
+)
+def test_only_a_loopback_address_of_another_lab_is_renewed(address: str, expected: str) -> None:
+    harness = harness_on("10.0.1.0/24", addresses="127.9.1.{}")
+    networks = tuple(
+        replace(network, vms="127.9.101.0/24") for network in harness.state.config.networks
+    )
+    harness.state.config = replace(harness.state.config, networks=networks)
+
+    spec = with_current_address(harness.state, replace(SERVICE, address=address))
+
+    assert spec.address == expected
 
 
 def test_a_subnet_that_is_full_gives_no_address() -> None:

@@ -1,0 +1,80 @@
+"""Start a new lab from the data of a stopped one.
+
+Only folders are copied. The files beside them are the original's secrets, addresses and locks, and
+a start creates its own.
+"""
+
+import asyncio
+import os
+import shutil
+import stat
+from pathlib import Path
+
+from agent.storage.vhd.io.files import allocated_ranges
+from lab.deploy.launch import Programs
+from lab.deploy.supervisor import start_lab
+from lab.errors import LabError
+from lab.home import Home, LabRecord
+from lab.net.fabric.layout import Fabric
+from lab.topology.topology import Topology, dump_topology
+from protocol.io.breakpoints import FOLDER as BREAKPOINTS
+
+NOT_DATA = ("logs", "winrm", "clocks", BREAKPOINTS)
+CHUNK_BYTES = 2**20
+
+
+async def start_copy(original: Path, topology: Topology, home: Home, fabric: Fabric) -> LabRecord:
+    """Like `start_lab`, with the cluster, disks and drives of the stopped lab in `original`."""
+    assert topology.store == "sqlite", "the data of etcd has its members' addresses"
+    folder, staging = home.folder(topology.name), home.root / "copy"
+    home.make_private_dir(home.root)
+    await asyncio.to_thread(copy_data, original, staging, folder)
+
+    def move_in() -> None:
+        for child in list(staging.iterdir()):
+            child.rename(folder / child.name)
+        staging.rmdir()
+        # With this file, the start leaves the topology's ISO files and drives as they are.
+        (folder / "topology.yaml").write_text(dump_topology(topology), encoding="utf-8")
+
+    programs = Programs(agent=(*Programs().agent, "--copied", str(original), str(folder)))
+    return await start_lab(topology, home, fabric, programs, on_checked=move_in)
+
+
+def copy_data(original: Path, target: Path, final: Path) -> None:
+    """Copy a lab's data to `target`, for a lab that will be in `final`."""
+
+    def copy(source: Path, destination: Path) -> None:
+        mode = source.lstat().st_mode
+        if stat.S_ISLNK(mode):
+            link = source.readlink()
+            is_inside = link.is_relative_to(original)
+            destination.symlink_to(final / link.relative_to(original) if is_inside else link)
+            return
+        if stat.S_ISDIR(mode):
+            destination.mkdir()
+            for child in source.iterdir():
+                copy(child, destination / child.name)
+        elif stat.S_ISREG(mode):
+            _copy_sparse(source, destination)
+        else:
+            return  # a socket, whose program has ended
+        shutil.copystat(source, destination)
+
+    try:
+        target.mkdir()
+        for child in original.iterdir():
+            if child.is_dir() and child.name not in NOT_DATA:
+                copy(child, target / child.name)
+    except OSError as exc:
+        raise LabError(f"cannot copy the lab in {original}: {exc}") from exc
+
+
+def _copy_sparse(source: Path, destination: Path) -> None:
+    """Keep the holes: a LUN of a terabyte has only a few megabytes of data."""
+    with source.open("rb", buffering=0) as reader, destination.open("xb") as writer:
+        for part in allocated_ranges(reader.fileno()):
+            writer.seek(part.start)
+            for at in part[::CHUNK_BYTES]:
+                writer.write(os.pread(reader.fileno(), min(CHUNK_BYTES, part.stop - at), at))
+        writer.truncate(os.fstat(reader.fileno()).st_size)
