@@ -78,6 +78,10 @@ ADVICE = {
         "A second run cannot see what the first one found. Write the original state to a file "
         "before you change it, use that file if it exists, and delete it at the end."
     ),
+    Cure.FINISH_EARLIER_RUN: (
+        "A run that is killed leaves its node paused. Let the next run accept that node as Paused, "
+        "finish the work, and resume it."
+    ),
 }
 NEEDS_THE_FAULTS_ADVICE = (Cure.CHECK_RESULT, Cure.STOP_VMS_FIRST)
 """These are general, and the fault can say what to check."""

@@ -40,6 +40,7 @@ class Cure(enum.Enum):
     RESUME_NODE = enum.auto()
     RUN_ELSEWHERE = enum.auto()
     REMEMBER_STATE = enum.auto()
+    FINISH_EARLIER_RUN = enum.auto()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.errors import Interrupted, UsageError
+from cli.errors import Interrupted, UsageError, error_json
+from cli.io.event_loop import STOPPED
 from cli.io.runner import prompt_terminal, run
 from cli.session import Json, examples
 from lab.commands.inventory import check_groups
@@ -123,8 +124,8 @@ def rehearse(
 ) -> None:
     """Run a script on a healthy lab, and then on a new lab for each fault that fits it.
 
-    Reports outages, lost data, false successes and hangs, each with its line. A script that stops
-    and says so has passed. The script runs many times, with your rights on this machine.
+    Reports outages, lost data, false successes and hangs, each with its line and how to mend it.
+    The script runs many times, with your rights on this machine. Ctrl-C reports the cases so far.
 
     Exit codes: 0 no finding, 1 a finding, 4 inconclusive.
     """
@@ -140,6 +141,7 @@ def rehearse(
     from lab.report.page import Machine
     from lab.scenarios.results import EXIT_CODES
     from lab.topology.effects import unused_keys
+    from protocol.windows.personalities import Personality
 
     setup = Setup(
         subject=(load_program if is_program else load_script)(script, arguments or ()),
@@ -177,10 +179,19 @@ def rehearse(
     subject, stubs = inspect(setup.subject, stub_files, setup.timeout_s)
     is_offline = _warn(subject, stubs, is_offline=is_offline, may_ask=not as_json)
     options += ["--offline"] if is_offline else []
-    results, machine = Results(subject=subject, options=options), Machine.current()
+    results = Results(
+        subject=subject,
+        personality=Personality(setup.topology.personality),
+        topology=topology,
+        is_strict=setup.topology.strict,
+        options=options,
+    )
+    machine = Machine.current()
     os.environ.pop("HVLAB_TOKEN", None)  # it is another lab's, and the new labs would refuse it
     note = progress_printer(as_json)
     rehearsal = Rehearsal(setup, results, lambda line: note(report.printable(line)))
+    note(report.printable(f"The labs have {results.lab}."))
+    interruption = {}
     try:
         labs.prepare_machine(setup.topology, note)  # it may download
         with (
@@ -193,7 +204,9 @@ def rehearse(
             with set_up(setup, setup_file, home(), note) as prepared:
                 rehearsal.setup = prepared
                 run(cancel_on_signals(rehearsal.run(selection, homes)))
-    finally:  # an interrupted rehearsal leaves partial reports
+    except (Interrupted, KeyboardInterrupt):  # the results so far are worth a report
+        interruption = error_json(Interrupted(STOPPED))
+    finally:
         if junit is not None:
             junit.write_text(report.as_junit(results), encoding="utf-8")
         if html is not None:
@@ -202,7 +215,7 @@ def rehearse(
             command = shlex.join(["hvlab", *sys.argv[1:]])
             html.write_text(as_html(results, machine, command), encoding="utf-8")
     if as_json:
-        print_json(report.as_json(results))
+        print_json(report.as_json(results) | interruption)
     else:
         note("")
         typer.echo(report.as_text(results))

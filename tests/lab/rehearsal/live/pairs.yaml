@@ -47,7 +47,9 @@ restart-without-a-timeout:
   mended: Restart-Computer node3 -Force -Wait -Timeout 300 -ErrorAction Stop
 
 shut-down-the-last-spare-vote:
-  topology: {personality: 2008r2}
+  topology:
+    personality: 2008r2
+    vms: {vm1: {memory: 32MiB, node: node1}}
   case: node-down@node3
   finding: [outage, 1]
   flawed: Stop-Computer node2 -Force

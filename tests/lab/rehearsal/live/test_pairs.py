@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from lab.home import Home
-from lab.rehearsal.judge import judge
+from lab.rehearsal.judge import judge, judge_clean
 from lab.rehearsal.plan import plan_cases
 from lab.rehearsal.rehearsal import Rehearsal
 from lab.rehearsal.results import Results
@@ -39,6 +39,8 @@ async def findings_of(pair, version, folder):
 
     clean = await rehearsal.undisturbed_run(None, home)
     assert (clean.exit_code, clean.gaps) == (0, []), clean.output
+    assert judge_clean(clean) == []
+    assert bool(clean.tasks) == pair.get("is_play", False)
     cases = [case for case in plan_cases(clean) if case.name.partition(":")[0] == pair["case"]]
     # A patient lab crawls for longer, so that a slow script cannot miss it.
     is_patient = bool(cases[0].slow_vm)
