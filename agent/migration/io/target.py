@@ -250,6 +250,7 @@ class Target:
             in_use = all_pages(memory.pages)
             if handshake.exchanges_used_pages(greeting, handshake.CAPABILITIES):
                 in_use = await self._accept_used_pages(sock, greeting, incoming)
+            await _wait_for_worker(incoming)
             if offers_cached_pages(greeting, incoming.vm):
                 await self._send_cached_hashes(sock, incoming, in_use)
             self._check_still_expected(greeting, incoming)
@@ -287,6 +288,7 @@ class Target:
         vm.use(job)
         try:
             await asyncio.shield(job)
+            await _wait_for_worker(incoming)
         except (ClusterError, OSError) as error:
             await handshake.send_message(sock, Abandoned(greeting.attempt, str(error)))
             raise
@@ -483,3 +485,12 @@ class Target:
     async def close_all(self) -> None:
         closing = [self.close(attempt) for attempt in sorted(self._attempts)]
         await asyncio.gather(*(task for task in closing if task is not None))
+
+
+async def _wait_for_worker(incoming: IncomingMigration) -> None:
+    """Wait for a Linux guest's QEMU, which has been starting since the reservation.
+
+    Raises `WorkerDied` if it has failed.
+    """
+    if incoming.vm.worker is not None:
+        await incoming.vm.worker.wait_ready()

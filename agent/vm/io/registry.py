@@ -137,7 +137,8 @@ class VmManager:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         The filled pages are populated up front, so that copying does not wait for page faults.
-        An incoming Linux guest's QEMU is slow to start, so it starts in parallel.
+        An incoming Linux guest's QEMU is slow to start, so this does not wait for it: it starts
+        while the source connects and the pages in use are allocated.
         """
         await self._isos.require(vm.spec.isos)
         is_saved = vm.spec.saved is not None
@@ -159,7 +160,7 @@ class VmManager:
             vm.image = await self._in_thread(vm, hash_image, memory)
         if early is not None:
             early.set_holds(vm.holds, epoch)  # tells it that the memory is populated
-            await early.wait_ready()
+            early.raise_if_exited()
             return
         worker = await self._spawn_worker(name, vm, epoch, boot=boot)
         if vm.disk is not None:
