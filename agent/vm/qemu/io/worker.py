@@ -17,6 +17,8 @@ import socket
 import time
 from collections.abc import Callable
 
+import numpy as np
+
 from agent.io.clock import boottime, boottime_ns
 from agent.memory.io import uffd_missing
 from agent.memory.io.dirty_tracker import KERNEL
@@ -356,12 +358,16 @@ class QemuWorker:
         except Refused as error:
             raise QemuRefused(str(error)) from None
         assert self._shared.marks is not None, "a Linux guest has a dirty map"
+        memory, marks = self._shared.memory, self._shared.marks.marks
+        pages = np.frombuffer(content + bytes(-len(content) % PAGE_BYTES), np.uint64)
+        pages = pages.reshape(-1, memory.array.shape[1])
         first = self._config.spec.ram_pages
-        start = first * PAGE_BYTES
-        marks = self._shared.marks.marks[first : first + math.ceil(len(content) / PAGE_BYTES)]
-        marks[:] = 1  # before the write, as the kernel does it
-        self._shared.memory.view[start : start + len(content)] = content
-        marks[:] = 1  # a round may have cleared them meanwhile
+        # Most of the state is firmware, which an earlier save has left there. It was sent with the
+        # first round, and need not be sent in the pause.
+        changed = np.flatnonzero((memory.array[first : first + len(pages)] != pages).any(axis=1))
+        marks[first + changed] = 1  # before the write, as the kernel does it
+        memory.array[first + changed] = pages[changed]
+        marks[first + changed] = 1  # a round may have cleared them meanwhile
         self._is_saved = True
 
     def _receive_state(self) -> bytes:
