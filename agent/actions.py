@@ -278,6 +278,18 @@ class SendRound:
 
 
 @dataclass(frozen=True, slots=True)
+class BeginLastPages:
+    """Begin the last round while the paused guest's devices are saved and may still write.
+
+    It has no completion of its own: `SendLastPages` follows, scans again, and ends the round.
+    """
+
+    attempt: AttemptId
+    round: int
+    rate_bytes_per_s: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class SendLastPages:
     """Send the paused guest's remaining dirty pages (S9), then compute the digest if `verify` is
     set.
@@ -464,6 +476,7 @@ Action = (
     | Reconnect
     | AwaitSource
     | SendRound
+    | BeginLastPages
     | SendLastPages
     | SendToPeer
     | Reserve

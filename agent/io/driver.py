@@ -409,6 +409,8 @@ class Driver:
                 self._target.await_source(attempt)
             case actions.SendRound():
                 self._source.send_round(action)
+            case actions.BeginLastPages():
+                self._source.begin_last_pages(action)
             case actions.SendLastPages():
                 self._source.send_last_pages(action)
             case actions.SendToPeer(attempt, message):

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from agent.actions import (
     Action,
+    BeginLastPages,
     CloseAttempt,
     Connect,
     DestroyVm,
@@ -460,9 +461,14 @@ def _on_guest_paused(
     """
     requested_s = max(switchover.part_s, now - paused.pause_s)
     switchover = replace(switchover, steps=paused.steps, part_s=requested_s)
-    if paused.unanswered:
-        return Draining(switchover, paused.unanswered), ()
-    return send_last_pages(switchover, order, context, now)
+    if not paused.unanswered:
+        return send_last_pages(switchover, order, context, now)
+    draining = Draining(switchover, paused.unanswered)
+    precopy = switchover.precopy
+    if precopy.post_copy or not context.has_device_state:
+        return draining, ()
+    rate = order.rate_on(precopy.network)
+    return draining, (BeginLastPages(order.attempt, len(precopy.rounds), rate),)
 
 
 def send_last_pages(

@@ -85,6 +85,7 @@ class SimAgent:
             actions.Connect: self._connect,
             actions.SendRound: self._send_round,
             **reconnect_handlers(self),
+            actions.BeginLastPages: lambda _: None,  # saving a simulated guest takes no time
             actions.SendLastPages: self._send_last,
             actions.SendToPeer: self._send_to_peer,
             actions.Reserve: self._reserve,

@@ -68,6 +68,19 @@ class DirtyPages:
             self.in_use = union(self.in_use, self.to_send)
         return self.to_send
 
+    def take_part(self) -> Runs:
+        """Return the pages to send before the last round's own scan, and clear their dirty bits.
+
+        A page may then be sent twice in that round, and a target refuses a round with more pages
+        than the VM has. So a large set stays whole for the last scan.
+        """
+        dirty = union(self.remaining, self._tracker.take(all_pages(self._pages)))
+        if dirty.pages > self._pages // 2:
+            self.remaining = dirty
+            return no_runs()
+        self.remaining = no_runs()
+        return dirty
+
     def defer_all(self) -> Runs:
         """Leave the pages of this round to the next, and return what is left to send: nothing."""
         assert self._marking is not Marking.SENT, "`end` would forget the deferred pages"

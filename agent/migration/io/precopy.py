@@ -16,12 +16,16 @@ class RoundRequest:
     is_last: bool = False
     rate_bytes_per_s: int = 0
     defers_all: bool = False
+    is_part: bool = False
+    """Send the pages that are dirty now, and leave the end of the round to the next request."""
 
 
 def run_round(
     request: RoundRequest, dirty: DirtyPages, sender: PageSender, stop: threading.Event
 ) -> RoundRecord:
     """Send one round and return its record. Blocks, so call it in a thread."""
+    if request.is_part:
+        return _send_part(request, dirty, sender, stop)
     runs = dirty.begin(request.number, is_last=request.is_last)
     if request.defers_all:
         runs = dirty.defer_all()
@@ -50,3 +54,25 @@ def run_round(
         cpu_s=sent.cpu_s,
     )
     return dirty.with_cost(record)
+
+
+def _send_part(
+    request: RoundRequest, dirty: DirtyPages, sender: PageSender, stop: threading.Event
+) -> RoundRecord:
+    """Send the first part of the last round. The record of the rest includes it."""
+    sent = sender.send_round(
+        request.number,
+        dirty.take_part(),
+        zero_check=True,
+        stop=stop,
+        rate_bytes_per_s=request.rate_bytes_per_s,
+        is_part=True,
+    )
+    return RoundRecord(
+        request.number,
+        sent.pages,
+        sent.zero_pages,
+        sent.wire_bytes,
+        sent.seconds,
+        dirty.remaining.pages,
+    )

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from agent.actions import Connect, DigestMemory, MapMemory, SendLastPages, SendRound
+from agent.actions import BeginLastPages, Connect, DigestMemory, MapMemory, SendLastPages, SendRound
 from agent.events import (
     Connected,
     Event,
@@ -82,6 +82,9 @@ class OutgoingMigration:
 
     job: asyncio.Task[None] | None = None
     round_job: RoundJob | None = None
+    has_begun_last_round: bool = False
+    """Whether `round_job` is the first part of the last round."""
+
     control: ControlStream | None = None
     sender: PageSender | None = None
     tracker: DirtyTracker | None = None
@@ -347,17 +350,41 @@ class Source:
             outgoing.parts = [part for part in outgoing.parts if part.round_no == order.round]
             self._feed(RoundSent(order.attempt, with_parts(record, outgoing.parts)))
 
+    def begin_last_pages(self, order: BeginLastPages) -> None:
+        """Start the first part of the last round. `send_last_pages` reports any failure."""
+        outgoing = self._attempts[order.attempt]
+        if isinstance(outgoing.tracker, CompareTracker):
+            return  # a second comparison would take longer than saving the devices
+        rate = outgoing.rate_limit(order.rate_bytes_per_s)
+        outgoing.has_begun_last_round = True
+        self._start_round(outgoing, RoundRequest(order.round, rate_bytes_per_s=rate, is_part=True))
+
     def send_last_pages(self, order: SendLastPages) -> None:
-        """Start the last round.
+        """Start the last round, or the rest of it.
 
         Completes with `LastPagesSent`, `ConnectionBroken` or `PeerLost`.
         """
         outgoing = self._attempts[order.attempt]
         request = RoundRequest(order.round, True, outgoing.rate_limit(order.rate_bytes_per_s))
-        job = self._start_round(outgoing, request)
-        outgoing.job = self._start_job(
-            order.attempt, self._finish_last_pages(order, outgoing, outgoing.generation, job)
-        )
+        if outgoing.has_begun_last_round:
+            work = self._continue_last_pages(order, outgoing, outgoing.generation, request)
+        else:
+            job = self._start_round(outgoing, request)
+            work = self._finish_last_pages(order, outgoing, outgoing.generation, job)
+        outgoing.job = self._start_job(order.attempt, work)
+
+    async def _continue_last_pages(
+        self,
+        order: SendLastPages,
+        outgoing: OutgoingMigration,
+        generation: int,
+        request: RoundRequest,
+    ) -> None:
+        """Send the rest of the round, unless its first part has failed and left pages unsent."""
+        assert outgoing.round_job is not None, "the round has begun"
+        if await self._await_round(order.attempt, outgoing, generation, outgoing.round_job):
+            job = self._start_round(outgoing, request)
+            await self._finish_last_pages(order, outgoing, generation, job)
 
     async def _finish_last_pages(
         self, order: SendLastPages, outgoing: OutgoingMigration, generation: int, job: RoundJob

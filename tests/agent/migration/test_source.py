@@ -4,6 +4,7 @@ from typing import get_args
 import pytest
 
 from agent.actions import (
+    BeginLastPages,
     CloseAttempt,
     Connect,
     DestroyVm,
@@ -556,6 +557,17 @@ def test_last_pages_wait_for_outstanding_disk_requests_to_drain() -> None:
 
     state, actions = step(state, GuestIoDrained(VM), ORDER, paused, 1.5)
     assert isinstance(state, SendingLastPages)
+    assert SendLastPages(A, 1, Verify.FULL) in actions
+
+
+def test_last_pages_begin_while_the_devices_are_saved() -> None:
+    paused = replace(here(holds=Hold.ATTEMPT), has_device_state=True)
+    saving = GuestPaused(VM, 9, 0.001, unanswered=1)
+
+    state, actions = step(Pausing(SWITCH), saving, ORDER, paused, 1.1)
+    assert actions == (BeginLastPages(A, 1),)
+
+    _, actions = step(state, GuestIoDrained(VM), ORDER, paused, 1.5)
     assert SendLastPages(A, 1, Verify.FULL) in actions
 
 

@@ -34,6 +34,8 @@ class Round:
     batch_filter: BatchFilter | None
     write_check: WriteCheck | None
     pacer: Pacer
+    is_part: bool = False
+    """More pages of this round will follow, so no END batch is sent."""
 
     def raise_if_stopped(self) -> None:
         if self.stop.is_set():

@@ -110,6 +110,11 @@ class SendChannel:
             [],
         )
 
+    def continue_round(self, share: Runs) -> None:
+        """Go on to the next part of the round, and keep its counters."""
+        self._share = share
+        self._checkpoints = []
+
     def remaining_after(self, received_batches: int) -> Runs:
         """Return the pages of the share that the first `received_batches` batches do not cover.
 
@@ -142,7 +147,8 @@ class SendChannel:
             # accurate.
             job.pacer.wait(job.stop)
             job.raise_if_stopped()
-            self._send_header(job, Kind.END, no_runs())
+            if not job.is_part:
+                self._send_header(job, Kind.END, no_runs())
         finally:
             self.counters.cpu_s += time.thread_time() - began_s
 

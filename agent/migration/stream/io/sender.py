@@ -90,6 +90,8 @@ class PageSender:
         self._failed: ClusterError | OSError | None = None
         self._pacer = Pacer(0)
         self._closing = False
+        self._part: RoundStats | None = None
+        """The first part of the current round, if the round is still open."""
         self.round_no = -1
         """The number of the most recently started round."""
         self.round_began_s: float | None = None
@@ -107,12 +109,14 @@ class PageSender:
         is_paused: bool = False,
         ready: BatchFilter | None = None,
         written: WriteCheck | None = None,
+        is_part: bool = False,
     ) -> RoundStats:
         """Send the current contents of these pages and end the round on every stream.
 
         `batch_filter` selects which pages of each batch to send; the others are deferred.
         `write_check` finds pages that may have changed in flight. Without it, a running guest's
-        pages are checksummed from a copy.
+        pages are checksummed from a copy. With `is_part` the round does not end: the next call
+        continues it, and returns the statistics of both. Such a round cannot be resumed.
 
         Raises `RoundStopped` before the next batch if `stop` is set, `PeerUnreachable` if a stream
         breaks, `BadBatch` if data was corrupted in transit, and `StreamClosed` after `close`. Any
@@ -126,11 +130,14 @@ class PageSender:
             self._pacer = Pacer(rate_bytes_per_s)
             if self._closing:
                 self._pacer.release()
-            job = Round(round_no, zero_check, is_paused, stop, ready, written, self._pacer)
+            job = Round(round_no, zero_check, is_paused, stop, ready, written, self._pacer, is_part)
             shares = stripes(runs, len(self._channels), STRIPE_PAGES)
             work = list(zip(self._channels, shares, strict=True))
             for channel, share in work:
-                channel.start_round(share)
+                if self._part is None:
+                    channel.start_round(share)
+                else:
+                    channel.continue_round(share)
             self.round_no, self.round_began_s = round_no, began
             jobs = [self._pool.submit(self._send_share, job, *part) for part in work[1:]]
             self._send_share(job, *work[0])
@@ -139,7 +146,10 @@ class PageSender:
             self.round_began_s = None
             if self._failed is not None:
                 raise self._failed
-            return self._collect_stats(round_no, time.monotonic() - began)
+            earlier_s = 0.0 if self._part is None else self._part.seconds
+            stats = self._collect_stats(round_no, earlier_s + time.monotonic() - began)
+            self._part = stats if is_part else None
+            return stats
 
     @property
     def moved_pages(self) -> int:

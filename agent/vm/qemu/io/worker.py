@@ -253,15 +253,16 @@ class QemuWorker:
             time.sleep(_QUIESCE_POLL_S)
             self._poll(0)
         self._changed_ns = 0
-        if self._control.command.holds == Hold.ATTEMPT and self._context.has_lease():
-            self._begin_save_early()
+        command = self._control.command
+        if command.holds == Hold.ATTEMPT and self._context.has_lease():
+            self._begin_save_early(command)
         if self._is_halted and self._save is not None and self._save.status == "completed":
             # QEMU has stopped the guest and drained its disks, so `stop` would only take time.
             self._stop, self._has_continued = Request("stop", is_answered=True), False
         else:
             self._send_stop()
 
-    def _begin_save_early(self) -> None:
+    def _begin_save_early(self, command: Command) -> None:
         """Have QEMU set up its save and write the firmware while the guest still runs.
 
         QEMU then stops the guest by itself, and goes straight on to the devices. `_settle` reports
@@ -270,7 +271,20 @@ class QemuWorker:
         with contextlib.suppress(OSError):
             save = self._save = StateTransfer(self._monitor, "migrate")
             deadline_s = boottime() + _EARLY_SAVE_MAX_S
+            self._poll_until(lambda: self._is_halted or save.has_ended or boottime() >= deadline_s)
+            if self._is_halted and not save.has_ended:
+                self._acknowledge_pause_early(command)
             self._poll_until(lambda: save.has_ended or boottime() >= deadline_s)
+
+    def _acknowledge_pause_early(self, command: Command) -> None:
+        """Acknowledge with the state pending, so that the agent sends pages while QEMU saves."""
+        stopped_ns = self._changed_ns
+        now_ns = boottime_ns()
+        self._set_state_pending(True)
+        self._control.write_progress(self._steps, 0, now_ns)
+        self._reply(command, WorkerState.PAUSED, now_ns)
+        self._changed_ns = stopped_ns  # the final acknowledgement reports the same time
+        self._has_replied = False  # and only that one ends the boost
 
     def _send_stop(self) -> None:
         self._stop, self._stop_sent_s = self._monitor.send("stop"), boottime()

@@ -12,7 +12,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from agent.actions import DigestMemory, OpenStorage, SendLastPages, SendRound
+from agent.actions import BeginLastPages, DigestMemory, OpenStorage, SendLastPages, SendRound
 from agent.events import (
     Connected,
     GuestPaused,
@@ -43,6 +43,7 @@ from tests.agent.io.machine import (
     TOKEN,
     VM,
     WAIT_TIMEOUT_S,
+    WAVE,
     A,
     E,
     Machine,
@@ -125,6 +126,25 @@ async def test_memory_arrives_byte_identical_under_a_guest_that_writes_50_mb_a_s
         paused = await there.wait_for(GuestPaused)
         assert paused.steps > steps(here)
         assert check_wave(pages(there)) is None
+
+
+@pytest.mark.parametrize("rate_bytes_per_s", [1_000_000, 0], ids=["few dirty", "default load"])
+async def test_pages_written_after_the_last_round_has_begun_arrive(
+    tmp_path: Path, rate_bytes_per_s: int
+) -> None:
+    spec = replace(WAVE, workload=replace(WAVE.workload, rate_bytes_per_s=rate_bytes_per_s))
+    async with machines(tmp_path) as (here, there):
+        await with_guest(here, spec)
+        await connected(here, there, spec)
+        await rounds(here, there, 1)
+        await works(here)
+
+        here.source.begin_last_pages(BeginLastPages(A, 1))
+        await works(here)
+        sent = await switched(here, there, 1)
+
+        assert sent.record.round == 1
+        assert np.array_equal(pages(here), pages(there))
 
 
 async def test_control_stream_carries_messages_both_ways(tmp_path: Path) -> None:
