@@ -30,6 +30,7 @@ from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology, dump_topology, parse_topology
+from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 from protocol.vm_files import node_of
 
@@ -218,11 +219,7 @@ async def _pending(api: Client) -> str:
     if status["cluster"] is None or status["state"] != "Running":
         return ""
     nodes = await api.nodes()
-    waiting = [
-        node["name"]
-        for node in nodes
-        if not node["stopped"] and not (node["connected"] and node["state"] in ("Up", "Paused"))
-    ]
+    waiting = [node["name"] for node in nodes if not (node["stopped"] or _is_back(node))]
     # A VM that is tied to a stopped, paused or evicted node starts only once an operator has acted.
     hosts = {node["name"] for node in nodes if not (node["stopped"] or node["paused"])}
     waiting += [
@@ -232,6 +229,11 @@ async def _pending(api: Client) -> str:
         if vm["highly_available"] or _nodes_of(vm) <= hosts
     ]
     return ", ".join(waiting)
+
+
+def _is_back(node: Node) -> bool:
+    """Return whether the node is a member again, with the lease that it needs to take VMs."""
+    return node["connected"] and node["state"] in ("Up", "Paused") and bool(node["lease_s"])
 
 
 def _nodes_of(vm: Vm) -> set[str]:

@@ -413,9 +413,12 @@ class StartVmPlan(VmStatePlan[StartVm]):
         stays = not breaks_rules and Candidates(core_state, wanted, Arrival.START).accepts(vm.owner)
         node = vm.owner if stays else choose_node(core_state, wanted)
         if node is None and (
-            choose_node(core_state, wanted, soon=True) or preemption.choose(core_state, wanted)
+            core_state.awaits_quorum
+            or choose_node(core_state, wanted, soon=True)
+            or preemption.choose(core_state, wanted)
         ):
-            # The reconciler places it, once a node has reached its volume or has made room.
+            # The reconciler places it, once a node has reported its first lease, has reached the
+            # VM's volume or has made room.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
         if node is None:
             return _refuse_start(core_state, wanted)

@@ -1,9 +1,14 @@
 """After a coordinator crash at any point, the next leader finishes its migrations."""
 
+from dataclasses import replace
+
 import pytest
 
+from coordinator.membership.forming import FormCluster
+from coordinator.requests import Declined
+from coordinator.vms.lifecycle import StartVm
 from protocol.messages import Decided
-from tests.coordinator.builders import MOVE, SQL, TIMING
+from tests.coordinator.builders import MOVE, SQL, TIMING, A, B, C
 from tests.coordinator.driver import World, another, formed, with_vm
 
 
@@ -106,3 +111,26 @@ def test_crash_at_any_migration_step_leaves_one_owner_after_takeover(
     for attempt in second.core.snapshot().attempts:
         assert attempt["decision"] != "open"
         assert attempt["ended_at"] is not None
+
+
+def test_start_waits_for_the_first_lease_after_a_takeover() -> None:
+    world = World("abc")
+    world.make_all_reachable()
+    world.begin()
+    world.connect()
+    world.ask(FormCluster("test", (A, B, C), replace(TIMING, grace_s=0.0)))
+    world.after(1.0)
+    second = another(with_vm(world, start=False))
+    for agent in second.agents.values():
+        agent.lease_s = 0.0
+    second.begin()
+    second.connect()
+
+    answer = second.ask(StartVm(SQL))
+    assert not isinstance(answer, Declined), answer
+    assert second.running()["a"] == []
+
+    for agent in second.agents.values():
+        agent.lease_s = 5.0
+    second.after(3)
+    assert second.running()["a"] == ["sql01"]
