@@ -209,7 +209,8 @@ async def test_restored_guest_that_reboots_stays_online(lab):
     await asyncio.wait_for(shell.process.wait(), WITHIN_S)
 
     assert await (await lab.shell()).boot_id() != boot
-    assert (await lab.vm(VM))["epoch"] == epoch, (await lab.events())[-4:]
+    last_events = "\n".join(event["text"] for event in (await lab.events())[-4:])
+    assert (await lab.vm(VM))["epoch"] == epoch, last_events
 
 
 async def test_guest_that_powers_off_goes_offline_and_gets_the_common_processor(lab):
