@@ -33,7 +33,7 @@ class AtMigration(Case):
 
 class MigrationFails(AtMigration):
     fault = "migration-fails"
-    summary = "live migrations fail from {call} on"
+    summary = "all live migrations fail, starting at {call}"
     advice = "Check that the VMs have moved before you go on, and stop if one has not."
 
     @classmethod
