@@ -1,4 +1,4 @@
-"""Process management: spawning, signals, /proc, the fork server and network namespaces.
+"""Process management: spawning, signals, /proc, the fork server, the watchdog and namespaces.
 
 Start reading at `spawn`.
 """
