@@ -1,14 +1,17 @@
 """Runs a command: finds the API, opens a session, and maps every outcome to an exit code."""
 
+import functools
 import json
 import os
 import sys
+import threading
 import traceback
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import rich.console
 import typer
+import typer.core
 import typer.exceptions
 import typer.main
 
@@ -120,6 +123,15 @@ class LiveRunner:
         raise typer.Exit(code)
 
 
+@functools.lru_cache(maxsize=128)
+def _command_group(app: typer.Typer, _thread: int) -> typer.core.TyperGroup:
+    """Build the parser, which takes longer than many commands of a batch take to run.
+
+    Threads must not share one, because Typer keeps a call's arguments in it.
+    """
+    return typer.main.get_group(app)
+
+
 def invoke(
     program: Program,
     args: Sequence[str],
@@ -132,7 +144,7 @@ def invoke(
     """
     runner.select_cluster("")  # a batch reuses the runner, and --cluster applies to one line
     try:
-        command = typer.main.get_group(program(args[0] if args else ""))
+        command = _command_group(program(args[0] if args else ""), threading.get_ident())
         code = command(args=list(args), prog_name="hvlab", standalone_mode=False, obj=runner)
         # Typer's exit code for Ctrl-C is not one of hvlab's documented codes.
         if code == INTERRUPTED:
