@@ -22,6 +22,8 @@ FAILURE_LOGS = pytest.StashKey[list[Path]]()
 FAILED = pytest.StashKey[bool]()
 HAS_FORK_SERVER = pytest.StashKey[bool]()
 FAILURE_LOG_LINES = 200
+GC_THRESHOLD = 20_000
+"""With the default of 700 in Python 3.11, the collector takes 7 % of the tests' time."""
 
 
 def folders(item: pytest.Item) -> set[str]:
@@ -110,6 +112,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """Freeze the collected tests, so that garbage collections need not scan them."""
     gc.collect()
     gc.freeze()
+    gc.set_threshold(GC_THRESHOLD)
     gc.enable()
     # Not earlier, because no test starts until every worker has collected.
     scheduling.lower_priority_of_background_worker(session.config)
@@ -130,9 +133,13 @@ def open_descriptors() -> set[tuple[int, str]]:
 def child_processes() -> set[int]:
     """Return the unreaped children of this process, including zombies."""
     children = set[int]()
-    for task in Path("/proc/self/task").iterdir():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a thread just ended
-            children |= {int(pid) for pid in (task / "children").read_text().split()}
+    # This runs twice for each test, and pathlib would take most of its time.
+    for task in os.listdir("/proc/self/task"):  # noqa: PTH208
+        with (
+            contextlib.suppress(FileNotFoundError, ProcessLookupError),  # a thread just ended
+            open(f"/proc/self/task/{task}/children", "rb", buffering=0) as file,  # noqa: PTH123
+        ):
+            children.update(map(int, file.read().split()))
     return children
 
 
@@ -159,17 +166,17 @@ async def _no_task_left() -> AsyncIterator[None]:
 @pytest.fixture(autouse=True)
 def _no_leak(request: pytest.FixtureRequest) -> Iterator[None]:
     """Fail a test that leaks a task, a child process or a file descriptor."""
-    processes, descriptors = child_processes(), open_descriptors()
+    processes = child_processes()
     if inspect.iscoroutinefunction(getattr(request.node, "obj", None)):
         # Begun here, so that it ends after the test's own fixtures.
         request.getfixturevalue("_no_task_left")
-        descriptors = open_descriptors()  # the loop has some, and it ends after this check
+    descriptors = open_descriptors()  # the loop has some, and it ends after this check
     yield
     if request.node.stash.get(FAILED, False):
         return  # its traceback keeps alive what the test had open
-    if open_descriptors() - descriptors:
+    if left := open_descriptors() - descriptors:
         gc.collect()
-    left = open_descriptors() - descriptors
+        left = open_descriptors() - descriptors
     assert not left, f"the test left descriptors open: {sorted(left)}"
     orphans = child_processes() - processes
     named = [(pid, *state_of(pid)) for pid in sorted(orphans)]

@@ -1,20 +1,30 @@
 """The graph of imports between source files."""
 
 import ast
+import functools
 from importlib.util import resolve_name
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 
 
+@functools.cache
 def is_module(name):
     path = ROOT.joinpath(*name.split("."))
     return path.is_dir() or path.with_suffix(".py").is_file()
 
 
+def statements(node):
+    """Yield all statements below `node`. Expressions are most of a tree, and hold no import."""
+    for field in ("body", "handlers", "cases", "orelse", "finalbody"):
+        for child in getattr(node, field, ()):
+            yield child
+            yield from statements(child)
+
+
 def imported_modules(source, package):
     """Map each module that `source` imports to whether it does so only for type checking."""
-    imported, nodes = {}, [*ast.walk(ast.parse(source))]
+    imported, nodes = {}, [*statements(ast.parse(source))]
     for_types = {
         inner
         for node in nodes
@@ -34,6 +44,7 @@ def imported_modules(source, package):
     return imported
 
 
+@functools.cache
 def import_graph(*packages):
     """Return `imported_modules` for each module of the packages."""
     graph = {}
