@@ -118,7 +118,9 @@ class Tree:
     # ---- changes
 
     def with_created(self, new: Checkpoint) -> "Tree":
-        frozen = replace(new, parent=self.current, layers=self.active)
+        others = self._active_on_other_disks(new)
+        layers = tuple(name for name in self.active if name not in others)
+        frozen = replace(new, parent=self.current, layers=layers)
         grown = replace(self, checkpoints=(*self.checkpoints, frozen))
         return grown.with_applied(frozen, new.id)
 
@@ -128,8 +130,21 @@ class Tree:
             Layer(layer_name(job, index), disk.path, self.layer_of(disk.path, checkpoint.layers))
             for index, disk in enumerate(checkpoint.spec.disks)
         )
-        active = tuple(layer.name for layer in new)
+        active = (*(layer.name for layer in new), *self._active_on_other_disks(checkpoint))
         return replace(self, current=checkpoint.id, layers=(*self.layers, *new), active=active)
+
+    def _active_on_other_disks(self, checkpoint: Checkpoint) -> list[str]:
+        """Return the active layers of the disks that the checkpoint lacks.
+
+        A VM from a restored database can run without a disk that it got after the backup. That
+        disk's newest data are in its layer, which must stay active until the VM has it again.
+        """
+        held = {file_key(disk.path) for disk in checkpoint.spec.disks}
+        return [
+            layer.name
+            for layer in self.layers
+            if layer.name in self.active and file_key(layer.disk) not in held
+        ]
 
     def with_renamed(self, id: int, name: str) -> "Tree":
         renamed = (

@@ -70,7 +70,9 @@ class RecordJobEnded(InternalPlan):
             row = replace(row, spec=with_created_disks(row.spec))
         elif is_committed and job.kind is JobKind.APPLY:
             row, puts = self._applied(core_state, row, job, worker)
-        row, deletes = _with_layered_disks(core_state, row)
+        deletes: tuple[str, ...] = ()
+        if job.kind is not JobKind.APPLY:  # an apply gives the VM exactly the checkpoint's disks
+            row, deletes = _with_layered_disks(core_state, row)
         return WriteSet(
             puts=((vm_key(vm.name), row.data()), *puts),
             deletes=deletes,

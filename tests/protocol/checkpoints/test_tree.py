@@ -63,6 +63,19 @@ def test_any_sequence_keeps_the_data_of_the_guest_and_of_every_checkpoint(steps)
     assert cleaned(tree.without(tree.subtree(0)[1:])).is_empty
 
 
+def test_disk_that_a_restored_vm_lacks_keeps_its_active_layer():
+    later = VmDisk("Volume1", "a/disk2.vhd", 512)
+    tree = created(Tree(), 1, replace(SPEC, disks=(*SPEC.disks, later)))
+    newest = tree.layer_of(later.path, tree.active)
+
+    tree = created(tree, 2)
+    assert newest not in tree.find(2).layers
+
+    tree = cleaned(tree.with_applied(tree.find(2), 3).without([2]))
+    assert tree.layer_of(later.path, tree.active) == newest
+    assert parse_tree(format_tree(tree), "tree.json") == tree
+
+
 def test_deleted_branch_point_keeps_its_layer_until_one_branch_is_left():
     tree = created(created(Tree(), 1), 2)
     tree = cleaned(tree.with_applied(tree.find(1), 3).without([1]))
