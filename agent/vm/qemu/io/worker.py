@@ -8,7 +8,6 @@ If QEMU refuses to stop the guest or to hand over its state, the worker reports 
 acknowledgement and keeps the guest, so that the migration or the save can be aborted.
 """
 
-import collections
 import contextlib
 import math
 import os
@@ -34,6 +33,7 @@ from agent.vm.io.worker import (
     SharedResources,
     WorkerConfig,
 )
+from agent.vm.qemu.boot_loop import BootLoopDetector
 from agent.vm.qemu.console_tail import ConsoleTail
 from agent.vm.qemu.device_state import DeviceState, decode_state, encode_state
 from agent.vm.qemu.io.device import DeviceContext
@@ -67,8 +67,6 @@ _CONTINUE_MAX_S = 8.0
 """How long a refused `cont` is repeated: less than the agent waits, to keep QEMU's reason."""
 
 _PING_INTERVAL_S = 1.0
-_RESETS_MAX, _RESETS_WINDOW_MS = 8, 5000
-"""So many resets in so much running time are a boot loop. One reboot can take two."""
 
 _HOLDS_THAT_SAVE = Hold.ATTEMPT | Hold.OPERATOR
 
@@ -127,7 +125,7 @@ class QemuWorker:
         """Begun before the pause, so that its setup is not part of the blackout."""
 
         self._is_loading = False
-        self._resets_ms: collections.deque[int] = collections.deque(maxlen=_RESETS_MAX)
+        self._boot_loop = BootLoopDetector()
         self._has_replied = False
 
     def run(self) -> int:
@@ -513,11 +511,7 @@ class QemuWorker:
         """Let the guest reboot in place, unless its kernel has panicked or does not boot."""
         if self._console.has_panic:
             raise Refused(f"The guest's kernel panicked. {self._console.describe()}")
-        self._resets_ms.append(self._steps)
-        if (
-            len(self._resets_ms) == _RESETS_MAX
-            and self._steps - self._resets_ms[0] < _RESETS_WINDOW_MS
-        ):
+        if self._boot_loop.on_reset(self._steps):
             raise Refused(
                 "The guest resets again and again: check its kernel, and give it more memory. "
                 f"{self._console.describe()}"
