@@ -355,10 +355,13 @@ def _parse_network(text: str) -> Network:
                 vms = [str(rest.pop(key, "")) for key in ("vms", "linux_vms")]
                 for vm_subnet in filter(None, vms):
                     ipaddress.ip_network(vm_subnet)
+                rate = rest.pop("rate_bytes_per_s", 0)
                 is_valid = not rest and all(isinstance(flag, bool) for flag in flags)
-                if name and role in ROLES and metric >= 0 and is_valid:
+                if name and role in ROLES and metric >= 0 and is_valid and isinstance(rate, int):
                     gateway, auto = map(bool, flags)
-                    return Network(NetworkName(name), subnet, role, metric, gateway, auto, *vms)
+                    return Network(
+                        NetworkName(name), subnet, role, metric, gateway, auto, vms[0], vms[1], rate
+                    )
     except ValueError:
         pass  # invalid JSON and an invalid subnet get the same error, below
     raise argparse.ArgumentTypeError(

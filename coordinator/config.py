@@ -29,6 +29,9 @@ class Network:
     linux_vms: str = ""
     """The subnet for the addresses of Linux VMs; empty if no VM switch serves this network."""
 
+    rate_bytes_per_s: int = 0
+    """The bandwidth of its links, which the nodes' adapters show; 0 if it is not limited."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CoordinatorConfig:

@@ -5,10 +5,13 @@ As on Windows, a name keeps the spelling that it was given and is compared witho
 
 import functools
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
 N = TypeVar("N", bound=str)
+
+DOMAIN = "hvlab.test"
+"""The domain of every node."""
 
 VM_NAME_CHARS_MAX = 100
 """Hyper-V's limit."""
@@ -97,6 +100,17 @@ def resolve(name: str, known: Iterable[str]) -> str:
     """
     matches = set(spellings(name, known))
     return matches.pop() if len(matches) == 1 else name
+
+
+def node_name(host: str, addresses: Mapping[str, Iterable[str]]) -> str:
+    """Return the name of the node with this full name or address, or else `host` itself.
+
+    `addresses` has those of each node.
+    """
+    for node, own in addresses.items():
+        if host in own or name_key(host.removesuffix(".")) == name_key(f"{node}.{DOMAIN}"):
+            return node
+    return host
 
 
 class NameIndex:

@@ -62,6 +62,9 @@ class Finished:
     missing_program: str = ""
     """A program that the node lacks. `as_script` records it as a gap."""
 
+    unsupported_call: str = field(default="", compare=False)
+    """A call that works on Windows. It is recorded likewise."""
+
 
 @dataclass(frozen=True, slots=True)
 class RunScript:
@@ -102,7 +105,8 @@ def as_script(plan: Plan) -> str:
             stdout, stderr = shlex.quote(plan.stdout), shlex.quote(plan.stderr)
             leave = f"exit {min(abs(plan.exit_code), 255)}"
             end = leave if plan.ends_line else f"({leave})"
-            record = _record_gap(plan.missing_program) if plan.missing_program else ""
+            record = _record_gap("Unknown", plan.missing_program)
+            record += _record_gap("Unsupported", plan.unsupported_call)
             return f"{{ {record}printf %s {stdout} && printf %s {stderr} >&2 && {end}; }}"
 
 
@@ -147,7 +151,8 @@ class _Planner:
         if name == "type" and len(arguments) == 1:
             return RunScript(f'{{ file={_open(arguments[0], "<")} && cat <"$file"; }}')
         if name == "cmd":
-            return _failed("this node's cmd.exe is not interactive: pass /c and a command")
+            failure = _failed("this node's cmd.exe is not interactive: pass /c and a command")
+            return replace(failure, unsupported_call="cmd without /c")
         if name in self.programs:
             return RunProgram(name, tuple(arguments))
         if allowed := self._allowed_program(name):
@@ -189,10 +194,9 @@ def _open(path: str, mode: str) -> str:
     return f"$(HVLAB_FILE={shlex.quote(path)} {_PWSH} -Command {code} </dev/null)"
 
 
-def _record_gap(program: str) -> str:
-    """Return a shell command that has PowerShell record the gap, with the calling script's line."""
-    code = shlex.quote("[Hvlab.CommandGaps]::RecordUnknown($env:HVLAB_FILE)")
-    return f"HVLAB_FILE={shlex.quote(program)} {_PWSH} -Command {code} </dev/null >/dev/null 2>&1; "
+def _record_gap(kind: str, call: str) -> str:
+    """Return a shell command that records `call` as a gap, or nothing if it is empty."""
+    return f'"$0/hvlab-record-gap" {kind} {shlex.quote(call)}; ' if call else ""
 
 
 def split_arguments(line: str) -> list[str]:

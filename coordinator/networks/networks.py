@@ -245,6 +245,7 @@ def networks_data(state: CoreState) -> tuple[Data, ...]:
             "auto_metric": network.auto_metric,
             "gateway": network.gateway,
             "csv": network.name == csv,
+            "rate_bytes_per_s": network.rate_bytes_per_s,
             "migration_rate_bytes_per_s": _rate_bytes_per_s(state, network.name),
             "interfaces": [
                 {

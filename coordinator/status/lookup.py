@@ -8,7 +8,7 @@ from coordinator.status import vm_table
 from coordinator.status.groups import vm_spellings
 from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.storage.disks import queries
-from protocol.naming import resolve
+from protocol.naming import node_name, resolve
 
 NEIGHBOURS = 25
 """How many names on either side of an unknown one are compared with it for a suggestion."""
@@ -23,6 +23,11 @@ def _nodes(snapshot: StatusSnapshot, name: str) -> list[str]:
         return [name]
     connected = _column(snapshot.installations, "node") + _column(snapshot.available, "name")
     return [*snapshot.node_names, *connected]
+
+
+def _node_addresses(snapshot: StatusSnapshot) -> dict[str, Iterable[str]]:
+    members = {row["name"]: row["addresses"].values() for row in snapshot.nodes}
+    return members | {row["node"]: row["addresses"].values() for row in snapshot.installations}
 
 
 def _volumes(snapshot: StatusSnapshot, _: str) -> list[str]:
@@ -44,8 +49,10 @@ CANDIDATES: Mapping[str, Callable[[StatusSnapshot, str], Sequence[str]]] = {
 def stored_name(snapshot: StatusSnapshot, kind: str, name: str) -> str:
     """Return the stored spelling of `name`, or `name` itself if it is unknown or ambiguous.
 
-    A network's display name gives the topology's name.
+    A network's display name gives the topology's name, and a node's full name or address its name.
     """
+    if kind == "node" and "." in name and name not in snapshot.state.cache.nodes:
+        name = node_name(name, _node_addresses(snapshot))
     resolved = resolve(name, CANDIDATES[kind](snapshot, name))
     networks = snapshot.networks if kind == "network" else ()
     return next((row["name"] for row in networks if row["display_name"] == resolved), resolved)

@@ -11,7 +11,7 @@ from coordinator.store.prediction_row import Prediction
 from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.store.serialization import Data, StoredSpec
 from coordinator.store.transfer_rows import Transfer
-from coordinator.store.vhd_rows import DetachedVhdRow
+from coordinator.store.vhd_rows import DetachedVhdRow, Mount
 from protocol.checkpoints.tree import Tree
 from protocol.failure_causes import cause_of_released_reason
 from protocol.messages import RoundRecord
@@ -398,6 +398,9 @@ class VmRow(Record):
 
     hot_plug: HotPlug | None = None
     """None unless the VM is live: its next start follows the row anyway."""
+
+    mounts: tuple[Mount, ...] = ()
+    """The mounts of its disks, which keep it from starting."""
 
     def __post_init__(self) -> None:
         """Reset the fields whose condition has ended, so that no plan has to remember them."""

@@ -58,6 +58,18 @@ class DetachedVhdRow(CheckedRecord):
 
 
 @dataclass(frozen=True, slots=True)
+class Mount:
+    """A node's mount of the disk of a VM. `disk` is the disk's `path_key`.
+
+    It holds only while the incarnation is in the view, and the VM has the disk.
+    """
+
+    disk: str
+    node: NodeName
+    incarnation: Incarnation
+
+
+@dataclass(frozen=True, slots=True)
 class VhdChange:
     """Whoever has the disk `old` gets `new` instead. Without `old`, `new` becomes detached.
 

@@ -28,7 +28,7 @@ from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id
 from protocol.io.log_rotation import old_log
-from protocol.naming import resolve
+from protocol.naming import node_name, resolve
 from protocol.units import plural
 from protocol.windows.personalities import Personality
 
@@ -83,6 +83,7 @@ def as_in_lab(record: LabRecord, name: str) -> str:
         store.name for store in record.stores
     ]
     networks = [network for node in record.nodes for network in node.addresses]
+    name = node_name(name, {node.name: node.addresses.values() for node in record.nodes})
     return resolve(name, ("coordinator", "san", *programs, *networks))
 
 

@@ -131,6 +131,7 @@ class Programs:
                 "gateway": network.gateway,
                 "auto_metric": network.metric is None,
                 **({"vms": vms[name].subnet} if vms and name in vms else {}),
+                **({"rate_bytes_per_s": network.rate} if network.rate else {}),
                 **({"linux_vms": guests[name].subnet} if name in guests else {}),
             }
             for name, network in topology.networks.items()

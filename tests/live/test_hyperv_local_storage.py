@@ -94,15 +94,15 @@ def test_read_only_mount_allows_compacting_and_keeps_the_lock(ps):
     quiet(ps, r"Dismount-VHD C:\r.vhdx; Remove-Item C:\r.vhdx")
 
 
-def test_read_only_mount_of_a_vms_disk_works_and_is_a_gap(ps):
-    quiet(ps, r"$null = New-VHD C:\o.vhdx 4MB; $null = New-VM owner 2MB -VHDPath C:\o.vhdx")
-    assert error_of(ps, r"Mount-VHD C:\o.vhdx -NoDriveLetter")[0] == "vhd-attached"
+def test_disk_of_a_vm_can_be_mounted_only_while_the_vm_is_off(ps):
+    quiet(ps, r"$null = New-VHD C:\o.vhdx 4MB; New-VM owner 2MB -VHDPath C:\o.vhdx | Start-VM")
+    assert "owner" in error_of(ps, r"Mount-VHD C:\o.vhdx -ReadOnly")[1]
 
-    result = ps.run(r"""Mount-VHD C:\o.vhdx -ReadOnly -NoDriveLetter; Optimize-VHD C:\o.vhdx
-        Dismount-VHD C:\o.vhdx; Remove-VM owner -Force""")
+    result = ps.run(r"""Stop-VM owner -TurnOff; Mount-VHD C:\o.vhdx -ReadOnly
+        Optimize-VHD C:\o.vhdx; Dismount-VHD C:\o.vhdx; Remove-VM owner -Force""")
 
     assert result.errors == []
-    assert [(gap["line"], gap["kind"]) for gap in result.gaps] == [(1, "missing")]
+    assert result.gaps == []
 
 
 @pytest.mark.parametrize(("name", "gaps"), [("huge.vhdx", ["New-VHD"]), ("huge.vhd", [])])

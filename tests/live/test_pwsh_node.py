@@ -270,7 +270,7 @@ def test_part_of_windows_that_is_left_out_is_named_in_the_error(ps, script, name
     [
         ("Test-NetConnection node2 SMB -InformationLevel Quiet", "5985"),
         ("Test-NetConnection elsewhere -InformationLevel Quiet", "only the lab's nodes"),
-        (r"Test-Path HKLM:\SOFTWARE\Vendor", "not modelled"),
+        (r"Test-Path HKLM:\SOFTWARE\Microsoft\Unheard", "not modelled"),
     ],
 )
 def test_negative_answer_that_windows_might_not_give_warns(ps, question, named):

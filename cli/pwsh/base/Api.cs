@@ -54,7 +54,7 @@ public sealed class Api
     {
         if (Node.MeansLocal(cluster)) return Session;
         var clusters = Lab.List($"/clusters").ToList();
-        var name = Node.WithoutDomain(cluster);
+        var name = clusters.Exists(row => row.Str("name") == cluster) ? cluster : Node.PlainName(cluster);
         var found = clusters.Find(row => Names.Same(row.Str("name"), cluster) || Names.Same(row.Str("name"), name))
             ?? clusters.Find(row => HasNode(row, name))
             ?? throw HvlabException.Unknown("unknown-cluster", "cluster", cluster, clusters.Select(row => row.Str("name")));

@@ -31,6 +31,17 @@ static class Internals
     public static Dictionary<string, SessionStateProviderEntry> CachedProviders(Assembly assembly) =>
         ((Lazy<ConcurrentDictionary<Assembly, Dictionary<string, SessionStateProviderEntry>>>)Field(SnapInHelpers, "s_providerCache").GetValue(null)).Value[assembly];
 
+    /// <summary>Remove the running runspace's format views with this name, until its formats are next loaded.</summary>
+    public static void RemoveView(string name)
+    {
+        var database = Get(Get(Get(Runspace.DefaultRunspace, "ExecutionContext"), "FormatDBManager"), "Database");
+        if (database == null) return;
+        var section = Field(database.GetType(), "viewDefinitionsSection").GetValue(database);
+        var views = (IList)Field(section.GetType(), "viewDefinitionList").GetValue(section);
+        var nameOfView = Field(views.GetType().GenericTypeArguments[0], "name");
+        foreach (var view in views.Cast<object>().Where(view => name.Equals(nameOfView.GetValue(view))).ToList()) views.Remove(view);
+    }
+
     /// <summary>Add a provider, with its drives, to a runspace that is open.</summary>
     public static void AddProvider(SessionState session, SessionStateProviderEntry provider)
     {

@@ -27,7 +27,21 @@ public static class Node
     public static bool MeansLocal(string name) => name is null or "" or "." or "127.0.0.1" or "::1" || Names.Same(name, "localhost");
 
     public static string WithoutDomain(string name) =>
-        name.EndsWith("." + Domain, StringComparison.OrdinalIgnoreCase) ? name[..^(Domain.Length + 1)] : name;
+        name.TrimEnd('.') is var full && full.EndsWith("." + Domain, StringComparison.OrdinalIgnoreCase) ? full[..^(Domain.Length + 1)] : name;
+
+    /// <summary>The plain name of the node or cluster that has this full name or address. Any other text stays as it is.</summary>
+    public static string PlainName(string host)
+    {
+        if (!host.Contains('.') || !System.Net.IPAddress.TryParse(host, out _)) return WithoutDomain(host);
+        bool HasAddress(JsonNode row) => row["addresses"] is JsonObject addresses && addresses.Any(one => one.Value?.ToString() == host);
+        if (Installations().Find(HasAddress) is { } running) return running.Str("node");
+        foreach (var cluster in Api.Lab.List($"/clusters").Select(row => Api.For(row.Str("name"))))
+        {
+            if (cluster.List($"/nodes").FirstOrDefault(HasAddress) is { } member) return member.Str("name");
+            if (cluster.Get($"/cluster") is var row && row.Str("address") == host) return row.Str("name");
+        }
+        return host;
+    }
 
     /// <summary>The setup of each node that is running.</summary>
     public static List<JsonNode> Installations() => Api.Lab.List($"/installations").ToList();
@@ -44,10 +58,9 @@ public static class Node
     public static string Find(string computerName)
     {
         if (MeansLocal(computerName)) return Current;
-        var name = WithoutDomain(computerName);
+        var name = PlainName(computerName);
         var running = Installations();
-        var found = running.Find(row => Names.Same(row.Str("node"), name))
-            ?? running.Find(row => row["addresses"] is JsonObject addresses && addresses.Any(one => one.Value?.ToString() == name));
+        var found = running.Find(row => Names.Same(row.Str("node"), name));
         if (found != null) return found.Str("node");
         var clusters = Api.Lab.List($"/clusters").ToList();
         var members = clusters.SelectMany(row => row.Rows("nodes")).Select(row => row.Str("name")).ToList();

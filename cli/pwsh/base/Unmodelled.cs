@@ -25,6 +25,15 @@ public static class Unmodelled
         return null;
     }
 
+    /// <summary>As Read, for a property that lists show: it counts only if the script names it.</summary>
+    public static void ReadIfNamed(object owner, string property, string why)
+    {
+        var name = $"{TypeName(owner)}.{property}";
+        var message = $"{name} is not modelled by hvlab{Because(why)}";
+        Gaps.RecordIfNamed(new(GapKind.Missing, name, message), property);
+        if (ScriptWatch.Mentions(property) && !IsSerializing()) Warn(message);
+    }
+
     /// <summary>Whether remoting or Export-Clixml is reading all properties. The copy then says what it lacks.</summary>
     static bool IsSerializing() =>
         new System.Diagnostics.StackTrace().GetFrames().Any(frame => frame.GetMethod()?.DeclaringType?.Name == "InternalSerializer");

@@ -8,6 +8,7 @@ case $(printf %s "$*" | tr 'A-Z-' 'a-z/') in
         'NT AUTHORITY\Authenticated Users' S-1-5-11 'Mandatory Label\High Mandatory Level' S-1-16-12288
     ;;
 *)
+    "${0%/*}/hvlab-record-gap" Unsupported "whoami $*"
     echo "whoami: $* is not supported by hvlab: use no option, /upn or /groups" >&2
     exit 1
     ;;

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from cli.pwsh.io.cache import cache_folder, locked
 from cli.pwsh.io.install import OFFLINE, REMEDY, NoPowerShell, require_pwsh
+from protocol.naming import DOMAIN
 
 PACKAGE = Path(__file__).resolve().parent.parent
 BASE, MODULES, PROGRAMS = PACKAGE / "base", PACKAGE / "modules", PACKAGE / "bin"
@@ -22,9 +23,9 @@ SHADOWED_PROGRAMS = {
     "shutdown.sh": ("shutdown", "shutdown.exe", "reboot", "poweroff", "halt"),
     "cmd.sh": ("cmd", "cmd.exe"),
     "hostname.sh": ("hostname", "hostname.exe"),
+    "record-gap.sh": ("hvlab-record-gap",),
     "whoami.sh": ("whoami", "whoami.exe"),
 }
-DOMAIN = "hvlab.test"
 PROFILE = r"C:\Users\Administrator"
 WINDOWS_VARIABLES = {
     "ALLUSERSPROFILE": r"C:\ProgramData",

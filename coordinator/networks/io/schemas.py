@@ -68,6 +68,7 @@ class Network(NetworkInStatus):
     auto_metric: bool
     gateway: bool = Field(description="the subnet has a default gateway")
     csv: bool = Field(description="the network currently carries cluster and CSV traffic")
+    rate_bytes_per_s: int = Field(description="the topology's bandwidth of its links; 0 if none")
     migration_rate_bytes_per_s: int = Field(
         description="limit for all migrations of one node on this network; 0 for none"
     )

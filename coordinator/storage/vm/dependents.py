@@ -73,6 +73,8 @@ def write_blocker(state: CoreState, spec: VmSpec) -> str:
             return f"its disk {_parent_clause(disk, disks)}, which a write would destroy"
         if reason := preconditions.disk_job_reason(state, disk, is_changed=True):
             return reason
+        if node := usage.mounted_on(state, disk):
+            return f"{_name(disk)} is mounted on node {node}"
     return ""
 
 

@@ -93,7 +93,14 @@ def vhd_at(state: CoreState, volume: VolumeName, path: str) -> Vhd | None:
 def mounted_on(state: CoreState, disk: VmDisk) -> NodeName | None:
     row = queries.volume_row(state, disk.volume)
     vhd = None if row is None else state.cache.detached_vhds.get(f"{row.id}/{disk.path}")
-    return vhd.mount[0] if vhd and vhd.mount and state.in_committed_view(*vhd.mount) else None
+    mounts = [vhd.mount] if vhd and vhd.mount else []
+    for vm in state.cache.vm_index.by_disk_top[top_key(disk.path)]:
+        mounts += [
+            (mount.node, mount.incarnation)
+            for mount in vm.mounts
+            if mount.disk == path_key(disk.volume, disk.path)
+        ]
+    return next((mount[0] for mount in mounts if state.in_committed_view(*mount)), None)
 
 
 def check_unlocked(state: CoreState, disk: VmDisk, is_changed: bool = True) -> Declined | None:

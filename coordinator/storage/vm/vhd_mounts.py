@@ -10,11 +10,15 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.requests import Declined, Request
 from coordinator.storage.vm import dependents, usage, vhds
+from coordinator.store.disk_rows import DiskRow
+from coordinator.store.indexes import path_key
+from coordinator.store.rows import vm_key
+from coordinator.store.vhd_rows import Mount
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from protocol.error_codes import ErrorCode
-from protocol.names import NodeName
+from protocol.names import DiskFile, Incarnation, NodeName
 from protocol.vm_files import node_of
 
 
@@ -43,22 +47,32 @@ class MountVhdPlan(Operation[MountVhd]):
             if node_of(row.volume) not in (None, node):
                 message = f"{path} is on another node's drive: mount it there."
                 return Declined(ErrorCode.LOCAL_STORAGE, message)
-            if vhd.vm and dependents.check_changeable(core_state, vhd.disk, "mounted") is None:
-                message = (
-                    f"hvlab cannot lock {path} for a mount, because it is attached to VM {vhd.vm}: "
-                    "remove it from there first."
-                )
-                return Declined(ErrorCode.VHD_ATTACHED, message, is_lab_limit=True)
-            if isinstance(free := vhds.find_detached(core_state, path, "mounted"), Declined):
-                return free
+            if refusal := dependents.check_changeable(core_state, vhd.disk, "mounted"):
+                return refusal
+            if vhd.disk.file is DiskFile.MISSING:
+                message = f"{path} does not exist, although VM {vhd.vm} names it: restore the file."
+                return Declined(ErrorCode.DISK_MISSING, message)
             mount = (node, agent.incarnation)
         elif usage.mounted_on(core_state, vhd.disk) != node:
             message = f"{path} is not mounted on node {node}, so there is nothing to dismount."
             return Declined(ErrorCode.VHD_NOT_MOUNTED, message)
-        changed = replace(core_state.cache.detached_vhds[f"{row.id}/{vhd.path}"], mount=mount)
         change = f"mounted on node {node}" if mount else f"dismounted from node {node}"
         log_entry = entries.vhd_changed(usage.full_path(core_state, row, vhd.path), change)
-        return WriteSet(puts=((changed.key, changed.data()),), log_entries=(log_entry,))
+        return WriteSet(puts=(_put(core_state, row, vhd, mount),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return vhds.describe(state, self.body.path)
+
+
+def _put(
+    state: CoreState, row: DiskRow, vhd: usage.Vhd, mount: tuple[NodeName, Incarnation] | None
+) -> tuple[str, dict[str, Any]]:
+    """Return the write of the row that lists the disk: its own, or that of its VM."""
+    if vhd.vm is None:
+        detached = replace(state.cache.detached_vhds[f"{row.id}/{vhd.path}"], mount=mount)
+        return detached.key, detached.data()
+    vm, key = state.cache.vms[vhd.vm], path_key(vhd.disk.volume, vhd.disk.path)
+    mounts = [other for other in vm.mounts if other.disk != key]
+    if mount is not None:
+        mounts.append(Mount(key, *mount))
+    return vm_key(vm.name), replace(vm, mounts=tuple(mounts)).data()

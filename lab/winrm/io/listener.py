@@ -8,12 +8,12 @@ import ssl
 from collections.abc import Callable
 from ipaddress import IPv4Address
 
-from cli.pwsh.io.launch import DOMAIN
 from lab.errors import LabError
 from lab.home import WINRM_HOST, LabRecord, locked
 from lab.hosts import certificates
 from lab.hosts.folders import load_or_create_ca, write_private
 from protocol.io.tls import is_certificate_alert, reason_of, server_context
+from protocol.naming import DOMAIN
 
 TLS_HANDSHAKE = b"\x16"
 """The first byte of a TLS connection. No HTTP method starts with it."""

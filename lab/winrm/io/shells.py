@@ -248,7 +248,7 @@ class WinrsShell(Shell):
         )
         output = self._add_output(command.command_id, divisible=True)
         match plan:
-            case Finished() if not plan.missing_program:
+            case Finished() if not (plan.missing_program or plan.unsupported_call):
                 output.add("stdout", plan.stdout.encode())
                 output.add("stderr", plan.stderr.encode())
                 output.exit_code = plan.exit_code

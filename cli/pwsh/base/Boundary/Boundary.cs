@@ -45,6 +45,7 @@ static class Boundary
         {
             if (((lookup.Command as AliasInfo)?.ResolvedCommand ?? lookup.Command) is CmdletInfo cmdlet)
                 Try("cmdlets take a share for a Linux path", () => PathParameters.Prepare(cmdlet));
+            if (lookup.Command is CmdletInfo { Verb: "Out" or "Format", Noun: not "Null" }) Try("files are listed with Unix modes", Views.UseWindowsFileView);
         };
         session.InvokeCommand.CommandNotFoundAction += (_, lookup) =>
         {

@@ -8,8 +8,8 @@ public static class PathProperties
 {
     static readonly (string Type, string[] Properties)[] Table =
     [
-        ("System.IO.FileInfo", [nameof(FullName), nameof(Name), nameof(DirectoryName), nameof(Directory), nameof(ToString)]),
-        ("System.IO.DirectoryInfo", [nameof(FullName), nameof(Name), nameof(Parent), nameof(Root), nameof(ToString)]),
+        ("System.IO.FileInfo", [nameof(FullName), nameof(Name), nameof(DirectoryName), nameof(Directory), nameof(ToString), nameof(Mode), nameof(ModeWithoutHardLink)]),
+        ("System.IO.DirectoryInfo", [nameof(FullName), nameof(Name), nameof(Parent), nameof(Root), nameof(ToString), nameof(Mode), nameof(ModeWithoutHardLink)]),
         ("System.Management.Automation.PathInfo", [nameof(Path), nameof(ProviderPath), nameof(ToString)]),
         ("Microsoft.PowerShell.Commands.FileHashInfo", [nameof(Path)]),
         ("Microsoft.PowerShell.Commands.MatchInfo", [nameof(Path)]),
@@ -38,6 +38,18 @@ public static class PathProperties
     public static string ProviderPath(PSObject item) => Boundary.Show(((PathInfo)item.BaseObject).ProviderPath);
     public static string Path(PSObject item) => Boundary.Show((string)item.BaseObject.GetType().GetProperty("Path").GetValue(item.BaseObject));
     public static string ToString(PSObject item) => Boundary.Show(item.BaseObject.ToString());
+
+    public static string ModeWithoutHardLink(PSObject item) => Mode(item);
+
+    /// <summary>As Windows PowerShell shows it. Every file has the archive attribute, as one that was never backed up.</summary>
+    public static string Mode(PSObject item)
+    {
+        var file = (FileSystemInfo)item.BaseObject;
+        if (FullName(item) is ['/', ..]) return Microsoft.PowerShell.Commands.FileSystemProvider.Mode(item);
+        char Flag(FileAttributes attribute, char letter) => file.Attributes.HasFlag(attribute) ? letter : '-';
+        var kind = file is DirectoryInfo ? "d-" : "-a";
+        return $"{kind}{Flag(FileAttributes.ReadOnly, 'r')}{Flag(FileAttributes.Hidden, 'h')}-{Flag(FileAttributes.ReparsePoint, 'l')}";
+    }
 
     static bool IsRoot(PSObject item) => FullName(item) is var path && (path is [_, ':', '\\']
         || NetworkPaths.IsNetworkPath(path) && WindowsPath.GetPathRoot(path) == path.TrimEnd('\\'));

@@ -13,6 +13,7 @@ public static class StandIns
     static readonly Dictionary<string, Type> table = new()
     {
         ["System.Diagnostics.EventLog"] = typeof(Events.EventLogMethods),
+        ["System.DirectoryServices.ActiveDirectory.Domain"] = typeof(Domain),
         ["System.IO.Path"] = typeof(WindowsPath),
         ["System.Net.Dns"] = typeof(NodeDns),
         ["System.Net.NetworkInformation.NetworkInterface"] = typeof(NetworkInterfaces),

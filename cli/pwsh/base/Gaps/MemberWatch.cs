@@ -88,6 +88,7 @@ public static class MemberWatch
     internal static Gap Lacking(string owner, string member)
     {
         if (Optional.Contains(member)) return null;
+        if (owner.Contains('\\') && Windows.OwnKeys.Covers(Windows.Registry.BelowHive(owner).TrimStart('\\'))) return null;
         var name = owner.Contains('\\') ? $@"{owner}\{member}" : $"{owner.Split('.', '/')[^1]}.{member}";
         // The catalogue has all properties of its types, but not their methods.
         var isProperty = ScriptPlace.RunningStatement()?.Text.Contains($".{member}(", StringComparison.OrdinalIgnoreCase) != true;

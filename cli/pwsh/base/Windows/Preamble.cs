@@ -16,7 +16,7 @@ static class Preamble
             "Get-ExecutionPolicy" => typeof(GetExecutionPolicyCommand),
             "Set-ExecutionPolicy" => typeof(SetExecutionPolicyCommand),
             "Unblock-File" => typeof(UnblockFileCommand),
-            _ => null,
+            var name => TranscriptCommand.Replacing(name),
         };
         if (replacement != null) lookup.Command = new CmdletInfo(lookup.Command.Name, replacement);
     }

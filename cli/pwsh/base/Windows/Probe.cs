@@ -9,6 +9,17 @@ public sealed record Probe(string Name, string Node, IPAddress Address, JsonNode
 {
     public const int Rpc = 135, WinRM = 5985;
 
+    /// <summary>The guest that answers to the name, if no node does.</summary>
+    public Guest Guest { get; private init; }
+
+    public bool IsInLab => Node != null || Guest != null;
+
+    public static Probe OfNodeOrGuest(string name)
+    {
+        var probe = Of(name);
+        return probe.Node == null && Guest.Find(name) is { } guest ? probe with { Guest = guest, Address = guest.Address } : probe;
+    }
+
     public static Probe Of(string name)
     {
         var cluster = Api.Lab.List($"/clusters").FirstOrDefault(row => Names.Same(row.Str("name"), Hvlab.Node.WithoutDomain(name ?? "")));
@@ -24,7 +35,13 @@ public sealed record Probe(string Name, string Node, IPAddress Address, JsonNode
     /// <summary>Why a connection to the TCP port would fail, or for port 0 a ping. Null if it would succeed.</summary>
     public string Problem(int port = 0)
     {
-        if (Node == null) return $"there is no node '{Name}', and hvlab reaches only the lab's nodes";
+        if (Guest != null && (port == 0 || Guest.Problem != null)) return Guest.Problem;
+        if (Node == null)
+        {
+            var limit = Guest == null ? $"there is no node '{Name}', and hvlab reaches only the lab's nodes and guests" : "hvlab does not probe the ports of a guest";
+            Gaps.Record(GapKind.Missing, Name, $"The answer of {Name} is unknown: {limit}.");
+            return limit;
+        }
         if (Installation == null) return $"{Node} does not answer: it is off or cut off from the network";
         var ports = Ports().Order().ToList();
         return port == 0 || ports.Contains(port) ? null : $"{Node} serves only the TCP ports {string.Join(", ", ports)}";

@@ -1,10 +1,11 @@
 using System.Collections.ObjectModel;
 using System.Management.Automation.Provider;
+using RegistryValueKind = Microsoft.Win32.RegistryValueKind;
 using Values = System.Collections.Generic.Dictionary<string, object>;
 
 namespace Hvlab.Windows;
 
-/// <summary>A key of a node's HKEY_LOCAL_MACHINE, which is read-only. In scripts it stands for Microsoft.Win32.RegistryKey.</summary>
+/// <summary>A key of a node's HKEY_LOCAL_MACHINE. Only OwnKeys can be written. In scripts it stands for Microsoft.Win32.RegistryKey.</summary>
 public sealed class RegistryKey : IDisposable
 {
     internal const string Hive = "HKEY_LOCAL_MACHINE";
@@ -58,10 +59,18 @@ public sealed class RegistryKey : IDisposable
 
     readonly Machine machine;
     readonly string path;
-    readonly Values values;
+    readonly Values builtIn;
 
-    RegistryKey(Machine machine, string path, Values values) =>
-        (this.machine, this.path, this.values) = (machine, path, new(values, StringComparer.OrdinalIgnoreCase));
+    RegistryKey(Machine machine, string path, Values values) => (this.machine, this.path, builtIn) = (machine, path, values);
+
+    OwnKeys Own => new(NodeOf(machine));
+    List<OwnKeys.Value> OwnValues => OwnKeys.Covers(path) ? Own.Find(path)?.Values ?? [] : [];
+    Values Current => new(builtIn.Concat(OwnValues.ToDictionary(value => value.Name, value => value.Read())), StringComparer.OrdinalIgnoreCase);
+
+    string PathOf(string name) => string.Join('\\', $@"{path}\{name}".Split(['\\', '/'], StringSplitOptions.RemoveEmptyEntries));
+
+    /// <summary>The path of a key below this one, which must be one that scripts can change.</summary>
+    internal string WritablePath(string name = "") => OwnKeys.Covers(PathOf(name)) ? PathOf(name) : throw ReadOnly();
 
     public static RegistryKey OpenBaseKey(Microsoft.Win32.RegistryHive hive, Microsoft.Win32.RegistryView view) => OpenRemoteBaseKey(hive, null);
 
@@ -73,14 +82,15 @@ public sealed class RegistryKey : IDisposable
         return new(new(Node.Installation(Node.Resolve(computerName)).Str("node")), "", []);
     }
 
-    internal static HvlabException ReadOnly() => new("unsupported", "hvlab's registry is read-only", ErrorCategory.PermissionDenied);
+    internal static HvlabException ReadOnly() => new("unsupported",
+        @"Windows' own keys are read-only in hvlab: scripts can write only to keys of their own, such as HKLM:\SOFTWARE\Contoso", ErrorCategory.PermissionDenied);
 
     /// <summary>The key, or null. That warns, unless Windows would not have the key either.</summary>
     public RegistryKey OpenSubKey(string name, bool writable = false)
     {
-        if (writable) throw ReadOnly();
-        var wanted = string.Join('\\', $@"{path}\{name}".Split(['\\', '/'], StringSplitOptions.RemoveEmptyEntries));
+        var wanted = PathOf(name);
         if (wanted == "") return this;
+        if (OwnKeys.Covers(wanted)) return Own.Find(wanted) is { } own ? new(machine, own.Path, []) : null;
         if (Keys.TryGetValue(wanted, out var read)) return read(machine) is { } found ? new(machine, wanted, found) : null;
         if (Keys.Keys.Any(key => IsBelow(key, wanted))) return new(machine, wanted, []);
         if (!IsModelled(wanted))
@@ -89,33 +99,56 @@ public sealed class RegistryKey : IDisposable
     }
 
     /// <summary>Whether hvlab has the key, or knows that Windows would lack it too.</summary>
-    internal static bool IsModelled(string wanted) => Keys.ContainsKey(wanted) || Keys.Keys.Any(key => IsBelow(key, wanted))
+    internal static bool IsModelled(string wanted) => OwnKeys.Covers(wanted) || Keys.ContainsKey(wanted) || Keys.Keys.Any(key => IsBelow(key, wanted))
         || IsBelow(wanted, $@"{Windows}\Component Based Servicing") || IsBelow(wanted, $@"{Windows}\WindowsUpdate");
 
-    static bool IsBelow(string key, string parent) => parent == "" || key.StartsWith(parent + '\\', StringComparison.OrdinalIgnoreCase);
+    internal static bool IsBelow(string key, string parent) => parent == "" || key.StartsWith(parent + '\\', StringComparison.OrdinalIgnoreCase);
 
     public string Name => $@"{Hive}\{path}".TrimEnd('\\');
     public string[] Property => GetValueNames();
-    public string[] GetValueNames() => [.. values.Keys];
+    public string[] GetValueNames() => [.. Current.Keys];
 
     public object GetValue(string name, object defaultValue = null)
     {
         NoteIfLacking(name ?? "");
-        return values.GetValueOrDefault(name ?? "", defaultValue);
+        return Current.GetValueOrDefault(name ?? "", defaultValue);
     }
 
     /// <summary>Record a value that Windows may have. Those that say that a restart is pending are rightly absent.</summary>
     internal void NoteIfLacking(string name)
     {
-        if (!values.ContainsKey(name) && !name.Contains('*') && !name.StartsWith("PendingFileRename", StringComparison.OrdinalIgnoreCase))
+        if (!OwnKeys.Covers(path) && !Current.ContainsKey(name) && !name.Contains('*') && !name.StartsWith("PendingFileRename", StringComparison.OrdinalIgnoreCase))
             Gaps.Record(GapKind.Missing, $@"{Name}\{name}", $"The value {name} of {Name} is not modelled by hvlab.");
     }
 
     public string[] GetSubKeyNames() => [.. Keys.Where(key => IsBelow(key.Key, path) && key.Value(machine) != null)
-        .Select(key => key.Key[path.Length..].TrimStart('\\').Split('\\')[0]).Distinct()];
+        .Select(key => key.Key).Concat(Own.Paths.Where(own => IsBelow(own, path)))
+        .Select(key => key[path.Length..].TrimStart('\\').Split('\\')[0]).Distinct()];
 
-    public void SetValue(params object[] arguments) => throw ReadOnly();
-    public RegistryKey CreateSubKey(params object[] arguments) => throw ReadOnly();
+    /// <summary>The kind of a value that a script has set, or Unknown.</summary>
+    internal RegistryValueKind KindOf(string name) => OwnValues.Find(value => Names.Same(value.Name, name))?.Kind ?? RegistryValueKind.Unknown;
+
+    public void SetValue(string name, object value, RegistryValueKind kind = RegistryValueKind.Unknown) => Own.SetValue(WritablePath(), name ?? "", value, kind);
+
+    public void DeleteValue(string name, bool throwOnMissingValue = true)
+    {
+        WritablePath();
+        if (Current.ContainsKey(name)) Own.RemoveValue(path, name);
+        else if (throwOnMissingValue) throw new HvlabException("unknown-value", $"Property {name} does not exist at path {Name}.", ErrorCategory.InvalidArgument, name);
+    }
+
+    public RegistryKey CreateSubKey(string name, params object[] options)
+    {
+        Own.Create(WritablePath(name));
+        return OpenSubKey(name);
+    }
+
+    public void DeleteSubKeyTree(string name, bool throwOnMissingSubKey = true)
+    {
+        if (Own.Find(WritablePath(name)) != null) Own.Remove(PathOf(name));
+        else if (throwOnMissingSubKey) throw new HvlabException("PathNotFound", $@"{Name}\{name} does not exist.", ErrorCategory.ObjectNotFound, name);
+    }
+
     public void Close() { }
     public void Dispose() { }
     public override string ToString() => Name;
@@ -128,13 +161,17 @@ public static class Registry
 
     public static object GetValue(string key, string name, object defaultValue) => Open(key)?.GetValue(name, defaultValue);
 
-    internal static RegistryKey Open(string key) =>
-        LocalMachine.OpenSubKey(System.Text.RegularExpressions.Regex.Replace(key, $@"(?i)^[\\/]?({RegistryKey.Hive}|HKLM)\b", ""));
+    public static void SetValue(string key, string name, object value, RegistryValueKind kind = RegistryValueKind.Unknown) =>
+        LocalMachine.CreateSubKey(BelowHive(key)).SetValue(name, value, kind);
+
+    internal static RegistryKey Open(string key) => LocalMachine.OpenSubKey(BelowHive(key));
+
+    internal static string BelowHive(string key) => System.Text.RegularExpressions.Regex.Replace(key, $@"(?i)^[\\/]?({RegistryKey.Hive}|HKLM)\b", "");
 }
 
 /// <summary>The drive HKLM:.</summary>
 [CmdletProvider(Name, ProviderCapabilities.ShouldProcess)]
-public sealed class RegistryProvider : NavigationCmdletProvider, IPropertyCmdletProvider
+public sealed class RegistryProvider : NavigationCmdletProvider, IDynamicPropertyCmdletProvider
 {
     public const string Name = "Registry";
 
@@ -182,31 +219,101 @@ public sealed class RegistryProvider : NavigationCmdletProvider, IPropertyCmdlet
             try
             {
                 foreach (var name in Names.Select(key.GetValueNames(), name => name, pattern, "unknown-value", $"value of {key} in hvlab named"))
-                    found.Properties.Add(new PSNoteProperty(name, key.GetValue(name)));
+                    found.Properties.Add(new PSNoteProperty(name == "" ? "(default)" : name, key.GetValue(name)));
             }
             catch (HvlabException error) { WriteError(error.ToErrorRecord()); }
         }
         if (found.Properties.Any()) WritePropertyObject(found, path);
     }
 
-    void Refuse()
+    /// <summary>Make a change, or write the error.</summary>
+    void Change(string path, string action, Action change)
     {
-        var error = RegistryKey.ReadOnly();
-        Gaps.Record(GapKind.Missing, "HKLM:", error.Message);
-        error.IsGapRecorded = true;
-        WriteError(error.ToErrorRecord());
+        try
+        {
+            Registry.LocalMachine.WritablePath(Registry.BelowHive(path));
+            if (ShouldProcess(path, action)) change();
+        }
+        catch (HvlabException error)
+        {
+            if (error.Code == "unsupported")
+            {
+                Gaps.Record(GapKind.Missing, "HKLM:", error.Message);
+                error.IsGapRecorded = true;
+            }
+            WriteError(error.ToErrorRecord());
+        }
     }
 
-    protected override void NewItem(string path, string type, object value) => Refuse();
-    protected override void RemoveItem(string path, bool recurse) => Refuse();
-    public void SetProperty(string path, PSObject value) => Refuse();
-    public void ClearProperty(string path, Collection<string> names) => Refuse();
+    /// <summary>As on Windows, -Force creates the parents, and replaces a key with an empty one.</summary>
+    protected override void NewItem(string path, string type, object value) => Change(path, "New Item", () =>
+    {
+        var (hive, name) = (Registry.LocalMachine, Registry.BelowHive(path));
+        if (Force) hive.DeleteSubKeyTree(name, throwOnMissingSubKey: false);
+        else if (hive.OpenSubKey(name) != null)
+            throw new HvlabException("key-exists", "A key in this path already exists.", ErrorCategory.ResourceExists, path);
+        else if (Registry.Open(GetParentPath(path, "")) == null)
+            throw new HvlabException("PathNotFound", $"The parent of {path} does not exist: create it, or pass -Force.", ErrorCategory.InvalidArgument, path);
+        var key = hive.CreateSubKey(name);
+        if (value != null) key.SetValue("", value);
+        WriteItemObject(key, path, isContainer: true);
+    });
+
+    protected override void RemoveItem(string path, bool recurse) =>
+        Change(path, "Remove Key", () => Registry.LocalMachine.DeleteSubKeyTree(Registry.BelowHive(path)));
+
+    /// <summary>Without -Type, a value keeps its kind.</summary>
+    public void SetProperty(string path, PSObject value) => Change(path, "Set Property", () =>
+    {
+        var key = Registry.Open(path);
+        foreach (var property in value.Properties)
+            key.SetValue(property.Name, property.Value, (DynamicParameters as TypeParameter)?.Type ?? key.KindOf(property.Name));
+        WritePropertyObject(value, path);
+    });
+
+    public void NewProperty(string path, string name, string type, object value) => Change(path, "New Property", () =>
+    {
+        var key = Registry.Open(path);
+        if (!Force && key.KindOf(name) != RegistryValueKind.Unknown)
+            throw new HvlabException("value-exists", "The property already exists.", ErrorCategory.ResourceExists, name);
+        key.SetValue(name, value, string.IsNullOrEmpty(type) ? RegistryValueKind.Unknown : LanguagePrimitives.ConvertTo<RegistryValueKind>(type));
+        GetProperty(path, [name]);
+    });
+
+    public void RemoveProperty(string path, string pattern) => Change(path, "Remove Property", () =>
+    {
+        var key = Registry.Open(path);
+        foreach (var name in Names.Select(key.GetValueNames(), name => name, pattern, "unknown-value", $"value of {key} named")) key.DeleteValue(name);
+    });
+
+    public void ClearProperty(string path, Collection<string> names) => Change(path, "Clear Property", () =>
+    {
+        var key = Registry.Open(path);
+        foreach (var name in names.Where(name => key.KindOf(name) != RegistryValueKind.Unknown)) key.SetValue(name, null, key.KindOf(name));
+    });
+
+    public void RenameProperty(string path, string name, string newName) => Unsupported("rename a value");
+    public void CopyProperty(string path, string name, string toPath, string toName) => Unsupported("copy a value");
+    public void MoveProperty(string path, string name, string toPath, string toName) => Unsupported("move a value");
+    protected override void RenameItem(string path, string newName) => Unsupported("rename a key");
+    protected override void CopyItem(string path, string toPath, bool recurse) => Unsupported("copy a key");
+    protected override void MoveItem(string path, string toPath) => Unsupported("move a key");
+    protected override void SetItem(string path, object value) => Unsupported("set a key's default value");
+
+    void Unsupported(string action) =>
+        WriteError(new HvlabException("unsupported", $"hvlab's registry cannot {action}: use New-Item and Set-ItemProperty").ToErrorRecord());
+
     public object GetPropertyDynamicParameters(string path, Collection<string> names) => null;
     public object ClearPropertyDynamicParameters(string path, Collection<string> names) => null;
     public object SetPropertyDynamicParameters(string path, PSObject value) => new TypeParameter();
+    public object NewPropertyDynamicParameters(string path, string name, string type, object value) => null;
+    public object RemovePropertyDynamicParameters(string path, string name) => null;
+    public object RenamePropertyDynamicParameters(string path, string name, string newName) => null;
+    public object CopyPropertyDynamicParameters(string path, string name, string toPath, string toName) => null;
+    public object MovePropertyDynamicParameters(string path, string name, string toPath, string toName) => null;
 
     public sealed class TypeParameter
     {
-        [Parameter] public string Type { get; set; }
+        [Parameter] public RegistryValueKind? Type { get; set; }
     }
 }

@@ -38,6 +38,7 @@ public sealed class InvokeCommandCommand : Builtin.InvokeCommandCommand, IDispos
             temporary = [];
             PowerShellDirect.Refuse(this);
         }
+        if (ParameterSetName != "InProcess" && ScriptBlock != null) Views.LoadFor(this, ScriptBlock.ToString());
         if (Prepare()) base.BeginProcessing();
     }
 

@@ -16,7 +16,7 @@ public sealed class Ping : System.Net.NetworkInformation.Ping
 {
     public new object Send(string host) => Send(host, 5000);
 
-    public new object Send(string host, int timeoutMs) => Probe.Of(host) is { Node: not null } probe
+    public new object Send(string host, int timeoutMs) => Probe.OfNodeOrGuest(host) is { IsInLab: true } probe
         ? new PingReply(probe.Problem() == null ? IPStatus.Success : IPStatus.TimedOut, probe.Address) : base.Send(host, timeoutMs);
 }
 
@@ -37,7 +37,9 @@ public sealed class TcpClient : System.Net.Sockets.TcpClient
     /// <summary>For a node's name, a socket of this process that accepts or refuses as the node would. It carries no data.</summary>
     string Route(string host, ref int port)
     {
-        if (Node.MeansLocal(host) || IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address)) return host;
+        // A node's address can be a loopback address, on which its other ports are real.
+        var isReal = IPAddress.TryParse(host, out var address) && IPAddress.IsLoopback(address) && port is not (Probe.Rpc or Probe.WinRM);
+        if (Node.MeansLocal(host) || isReal) return host;
         if (Probe.Of(host) is not { Node: not null } probe) return host;
         peer?.Dispose();
         peer = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);

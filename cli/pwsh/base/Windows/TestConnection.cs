@@ -1,6 +1,6 @@
 namespace Hvlab.Windows;
 
-/// <summary>Test-Connection for the lab's nodes. It sends no packet: a node answers if the coordinator hears it.</summary>
+/// <summary>Test-Connection for the lab's nodes and guests. It sends no packet: a node answers if the coordinator hears it.</summary>
 [Cmdlet(VerbsDiagnostic.Test, "Connection")]
 public sealed class TestConnectionCommand : HvlabCmdlet
 {
@@ -42,19 +42,31 @@ public sealed class TestConnectionCommand : HvlabCmdlet
         {
             installation = Node.Installation(Node.Find(name));
         }
+        catch (HvlabException error) when (error.Code == "unknown-node" && Guest.Find(name) is { } guest)
+        {
+            if (Quiet) WriteObject(guest.Problem == null);
+            else if (guest.Problem != null) throw new HvlabException("TestConnectionException", guest.Problem, ErrorCategory.ResourceUnavailable, name);
+            else WriteReplies(name, guest.Address);
+            return;
+        }
         catch (HvlabException error) when (Quiet && error.Code is ("unknown-node" or "node-unreachable"))
         {
-            if (error.Code == "unknown-node") WarnOfGap($"Test-Connection reaches only the lab's nodes, and {error.Message}", GapKind.Missing);
+            if (error.Code == "unknown-node") WarnOfGap($"Test-Connection reaches only the lab's nodes and guests, and {error.Message}", GapKind.Missing);
             WriteObject(false);
             return;
         }
         if (Quiet) WriteObject(true);
-        else for (var ping = 1; ping <= Count; ping++) WriteObject(new PingStatus(name, installation, ping, BufferSize));
+        else WriteReplies(name, installation["addresses"].AsObject().Select(one => System.Net.IPAddress.Parse(one.Value.ToString())).FirstOrDefault());
     });
+
+    void WriteReplies(string name, System.Net.IPAddress address)
+    {
+        for (var ping = 1; ping <= Count; ping++) WriteObject(new PingStatus(name, address, ping, BufferSize));
+    }
 }
 
 /// <summary>A reply, with the properties of both Windows PowerShell and PowerShell 7.</summary>
-public sealed class PingStatus(string destination, JsonNode installation, int ping, int bufferSize)
+public sealed class PingStatus(string destination, System.Net.IPAddress address, int ping, int bufferSize)
 {
     const string NoPackets = "no packet is sent";
 
@@ -62,8 +74,7 @@ public sealed class PingStatus(string destination, JsonNode installation, int pi
     public string Source => Node.Current;
     public string Destination => destination;
     public string Address => destination;
-    public System.Net.IPAddress IPV4Address =>
-        installation["addresses"].AsObject().Select(one => System.Net.IPAddress.Parse(one.Value.ToString())).FirstOrDefault();
+    public System.Net.IPAddress IPV4Address => address;
     public int BufferSize => bufferSize;
     public System.Net.NetworkInformation.IPStatus Status => System.Net.NetworkInformation.IPStatus.Success;
     public uint StatusCode => 0;

@@ -5,7 +5,11 @@ public sealed class NetAdapter
 {
     const int FirstIndex = 2;
 
+    /// <summary>The speed of a virtual adapter without an uplink, and of a network whose topology sets no rate.</summary>
+    const ulong NominalBitsPerS = 10_000_000_000;
+
     string mac, address, subnet;
+    ulong bitsPerS;
 
     NetAdapter() { }
 
@@ -33,6 +37,7 @@ public sealed class NetAdapter
         PSComputerName = row.Str("node"),
         address = row.Str("address"),
         subnet = network.Str("subnet"),
+        bitsPerS = network.Long("rate_bytes_per_s") is > 0 and var rate ? 8 * (ulong)rate : NominalBitsPerS,
     };
 
     /// <summary>The first adapter of an external switch has the address of the uplink. Any other has a link-local one, as without DHCP.</summary>
@@ -52,6 +57,7 @@ public sealed class NetAdapter
             mac = BitConverter.ToString(macBytes),
             address = addressOwner?.address ?? $"169.254.{macBytes[^2]}.{macBytes[^1]}",
             subnet = addressOwner == null ? NetIPAddress.LinkLocal : addressOwner.subnet,
+            bitsPerS = uplink?.bitsPerS ?? NominalBitsPerS,
         };
     }
 
@@ -71,7 +77,17 @@ public sealed class NetAdapter
     public bool Virtual { get; private init; }
     public string PSComputerName { get; private init; }
     [Hidden, Newtonsoft.Json.JsonIgnore] public object MacAddress => mac ?? Unmodelled.Read(this);
-    [Hidden, Newtonsoft.Json.JsonIgnore] public object LinkSpeed => Unmodelled.Read(this);
+    public ulong Speed => Status == "Up" ? bitsPerS : 0;
+    public ulong ReceiveLinkSpeed => Speed;
+    public ulong TransmitLinkSpeed => Speed;
+
+    public string LinkSpeed => Speed switch
+    {
+        >= 1_000_000_000 => FormattableString.Invariant($"{Speed / 1e9:0.#} Gbps"),
+        >= 1_000_000 => FormattableString.Invariant($"{Speed / 1e6:0.#} Mbps"),
+        >= 1_000 => FormattableString.Invariant($"{Speed / 1e3:0.#} Kbps"),
+        _ => $"{Speed} bps",
+    };
 }
 
 [Cmdlet(VerbsCommon.Get, "NetAdapter"), OutputType(typeof(NetAdapter))]

@@ -3,11 +3,19 @@ Import-Module (& "$PSScriptRoot/../../base/Load.ps1" $PSScriptRoot)
 # Scripts for Windows Server 2008 R2 call this first. Modules now load on first use, as they have since PowerShell 3.
 function ImportSystemModules { }
 
-# `ping` with Windows' options, for the lab's nodes. For any other host it is this machine's program.
+# `ping` with Windows' options, for the lab's nodes and guests. For any other host it is this machine's program.
 function Invoke-Ping {
-    $words = "$args" -replace '(?<!\S)[-/]([nlwic] +\d+|[46af])(?!\S)'
-    $probe = [Hvlab.Windows.Probe]::Of($words.Trim())
-    if (-not $words.Trim() -or -not $probe.Node) { return & (Get-Command ping -CommandType Application -TotalCount 1 -ErrorAction Stop) @args }
+    $words = -split ("$args" -replace '(?<!\S)[-/]([nlwic] +\d+|[46af])(?!\S)')
+    $probe = $words -notmatch '^[-/]' | ForEach-Object { [Hvlab.Windows.Probe]::OfNodeOrGuest($_) } | Where-Object IsInLab | Select-Object -First 1
+    if (-not $probe) {
+        [Hvlab.Gaps]::Record('Missing', 'ping', "ping $args names no host of the lab, so it runs the Linux program.")
+        return & (Get-Command ping -CommandType Application -TotalCount 1 -ErrorAction Stop) @args
+    }
+    if ($words.Count -gt 1) {
+        [Hvlab.ProgramGaps]::RecordUnsupported("ping $args")
+        $global:LASTEXITCODE = 1
+        return "ping $args is not supported by hvlab: use one host, with -n, -w, -l, -i, -4, -a or -f."
+    }
     $count = "$args" -match '(?<!\S)[-/][nc] +(\d+)' ? [int]$Matches[1] : 4
     $received = $probe.Problem() ? 0 : $count
     '', "Pinging $($probe.Name) with 32 bytes of data:"

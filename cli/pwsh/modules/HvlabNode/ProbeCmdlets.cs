@@ -33,7 +33,7 @@ public sealed class TestNetConnectionCommand : HvlabCmdlet
     protected override void Process()
     {
         var port = Port == 0 ? (int)CommonTCPPort : Port;
-        var probe = Probe.Of(ComputerName);
+        var probe = Probe.OfNodeOrGuest(ComputerName);
         var problem = probe.Problem(port);
         if (problem != null) WriteWarning($"{(port == 0 ? "Ping to " + ComputerName : $"TCP connect to ({ComputerName} : {port})")} failed: {problem}");
         WriteObject(Names.Same(InformationLevel, "Quiet") ? problem == null

@@ -6,6 +6,7 @@ from coordinator.storage.vm.vhd_files import CopyVhd, DeleteVhdFile
 from coordinator.storage.vm.vhd_jobs import CreateVhd, ResizeVhd
 from coordinator.storage.vm.vhd_mounts import MountVhd
 from coordinator.storage.vm.vhds import AddVmDisk, DeleteVhd
+from coordinator.vms.lifecycle import StartVm
 from tests.coordinator.driver import another
 from tests.coordinator.storage.clusters import DETECTED_S, SQL, A, B
 from tests.coordinator.storage.vm.test_vhd_jobs import BASE, CHILD, MIB, OWN, Lab
@@ -29,10 +30,17 @@ def test_mounted_disk_is_locked_until_its_node_dismounts_it(lab):
     ):
         assert lab.run(request).code == "vhd-mounted", request
     assert lab.run(MountVhd(BASE, A, False)).code == "vhd-not-mounted"
-    assert lab.run(MountVhd(OWN, A, True)).code == "vhd-attached"
 
     lab.do(MountVhd(BASE, B, False), DeleteVhd(BASE))
     assert BASE not in lab.disks()
+
+
+def test_vm_cannot_start_while_its_disk_is_mounted(lab):
+    assert lab.do(MountVhd(OWN, A, True))["mounted_on"] == A
+    assert lab.run(StartVm(SQL)).code == "vhd-mounted"
+
+    lab.do(MountVhd(OWN, A, False), StartVm(SQL))
+    assert lab.run(MountVhd(OWN, A, True)).code == "vm-on"
 
 
 def test_mount_outlives_the_leader_but_not_its_node(lab):

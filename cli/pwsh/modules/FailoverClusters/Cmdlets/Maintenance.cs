@@ -30,7 +30,9 @@ public abstract class MaintenanceCmdlet : DiskCmdlet
     /// <summary>Makes a request that turns VMs off, and waits until they are.</summary>
     void TurnOffVms(string[] vms, Action request) => WatchingMemory(MemoryWatch.OfVms(vms), () =>
     {
+        var losesMemory = !Api.Supports("maintenance_offline_action") && vms.Any(vm => Api.Get($"/vms/{vm}").Bool("running"));
         request();
+        if (losesMemory) Gaps.Record(GapKind.Ignored, "OfflineAction", "Maintenance mode turns VMs off. Only a strict lab stops them by their OfflineAction.");
         foreach (var vm in vms)
             Poll(() => Api.Get($"/vms/{vm}"), row => row.Str("state") != "OfflinePending", Wait);
     });

@@ -54,9 +54,9 @@ public sealed partial class ClusterNode : ClusterObject
     internal static ClusterNode Named(Connection connection, string name) =>
         string.IsNullOrEmpty(name) ? null : new(connection, name);
 
-    /// <summary>Converts "localhost", "." and a fully qualified name to a node's plain name.</summary>
+    /// <summary>Converts "localhost", ".", a fully qualified name and an address to a node's plain name.</summary>
     internal static string PlainName(string name) =>
-        name is null ? null : Node.MeansLocal(name) ? Node.Current : Node.WithoutDomain(name);
+        name is null ? null : Node.MeansLocal(name) ? Node.Current : Node.PlainName(name);
 
     internal static string[] PlainNames(object names) => [.. ToStrings(names).Select(PlainName)];
 }

@@ -21,7 +21,7 @@ public sealed partial class ClusterResource : SettingsObject
     public bool IsNetworkClassResource => Row.Str("type") == ClusterResourceType.IPAddress;
     public bool IsStorageClassResource => Row.Str("type") == ClusterResourceType.PhysicalDisk;
     public bool MaintenanceMode => Row.Bool("maintenance");
-    public string ResourceSpecificStatus => Row.Str("reason") ?? "";
+    public string ResourceSpecificStatus => Row.Str("reason") is { Length: > 0 } reason ? reason : IsVirtualMachine ? DerivedProperty.Default(this, "") : "";
     public string Description { get => Text(); set => Set(value ?? ""); }
     public uint DeadlockTimeout { get => Number(); set => Set(value); }
     public uint IsAlivePollInterval { get => Number(); set => Set(value); }

@@ -13,8 +13,13 @@ public abstract class GuestWaitCmdlet : VMOperationCmdlet
         var wantsAddress = For == WaitVMTypes.IPAddress;
         if (!row.Bool("has_integration_services")) return "its guest has no integration services";
         if (!row.Bool(wantsAddress ? "data_exchange_service" : "heartbeat_service")) return "that integration service is disabled";
-        return wantsAddress && row.Str("address") == "" ? "it has no address" : null;
+        return wantsAddress && !HasAddress(row) ? "it has no address" : null;
     }
+
+    static bool HasAddress(JsonNode row) => row.Str("address") != "" || row.Rows("adapters").Any(adapter => Hvlab.Windows.Guest.AddressOf(row, adapter) != null);
+
+    static bool ReportsAddress(JsonNode row) =>
+        Hvlab.Windows.Guest.HasNoNetworkStack(row) ? row["guest_name"] != null && HasAddress(row) : row.Strings("guest_addresses").Length > 0;
 
     /// <param name="wasRestarted">Whether the VM must keep running. Otherwise it may yet be started.</param>
     private protected void AwaitGuest(Operation operation, VirtualMachine vm, bool wasRestarted)
@@ -28,7 +33,7 @@ public abstract class GuestWaitCmdlet : VMOperationCmdlet
             if (waitedS < nextCheckS && !isLate) return false;
             nextCheckS = waitedS + Delay;
             var row = vm.Refresh();
-            if (For == WaitVMTypes.IPAddress ? row.Strings("guest_addresses").Length > 0 : row.Str("heartbeat") == "Ok") return true;
+            if (For == WaitVMTypes.IPAddress ? ReportsAddress(row) : row.Str("heartbeat") == "Ok") return true;
             if (wasRestarted && VirtualMachine.StateOf(row) is VMState.Off or VMState.Saved)
                 throw new HvlabException("start-failed", $"VM {vm.Name} stopped before it had its {For}: see hvlab events", ErrorCategory.OperationStopped, vm);
             if (isLate)

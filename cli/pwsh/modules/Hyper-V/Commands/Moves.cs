@@ -27,8 +27,10 @@ public abstract class MoveCmdlet : VMOperationCmdlet
     {
         var (name, volume) = (vm.CurrentName, Paths.OfFolder(vm.Api, node, destination));
         var wasAvailable = vm.Refresh().Bool("highly_available");
-        RequireNoFiles(vm, node, volume);
-        var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/move-storage", new { to = volume }).Long("move");
+        if (volume == vm.Row.Str("home"))
+            Gaps.Record(GapKind.Missing, "Move-VMStorage", "hvlab cannot move a VM's files within their volume.");
+        var disk_paths = DiskPaths(vm, node, volume, destination);
+        var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/move-storage", new { to = volume, disk_paths }).Long("move");
         var move = operation.Follow(vm.Api, () => vm.Refresh()["storage_move"], row =>
         {
             operation.ShowCopied(row);
@@ -39,16 +41,48 @@ public abstract class MoveCmdlet : VMOperationCmdlet
         Finish(operation, vm, destination, wasAvailable);
     }
 
-    /// <summary>Refuse to move a disk to the path of an ordinary file. A disk keeps its path below the volume or local folder.</summary>
-    private protected static void RequireNoFiles(VirtualMachine vm, string node, string storage)
+    /// <summary>The new paths of the disks below the volume or local folder, for those that do not keep theirs. Null if all do.</summary>
+    /// <exception cref="HvlabException">A disk would get the path of an ordinary file.</exception>
+    private protected Dictionary<string, string> DiskPaths(VirtualMachine vm, string node, string storage, string destination)
     {
         var isLocal = storage.Contains(':');
         var root = isLocal ? storage[(storage.IndexOf(':') + 1)..]
             : vm.Api.List($"/volumes").FirstOrDefault(volume => volume.Str("name") == storage).Str("path");
         var endsInOwnFolder = isLocal && FileNameComparer.Same(WindowsPath.GetFileName(root), WindowsPath.GetFileName(vm.Row.Str("path")));
         if (endsInOwnFolder) root = WindowsPath.GetDirectoryName(root);
+        string Below(string path) => string.Join('/', Split(Paths.OnDriveC(node, path)).Skip(Split($"C:/{root}").Length));
+        Dictionary<string, string> changed = [];
         foreach (var disk in vm.Row.Rows("disks"))
-            Paths.RequireNoFile(new(node, vm.Api), WindowsPath.GetFullPath($"C:/{root}/{disk.Str("path")}"));
+        {
+            var path = NamedDestination(vm, disk) is { } named ? Below(named) : DefaultPath(disk.Str("path"), Below(destination));
+            Paths.RequireNoFile(new(node, vm.Api), WindowsPath.GetFullPath($"C:/{root}/{path}"));
+            if (path != disk.Str("path")) changed[$"{disk.Str("volume")}/{disk.Str("path")}"] = path;
+        }
+        return changed.Count == 0 ? null : changed;
+    }
+
+    static string[] Split(string path) => path.Split(['/', '\\'], StringSplitOptions.RemoveEmptyEntries);
+
+    /// <summary>The path that -Vhds gives a disk, or null. A checkpoint's file stands for the disk below it.</summary>
+    string NamedDestination(VirtualMachine vm, JsonNode disk)
+    {
+        bool IsSource(Hashtable pair, JsonNode file) =>
+            FileNameComparer.Same($"{pair["SourceFilePath"]}".Replace('/', '\\'), DataDrives.Show(file.Str("full_path")));
+        if (Vhds?.FirstOrDefault(pair => IsSource(pair, disk)) is { } found) return $"{found["DestinationFilePath"]}";
+        var top = CheckpointFiles.TopOf(vm.Row, disk.Str("full_path"));
+        return top != null && Vhds?.FirstOrDefault(pair => IsSource(pair, top)) is { } layer
+            ? WindowsPath.Join(WindowsPath.GetDirectoryName($"{layer["DestinationFilePath"]}"), Split(disk.Str("path"))[^1])
+            : null;
+    }
+
+    /// <summary>Where a disk goes in `folder`. On Windows, that is always its subfolder Virtual Hard Disks.</summary>
+    static string DefaultPath(string path, string folder)
+    {
+        // hvlab gives the disks of all VMs the same names, so these keep their VM's folder.
+        var hasOwnName = !System.Text.RegularExpressions.Regex.IsMatch(path, @"^[^/]+/disk\d+\.vhdx?$");
+        var isInFolder = folder == "" || FileNameComparer.IsBelow(path, folder, slash: '/');
+        if (isInFolder && !(hasOwnName && Personality.IsStrict)) return path;
+        return $"{folder}/{(hasOwnName ? $"{VMLayout.HardDisks}/{Split(path)[^1]}" : path)}".TrimStart('/');
     }
 
     private protected void Finish(Operation operation, VirtualMachine vm, string destination, bool wasAvailable)
@@ -62,8 +96,9 @@ public abstract class MoveCmdlet : VMOperationCmdlet
         VMFolders.Place(operation, vm, destination);
         if (Vhds == null) VMFolders.CheckDisks(operation, vm, destination);
         var wanted = (Vhds ?? []).Select(pair => $"{pair["DestinationFilePath"]}".Replace('/', '\\'));
-        foreach (var path in wanted.Where(path => !vm.HardDrives.Any(disk => FileNameComparer.Same(disk.Path, path))))
-            operation.WarnOfGap("VM folder", $"No disk was moved to {path}: disks keep their names and folders.");
+        var reached = vm.HardDrives.Select(drive => drive.Path).Concat(vm.Row.Rows("disks").Select(disk => DataDrives.Show(disk.Str("full_path")))).ToList();
+        foreach (var path in wanted.Where(path => !reached.Exists(other => FileNameComparer.Same(other, path))))
+            operation.WarnOfGap("VM folder", $"No disk of VM {vm.Name} was moved to {path}.");
     }
 }
 
@@ -122,15 +157,19 @@ public abstract class MoveVMBody : MoveToNodeCmdlet
             var row = vm.Refresh();
             var storage = destination == null ? null : Paths.OfFolder(vm.Api, target.Name, destination);
             var isOff = VirtualMachine.StateOf(row) is VMState.Off or VMState.Saved;
-            if (storage == row.Str("home")) storage = null;
+            if (storage == row.Str("home"))
+            {
+                VMFolders.CheckDisks(operation, vm, destination);
+                storage = null;
+            }
             if (storage != null && (isOff || (!storage.Contains(':') && !vm.Api.Supports("shared_nothing_migration"))))
             {
                 if (!storage.Contains(':')) CheckMoveAfterStorage(vm, target.Name, storage, isOff);
                 MoveStorage(operation, vm, target.Name, destination);
                 storage = null;
             }
-            if (storage != null) RequireNoFiles(vm, target.Name, storage);
-            if (!isOff) Migrate(operation, vm, target.Name, storage);
+            var diskPaths = storage == null ? null : DiskPaths(vm, target.Name, storage, destination);
+            if (!isOff) Migrate(operation, vm, target.Name, storage, diskPaths);
             else if (vm.Refresh().Str("node") != target.Name) vm.Api.Post($"/vms/{vm.CurrentName}/move", new { to = target.Name });
             if (storage != null) Finish(operation, vm, destination, row.Bool("highly_available"));
         });
@@ -145,10 +184,10 @@ public abstract class MoveVMBody : MoveToNodeCmdlet
             throw new HvlabException(refusal.Str("code"), refusal.Str("message"), target: vm);
     }
 
-    static void Migrate(Operation operation, VirtualMachine vm, string target, string storage)
+    static void Migrate(Operation operation, VirtualMachine vm, string target, string storage, Dictionary<string, string> disk_paths)
     {
         var name = vm.CurrentName;
-        var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/migrate", new { to = target, storage }).Long("attempt");
+        var number = operation.PostWhenFree(vm.Api, $"/vms/{name}/migrate", new { to = target, storage, disk_paths }).Long("attempt");
         var attempt = operation.Follow(vm.Api, () => vm.Api.Get($"/attempts/{number}"), row =>
         {
             var (sent, total) = (row["live"].Long("pages_sent"), row["live"].Long("pages_total"));

@@ -37,7 +37,7 @@ static class VMFolders
         foreach (var path in vm.Row.Rows("disks").Select(disk => DataDrives.Show(disk.Str("full_path"))))
         {
             if (!FileNameComparer.IsBelow(path, Normalize(wanted)))
-                Warn(operation, $"A disk of VM {vm.Name} is {path}, and not in {wanted}: an import takes free names on one volume, and a move keeps a disk's folders.");
+                Warn(operation, $"A disk of VM {vm.Name} is {path}, and not in {wanted}: an import takes free names on one volume, and no file moves within its volume.");
         }
     }
 

@@ -59,5 +59,10 @@ public sealed partial class VMIntegrationComponent : VMComponentObject
 
     public VMIntegrationComponentOperationalStatus[] OperationalStatus => PrimaryOperationalStatus is { } status ? [status] : [];
     public string[] StatusDescription => PrimaryStatusDescription is { } text ? [text] : [];
-    public string SecondaryStatusDescription => null;
+    public string SecondaryStatusDescription => Secondary<string>(nameof(SecondaryStatusDescription));
+
+    /// <summary>On Windows, a running guest may also report the health of its applications.</summary>
+    T Secondary<T>(string property) => PrimaryOperationalStatus == null ? default : DerivedProperty.Default(this, default(T), property);
+
+    VMIntegrationComponentOperationalStatus? OwnSecondaryStatus => Secondary<VMIntegrationComponentOperationalStatus?>(nameof(SecondaryOperationalStatus));
 }

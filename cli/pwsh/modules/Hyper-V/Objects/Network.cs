@@ -29,8 +29,16 @@ public partial class VMNetworkAdapter : VMComponentObject
 
     // A guest does not say which adapter has an address, so one of several shows only the address from the lab.
     public string[] IPAddresses => IsManagementOs || !IsActive || !Row.Bool("data_exchange_service") ? []
+        : Hvlab.Windows.Guest.HasNoNetworkStack(Row) ? MadeUpAddresses()
         : Row["guest_name"] != null && Row.Rows("adapters").Count() == 1 ? Row.Strings("guest_addresses")
         : Own.Str("address") is { Length: > 0 } address ? [address] : [];
+
+    string[] MadeUpAddresses()
+    {
+        if (Hvlab.Windows.Guest.AddressOf(Row, Own) is { } address) return Row["guest_name"] == null ? [] : [address];
+        if (Connected) Gaps.RecordDefault(nameof(VMNetworkAdapter), nameof(IPAddresses));
+        return [];
+    }
 
     public VMNetworkAdapterOperationalStatus[] Status => IsActive ? [VMNetworkAdapterOperationalStatus.Ok] : null;
     public string[] StatusDescription => IsActive ? ["OK"] : null;
@@ -129,6 +137,7 @@ public sealed partial class VMSwitch : VirtualizationObject
     public override string ComputerName => computer.Name;
     public VMSwitchType SwitchType => Enum.Parse<VMSwitchType>(row.Str("type"));
     public string Notes => row.Str("notes");
+    object[] OwnExtensions => DerivedProperty.Default<object[]>(this, [], nameof(Extensions)); // Windows has two or three
     public string NetAdapterInterfaceDescription => row.Str("network") is { Length: > 0 } name ? $"{DescriptionStart}{name})" : null;
     public string[] NetAdapterInterfaceDescriptions => NetAdapterInterfaceDescription is { } one ? [one] : null;
     public bool AllowManagementOS => row.Bool("allow_management_os");

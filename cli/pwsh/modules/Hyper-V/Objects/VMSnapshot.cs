@@ -5,6 +5,8 @@ public sealed partial class VMSnapshot : VirtualizationObject, ILoggedByName
 {
     readonly JsonNode row, parent;
 
+    string OwnNotes => DerivedProperty.Default(this, "", nameof(Notes)); // Windows has those that the VM had
+
     VMSnapshot(VirtualMachine vm, JsonNode row, JsonNode parent) => (Owner, this.row, this.parent) = (vm, row, parent);
 
     /// <summary>The checkpoints of a VM, oldest first.</summary>

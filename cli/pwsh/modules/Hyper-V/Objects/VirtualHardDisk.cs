@@ -6,6 +6,9 @@ namespace Microsoft.Vhd.PowerShell;
 /// <summary>A virtual disk when it was read. A node reads its file when one of those properties is first needed.</summary>
 public sealed partial class VirtualHardDisk
 {
+    /// <summary>The smallest file of a dynamic disk that has a block of data.</summary>
+    const ulong DataBytesMin = 2 << 20;
+
     readonly JsonNode row;
     readonly Lazy<JsonNode> file;
 
@@ -29,5 +32,25 @@ public sealed partial class VirtualHardDisk
     public uint BlockSize => VhdType == VhdType.Fixed ? 0 : (uint?)file.Value["block_bytes"] ?? 0;
     public string ParentPath => Hvlab.Windows.DataDrives.Show(row.Str("parent_full_path")) ?? "";
     public bool Attached { get; }
+
+    /// <summary>Windows has none for a disk without partitions, which only a dynamic disk without data is known to be.</summary>
+    internal ulong? OwnMinimumSize
+    {
+        get
+        {
+            var isBlank = VhdType == VhdType.Dynamic && !file.Value.Bool("in_use") && !Attached && (ulong?)file.Value["file_bytes"] is null or < DataBytesMin;
+            if (!isBlank) Unmodelled.ReadIfNamed(this, nameof(MinimumSize), "it does not read partition tables");
+            return null;
+        }
+    }
+
+    internal uint? OwnFragmentationPercentage => DerivedProperty.Default<uint?>(this, null, nameof(FragmentationPercentage));
+
+    internal uint? OwnDiskNumber(string property)
+    {
+        if (row["mounted_on"] != null) Unmodelled.ReadIfNamed(this, property, "a mounted disk is no disk of the node");
+        return null;
+    }
+
     public string DiskIdentifier => file.Value.Str("identifier")?.ToUpperInvariant();
 }
