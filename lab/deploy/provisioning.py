@@ -114,6 +114,10 @@ class Provisioner:
             node = self.topology.nodes[name]
             for switch, kind in node.switch_types.items():
                 await self.api.patch(path("nodes", name, "switches", switch), {"type": kind})
+            for switch, uplink in node.uplinks.items():
+                if uplink.networks:
+                    body = {"net_adapter": uplink.networks[0]}
+                    await self.api.patch(path("nodes", name, "switches", switch), body)
             if settings := node.model_dump(include=set(HOST_SETTINGS), exclude_defaults=True):
                 await self.api.patch(path("nodes", name, "settings"), settings)
             if node.weight == 0:

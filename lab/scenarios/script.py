@@ -136,6 +136,11 @@ class Script:
         return self.settings.get("until") == "settled"
 
     @property
+    def is_coordinator_everywhere(self) -> bool:
+        """Whether the failure of a link or a network leaves the paths to the coordinator."""
+        return self.settings.get("coordinator-host") == "all"
+
+    @property
     def personality(self) -> Personality:
         if self.topology is not None:
             return Personality(self.topology.personality)

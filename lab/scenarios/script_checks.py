@@ -160,7 +160,8 @@ def _check_settings(script: Script) -> Iterator[tuple[str, str]]:
     if not settings.get("seed", "0").isdecimal():
         yield "seed", f"invalid seed {settings['seed']!r}: expected a whole number"
     hosts = (*script.nodes, *COORDINATOR_HOSTS)
-    if (host := settings.get("coordinator-host", hosts[0])) not in hosts:
+    host = settings.get("coordinator-host", hosts[0])
+    if host not in hosts and not script.is_coordinator_everywhere:
         yield "coordinator-host", f"invalid coordinator-host {host!r}: {did_you_mean(host, hosts)}"
 
 

@@ -158,6 +158,11 @@ class SimCluster:
         self.past_pause: set[AttemptId] = set()
         self.on_step: list[Callable[[Step, AttemptId], None]] = []
         self.is_verbose = False
+        self.is_coordinator_everywhere = False
+        """Whether a node reaches the coordinator without its links, as it does its own cluster
+        service on Windows.
+        """
+
         self._names = [NodeName(n) for n in (*self.config.nodes, *self.config.spares)]
         clocks = self._clocks()
         processor_names = itertools.chain(

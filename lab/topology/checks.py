@@ -16,6 +16,7 @@ from lab.topology.parts import COORDINATORS_MAX, WITNESS_KINDS, WitnessPart, che
 from lab.topology.roles import check_roles
 from lab.topology.rules import check_rules
 from lab.topology.san import check_san, volume_names
+from lab.topology.uplinks import check_uplinks
 from lab.topology.wires import check_paths, check_switches, check_wires
 from protocol.names import PAGE_BYTES, Fill, LinuxGuest, VmSpec
 from protocol.naming import name_key
@@ -66,6 +67,7 @@ def check(topology: "Topology") -> Iterator[Problem]:
         check_rules,
         check_installations,
         check_switches,
+        check_uplinks,
         check_isos,
         check_paths,
         lambda topology: check_hosts(topology, ETCD_MEMBERS),

@@ -6,7 +6,7 @@ from lab.topology.topology import Topology
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.windows.personalities import Feature
 
-MEMBER_KEYS = {"weight", "switch_types", *HOST_SETTINGS}
+MEMBER_KEYS = {"weight", "switch_types", "uplinks", *HOST_SETTINGS}
 """The keys of a node that are set through its cluster."""
 
 

@@ -20,7 +20,10 @@ def resolve_references(data: dict[str, Any]) -> None:
     switches = NameIndex()
     for node in map(_mapping, node_entries):
         _respell(node, "switches", switches)
-        _respell(node, "switch_types", NameIndex(map(str, _list(node.get("switches")))))
+        for key in ("switch_types", "uplinks"):
+            _respell(node, key, NameIndex(map(str, _list(node.get("switches")))))
+        for uplink in _mapping(node.get("uplinks")).values():
+            _respell(_mapping(uplink), "networks", networks)
         for name in _list(node.get("switches")):
             if isinstance(name, str):
                 switches.add(name)

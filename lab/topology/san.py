@@ -86,6 +86,16 @@ class San(Part):
     chap: Chap | None = Field(
         default=None, description="CHAP credentials. Default: no authentication."
     )
+    bus: Literal["iSCSI", "SAS", "Fibre Channel"] = Field(
+        default="iSCSI",
+        description="How the disks are attached. In the simulation, only iSCSI depends on "
+        "networks. A live lab always uses iSCSI.",
+        exclude_if=lambda bus: bus == "iSCSI",
+    )
+
+    @property
+    def needs_network(self) -> bool:
+        return self.bus == "iSCSI"
 
 
 def networks_of_san(topology: "Topology") -> tuple[str, ...]:

@@ -40,6 +40,7 @@ from lab.topology.references import resolve_references
 from lab.topology.roles import Clustered, Disk
 from lab.topology.rules import AffinityRule, GroupSet
 from lab.topology.san import Chap, Lun, San, networks_of_san
+from lab.topology.uplinks import Uplink
 from lab.topology.values import (
     CLOCK_DRIFT,
     ClockRate,
@@ -103,6 +104,12 @@ class Node(Installed):
     )
     switch_types: dict[SwitchName, Literal["External", "Internal", "Private"]] = Field(
         default={}, description="Types of its virtual switches. Default: External."
+    )
+    uplinks: dict[SwitchName, Uplink] = Field(
+        default={},
+        description="The physical adapters of its external switches. Default: one each, on the "
+        "network for clients.",
+        exclude_if=operator.not_,
     )
     kept: Memory | None = Field(
         default=None,
@@ -567,6 +574,7 @@ _PARTS: dict[KeyPath, type[Part]] = {
     ("networks", "*", "classes", "*"): Queue,
     ("nodes", "*"): Node,
     ("nodes", "*", "networks", "*"): Nic,
+    ("nodes", "*", "uplinks", "*"): Uplink,
     ("sites", "*"): Site,
     ("sites", "*", "wan"): Wire,
     ("vms", "*"): Vm,

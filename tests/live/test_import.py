@@ -104,21 +104,19 @@ def test_read_only_collector_gives_the_same_json_for_a_lab_and_its_import(cli):
     cli.data("up", str(cli.topology), apart=True)
 
     assert collect(cli, "second.json")[1] == first
-    assert [difference["subjects"] for difference in result["differences"]] == [
-        ["switch Contoso LAN"],
-        ["SAN"],
-    ]
+    assert [difference["subjects"] for difference in result["differences"]] == [["SAN"]]
     data = json.loads(first)
     sql = next(vm for vm in data["VMs"] if vm["Name"] == "Contoso SQL")
     assert (sql["Resource"]["DefaultMoveType"], sql["Group"]["ResiliencyPeriod"]) == (1, 0)
     assert (sql["Settings"]["Version"], data["Nodes"][1]["Version"]) == ("9.0", "10.0.26100")
+    assert data["Nodes"][0]["Switches"][0]["ConnectedAdapters"] == 1
     assert data["Isos"] == [{"Path": r"C:\Contoso\setup.iso", "Nodes": ["ContosoB"]}]
     assert (len(data["VMs"]), len(data["AffinityRules"]), len(data["GroupSets"])) == (5, 1, 2)
     assert [vm["Name"] for vm in data["VMs"] if vm["Location"] == "Local"] == ["contoso-local"]
     assert not re.search("hunter2|contosowitness", first)
     assert not re.search(r"(?i)contoso|172\.20", hidden)
     anonymous = cli.data("topology", "import", hidden_file)
-    assert len(anonymous["differences"]) == 2
+    assert len(anonymous["differences"]) == 1
     assert "migration_networks: 10.0.2.0/24=5" in anonymous["yaml"]
 
     cli.data("fault", "kill", "ContosoA", apart=True)

@@ -49,14 +49,16 @@ def whatif(
 ) -> None:
     """Simulate the failure of each part of a cluster, and the drain of each node.
 
-    Reports whether quorum holds, which VMs stay down, how long the others are down, and what blocks
-    a drain, each with its remedy. The cluster is that of a strict lab, but no lab is started.
+    Says what the cluster survives. Then reports whether quorum holds, which VMs stay down, how long
+    the others are down, and what blocks a drain, each with its remedy. The cluster is that of a
+    strict lab, but no lab is started.
 
     Exit codes: 0 all cases passed, 1 one failed, 4 one was inconclusive. The loss of a volume or of
-    the SAN, which no VM survives, counts only if --case names it.
+    the SAN, which no VM survives, counts only if --case names it. To judge only single failures,
+    add --skip maintenance --skip site.
     """
     from lab.scenarios.results import EXIT_CODES
-    from lab.scenarios.whatif import report
+    from lab.scenarios.whatif import report, summary
     from lab.scenarios.whatif.answers import answer_cases, overall_verdict
     from lab.scenarios.whatif.cases import cases_of
     from lab.scenarios.whatif.findings import condition_findings
@@ -86,7 +88,7 @@ def whatif(
         head = {"topology": lab.name, "personality": lab.personality, "verdict": verdict.value}
         notes = {
             "times": report.TIMES,
-            "summary": report.headline(lab, answers),
+            "summary": summary.headline(lab, answers),
             "condition": [finding.to_json() for finding in condition_findings(lab)],
             "not_simulated": report.not_modelled(lab, answers),
             "not_tried": [case.name for case in report.not_tried(lab, answers)],
@@ -102,7 +104,7 @@ def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
             "hvlab whatif cluster.yaml --html report.html",
-            "hvlab whatif cluster.yaml --max-down 1min --skip maintenance --json",
+            "hvlab whatif cluster.yaml --max-down 1min --skip maintenance --skip site --json",
             "hvlab whatif cluster.yaml --case fail-node1 --script",
         )
     )(whatif)

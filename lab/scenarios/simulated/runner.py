@@ -104,6 +104,7 @@ class SimScenarioRunner:
     def load(self, script: Script) -> None:
         """Take the lines of a script that has the same settings, before any line has run."""
         self.script, self._lines = script, script.lines
+        self.cluster.is_coordinator_everywhere = script.is_coordinator_everywhere
         self._monitors = [
             (TriggerMonitor(on, line_random(self.seed, line.number)), line)
             for line in script.lines
@@ -430,6 +431,7 @@ def _build_setting(script: Script, seed: int, is_coded: bool) -> SimConfig:
     # Windows sends a heartbeat each second. The simulation sends fewer, for about the same lease.
     threshold = math.ceil(script.personality.heartbeat_threshold / base.timing.delay_s)
     timing = replace(base.timing, grace_s=script.grace_s, threshold=threshold)
+    first_host = settings.get("coordinator-host", base.coordinator_hosts[0])
     return replace(
         base,
         nodes=script.nodes,
@@ -440,7 +442,7 @@ def _build_setting(script: Script, seed: int, is_coded: bool) -> SimConfig:
         strict=script.is_strict,
         luns=len(script.volumes),
         coordinator_hosts=(
-            settings.get("coordinator-host", base.coordinator_hosts[0]),
+            base.coordinator_hosts[0] if script.is_coordinator_everywhere else first_host,
             base.coordinator_hosts[1],
         ),
         timing=replace(timing, drift_rate=CLOCK_DRIFT) if script.has_command("clock") else timing,

@@ -42,7 +42,12 @@ def run_until_settled(cluster: SimCluster, *, may_sleep: bool = True) -> bool:
     )
     start_delay_s = max(delays, default=0)
     deadline_s, changed_s, revision = world.now + SETTLED_WITHIN_S, world.now, -1
+    had_quorum_s = world.now
     while world.now < deadline_s:
+        if has_quorum(cluster):
+            had_quorum_s = world.now
+        elif world.now - had_quorum_s >= 2 * quiet_s:
+            return True  # the nodes that are left may try forever, and each attempt is an event
         if cluster.store.revision != revision:
             changed_s, revision = world.now, cluster.store.revision
         idle_s, wait_s, sleep_s = world.now - changed_s, _isolation_left_s(cluster), 0.0
@@ -60,6 +65,14 @@ def run_until_settled(cluster: SimCluster, *, may_sleep: bool = True) -> bool:
         else:
             cluster.run(1.0)
     return False
+
+
+def has_quorum(cluster: SimCluster) -> bool:
+    """Return whether any node has a lease. The coordinator may be unable to tell."""
+    machines = cluster.machines.values()
+    return any(
+        machine.agent and machine.agent.lease.end_s > machine.clock.now for machine in machines
+    )
 
 
 def _sleep(cluster: SimCluster, seconds: float) -> None:

@@ -1,13 +1,15 @@
 """The cases of a topology, each played as a scenario on a copy of one formed cluster."""
 
+import contextlib
 import gc
+import itertools
 import math
 import multiprocessing
 import os
 import shlex
 import signal
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from multiprocessing.connection import Connection
@@ -20,14 +22,19 @@ from lab.scenarios.results import worst_verdict
 from lab.scenarios.script import parse
 from lab.scenarios.simulated.runner import SimScenarioRunner
 from lab.scenarios.simulated.settling import SETTLED_WITHIN_S
-from lab.scenarios.whatif import memory, unknowns
-from lab.scenarios.whatif.cases import Case
+from lab.scenarios.whatif import memory, unknowns, wiring
+from lab.scenarios.whatif.cases import Case, Kind
 from lab.scenarios.whatif.findings import SettledCluster
 from lab.scenarios.whatif.remedies import Finding, Level
+from lab.scenarios.whatif.votes import Choice, Votes
 from lab.topology.topology import Topology
-from protocol.names import NodeName, VmName
+from protocol.names import VmName
 
 FAULT_AT_S = 2
+PREPARATION_LEASES = 4
+"""Enough for the cluster to move a vote."""
+
+NO_FAULT = Case("", Kind.NODE, "", "nothing fails")
 TIME_MARGIN, TIME_MARGIN_S = 1.25, 3
 """What a script's bound on the failover adds to the simulated time, for a live lab's delays."""
 
@@ -56,6 +63,12 @@ class Answer:
     memory_down: int = 0
     """The bytes that the VMs that stay down demand."""
 
+    members: Sequence[str] = ()
+    """The nodes that are in the cluster afterwards."""
+
+    choice: str = ""
+    """What Windows must choose for this answer, if another choice gives a better verdict."""
+
     @property
     def verdict(self) -> Verdict:
         levels = {finding.level for finding in self.findings} - {Level.WARNING}
@@ -73,6 +86,7 @@ class Answer:
             "stay_down": list(self.stay_down),
             "moved_to": self.moved_to,
             "findings": [finding.to_json() for finding in self.findings],
+            "choice": self.choice,
             "script": self.script,
         }
 
@@ -89,25 +103,79 @@ def answer_cases(
     A case fails if a VM is down for longer than `max_down_s`. Raises CliError if the cluster
     cannot be formed.
     """
-    settings = f"with topology {shlex.quote(source)} strict on until settled\n"
-    runner = SimScenarioRunner(parse(settings, topology=topology))
+    runner = SimScenarioRunner(parse(_settings(topology, source, NO_FAULT), topology=topology))
     runner.begin()
-    jobs = [partial(_answer, runner, settings, case, max_down_s) for case in cases]
-    for case, answer in zip(cases, _run_forked(jobs), strict=True):
-        yield (
-            _inconclusive(case, _script(settings, case), answer)
-            if isinstance(answer, str)
-            else answer
+    votes = Votes.of(topology, runner.cluster.core.state)
+    trials = [
+        [
+            _Trial(case, choice, votes, _settings(topology, source, case), max_down_s)
+            for choice in votes.choices(case)
+        ]
+        for case in cases
+    ]
+    results = _run_forked([partial(_answer, runner, trial) for trial in itertools.chain(*trials)])
+    with contextlib.closing(results):
+        for of_case in trials:
+            answers = [
+                _inconclusive(trial.case, trial.script(), result)
+                if isinstance(result, str)
+                else result
+                for trial, result in zip(of_case, results, strict=False)
+            ]
+            yield _worst(answers)
+
+
+@dataclass(frozen=True, slots=True)
+class _Trial:
+    """A case, with one of the choices that Windows has in it."""
+
+    case: Case
+    choice: Choice
+    votes: Votes
+    settings: str
+    max_down_s: float
+
+    @property
+    def preparation(self) -> list[str]:
+        drain = [f"drain {self.case.drained}"] if self.case.drained else []
+        return [*self.choice.preparation, *drain]
+
+    @property
+    def faults(self) -> list[str]:
+        return [*self.case.faults, *self.choice.faults]
+
+    def script(self, faults_at_s: int = FAULT_AT_S) -> str:
+        remark = (
+            f"# Windows has a choice. Here, {self.choice.clause}.\n" if self.choice.clause else ""
         )
+        lines = _lines(self.preparation) + _lines(self.faults, faults_at_s)
+        return f"# {self.case.question}\n{remark}{self.settings}{lines}"
 
 
-def _script(settings: str, case: Case, faults_at_s: int = FAULT_AT_S) -> str:
-    drain = f"{FAULT_AT_S} drain {case.drained}\n" if case.drained else ""
-    return f"# {case.question}\n{settings}{drain}{_fault_lines(case, faults_at_s)}"
+def _settings(topology: Topology, source: str, case: Case) -> str:
+    host = " coordinator-host all" if wiring.may_cut_off_coordinator(topology, case) else ""
+    return f"with topology {shlex.quote(source)} strict on until settled{host}\n"
 
 
-def _fault_lines(case: Case, at_s: int) -> str:
-    return "".join(f"{at_s} {fault}\n" for fault in case.faults)
+def _lines(commands: Sequence[str], at_s: int = FAULT_AT_S) -> str:
+    return "".join(f"{at_s} {command}\n" for command in commands)
+
+
+def _worst(answers: Sequence[Answer]) -> Answer:
+    """Return the worst of a case's answers. It names its choice only if that decides."""
+    verdict = worst_verdict(answer.verdict for answer in answers)
+    candidates = [answer for answer in answers if answer.verdict is verdict]
+    worst = max(candidates, key=lambda answer: (len(answer.stay_down), len(answer.down_s)))
+    if len(candidates) == len(answers) or not worst.choice:
+        return replace(worst, choice="")
+    remark = f"That is if {worst.choice}, which Windows may choose."
+    findings = [
+        replace(finding, cause=f"{finding.cause} {remark}")
+        if finding.level is Level.FAIL
+        else finding
+        for finding in worst.findings
+    ]
+    return replace(worst, findings=findings)
 
 
 def _inconclusive(case: Case, script: str, reason: str) -> Answer:
@@ -115,33 +183,35 @@ def _inconclusive(case: Case, script: str, reason: str) -> Answer:
     return Answer(case, script, findings=[finding])
 
 
-def _load(runner: SimScenarioRunner, settings: str, case: Case) -> str:
-    """Give the runner the case's lines, and return its script.
+def _load(runner: SimScenarioRunner, trial: _Trial) -> str:
+    """Give the runner the trial's lines, and return its script.
 
-    A drain before a fault is played at once, because only that shows when it has ended.
+    What precedes a fault is played at once, because only that shows when a drain has ended.
     """
     topology, cluster = runner.script.topology, runner.cluster
-    if not (case.drained and case.faults):
-        runner.load(parse(_script(settings, case), topology=topology))
-        return _script(settings, case)
-    runner.load(parse(f"{settings}{FAULT_AT_S} drain {case.drained}", topology=topology))
+    if not (trial.preparation and trial.faults):
+        runner.load(parse(trial.script(), topology=topology))
+        return trial.script()
+    runner.load(parse(trial.settings + _lines(trial.preparation), topology=topology))
     runner.run_lines()
-    node = NodeName(case.drained)
-    while cluster.core.state.cache.nodes[node].draining and runner.now_s < SETTLED_WITHIN_S:
+    if trial.choice.preparation:
+        cluster.run(PREPARATION_LEASES * cluster.config.timing.grant_s)
+    while runner.now_s < SETTLED_WITHIN_S and any(
+        row.draining for row in cluster.core.state.cache.nodes.values()
+    ):
         cluster.run(1.0)
-    runner.load(parse(settings + _fault_lines(case, FAULT_AT_S), topology=topology))
-    return _script(settings, case, round(runner.now_s) + FAULT_AT_S)
+    runner.load(parse(trial.settings + _lines(trial.faults), topology=topology))
+    return trial.script(round(runner.now_s) + FAULT_AT_S)
 
 
-def _answer(runner: SimScenarioRunner, settings: str, case: Case, max_down_s: float) -> Answer:
-    """Play one case. This uses the runner up."""
-    topology = runner.script.topology
-    assert topology is not None
+def _answer(runner: SimScenarioRunner, trial: _Trial) -> Answer:
+    """Play one trial. This uses the runner up."""
+    topology, case = trial.votes.topology, trial.case
     if reasons := unknowns.reasons_not_to_play(topology, case):
-        return Answer(case, _script(settings, case), findings=reasons)
+        return Answer(case, trial.script(), findings=reasons)
     before, demands = runner.snapshot().running_on, memory.demands(runner.cluster)
     owners = {name: row["owner"] for name, row in runner.cluster.checker.vms.items()}
-    script = _load(runner, settings, case)
+    script = _load(runner, trial)
     result = play(runner, case.name)
     if (history := result.history) is None or result.verdict is not Verdict.PASS:
         unmet = (expectation for expectation in result.expectations if expectation.is_unmet)
@@ -151,12 +221,14 @@ def _answer(runner: SimScenarioRunner, settings: str, case: Case, max_down_s: fl
         cluster=runner.cluster,
         topology=topology,
         case=case,
+        votes=trial.votes,
+        ran_on=before,
         running_on=after,
         stay_down=sorted(
             name for name, vm in topology.vms.items() if vm.start and name not in after
         ),
         down_s={vm: seconds for vm, seconds in _downtimes(history).items() if vm in after},
-        max_down_s=max_down_s,
+        max_down_s=trial.max_down_s,
     )
     findings = [
         replace(finding, node=owners[VmName(finding.vm)]) if finding.vm else finding
@@ -176,6 +248,8 @@ def _answer(runner: SimScenarioRunner, settings: str, case: Case, max_down_s: fl
         memory_before=memory.by_node(demands, before),
         memory_after=memory.by_node(demands, after),
         memory_down=sum(demands[vm] for vm in settled.stay_down),
+        members=settled.members,
+        choice=trial.choice.clause,
     )
 
 
@@ -197,7 +271,7 @@ def _expectations(history: History, *, has_quorum: bool) -> str:
     return "".join(f"expect {line}\n" for line in lines)
 
 
-def _run_forked(jobs: Sequence[Callable[[], Answer]]) -> Iterator[Answer | str]:
+def _run_forked(jobs: Sequence[Callable[[], Answer]]) -> Generator[Answer | str, None, None]:
     """Run each job in a copy of this process, as many at once as there are processors.
 
     Yield the results in order: the error for a job that failed.

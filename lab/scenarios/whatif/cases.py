@@ -3,7 +3,7 @@
 import enum
 import itertools
 from collections import Counter
-from collections.abc import Collection, Hashable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 
 from cli.errors import UsageError
@@ -12,6 +12,7 @@ from lab.topology.marked_yaml import did_you_mean
 from lab.topology.memory import usable_bytes
 from lab.topology.san import SAN, STAND_IN_LUN, volume_names
 from lab.topology.topology import Topology
+from lab.topology.uplinks import uplinks_of
 from protocol.naming import name_key, resolve
 
 
@@ -29,8 +30,23 @@ class Kind(enum.StrEnum):
     SAN = "san"
 
 
-UNSURVIVABLE = frozenset({Kind.VOLUME, Kind.SAN})
-"""No VM survives the loss of its storage, so a verdict with these kinds could never be a pass."""
+class Scope(enum.IntEnum):
+    """How much a case asks of a cluster. Reports take the scopes in this order."""
+
+    SINGLE = enum.auto()
+    """One part fails, or one node is drained."""
+
+    MULTIPLE = enum.auto()
+    STORAGE = enum.auto()
+    """No VM survives the loss of its storage, so a verdict with these could never be a pass."""
+
+
+SCOPES = {
+    Kind.SITE: Scope.MULTIPLE,
+    Kind.MAINTENANCE: Scope.MULTIPLE,
+    Kind.VOLUME: Scope.STORAGE,
+    Kind.SAN: Scope.STORAGE,
+}
 
 EXHAUSTIVE_NODES_MAX = 4
 """A larger cluster has too many links and pairs of nodes to try all."""
@@ -61,8 +77,8 @@ class Case:
     drained: str = ""
     failed_nodes: Sequence[str] = ()
     network: str = ""
-    cut_nodes: Sequence[str] = ()
-    """The nodes that lose their link to `network`."""
+    cuts: Set[tuple[str, str]] = frozenset()
+    """The node and the network of each link that is lost: to `network`, or on the same adapter."""
 
     is_informational: bool = False
     """The case is reported, but is no part of the verdict on the cluster."""
@@ -70,6 +86,19 @@ class Case:
     @property
     def question(self) -> str:
         return f"What if {self.event}?"
+
+    @property
+    def scope(self) -> Scope:
+        return SCOPES.get(self.kind, Scope.SINGLE)
+
+    @property
+    def is_everyday(self) -> bool:
+        """Whether it happens whenever the nodes are patched or one of them crashes."""
+        return self.kind in (Kind.NODE, Kind.DRAIN)
+
+    @property
+    def stops_san(self) -> bool:
+        return f"kill {SAN}" in self.faults
 
 
 def all_cases(topology: Topology) -> list[Case]:
@@ -108,14 +137,15 @@ def _single(topology: Topology) -> Iterator[Case]:
         )
     for network in topology.networks:
         if nodes := _linked_nodes(topology, network):
+            shared = [link for node in nodes for link in _on_same_adapter(topology, node, network)]
             yield Case(
                 name=f"fail-{network}",
                 kind=Kind.NETWORK,
                 subject=network,
                 event=f"network {_shown(topology, network)} fails",
-                faults=[f"cut-network {network}"],
+                faults=[f"cut-network {network}", *map(_cut_command, shared)],
                 network=network,
-                cut_nodes=nodes,
+                cuts={*((node, network) for node in nodes), *shared},
             )
     if topology.quorum.witness is not None and not topology.condition.witness_failed:
         yield Case("fail-witness", Kind.WITNESS, "witness", "the witness fails", ["witness down"])
@@ -123,15 +153,41 @@ def _single(topology: Topology) -> Iterator[Case]:
         yield Case(f"drain-{node}", Kind.DRAIN, node, f"{node} is drained", drained=node)
     for network in topology.networks:
         for node in _linked_nodes(topology, network):
-            yield Case(
-                name=f"fail-link-{node}-{network}",
-                kind=Kind.LINK,
-                subject=node,
-                event=f"{node} loses its link to {_shown(topology, network)}",
-                faults=[f"cut-link {node} {network}"],
-                network=network,
-                cut_nodes=[node],
-            )
+            yield _link_case(topology, node, network)
+
+
+def _link_case(topology: Topology, node: str, network: str) -> Case:
+    """Fail one physical adapter. That cuts all that it carries, or nothing if it is in a team."""
+    name = f"fail-link-{node}-{network}"
+    shown = _shown(topology, network)
+    uplinks = uplinks_of(topology, node).values()
+    if any(uplink.is_teamed and network in uplink.networks for uplink in uplinks):
+        return Case(name, Kind.LINK, node, f"{node} loses one of its links to {shown}", ["sync"])
+    links = [(node, network), *_on_same_adapter(topology, node, network)]
+    return Case(
+        name=name,
+        kind=Kind.LINK,
+        subject=node,
+        event=f"{node} loses its link to {shown}",
+        faults=list(map(_cut_command, links)),
+        network=network,
+        cuts=set(links),
+    )
+
+
+def _on_same_adapter(topology: Topology, node: str, network: str) -> list[tuple[str, str]]:
+    """Return the node's other links that depend on the one adapter that carries `network`."""
+    others = (
+        other
+        for uplink in uplinks_of(topology, node).values()
+        if network in uplink.networks and not uplink.is_teamed
+        for other in uplink.networks
+    )
+    return [(node, other) for other in dict.fromkeys(others) if other != network]
+
+
+def _cut_command(link: tuple[str, str]) -> str:
+    return f"cut-link {' '.join(link)}"
 
 
 def _combined(topology: Topology) -> Iterator[Case]:
@@ -194,9 +250,9 @@ def cases_of(
     if cases and all(case.kind in skipped for case in cases):
         raise UsageError("no case is left: skip fewer kinds")
     cases = [case for case in cases if case.kind not in skipped]
-    if names or all(case.kind in UNSURVIVABLE for case in cases):
+    if names or all(case.scope is Scope.STORAGE for case in cases):
         return cases
-    return [replace(case, is_informational=case.kind in UNSURVIVABLE) for case in cases]
+    return [replace(case, is_informational=case.scope is Scope.STORAGE) for case in cases]
 
 
 def _sample(topology: Topology, cases: list[Case]) -> list[Case]:
@@ -218,7 +274,8 @@ def _sample(topology: Topology, cases: list[Case]) -> list[Case]:
 
 def _wiring(topology: Topology, name: str) -> Hashable:
     node, failed = topology.nodes[name], topology.condition.failed_links.get(name, ())
-    return topology.networks_of(name), failed, node.site, node.weight
+    uplinks = frozenset(uplinks_of(topology, name).items())
+    return topology.networks_of(name), failed, uplinks, node.site, node.weight
 
 
 def _hardest_pairs(

@@ -4,23 +4,26 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import PurePosixPath
 
 from coordinator.groups import isolation, placement_rules
 from coordinator.groups.migration_slots import check_enabled
 from coordinator.groups.placement import Candidates
 from coordinator.groups.placement_rules import Arrival
-from coordinator.networks import switches
+from coordinator.groups.rules import affinity
 from coordinator.networks.networks import migration_order, migration_setting
-from coordinator.networks.vm_addresses import client_network
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from lab.scenarios.lab_state import Placement
-from lab.scenarios.whatif import memory, remedies
+from lab.scenarios.simulated import settling
+from lab.scenarios.whatif import memory, remedies, wiring
 from lab.scenarios.whatif.cases import Case, Kind
-from lab.scenarios.whatif.remedies import Finding, Level
+from lab.scenarios.whatif.remedies import Finding, Level, Remedy
+from lab.scenarios.whatif.switches import switch_findings
+from lab.scenarios.whatif.votes import Votes
 from lab.simulation.cluster import SimCluster
 from lab.simulation.topology.model import name_list
 from lab.topology.memory import usable_bytes, usual_reserve_mb
@@ -30,19 +33,14 @@ from protocol.names import NodeName, VmName
 from protocol.naming import name_key
 from protocol.units import MIB, format_duration
 from protocol.vm_settings.adapter_list import switches_of
-from protocol.vm_settings.switches import EXTERNAL
 
-QUORUM_REMEDIES = {
-    Kind.NETWORK: remedies.ONE_NETWORK,
-    Kind.LINK: remedies.ONE_NETWORK,
-    Kind.WITNESS: remedies.ONE_WITNESS,
-    Kind.SAN: remedies.ONE_WITNESS,
-}
 PLAIN_CAUSES: dict[placement_rules.Check, str] = {
     placement_rules.has_memory: "No node that may run it has {size} free.",
     placement_rules.has_its_processor_features: (
         "The other nodes' processors lack features that it uses."
     ),
+    placement_rules.has_enough_processors: "No node that may run it has enough logical processors.",
+    placement_rules.has_protected_links: "Its virtual switch has no link on the other nodes.",
     placement_rules.opens_its_isos: "The other nodes cannot open its ISO {iso}.",
 }
 """In place of the cluster's own messages, which name hvlab's commands and this machine's paths."""
@@ -69,25 +67,23 @@ def condition_findings(topology: Topology) -> Iterator[Finding]:
         yield Finding("link-failed", None, cause, Level.WARNING, node)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class SettledCluster:
     """The cluster after a case."""
 
     cluster: SimCluster
     topology: Topology
     case: Case
+    votes: Votes
+    ran_on: Placement
     running_on: Placement
     stay_down: Sequence[str]
     down_s: Mapping[str, float]
     max_down_s: float
 
-    @property
+    @cached_property
     def has_quorum(self) -> bool:
-        """Whether any node has a lease. The coordinator may be unable to tell."""
-        machines = self.cluster.machines.values()
-        return any(
-            machine.agent and machine.agent.lease.end_s > machine.clock.now for machine in machines
-        )
+        return settling.has_quorum(self.cluster)
 
     @property
     def _state(self) -> CoreState:
@@ -99,14 +95,13 @@ class SettledCluster:
     def findings(self) -> Iterator[Finding]:
         if not self.has_quorum:
             cause = "The cluster loses quorum, and all its VMs stop."
-            remedy = QUORUM_REMEDIES.get(self.case.kind, remedies.TOO_FEW_VOTES)
-            yield Finding("no-quorum", None, cause, own_remedy=remedy)
+            yield Finding("no-quorum", None, cause, own_remedy=self.votes.remedy(self.case))
+            return
+        if not self.cluster.core.leads:
+            cause = "The simulation stopped: its nodes have quorum, but did not form a cluster."
+            yield Finding("no-answer", None, cause, Level.INCONCLUSIVE)
             return
         yield from map(self._why_down, self.stay_down)
-        if not self.cluster.core.leads:
-            cause = "No node reaches the coordinator, so the cluster can no longer move a VM."
-            yield Finding("no-coordinator", None, cause)
-            return
         yield from self._lost_storage()
         if self.case.drained:
             yield from self._left_behind()
@@ -117,15 +112,19 @@ class SettledCluster:
         yield from self._downtimes()
 
     @property
+    def members(self) -> list[NodeName]:
+        """The nodes that are in the cluster, apart from those that have failed."""
+        view = self._state.committed_view if self.has_quorum else None
+        members = (member.node for member in (view.members if view else ()))
+        return [node for node in members if node not in self.case.failed_nodes]
+
+    @property
     def _nodes(self) -> list[NodeName]:
-        """The members, apart from those that failed or are drained."""
-        view, gone = self._state.committed_view, (*self.case.failed_nodes, self.case.drained)
-        return [member.node for member in (view.members if view else ()) if member.node not in gone]
+        """The members that are not drained."""
+        return [node for node in self.members if node != self.case.drained]
 
     def _has_link(self, node: str, network: str) -> bool:
-        is_cut = network == self.case.network and node in self.case.cut_nodes
-        was_cut = network in self.topology.condition.failed_links.get(node, ())
-        return network in self.topology.networks_of(node) and not (is_cut or was_cut)
+        return network in wiring.working_networks(self.topology, self.case, node)
 
     def _reach(self, row: VmRow, node: NodeName) -> bool:
         return requirements.has_access(self._state, node, row.spec)
@@ -150,7 +149,19 @@ class SettledCluster:
             reason = row.waiting or row.failed or f"it does not run on {row.owner}"
             code, cause = "not-restarted", f"It stays down: {reason.rstrip('.')}."
         is_accepted = code in BY_DESIGN and self.max_down_s == math.inf
-        return Finding(code, vm, cause, Level.WARNING if is_accepted else Level.FAIL)
+        level = Level.WARNING if is_accepted else Level.FAIL
+        return Finding(code, vm, cause, level, own_remedy=self._own_remedy(code, row))
+
+    def _own_remedy(self, code: str, row: VmRow) -> Remedy | None:
+        """Return the remedy for a VM whose own setting overrides the one that is usually named."""
+        group = self._state.cache.group(row.name)
+        if code == ErrorCode.AFFINITY_CONFLICT:
+            rules = affinity.rules_of(self._state.cache, group)
+            if any(not (rule.soft or rule.type.keeps_together) for rule in rules):
+                return remedies.HARD_RULE
+        if code == "resiliency-wait" and "ResiliencyPeriod" in self.topology.vms[row.name].group:
+            return remedies.OWN_RESILIENCY_PERIOD
+        return None
 
     def _obstacle(self, row: VmRow) -> Declined | None:
         """Return the refusal of the node that comes closest to taking the VM; None if one would."""
@@ -190,7 +201,9 @@ class SettledCluster:
                     cause = "The drain leaves it running on its node: it is no clustered role."
                     yield Finding("not-highly-available", row.name, cause, Level.WARNING)
             elif refusal := self._obstacle(row) or check_enabled(state, row.owner):
-                yield Finding(refusal.code, row.name, f"It blocks the drain. {refusal.message}")
+                cause = f"It blocks the drain. {refusal.message}"
+                remedy = self._own_remedy(refusal.code, row)
+                yield Finding(refusal.code, row.name, cause, own_remedy=remedy)
             elif row.owner in self._cut_off([row.owner, *self._nodes]):
                 cause = "It blocks the drain: its node has no working network for live migration."
                 yield Finding("no-migration-network", row.name, cause)
@@ -224,15 +237,11 @@ class SettledCluster:
                 yield Finding("redirected", None, cause, Level.WARNING)
 
     def _lost_clients(self) -> Iterator[Finding]:
-        clients = client_network(self._state)
-        for vm, (node, *_) in self.running_on.items():
-            present = switches.of_node(self._state, NodeName(node))
-            used = (present.get(name_key(name)) for name in switches_of(self._row(vm).spec))
-            external = (switch for switch in used if switch is not None and switch.type == EXTERNAL)
-            uplinks = {switch.net_adapter or (clients and clients.name) for switch in external}
-            own = self.topology.networks_of(node)
-            if any(network in uplinks and not self._has_link(node, network) for network in own):
-                yield Finding("no-clients", vm, "It runs, but its virtual switch has no link.")
+        used = {vm: switches_of(self._row(vm).spec) for vm in self.running_on}
+        targets = [node for node in self._nodes if node not in self.topology.condition.paused]
+        return switch_findings(
+            self.topology, self.case, used, self.ran_on, self.running_on, targets
+        )
 
     def _lacking_memory(self) -> Iterator[Finding]:
         demands = memory.demands(self.cluster)
@@ -259,7 +268,8 @@ class SettledCluster:
                 yield Finding("not-live", vm, cause, level)
             elif 0 < (period_s := isolation.period_s(self._state, VmName(vm))) <= down_s:
                 cause = f"It waits {period_s} s for its node to return before it fails over."
-                yield Finding("resiliency-wait", vm, cause, Level.WARNING)
+                remedy = self._own_remedy("resiliency-wait", self._row(vm))
+                yield Finding("resiliency-wait", vm, cause, Level.WARNING, own_remedy=remedy)
 
     # ---- redundancy that is gone
 

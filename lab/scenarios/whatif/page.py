@@ -6,9 +6,10 @@ from datetime import date
 
 from lab.report.templating import render
 from lab.scenarios.expectations import Verdict
-from lab.scenarios.whatif import report
-from lab.scenarios.whatif.answers import Answer, overall_verdict
-from lab.scenarios.whatif.cases import Kind
+from lab.scenarios.results import worst_verdict
+from lab.scenarios.whatif import report, summary
+from lab.scenarios.whatif.answers import Answer
+from lab.scenarios.whatif.cases import Scope
 from lab.scenarios.whatif.memory import gib
 from lab.scenarios.whatif.unknowns import describe
 from lab.topology.memory import usable_bytes
@@ -29,23 +30,39 @@ class Bar:
     """Empty for a node that is in service."""
 
 
+@dataclass(frozen=True, slots=True)
+class Chart:
+    """Each member's memory before and after one case."""
+
+    answer: Answer
+    bars: dict[str, tuple[Bar, Bar]]
+
+    @property
+    def scale(self) -> int:
+        sizes = [max(bar.total, bar.demand) for pair in self.bars.values() for bar in pair]
+        return max([*sizes, self.answer.memory_down])
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """The answer, the fixes and the chart of one scope."""
+
+    title: str
+    text: str
+    verdict: Verdict
+    fixes: list[report.Fix]
+    chart: Chart | None
+
+
 def render_html(topology: Topology, answers: Sequence[Answer], today: date) -> str:
     """Return the complete HTML document."""
-    worst = _worst_for_memory(topology, answers)
-    bars = {} if worst is None else _bars(topology, worst)
-    sizes = [max(bar.total, bar.demand) for pair in bars.values() for bar in pair]
     return render(
         "scenarios/whatif/report.html",
         name=topology.name,
         release=Personality(topology.personality).release.title,
         today=today,
-        headline=report.headline(topology, answers),
-        verdict=overall_verdict(answers).value,
+        sections=_sections(topology, answers),
         verdicts=VERDICTS,
-        fixes=report.fixes(topology, answers),
-        worst=worst,
-        bars=bars,
-        scale=max([*sizes, worst.memory_down if worst else 1]),
         gib=gib,
         answers=answers,
         overview=report.overview(answers),
@@ -56,34 +73,42 @@ def render_html(topology: Topology, answers: Sequence[Answer], today: date) -> s
     )
 
 
-def _worst_for_memory(topology: Topology, answers: Sequence[Answer]) -> Answer | None:
-    """Return the loss of nodes that leaves most memory without a node, or else the fullest node.
+def _sections(topology: Topology, answers: Sequence[Answer]) -> list[Section]:
+    fixes = report.fixes(topology, answers)
+    sections: list[Section] = []
+    for scope, text in summary.paragraphs(topology, answers).items():
+        of_scope = summary.within(answers, scope)
+        listed = fixes[scope]
+        if not sections and scope is not Scope.SINGLE:
+            listed = fixes[Scope.SINGLE] + listed  # what is broken now
+        shown = None if scope is Scope.STORAGE else summary.example(of_scope)
+        if shown is None and scope is Scope.SINGLE:
+            shown = _tightest(topology, of_scope)
+        verdict = worst_verdict(answer.verdict for answer in of_scope)
+        chart = None if shown is None else Chart(shown, _bars(topology, shown))
+        sections.append(Section(report.TITLES[scope], text, verdict, listed, chart))
+    return sections
 
-    A single failure that does harm comes before rarer events. Without quorum no node runs a VM,
-    which says nothing about memory.
-    """
 
-    def badness(answer: Answer) -> tuple[bool, bool, bool, int, float]:
+def _tightest(topology: Topology, answers: Sequence[Answer]) -> Answer | None:
+    """Return the case that leaves the fullest node, if possible the failure of a node."""
+
+    def tightness(answer: Answer) -> tuple[bool, float]:
         shares = (
             demand / max(1, usable_bytes(topology.nodes[node]))
             for node, demand in answer.memory_after.items()
         )
-        return (
-            bool(answer.case.failed_nodes),
-            bool(answer.has_quorum),
-            answer.case.kind is Kind.NODE and answer.verdict is Verdict.FAIL,
-            answer.memory_down,
-            max(shares, default=0.0),
-        )
+        return bool(answer.case.failed_nodes), max(shares, default=0.0)
 
-    return max((answer for answer in answers if answer.memory_before), key=badness, default=None)
+    return max((answer for answer in answers if answer.memory_before), key=tightness, default=None)
 
 
 def _bars(topology: Topology, answer: Answer) -> dict[str, tuple[Bar, Bar]]:
-    """Return each member's memory before and after the case."""
     condition, case, bars = topology.condition, answer.case, {}
     before = dict.fromkeys(condition.down, "down") | dict.fromkeys(condition.paused, "paused")
-    after = before | {case.drained: "drained"} | dict.fromkeys(case.failed_nodes, "failed")
+    after = before | {case.drained: "drained"}
+    after |= {node: "stopped" for node in topology.members_up if node not in answer.members}
+    after |= dict.fromkeys(case.failed_nodes, "failed")
     for name in topology.members:
         total, usable = topology.nodes[name].memory, usable_bytes(topology.nodes[name])
         bars[name] = (

@@ -1,7 +1,7 @@
 """The findings of `hvlab whatif`, and for each code its heading and its remedy."""
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from console.model.scripts.lines import literal
@@ -22,6 +22,9 @@ class Remedy:
     command: str = ""
     """PowerShell for the real cluster. Its fields stand for quoted names."""
 
+    is_cure: bool = True
+    """Whether it removes the finding, as a test shows for each. If not, it is only advice."""
+
 
 _VM = "Get-VM -ComputerName {node} | Where-Object Name -eq {vm}"
 """`-Name` would read the brackets of a name as wildcards."""
@@ -29,6 +32,11 @@ _VM = "Get-VM -ComputerName {node} | Where-Object Name -eq {vm}"
 _GROUP = f"(Get-ClusterGroup -VMId ({_VM}).Id)"
 _MIGRATION_NETWORKS = (
     "Get-ClusterResourceType 'Virtual Machine' | Set-ClusterParameter MigrationExcludeNetworks ''"
+)
+_SECOND_PATH = (
+    "Give the nodes a second path to the SAN, on another network with adapters of its own.",
+    "Get-IscsiTarget | Connect-IscsiTarget -IsMultipathEnabled $true -IsPersistent $true "
+    "-TargetPortalAddress <address>",
 )
 _MEMORY = "Add memory or a node, or make VMs smaller."
 
@@ -61,8 +69,7 @@ REMEDIES = {
     ),
     "short-of-memory": Remedy(
         "VMs get less memory than they demand",
-        "Add memory or a node. Until then, serve the important VMs first.",
-        f"{_VM} | Set-VMMemory -Priority 80",
+        "Add memory or a node.",
     ),
     "no-reserve": Remedy(
         "Little memory is left for Windows",
@@ -77,6 +84,21 @@ REMEDIES = {
         "A virtual switch is missing on other nodes",
         "Create the virtual switch on the other nodes.",
         "New-VMSwitch -ComputerName <node> -Name <switch> -NetAdapterName <adapter>",
+    ),
+    "other-switch-type": Remedy(
+        "A virtual switch does not lead to the same network on all nodes",
+        "Make the switch an external one on every node.",
+        "Set-VMSwitch -ComputerName <node> -Name <switch> -NetAdapterName <adapter>",
+    ),
+    "switch-disconnected": Remedy(
+        "A virtual switch has no link on the other nodes",
+        "Repair their adapters, cables or switch ports.",
+        "Get-ClusterNetworkInterface",
+    ),
+    "too-many-processors": Remedy(
+        "The other nodes have too few logical processors",
+        "Give the VM fewer virtual processors while it is off, or add a node that has enough.",
+        f"{_VM} | Set-VMProcessor -Count <number>",
     ),
     "no-iso": Remedy(
         "An ISO file ties a VM to its node",
@@ -94,14 +116,14 @@ REMEDIES = {
         f"{_GROUP} | Get-ClusterResource | Set-ClusterOwnerNode -Owners (Get-ClusterNode).Name",
     ),
     "affinity-conflict": Remedy(
-        "An affinity rule leaves a VM no node",
-        "Add a node, or relax the VM's affinity rule or anti-affinity class.",
+        "An anti-affinity class leaves a VM no node",
+        "Add a node, or stop enforcing the anti-affinity classes.",
         "(Get-Cluster).ClusterEnforcedAntiAffinity = 0",
     ),
     "same-node": Remedy(
         "VMs that should be apart share a node",
-        "Move one of the VMs as soon as another node is available.",
-        f"{_GROUP} | Move-ClusterVirtualMachineRole",
+        "Add a node, so that each of these VMs still has one of its own.",
+        "Add-ClusterNode -Name <node>",
     ),
     "migration-disabled": Remedy(
         "Live migration is not possible",
@@ -128,32 +150,23 @@ REMEDIES = {
         "Give the role a Priority above 0 if it should restart by itself.",
         f"{_GROUP}.Priority = 2000",
     ),
-    "no-storage": Remedy(
-        "The storage has a single path",
-        "Give the nodes a second path to the SAN, on another network.",
-        "Get-IscsiTarget | Connect-IscsiTarget -IsMultipathEnabled $true -IsPersistent $true "
-        "-TargetPortalAddress <address>",
-    ),
+    "no-storage": Remedy("The storage has a single path", *_SECOND_PATH),
     "storage-lost": Remedy(
         "VMs depend on one volume or one SAN",
-        "A cluster does not protect against this. Keep backups, and replicate the VMs that matter.",
-        f"{_VM} | Enable-VMReplication <server> 80 Kerberos",
+        "No setting of a cluster prevents this. Keep backups or replicas on other storage.",
+        is_cure=False,
     ),
     "no-clients": Remedy(
         "Clients cannot reach VMs",
-        "Team the switch's adapters, so that one network's failure leaves it a link.",
+        "Give the virtual switch a second adapter, which leads to another physical switch.",
         "Add-VMSwitchTeamMember -ComputerName {node} -VMSwitchName <switch> "
         "-NetAdapterName <adapter>",
     ),
-    "redirected": Remedy(
-        "Storage traffic takes a detour",
-        "Repair the path soon: the I/O now crosses a cluster network.",
-        "Get-ClusterSharedVolumeState",
-    ),
+    "redirected": Remedy("Storage traffic crosses a cluster network", *_SECOND_PATH),
     "resiliency-wait": Remedy(
         "VMs wait for a failed node before they restart",
-        "Lower ResiliencyDefaultPeriod, or the role's ResiliencyPeriod.",
-        "(Get-Cluster).ResiliencyDefaultPeriod = <seconds>",
+        "Set ResiliencyDefaultPeriod to 0 if they should restart at once.",
+        "(Get-Cluster).ResiliencyDefaultPeriod = 0",
     ),
     "not-live": Remedy(
         "A drain interrupts VMs",
@@ -163,27 +176,60 @@ REMEDIES = {
     "too-long": Remedy(
         "VMs are down for too long",
         "Lower the resiliency period, SameSubnetThreshold or the start delays.",
+        "(Get-Cluster).ResiliencyDefaultPeriod = 0; "
         "(Get-Cluster).SameSubnetThreshold = <heartbeats>",
     ),
-    "no-coordinator": Remedy(
-        "The lab's coordinator is cut off",
-        "Attach hvlab's coordinator to a second network. Windows has none.",
+    "no-answer": Remedy(
+        "The simulation gave no answer", "Play the case's script to see its log.", is_cure=False
     ),
-    "no-answer": Remedy("The simulation gave no answer", "Play the case's script to see its log."),
 }
 """By the code of a finding. One that is a refusal of the cluster has that refusal's code."""
 
 OTHER_REMEDY = Remedy(
-    "A VM does not move or restart", "Remove the cause. The case's script shows the events."
+    "A VM does not move or restart",
+    "Remove the cause. The case's script shows the events.",
+    is_cure=False,
+)
+HARD_RULE = Remedy(
+    "An affinity rule leaves a VM no node",
+    "Add a node, or disable the rule.",
+    "Set-ClusterAffinityRule -Name <rule> -Enabled 0",
+)
+OWN_RESILIENCY_PERIOD = Remedy(
+    "VMs wait for a failed node before they restart",
+    "Set the role's ResiliencyPeriod to 0 if it should restart at once.",
+    f"{_GROUP}.ResiliencyPeriod = 0",
+)
+
+# ---- The remedies for a loss of quorum, of which `Votes.remedy` chooses one
+
+_ADD_SHARE = "Set-ClusterQuorum -NodeAndFileShareMajority <share>"
+NO_WITNESS = Remedy(
+    "The cluster has no witness, and half of the votes are too few",
+    "Add a witness that does not fail together with any node.",
+    _ADD_SHARE,
+)
+NO_WITNESS_VOTE = replace(
+    REMEDIES["witness-failed"], heading="Without its failed witness, the whole cluster stops"
+)
+WITNESS_LOST_TOO = Remedy(
+    "The witness is lost when its vote is needed",
+    "Use a witness that does not depend on what fails here, such as a file share at a third site.",
+    _ADD_SHARE,
+)
+NODES_DOWN = Remedy(
+    "Without the nodes that are down, the whole cluster stops",
+    "Repair those nodes, and start them.",
+    "Get-ClusterNode | Where-Object State -eq Down | Start-ClusterNode",
 )
 TOO_FEW_VOTES = Remedy(
     "Too few votes remain, and the whole cluster stops",
-    "Add a witness or a node, so that more than half of the votes remain.",
-    "Set-ClusterQuorum -NodeAndFileShareMajority <share>",
+    "Add nodes or give nodes a vote, until more than half of the votes are outside what fails.",
+    "(Get-ClusterNode <node>).NodeWeight = 1",
 )
 ONE_NETWORK = Remedy(
     "The whole cluster depends on one network",
-    "Allow cluster traffic on a second network, and give the witness a second path.",
+    "Allow cluster traffic on another network, with adapters of its own.",
     "(Get-ClusterNetwork <network>).Role = 1",
 )
 ONE_WITNESS = Remedy(

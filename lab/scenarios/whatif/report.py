@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from lab.report.page import Table
-from lab.scenarios.expectations import Verdict
-from lab.scenarios.whatif.answers import Answer, overall_verdict
-from lab.scenarios.whatif.cases import SAMPLES, Case, Kind, all_cases, cases_of
+from lab.scenarios.whatif import summary
+from lab.scenarios.whatif.answers import Answer
+from lab.scenarios.whatif.cases import SAMPLES, Case, Scope, all_cases, cases_of
 from lab.scenarios.whatif.findings import condition_findings
 from lab.scenarios.whatif.remedies import Finding, Level, Remedy
 from lab.scenarios.whatif.unknowns import describe
@@ -22,21 +22,18 @@ TIMES = (
 )
 ALWAYS_LEFT_OUT = (
     "A failed node loses power and does not return. Retries after several minutes are not awaited.",
-    "A witness that is not on the SAN stays reachable when a network or a site fails.",
+    "A file share or cloud witness is reached over the networks with a gateway or with clients, "
+    "and is at none of the sites. The adapters of a team lead to different physical switches.",
     "A drained node keeps running, and keeps its vote. A failed volume is taken offline.",
-    "Not tried: two failures at once, a cut between sites, parts that are slow, a lack of "
+    "Not tried: other pairs of failures, a cut between sites, parts that are slow, a lack of "
     "processor time, and failures of Active Directory, DNS or a file server.",
 )
 CAUSES_SHOWN = 8
-RARITY = {
-    Kind.NODE: 0,
-    Kind.DRAIN: 0,
-    Kind.MAINTENANCE: 2,
-    Kind.SITE: 2,
-    Kind.VOLUME: 3,
-    Kind.SAN: 3,
+TITLES = {
+    Scope.SINGLE: "One failure or drain",
+    Scope.MULTIPLE: "Several parts out at once",
+    Scope.STORAGE: "The loss of storage",
 }
-"""Fixes for everyday events come first. The other kinds have 1."""
 
 
 def not_tried(topology: Topology, answers: Sequence[Answer]) -> list[Case]:
@@ -60,11 +57,12 @@ def not_modelled(topology: Topology, answers: Sequence[Answer]) -> list[str]:
 
 @dataclass(slots=True)
 class Fix:
-    """The findings that share a level and a remedy. Those of today's condition have no case."""
+    """The findings of one scope with one level and remedy. Today's condition has no case."""
 
     level: Level
     code: str
     remedy: Remedy
+    scope: Scope
     findings: list[tuple[Case | None, Finding]] = field(default_factory=list)
 
     @property
@@ -76,12 +74,21 @@ class Fix:
         return list(filter(None, dict.fromkeys(finding.command for _, finding in self.findings)))
 
     @property
-    def rank(self) -> tuple[bool, int, int, bool, bool, int]:
+    def is_urgent(self) -> bool:
+        """Whether it is broken now, or fails a case."""
+        return self.level is Level.FAIL or not self.cases
+
+    @property
+    def label(self) -> str:
+        return "Remedy" if self.remedy.is_cure else "Advice"
+
+    @property
+    def rank(self) -> tuple[bool, int, bool, bool, bool, int]:
         """What is broken now, then by level, by how common the event is, and by the damage."""
         return (
             bool(self.cases),
             list(Level).index(self.level),
-            min((RARITY.get(case.kind, 1) for case in self.cases), default=0),
+            not any(case.is_everyday for case in self.cases),
             self.code != "no-quorum",
             self.code == "short-of-memory",  # such a VM still runs
             -len({finding.vm for _, finding in self.findings}),
@@ -101,52 +108,25 @@ class Fix:
         return lines
 
 
-def fixes(topology: Topology, answers: Sequence[Answer]) -> list[Fix]:
-    """Return what to do, the most important first."""
+def fixes(topology: Topology, answers: Sequence[Answer]) -> dict[Scope, list[Fix]]:
+    """Return what to do in each scope, the most important first.
+
+    What a single failure has shown is not repeated for several at once.
+    """
+    groups: dict[tuple[Scope, Level, str, Remedy], Fix] = {}
+    first_scopes: dict[tuple[Level, str, Remedy, str | None], Scope] = {}
     pairs: list[tuple[Case | None, Finding]] = [
-        *((None, finding) for finding in condition_findings(topology)),
-        *((answer.case, finding) for answer in answers for finding in answer.findings),
+        (None, finding) for finding in condition_findings(topology)
     ]
-    groups: dict[tuple[Level, str, Remedy], Fix] = {}
+    for answer in sorted(answers, key=lambda answer: answer.case.scope):
+        pairs += [(answer.case, finding) for finding in answer.findings]
     for case, finding in pairs:
-        fix = Fix(finding.level, finding.code, finding.remedy)
-        groups.setdefault((fix.level, fix.code, fix.remedy), fix).findings.append((case, finding))
-    return sorted(groups.values(), key=lambda fix: fix.rank)
-
-
-def headline(topology: Topology, answers: Sequence[Answer]) -> str:
-    """Return the answer in one sentence."""
-    failed = [answer for answer in answers if answer.verdict is Verdict.FAIL]
-    open_count = sum(answer.verdict is Verdict.INCONCLUSIVE for answer in answers)
-    tried = f"the {plural(len(answers), 'case')} tried"
-    if failed and overall_verdict(answers) is not Verdict.FAIL:
-        rest = f", and {open_count} cannot be judged" if open_count else ""
-        return (
-            f"{topology.name} fails only {len(failed)} of {tried}{rest}: as in any cluster, VMs "
-            "stop if their volume or the SAN fails."
-        )
-    if failed:
-        worst = min(
-            failed, key=lambda answer: (RARITY.get(answer.case.kind, 1), -len(answer.stay_down))
-        )
-        rest = f", and {open_count} more cannot be judged" if open_count else ""
-        example = f"if {worst.case.event}, {_harm(worst)}"
-        return f"{topology.name} fails {len(failed)} of {tried}{rest}: {example}."
-    if open_count:
-        return f"{topology.name} fails none of {tried}, but {open_count} cannot be judged."
-    stay_down = {vm for answer in answers for vm in answer.stay_down}
-    rest = f", but is set not to restart {plural(len(stay_down), 'VM')}" if stay_down else ""
-    return f"{topology.name} passes {tried}{rest}."
-
-
-def _harm(answer: Answer) -> str:
-    if not answer.has_quorum:
-        return "the whole cluster stops"
-    vms = {finding.vm for finding in answer.findings if finding.level is Level.FAIL} - {None}
-    if not vms:
-        return "no VM can be moved any more"
-    verb = "move or work as intended" if answer.case.kind is Kind.DRAIN else "work"
-    return f"{plural(len(vms), 'VM')} cannot {verb}"
+        scope = case.scope if case else Scope.SINGLE
+        key = (finding.level, finding.code, finding.remedy)
+        if first_scopes.setdefault((*key, finding.vm), scope) is scope:
+            groups.setdefault((scope, *key), Fix(*key, scope)).findings.append((case, finding))
+    ranked = sorted(groups.values(), key=lambda fix: fix.rank)
+    return {scope: [fix for fix in ranked if fix.scope is scope] for scope in Scope}
 
 
 def overview(answers: Sequence[Answer]) -> Table:
@@ -184,21 +164,34 @@ def totals(topology: Topology, answers: Sequence[Answer]) -> str:
     )
 
 
-def text_lines(topology: Topology, answers: Sequence[Answer]) -> Iterator[str]:
-    yield f"{headline(topology, answers)}\n"
-    table = overview(answers)
+def _table_lines(table: Table) -> Iterator[str]:
     rows = (table.columns, *table.rows)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
         yield "  ".join(map(str.ljust, row, widths)).rstrip()
-    for fix in fixes(topology, answers):
-        lines = fix.causes(with_cases=True)
-        yield f"\n{fix.level}: {fix.code} ({fix.remedy.heading})"
-        yield from (f"  {line}" for line in lines[:CAUSES_SHOWN])
-        if len(lines) > CAUSES_SHOWN:
-            yield f"  and {len(lines) - CAUSES_SHOWN} more: see --json or --html"
-        yield f"  Remedy: {fix.remedy.text}"
-        yield from (f"  For example: {command}" for command in fix.commands[:1])
+
+
+def _fix_lines(fix: Fix) -> Iterator[str]:
+    lines = fix.causes(with_cases=True)
+    yield f"\n{fix.level}: {fix.code} ({fix.remedy.heading})"
+    yield from (f"  {line}" for line in lines[:CAUSES_SHOWN])
+    if len(lines) > CAUSES_SHOWN:
+        yield f"  and {len(lines) - CAUSES_SHOWN} more: see --json or --html"
+    yield f"  {fix.label}: {fix.remedy.text}"
+    yield from (f"  For example: {command}" for command in fix.commands[:1])
+
+
+def text_lines(topology: Topology, answers: Sequence[Answer]) -> Iterator[str]:
+    yield from summary.paragraphs(topology, answers).values()
+    for scope, listed in fixes(topology, answers).items():
+        of_scope = summary.within(answers, scope)
+        if of_scope:
+            yield f"\n{TITLES[scope]}:"
+            yield from _table_lines(overview(of_scope))
+        if scope is Scope.MULTIPLE and of_scope and summary.within(answers, Scope.SINGLE):
+            yield "Causes that are listed above are not repeated."
+        for fix in listed:
+            yield from _fix_lines(fix)
     yield f"\n{TIMES}\n\nNot simulated:"
     yield from (f"  {line}" for line in not_modelled(topology, answers))
     if topology.not_carried_over:

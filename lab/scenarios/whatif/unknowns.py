@@ -4,6 +4,7 @@ A case that depends on such a part never passes. It still fails for a cause that
 """
 
 from collections.abc import Iterator, Sequence, Set
+from dataclasses import replace
 from typing import assert_never
 
 from lab.scenarios.whatif.cases import Case, Kind
@@ -17,7 +18,7 @@ _THEN = "Then remove the entry from the topology's not_carried_over."
 CHECKS = {
     Unknown.STORAGE_PATHS: Remedy(
         "The paths to the storage are unknown",
-        f"Name the SAN's networks in san.networks. {_THEN}",
+        f"Name the SAN's networks in san.networks, or set san.bus. {_THEN}",
         "Get-IscsiConnection -CimSession (Get-ClusterNode).Name",
     ),
     Unknown.NODE_STORAGE: Remedy(
@@ -37,7 +38,7 @@ CHECKS = {
     ),
     Unknown.UPLINKS: Remedy(
         "The adapters of the virtual switches are unknown",
-        "Check that each external switch has two adapters, on different physical switches.",
+        f"Give each node its uplinks, which the current collector also gathers. {_THEN}",
         "Get-VMSwitch -ComputerName (Get-ClusterNode).Name -SwitchType External",
     ),
     Unknown.SITES: Remedy(
@@ -108,7 +109,8 @@ def qualify(
 
 def _finding(difference: Difference, unknown: Unknown) -> Finding:
     code = f"unknown-{unknown}"
-    return Finding(code, None, describe(difference), Level.INCONCLUSIVE, own_remedy=CHECKS[unknown])
+    check = replace(CHECKS[unknown], is_cure=False)
+    return Finding(code, None, describe(difference), Level.INCONCLUSIVE, own_remedy=check)
 
 
 def _depends(topology: Topology, case: Case, unknown: Unknown, *, is_displaced: bool) -> bool:

@@ -399,6 +399,6 @@ class LinkCut(Cut):
 
 def cut_links(cluster: SimCluster, network: str, node: str | None = None) -> LinkCut:
     """Return a cut of the node's link to the network, or of every host's."""
-    hosts = (*cluster.hosts, SAN)
+    hosts = (*(cluster.machines if cluster.is_coordinator_everywhere else cluster.hosts), SAN)
     pairs = ((host, other) for host in hosts for other in hosts if node in (None, host, other))
     return LinkCut(cluster, tuple((network, *pair) for pair in pairs))

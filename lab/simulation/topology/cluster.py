@@ -155,9 +155,10 @@ class TopologyCluster(SimCluster):
     def on_links_changed(self) -> None:
         """Cut each portal for the nodes that reach the SAN on none of its networks.
 
-        The SAN's networks are dealt out to the two simulated portals.
+        The SAN's networks are dealt out to the two simulated portals. Disks on SAS or Fibre
+        Channel need none.
         """
-        if self.san is None:
+        if self.san is None or self.topology.san is None or not self.topology.san.needs_network:
             return
         networks = self.topology.networks_of_san
         cut = {

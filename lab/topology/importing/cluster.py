@@ -14,9 +14,10 @@ from lab.topology.condition import Unknown
 from lab.topology.importing import hosts
 from lab.topology.importing.collected import Cluster
 from lab.topology.importing.naming import Namespace, host_name, vm_name
-from lab.topology.importing.networks import convert_networks, storage_networks
+from lab.topology.importing.networks import convert_networks, direct_bus, storage_networks
 from lab.topology.importing.report import Report
 from lab.topology.importing.storage import Storage
+from lab.topology.importing.uplinks import add_uplinks, with_switch_networks
 from lab.topology.importing.vms import VmConverter
 from lab.topology.marked_yaml import ENTRIES_MAX, FILE_CHARS_MAX
 from lab.topology.parts import check_property
@@ -129,6 +130,7 @@ def _convert(
     cluster: Cluster, report: Report, refused: dict[str, str], *, strict: bool
 ) -> dict[str, Any]:
     _report_losses(cluster, report)
+    cluster = with_switch_networks(cluster, report)
     level = hosts.functional_level(cluster)
     names = Namespace(report, (*RESERVED, *CORE_GROUPS))
     nodes = hosts.Nodes(cluster, level, names, report)
@@ -136,6 +138,7 @@ def _convert(
     names.taken.update(map(name_key, vm_names))
     sites = nodes.assign_sites(names)
     networks = convert_networks(cluster, nodes, names, report)
+    add_uplinks(nodes, networks)
     storage = Storage(cluster, report)
     converter = VmConverter(cluster, level, nodes, storage, report)
     vms = converter.convert(vm_names, refused)
@@ -146,6 +149,9 @@ def _convert(
     paths = (
         storage_networks(cluster, nodes, networks, report) if has_san else list(networks.entries)
     )
+    san: dict[str, Any] = {"networks": paths, "luns": luns}
+    if bus := direct_bus(cluster):
+        san["bus"] = bus
     condition = {
         "down": nodes.down,
         "paused": nodes.paused,
@@ -163,12 +169,13 @@ def _convert(
         "migration_networks": networks.migration,
         "sites": sites,
         "nodes": nodes.entries,
-        "san": luns and {"networks": paths, "luns": luns},
+        "san": luns and san,
         "isos": converter.isos,
         "vms": vms,
         **_placement_rules(cluster, level, converter.groups, report, has_sites=bool(sites)),
-        "not_carried_over": report.section(),
     }
+    converter.report_unknown_processors(vms)
+    data["not_carried_over"] = report.section()
     return {key: value for key, value in data.items() if value}
 
 

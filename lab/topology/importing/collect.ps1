@@ -173,6 +173,36 @@ function Get-ShownIso([string] $File) {
     "$folder\$(Get-ShownName 'iso' $File).iso"
 }
 
+# Returns the physical adapters behind one that a switch is bound to, which may be a team of Windows.
+function Get-PhysicalAdapter($Adapter, $All, [string] $Node) {
+    if ($Adapter.HardwareInterface) { return $Adapter }
+    $teamNic = Get-NetLbfoTeamNic -CimSession $Node | Where-Object { $_.InterfaceDescription -eq $Adapter.InterfaceDescription }
+    $members = (Get-NetLbfoTeam -CimSession $Node | Where-Object { $_.Name -eq $teamNic.Team }).Members
+    $All | Where-Object { $_.Name -in $members }
+}
+
+# If the adapters cannot be read, their fields are left out, and the import lists them as unknown.
+function Get-SwitchRecord($Switch, [string] $Node) {
+    $record = [ordered]@{ Name = Get-ShownName 'switch' $Switch; SwitchType = "$($Switch.SwitchType)" }
+    if ($record.SwitchType -ne 'External') { return $record }
+    try {
+        $descriptions = @($Switch.NetAdapterInterfaceDescriptions) + $Switch.NetAdapterInterfaceDescription
+        $all = @(Get-NetAdapter -CimSession $Node)
+        $bound = @($all | Where-Object { $_.InterfaceDescription -in $descriptions })
+        $connected = @($bound | ForEach-Object { Get-PhysicalAdapter $_ $all $Node } | Where-Object { "$($_.Status)" -eq 'Up' })
+        $virtual = @(Get-VMNetworkAdapter -ManagementOS -ComputerName $Node | Where-Object { $_.SwitchName -eq $Switch.Name })
+        $ids = @($bound | ForEach-Object { $_.InterfaceGuid }) + @($virtual | ForEach-Object { $_.DeviceId })
+        $ids = @($ids | ForEach-Object { "$_".Trim('{', '}') })
+        $carried = @($interfaces | Where-Object { (Get-Name $_.Node) -eq $Node -and "$($_.AdapterId)".Trim('{', '}') -in $ids })
+        $names = @(Get-ShownName 'network' ($carried | ForEach-Object { Get-Name $_.Network } | Sort-Object))
+        if ($carried.Count -lt $virtual.Count) { $names += '?' }
+        $record.Networks = $names
+        $record.ConnectedAdapters = $connected.Count
+    }
+    catch { Write-Verbose "Cannot read the adapters of a switch: $($_.Exception.Message)" }
+    $record
+}
+
 function Get-NodeRecord($Node) {
     $name = $Node.Name
     $record = [ordered]@{
@@ -189,10 +219,9 @@ function Get-NodeRecord($Node) {
     Invoke-Step "the Hyper-V settings of node $($record.Name)" {
         $vmHost = Get-VMHost -ComputerName $name
         $record.MemoryCapacity = $vmHost.MemoryCapacity
+        $record.LogicalProcessorCount = $vmHost.LogicalProcessorCount
         $record.Settings = Select-Member $vmHost $HostSettings
-        $record.Switches = @(Get-VMSwitch -ComputerName $name | Sort-Object Name | ForEach-Object {
-            [ordered]@{ Name = Get-ShownName 'switch' $_; SwitchType = "$($_.SwitchType)" }
-        })
+        $record.Switches = @(Get-VMSwitch -ComputerName $name | Sort-Object Name | ForEach-Object { Get-SwitchRecord $_ $name })
         $record.MigrationNetworks = @(Get-VMMigrationNetwork -ComputerName $name | Sort-Object Priority, Subnet | ForEach-Object {
             [ordered]@{ Subnet = Get-ShownSubnet $_.Subnet; Priority = $_.Priority }
         })

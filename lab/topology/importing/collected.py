@@ -150,6 +150,11 @@ class Network(Record):
 class Switch(Record):
     name: Name
     switch_type: Annotated[str, _word("SwitchType")] = "External"
+    connected_adapters: int = 0
+    """The physical adapters that are Up. Older collectors do not say."""
+
+    networks: Many[Name]
+    """The cluster networks that the node reaches through the switch."""
 
 
 class MigrationNetwork(Record):
@@ -165,6 +170,7 @@ class Node(Record):
     node_weight: int = 1
     memory_capacity: Bytes | None = None
     processor: str = ""
+    logical_processor_count: int = 0
     settings: Settings
     switches: Many[Switch]
     migration_networks: Many[MigrationNetwork]

@@ -6,7 +6,7 @@ from typing import Any
 from lab.errors import TopologyError
 from lab.topology.checks import NODES_MAX
 from lab.topology.condition import Unknown
-from lab.topology.importing.collected import Cluster, Node
+from lab.topology.importing.collected import Cluster, Node, Switch
 from lab.topology.importing.naming import Namespace, host_name, label
 from lab.topology.importing.processors import processor_model
 from lab.topology.importing.report import Report
@@ -28,6 +28,7 @@ SETTINGS = {
     "VirtualMachineMigrationEnabled": HOST_SETTINGS["migration_enabled"],
     "VirtualMachineMigrationPerformanceOption": HOST_SETTINGS["migration_performance"],
 }
+HARDWARE = {"LogicalProcessorCount": HOST_SETTINGS["logical_processors"]}
 
 
 def release_of(node: Node) -> Personality:
@@ -52,6 +53,10 @@ def functional_level(cluster: Cluster) -> Personality:
         personality for personality in Personality if personality.release.functional_level <= level
     )
     return [Personality.R2008, *known][-1]
+
+
+def switch_name(switch: Switch) -> str:
+    return label(switch.name) or "switch"
 
 
 class Nodes:
@@ -135,16 +140,12 @@ class Nodes:
             report.add(subject, f"{processor} is replaced by the model {model}")
         if model != DEFAULT_PROCESSOR.name:
             entry["processor"] = model
-        switches = {
-            label(switch.name) or "switch": switch.switch_type for switch in hardware.switches
-        }
-        entry["switches"] = list(
-            {name_key(switch_name): switch_name for switch_name in switches}.values()
-        )
+        processors = {"LogicalProcessorCount": hardware.logical_processor_count}
+        entry |= report.carry(subject, processors, HARDWARE)
+        types = {switch_name(switch): switch.switch_type for switch in hardware.switches}
+        entry["switches"] = list({name_key(switch): switch for switch in types}.values())
         entry["switch_types"] = {
-            switch_name: switches[switch_name]
-            for switch_name in entry["switches"]
-            if switches[switch_name] != "External"
+            switch: types[switch] for switch in entry["switches"] if types[switch] != "External"
         }
         entry |= report.carry(subject, hardware.settings, SETTINGS)
         entry["migration_networks"] = self._migration_networks(subject, hardware)

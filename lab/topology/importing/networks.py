@@ -120,6 +120,14 @@ def _failed_links(
     return failed
 
 
+def direct_bus(cluster: Cluster) -> str:
+    """Return how the disks are attached if that needs no network, or else an empty string."""
+    buses = set(cluster.bus_types)
+    if cluster.properties.get("S2DEnabled") or not buses <= {"Fibre Channel", "SAS"}:
+        return ""
+    return min(buses, default="")
+
+
 def storage_networks(
     cluster: Cluster, nodes: Nodes, networks: Networks, report: Report
 ) -> list[str]:
@@ -135,8 +143,9 @@ def storage_networks(
         return list(networks.entries)
     if buses == {"iSCSI"} and iscsi and iscsi <= networks.keys.keys():
         return [key for name, key in networks.keys.items() if name in iscsi]
-    if buses and buses <= {"Fibre Channel", "SAS"}:
-        report.add("SAN", f"{' and '.join(sorted(buses))} is replaced by iSCSI on all networks")
+    if direct_bus(cluster):
+        shown = " and ".join(sorted(buses))
+        report.add("SAN", f"a live lab replaces {shown} by iSCSI on all networks")
     else:
         message = "its networks are unknown or differ between nodes, so the lab has it on all"
         report.add("SAN", message, Unknown.STORAGE_PATHS)

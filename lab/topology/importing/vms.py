@@ -85,6 +85,7 @@ class VmConverter:
                 entries[name] = entry
         for node in self._nodes.up:
             self._fit_reserve(node, entries)
+            self._fit_processors(node, entries)
         for shared in (vms for vms in self.groups.values() if len(vms) > 1):
             message = "they share a group, and get one each"
             self._report.add(" and ".join(shared), message, Unknown.PLACEMENT, shared)
@@ -108,6 +109,32 @@ class VmConverter:
         if left_mb < self._nodes.entries[node]["memory_reserve_mb"]:
             self._nodes.entries[node]["memory_reserve_mb"] = left_mb
             self._report.add(f"node {node}", "its reserve is only the memory that its VMs leave")
+
+    def _fit_processors(self, node: str, entries: dict[str, dict[str, Any]]) -> None:
+        """Drop the host's number of processors if a VM that runs there has more."""
+        host = self._nodes.entries[node]
+        running = (vm for vm in entries.values() if vm["node"] == node and vm.get("start", True))
+        widest = max((vm.get("processor_count", 1) for vm in running), default=1)
+        if widest > host.get("logical_processors", widest):
+            del host["logical_processors"]
+            self._report.add(f"node {node}", "its logical processors are skipped: a VM has more")
+
+    def report_unknown_processors(self, entries: dict[str, dict[str, Any]]) -> None:
+        if any(vm.get("processor_count", 1) > 1 for vm in entries.values()):
+            for node in self._nodes.up:
+                if not self._nodes.collected[node].logical_processor_count:
+                    message = "its logical processors are unknown, and taken to suit every VM"
+                    self._report.add(f"node {node}", message)
+
+    def _has_unknown_uplink(self, switch: str) -> bool:
+        """Return whether a node that is up has an external switch of this name without one."""
+        for node in self._nodes.up:
+            host = self._nodes.entries[node]
+            own = self._switches[node].resolve(switch)
+            known = (*host.get("switch_types", ()), *host.get("uplinks", ()))
+            if own in self._switches[node] and own not in known:
+                return True
+        return False
 
     def _convert(self, name: str, vm: Vm) -> dict[str, Any] | None:
         subject, report = f"VM {name}", self._report
@@ -201,7 +228,7 @@ class VmConverter:
             entry: dict[str, Any] = {}
             if (switch := switches.resolve(label(adapter.switch_name))) in switches:
                 entry["switch"] = switch
-                if switch not in self._nodes.entries[node].get("switch_types", ()):
+                if self._has_unknown_uplink(switch):
                     message = "its physical adapters are unknown, so it is on the clients' network"
                     self._report.add(f"switch {switch}", message, Unknown.UPLINKS)
             elif switch:

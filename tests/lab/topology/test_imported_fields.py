@@ -36,7 +36,15 @@ CLUSTER = collected(
             Site="east",
             IscsiNetworks=["lan"],
             Settings={},
-            Switches=[{"Name": "out", "SwitchType": "External"}],
+            Switches=[
+                {
+                    "Name": "out",
+                    "SwitchType": "External",
+                    "ConnectedAdapters": 1,
+                    "Networks": ["lan"],
+                }
+            ],
+            LogicalProcessorCount=8,
             MigrationNetworks=[{"Subnet": "10.0.1.0/24", "Priority": 1}],
         ),
         node(2, IscsiNetworks=["lan"]),

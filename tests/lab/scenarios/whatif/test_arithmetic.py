@@ -1,7 +1,4 @@
-"""`hvlab whatif` never passes a case that plain arithmetic shows to be impossible to survive.
-
-The arithmetic reads only the plain data of a random topology, and uses no code of hvlab.
-"""
+"""Where plain arithmetic can decide, `hvlab whatif` gives no false pass and no false failure."""
 
 import itertools
 import json
@@ -14,117 +11,119 @@ import pytest
 from lab.scenarios.whatif.answers import answer_cases
 from lab.scenarios.whatif.cases import cases_of
 from lab.topology.topology import parse_topology
+from tests.lab.scenarios.whatif import arithmetic
+from tests.lab.scenarios.whatif.arithmetic import GIB, PASS, UNDECIDED
 
 pytestmark = pytest.mark.slow
 
-GIB = 1 << 30
-SEEDS = range(int(os.environ.get("HVLAB_WHATIF_SEEDS", "12")))
+SEEDS = range(int(os.environ.get("HVLAB_WHATIF_SEEDS", "16")))
+CASES_PER_SEED = 4
 PERSONALITIES = ("2008r2", "2012r2", "2022")
+QUORUMS = (
+    {"mode": "NodeMajority"},
+    {"mode": "NodeAndFileShareMajority", "witness": {"share": "w"}},
+    {"mode": "NodeAndDiskMajority", "witness": {"disk": "w"}},
+)
+
+
+def random_node(random, number, carried):
+    return {
+        "memory": random.choice([16, 24, 64]) * GIB,
+        "memory_reserve_mb": 2048,
+        "logical_processors": random.choice([4, 8]),
+        "site": f"s{number % 2}",
+        "switches": ["out"],
+        "uplinks": {"out": {"adapters": random.choice([1, 1, 2]), "networks": carried}},
+    }
+
+
+def random_vm(random, node, nodes):
+    size = random.randint(1, 5) * GIB
+    vm = {"node": node, "memory": size, "switch": "out"}
+    vm["processor_count"] = nodes[node]["logical_processors"] if random.random() < 0.2 else 1
+    if random.random() < 0.3:
+        vm |= {"memory": GIB, "dynamic_memory": True, "memory_demand": size}
+    elif random.random() < 0.3:
+        vm["memory"] = 7 * GIB
+    if random.random() < 0.1:
+        vm["resource"] = {"PossibleOwners": sorted({node, random.choice(list(nodes))})}
+    return vm
 
 
 def random_cluster(random):
-    nodes = [f"n{number}" for number in range(random.randint(2, 4))]
-    down = nodes[-1:] if len(nodes) > 2 and random.random() < 0.3 else []
-    up = [node for node in nodes if node not in down]
-    has_witness, vms = random.random() < 0.6, {}
-    for node, letter in itertools.product(up, "ab"):
-        size = random.randint(1, 7) * GIB
-        vm = {"node": node, "memory": size, "start": letter == "a" or random.random() < 0.7}
-        if random.random() < 0.3:
-            vm |= {"memory": GIB, "dynamic_memory": True, "memory_demand": size}
-        if random.random() < 0.2:
-            vm["resource"] = {"PossibleOwners": sorted({node, random.choice(nodes)})}
-        vms[node + letter] = {**vm, "switch": "out"}
-    hardware = {"memory_reserve_mb": 2048, "switches": ["out"]}
+    networks = {
+        "lan": {"subnet": "10.0.1.0/24", "gateway": True},
+        "iscsi": {"subnet": "10.0.3.0/24", "role": "None"},
+    }
+    if random.random() < 0.5:
+        networks["csv"] = {"subnet": "10.0.2.0/24"}
+    carried = ["lan", "csv"] if "csv" in networks and random.random() < 0.4 else ["lan"]
+    count = random.choice([2, 2, 3, 4])
+    nodes = {f"n{number}": random_node(random, number, carried) for number in range(count)}
+    down = list(nodes)[-1:] if count > 2 and random.random() < 0.3 else []
+    hosts = [node for node in nodes if node not in down]
+    if random.random() < 0.2:
+        private = nodes[hosts.pop()]
+        del private["uplinks"]
+        private["switch_types"] = {"out": "Private"}
+    vms = {
+        node + letter: random_vm(random, node, nodes)
+        | {"start": letter == "a" or random.random() < 0.7}
+        for node, letter in itertools.product(hosts, "ab")
+    }
+    quorum = random.choice(QUORUMS)
     return {
         "name": "random",
         "personality": random.choice(PERSONALITIES),
-        "timing": {"threshold": 5},
-        "networks": {
-            "lan": {"subnet": "10.0.1.0/24", "gateway": True},
-            "csv": {"subnet": "10.0.2.0/24"},
-            "iscsi": {"subnet": "10.0.3.0/24", "role": "None"},
-        },
-        "quorum": {"witness": {"share": "w"}} if has_witness else {},
+        "timing": {"delay": "2s", "threshold": 3},
+        "networks": networks,
+        "quorum": quorum,
         "sites": {"s0": {}, "s1": {}},
-        "nodes": {
-            node: {**hardware, "memory": random.choice([16, 24]) * GIB, "site": f"s{number % 2}"}
-            for number, node in enumerate(nodes)
-        },
+        "nodes": nodes,
         "san": {
-            "networks": random.choice([["iscsi"], ["iscsi", "csv"]]),
-            "luns": [{"name": "data", "size": GIB, "use": "volume"}],
+            "bus": random.choice(["iSCSI", "iSCSI", "SAS"]),
+            "networks": random.choice([["iscsi"], ["lan"], ["iscsi", "lan"]]),
+            "luns": [{"name": "data", "size": GIB, "use": "volume"}, {"name": "w", "size": GIB}],
         },
         "vms": vms,
         "condition": {
             "down": down,
-            "paused": up[:1] if random.random() < 0.2 else [],
-            "witness_failed": has_witness and random.random() < 0.3,
+            "paused": hosts[:1] if random.random() < 0.15 else [],
+            "witness_failed": "witness" in quorum and random.random() < 0.2,
         },
     }
 
 
-def obstacle(cluster, failed=(), drained=(), network=None):
-    """Return what makes it impossible that all VMs work, or "" if nothing is known to."""
-    condition, nodes = cluster["condition"], cluster["nodes"]
-    if network == "lan" or cluster["san"]["networks"] == [network]:
-        return "paths"
-    up = [node for node in nodes if node not in condition["down"]]
-    left = [node for node in up if node not in failed]
-    witness = bool(cluster["quorum"]) and not condition["witness_failed"]
-    if cluster["personality"] == "2008r2":
-        has_votes = 2 * (len(left) + witness) > len(nodes) + witness
-    else:  # dynamic quorum forgets the nodes that are down, and may break a tie either way
-        has_votes = 2 * (len(left) + witness) >= len(up) + witness
-    if not has_votes:
-        return "votes"
-    hosts = [node for node in left if node not in drained]
-    running = [vm for vm in cluster["vms"].values() if vm["start"]]
-    choices = [
-        [
-            node
-            for node in vm.get("resource", {}).get("PossibleOwners", nodes)
-            if node in hosts and (node == vm["node"] or node not in condition["paused"])
-        ]
-        for vm in running
-    ]
-    if not all(choices):
-        return "owners"
-    for placement in itertools.product(*choices):
-        taken = Counter()
-        for vm, node in zip(running, placement, strict=True):
-            taken[node] += vm.get("memory_demand", vm["memory"])
-        if all(taken[node] + 2 * GIB <= nodes[node]["memory"] for node in hosts):
-            return ""
-    return "memory"
+def choose_cases(random, cluster, seen):
+    """Return the expected verdicts of a few cases, of the sorts that were tried least."""
+    by_sort = {}
+    events = list(arithmetic.events(cluster).items())
+    for name, event in random.sample(events, len(events)):
+        expected = arithmetic.verdict(cluster, event)
+        is_split = len(arithmetic.groups(cluster, event)) > 1
+        if expected != UNDECIDED:
+            by_sort[expected, event.kind if expected == PASS else "", is_split] = name
+    sorts = sorted(by_sort, key=seen.__getitem__)[:CASES_PER_SEED]
+    seen.update(sorts)
+    return {by_sort[sort]: sort[0] for sort in sorts}
 
 
-def obstacles(cluster):
-    """Return the obstacle of each case, by the case's name."""
-    up = [node for node in cluster["nodes"] if node not in cluster["condition"]["down"]]
-    events = {f"fail-{name}": {"network": name} for name in cluster["networks"]}
-    for node in up:
-        events |= {f"fail-{node}": {"failed": [node]}, f"drain-{node}": {"drained": [node]}}
-        site = f"fail-site-{cluster['nodes'][node]['site']}"
-        events.setdefault(site, {"failed": []})["failed"].append(node)
-    for drained, failed in itertools.permutations(up if len(up) > 2 else (), 2):
-        events[f"drain-{drained}-fail-{failed}"] = {"failed": [failed], "drained": [drained]}
-    return {name: obstacle(cluster, **event) for name, event in events.items()}
-
-
-def test_case_that_cannot_be_survived_fails():
-    seen = set()
+def test_verdict_is_that_of_arithmetic():
+    seen, wrong = Counter(), []
     for seed in SEEDS:
         random = Random(seed)
         cluster = random_cluster(random)
-        expected = obstacles(cluster)
-        one_of_each = {
-            expected[name]: name for name in random.sample(list(expected), len(expected))
-        }
+        expected = choose_cases(random, cluster, seen)
         topology = parse_topology(json.dumps(cluster))
-        for answer in answer_cases(topology, "t", cases_of(topology, list(one_of_each.values()))):
-            reason, verdict = expected[answer.case.name], answer.verdict.value
-            assert verdict in (["fail"] if reason else ["pass", "fail"]), (seed, reason, answer)
-            seen.add(reason or verdict)
+        for answer in answer_cases(topology, "t", cases_of(topology, list(expected))):
+            reason = expected[answer.case.name]
+            if answer.verdict.value != ("pass" if reason == PASS else "fail"):
+                causes = [finding.cause for finding in answer.findings]
+                wrong.append(f"seed {seed}, {answer.case.name}: expected {reason}, got {causes}")
 
-    assert seen >= {"votes", "memory", "owners", "paths", "pass"}
+    assert not wrong, "\n".join(wrong)
+    obstacles = {"votes", "witness", "paths", "owners", "processors", "switch", "memory"}
+    assert {reason for reason, _, _ in seen} >= {*obstacles, "choice of votes"}
+    kinds = {"node", "link", "network", "witness", "drain", "site", "maintenance"}
+    assert {kind for _, kind, _ in seen} >= kinds
+    assert seen[PASS, "link", True] > 0

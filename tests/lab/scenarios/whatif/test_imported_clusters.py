@@ -13,6 +13,15 @@ NETWORKS = [network("lan", "ClusterAndClient"), network("csv", "Cluster")]
 S2D = {"S2DEnabled": 1, "ResiliencyDefaultPeriod": 0}
 GOLD, BROADWELL = "Intel(R) Xeon(R) Gold 6226R CPU", "Intel(R) Xeon(R) CPU E5-2650 v4 @ 2.20GHz"
 
+
+def with_switch(**fields):
+    return {
+        "BusTypes": "SAS",
+        "Nodes": [node(n, Switches={"Name": "set", **fields}) for n in (1, 2)],
+        "VMs": [vm("a", "n1", 4, Adapters={"SwitchName": "set"})],
+    }
+
+
 # The fields of the collected file, and for some cases the verdict and the codes that decide it.
 CLUSTERS = {
     "third node down": (
@@ -109,13 +118,29 @@ CLUSTERS = {
         {"BusTypes": "iSCSI", "Nodes": [node(n, IscsiNetworks="csv") for n in (1, 2)]},
         {"fail-csv": "fail no-storage", "fail-lan": "pass"},
     ),
-    "unknown adapters of a switch": (
+    "unknown adapters of a switch": (with_switch(), {"fail-lan": "inconclusive unknown-uplinks"}),
+    "management on a team": (
+        with_switch(ConnectedAdapters=2, Networks="lan"),
+        {"fail-lan": "pass", "fail-link-n1-lan": "pass"},
+    ),
+    "all networks on one adapter": (
+        with_switch(ConnectedAdapters=1, Networks=["csv", "lan"]),
+        {"fail-csv": "fail no-quorum"},
+    ),
+    "one adapter that only VMs use": (
+        with_switch(ConnectedAdapters=1),
+        {"fail-lan": "pass", "fail-Switch-set": "fail no-clients"},
+    ),
+    "SAS and one network": (
+        {"BusTypes": "SAS", "Networks": NETWORKS[:1]},
+        {"fail-link-n1-lan": "pass", "fail-link-n2-lan": "pass"},
+    ),
+    "a host with few processors": (
         {
-            "BusTypes": "SAS",
-            "Nodes": [node(n, Switches={"Name": "set"}) for n in (1, 2)],
-            "VMs": [vm("a", "n1", 4, Adapters={"SwitchName": "set"})],
+            "Nodes": [node(1, LogicalProcessorCount=96), node(2, LogicalProcessorCount=48)],
+            "VMs": [vm("a", "n1", 4, Settings={"ProcessorCount": 64})],
         },
-        {"fail-lan": "inconclusive unknown-uplinks"},
+        {"fail-n1": "fail too-many-processors", "drain-n1": "fail too-many-processors"},
     ),
     "unusual names": (
         {
@@ -151,7 +176,10 @@ def test_answer_is_right_or_inconclusive_with_its_reason(fields, expected):
 
 
 @pytest.mark.parametrize("kind", ["File Share Witness", "Physical Disk"])
-def test_two_nodes_with_a_failed_witness_do_not_survive_both_failures(kind):
+def test_two_nodes_with_a_failed_witness_survive_the_loss_of_neither(kind):
+    """Windows keeps at least three votes while it has a witness. The source is Microsoft's
+    "Behavior of Dynamic Witness on Windows Server 2012 R2 Failover Clustering" (Ask the Core Team).
+    """
     topology = imported(Witness={"ResourceType": kind, "State": "Failed"})
 
-    assert "fail no-quorum" in verdicts(topology, ["fail-n1", "fail-n2"]).values()
+    assert set(verdicts(topology, ["fail-n1", "fail-n2"]).values()) == {"fail no-quorum"}

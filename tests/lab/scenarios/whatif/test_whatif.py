@@ -14,8 +14,8 @@ from lab.scenarios.expectations import Verdict
 from lab.scenarios.script import parse
 from lab.scenarios.simulated.runner import SimScenarioRunner
 from lab.scenarios.simulated.settling import run_until_settled
-from lab.scenarios.whatif import report
-from lab.scenarios.whatif.answers import answer_cases
+from lab.scenarios.whatif import report, summary
+from lab.scenarios.whatif.answers import Answer, answer_cases
 from lab.scenarios.whatif.cases import cases_of
 from lab.scenarios.whatif.page import render_html
 from lab.scenarios.whatif.remedies import Finding
@@ -139,12 +139,6 @@ def test_guest_with_a_disk_workload_survives_a_harmless_failure():
     outcome = answer(lab("{db: {memory: 1GiB, disk: 64MiB, workload: database}}", san), "fail-csv")
 
     assert (outcome.findings, outcome.down_s, outcome.stay_down) == ([], {}, [])
-
-
-def test_coordinator_that_loses_its_only_network_is_not_a_loss_of_quorum():
-    outcome = answer(lab("{web: {memory: 1GiB}}", "coordinator: {networks: [lan]}"), "fail-lan")
-
-    assert (outcome.has_quorum, findings(outcome)) == (True, {("fail", "no-coordinator", None)})
 
 
 @pytest.mark.parametrize(("personality", "least_s"), [("2012r2", 10), ("2022", 260)])
@@ -271,13 +265,47 @@ def test_lost_redundancy_is_a_warning():
     assert findings(answer(topology, "drain-a")) == {("warning", "same-node", vm) for vm in "xy"}
 
 
-def test_html_report_has_the_answer_then_the_fixes_then_the_memory(tmp_path):
-    whatif(OFFICE, "--case", "fail-volume-Volume1", "--case", "fail-HV1", "--html", tmp_path / "r")
+def test_html_report_has_the_answer_and_its_chart_then_the_fixes_then_rarer_events(tmp_path):
+    names = ("fail-volume-Volume1", "drain-HV3-fail-HV1", "drain-HV2", "fail-HV3")
+    whatif(OFFICE, *(f"--case={name}" for name in names), "--html", tmp_path / "r")
     page = (tmp_path / "r").read_text()
-    parts = ("if node HV1 fails", "Set-VMMemory", "Enable-VMReplication", "64 GiB of 96 GiB")
+    parts = (
+        *("if HV2 is drained, 1 VM", "<th>If HV2 is drained", "Set-VMDvdDrive"),
+        *("<th>If HV1 fails while HV3 is drained", "Set-VMMemory", "Keep backups"),
+    )
 
     assert sorted(parts, key=page.index) == list(parts)
     assert not any(text in page for text in ("MiB", str(OFFICE.parent), str(tmp_path)))
+
+
+def made_up_answers(topology, failing):
+    failure = [Finding("no-memory", "web", "It stays down.")]
+    return [
+        Answer(case, "", True, findings=failure if case.name.startswith(failing) else [])
+        for case in cases_of(topology)
+    ]
+
+
+def test_report_begins_with_what_the_cluster_survives_and_ends_with_rarer_events():
+    topology = lab("{web: {memory: 1GiB}}", "personality: 2022\nquorum: {witness: {share: w}}")
+    lines = list(report.text_lines(topology, made_up_answers(topology, "drain-a-fail")))
+    text = "\n".join(lines)
+
+    assert lines[0] == (
+        "lab survives the loss of any one node, link, network or witness, and any drain."
+    )
+    assert "--skip maintenance --skip site" in lines[1]
+    assert text.index("fail-link-c-csv") < text.index("drain-a-fail-b") < text.index("Add memory")
+
+
+def test_summary_claims_no_kind_that_fails_or_that_was_only_sampled():
+    topology = lab("{web: {memory: 1GiB}}", nodes="{a: , b: , c: , d: , e: }")
+    headline = summary.headline(topology, made_up_answers(topology, "fail-a"))
+
+    assert headline.startswith(
+        "lab survives the loss of any one network, any drain, and the 2 link failures tried."
+    )
+    assert "--skip" not in headline
 
 
 def test_name_stays_text_in_a_remedy():
