@@ -30,6 +30,7 @@ from coordinator.store.rows import (
 from coordinator.store.rule_rows import Reservation, Waiting
 from coordinator.store.tombstones import DeletedRow
 from coordinator.store.transfer_rows import Transfer
+from coordinator.store.vhd_rows import Mount
 from protocol.checkpoints.jobs import Job, JobKind
 from protocol.checkpoints.tree import Checkpoint, Tree
 from protocol.messages import RoundRecord
@@ -117,6 +118,7 @@ VM = VmRow(
     started_at=2.5,
     revision=1,
     hot_plug=HotPlug(Rollback(MOVE.spec, StoredSettings(notes="o")), VmName("old"), job=4),
+    mounts=(Mount("volume1/sql01/disk1.vhd", NODE, Incarnation("a-1")),),
     paused=True,
     assigned_bytes=4096,
     configuration=ResourceState.FAILED,
