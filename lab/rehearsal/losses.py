@@ -9,7 +9,7 @@ from hvlab.calls import Call
 from lab.rehearsal.findings import Code, Cure, Harm
 from lab.rehearsal.run import Run, is_about
 from lab.rehearsal.snapshot import Item
-from lab.rehearsal.writes import Effect, has_effect, writes_of
+from lab.rehearsal.writes import Effect, has_effect
 from protocol.event_ids import EventId
 from protocol.naming import same_name
 
@@ -77,8 +77,8 @@ def find_exported(run: Run) -> set[str]:
 
 
 def _exports(call: Call) -> bool:
-    """A running VM is exported by way of a checkpoint."""
-    return any(write.action == "export" for write in writes_of(call))
+    """Such a call also takes and deletes a checkpoint if the VM is running."""
+    return has_effect(call, Effect.EXPORT)
 
 
 def _tries_to_export(run: Run, vm: str) -> bool:

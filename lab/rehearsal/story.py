@@ -83,7 +83,7 @@ def _steps_of(run: Run, call: Call) -> Iterator[Step]:
         yield from (Step(call.at, "restarted", vm, "VM") for vm in call.vms)
     elif writes:
         # The export of a running VM also takes and deletes a checkpoint.
-        exports = [write for write in writes if write.action == "export"]
+        exports = [write for write in writes if write.effect is Effect.EXPORT]
         steps = [_step(run, call, write) for write in exports or writes]
         yield from dict.fromkeys(filter(None, steps))
 
