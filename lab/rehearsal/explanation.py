@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.errors import CliError
+from lab.rehearsal.acceptances import option_to_accept
 from lab.rehearsal.advice import NEEDS_THE_FAULTS_ADVICE, advise
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.findings import Cure, Finding
@@ -49,6 +50,13 @@ class Explanation:
     def heading(self) -> str:
         return f"{self.title}: {self.source}" if self.source else self.title
 
+    @property
+    def accept(self) -> str:
+        """The options that accept this finding and the related ones, or "" if none is needed."""
+        findings = [each.finding for each in (self.evidence, *self.related)]
+        names = [finding.name for finding in findings if not finding.is_warning]
+        return "" if self.acceptance else " ".join(map(option_to_accept, names))
+
     def rows(self) -> Iterator[tuple[str, str]]:
         """Yield a label and a text for each fact."""
         yield "when", self.evidence.fault
@@ -65,6 +73,8 @@ class Explanation:
             rest = len(others) - CASES_NAMED_MAX
             yield "also in", ", ".join(others[:CASES_NAMED_MAX]) + f" and {rest} more" * (rest > 0)
         yield "repeat", self.repeat
+        if self.accept:
+            yield "accept", self.accept
         if self.acceptance:
             yield "reason", self.acceptance
 
@@ -84,7 +94,7 @@ def explain(results: Results) -> list[Explanation]:
 
 
 def _is_cured_by(results: Results, evidence: Evidence, leader: Evidence) -> bool:
-    if results.accepted.keys() & {evidence.finding.key, leader.finding.key}:
+    if results.acceptance_of(evidence.finding) or results.acceptance_of(leader.finding):
         return False
     return _cures(results, evidence).keys() <= _cures(results, leader).keys()
 
@@ -117,7 +127,7 @@ def _explain(results: Results, evidence: Evidence, related: list[Evidence]) -> E
             and any(finding.key in keys for finding in result.findings)
         ],
         repeat=results.repeat_command(evidence.case_name),
-        acceptance=results.accepted.get(evidence.finding.key, ""),
+        acceptance=results.acceptance_of(evidence.finding),
     )
 
 

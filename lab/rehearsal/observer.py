@@ -15,8 +15,9 @@ from lab.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
 from lab.rehearsal.exports import find_exports
 from lab.rehearsal.pacing import SPINNING_STEP_S, Activity, Blocked, activity_of, is_at_rest
-from lab.rehearsal.run import Place
+from lab.rehearsal.run import Place, Request
 from lab.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
+from lab.rehearsal.stubs import Stub
 from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 
@@ -171,6 +172,19 @@ class ScriptObserver:
     def prompts(self) -> list[Place]:
         entries = JournalReader(self.folder, "prompts").read()
         return list(dict.fromkeys(Place(entry["script"], entry["line"]) for entry in entries))
+
+    def requests(self) -> list[Request]:
+        entries = JournalReader(self.folder, "requests").read()
+        return list(
+            dict.fromkeys(
+                Request(Place(entry["script"], entry["line"]), entry["request"])
+                for entry in entries
+            )
+        )
+
+    def missing(self) -> list[Stub]:
+        entries = JournalReader(self.folder, "missing").read()
+        return list(dict.fromkeys(Stub(entry["kind"], entry["name"]) for entry in entries))
 
     def gaps(self) -> list[Gap]:
         """Return what hvlab has lacked, ignored or defaulted."""

@@ -6,12 +6,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from cli.errors import CliError, Inconclusive
+from hvlab.gaps import Gap
 from lab.errors import LabError
 from lab.home import Home
+from lab.rehearsal.encounters import Encounters
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.injector import Unfit
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.findings import Code, Finding
+from lab.rehearsal.inspection import find_missing
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge, judge_clean
 from lab.rehearsal.results import CaseResult, Evidence, Results
 from lab.rehearsal.run import Place, Run, describe_place
@@ -32,6 +35,12 @@ class Rehearsal:
         results.personality = Personality(setup.topology.personality)
         results.topology = setup.topology.name
         results.is_strict = setup.topology.strict
+        self._encounters = Encounters()
+        self._ended: set[str] = set()
+        """The names of the cases that ran to their end, or turned out not to fit."""
+
+        self._has_run_all = False
+
         self._is_busy = False
         """Whether a lab was disturbed. All later labs then get long leases."""
 
@@ -45,8 +54,15 @@ class Rehearsal:
         began_at = time.monotonic()
         try:
             self.results.reason = await self._run(selection, homes)
+            if self._encounters.missing:  # the script may have stopped at the first of many
+                self._encounters.missing += await asyncio.to_thread(
+                    find_missing, self.setup.subject, self.setup.timeout_s
+                )
         finally:
             self.results.seconds = time.monotonic() - began_at
+            self.results.notes += self._encounters.notes(
+                self.results.stubs, self.results.acceptances, is_complete=self._has_run_all
+            )
 
     async def _run(self, selection: Selection, homes: Sequence[Home]) -> str:
         """Return why the rehearsal cannot pass, or ""."""
@@ -56,7 +72,7 @@ class Rehearsal:
             return f"there is no clean run: {error}"
         doubt = await self._confirm(judge_clean(clean), None, homes[0])
         if problem := _check_clean_run(clean):
-            return "; ".join(filter(None, [problem, doubt, _describe_gaps(clean)]))
+            return "; ".join(filter(None, [problem, doubt, self._describe_gaps(clean)]))
         agenda = selection.choose(clean)
         self.note(
             f"The clean run made {plural(len(clean.changes), 'change')}: "
@@ -67,7 +83,8 @@ class Rehearsal:
                 workers.create_task(self._work(clean, agenda, home))
         self.results.cases.sort(key=lambda result: agenda.cases.index(result.case))
         self.results.not_tried = agenda.not_tried
-        return "; ".join(filter(None, [doubt, _describe_gaps(clean), agenda.problem]))
+        self._has_run_all = agenda.is_whole and self._ended >= {case.name for case in agenda.cases}
+        return "; ".join(filter(None, [doubt, self._describe_gaps(clean), agenda.problem]))
 
     async def _work(self, clean: Run, agenda: Agenda, home: Home) -> None:
         for case in agenda.take():
@@ -86,10 +103,9 @@ class Rehearsal:
         run = await self.undisturbed_run(case, home)
         agenda.follow_up(clean, case, run)
         findings = await self._judge(case, run, home)
-        reasons = [run.unfinished]
-        known_gaps = {gap.name for gap in clean.gaps}
-        if any(gap.name not in known_gaps for gap in run.gaps):
-            reasons.append(_describe_gaps(run))
+        if not run.unfinished:
+            self._ended.add(case.name)
+        reasons = [run.unfinished, self._describe_gaps(run, known=clean.gaps)]
         unasked = {finding.key for finding in judge_clean(clean)}
         in_doubt = [finding for finding in findings if finding.key not in unasked]
         if prompt := find_unanswered_prompt(clean, run, in_doubt):
@@ -126,6 +142,7 @@ class Rehearsal:
 
     async def _confirm(self, findings: Sequence[Finding], case: Case | None, home: Home) -> str:
         """Keep the new findings that a second lab shows too. Return what remains in doubt."""
+        self._encounters.finding_names.update(finding.name for finding in findings)
         confirmed = self.results.evidence
         outcome = "not in the repeat"
         if new_keys := {finding.key for finding in findings} - confirmed.keys():
@@ -144,7 +161,7 @@ class Rehearsal:
         return "; ".join(
             f"{finding.code} ({finding.consequence}) was seen once, but {outcome}"
             for finding in findings
-            if finding.key not in confirmed and not finding.is_warning
+            if finding.key not in confirmed and self.results.is_failure(finding)
         )
 
     async def undisturbed_run(
@@ -161,16 +178,28 @@ class Rehearsal:
                     script_runs=script_runs,
                 )
             except (OutOfTime, Unfit) as error:
+                if case is not None and isinstance(error, Unfit):
+                    self._ended.add(case.name)
                 raise Inconclusive(str(error)) from None
             except (CliError, LabError) as error:
                 problem, is_patient = str(error), True
                 continue
             if not (disturbance := find_disturbance(run)):
+                self._encounters.add(run)
                 return replace(run, script=self.setup.subject.path)
             self._is_busy = True
             problem = f"the machine is too busy ({disturbance}): lower --jobs"
             self.note(f"{case.name if case else 'The clean run'} is discarded: {disturbance}")
         raise Inconclusive(problem)
+
+    def _describe_gaps(self, run: Run, known: Sequence[Gap] = ()) -> str:
+        """Return why the gaps that are neither accepted nor known leave a run in doubt, or ""."""
+        known_names = {gap.name for gap in known}
+        gaps = self.results.acceptances.open_gaps(run.gaps)
+        if not (gaps := [gap for gap in gaps if gap.name not in known_names]):
+            return ""
+        more = f" (and {len(gaps) - 1} more)" if len(gaps) > 1 else ""
+        return f"the script met a gap of hvlab, so Windows may behave otherwise: {gaps[0]}{more}"
 
 
 def _check_clean_run(clean: Run) -> str:
@@ -185,10 +214,3 @@ def _check_clean_run(clean: Run) -> str:
     if not has_restarted and all(call.result == "failed" for call in clean.changes):
         return "the script changes nothing through the lab's cmdlets, so no fault fits it"
     return ""
-
-
-def _describe_gaps(run: Run) -> str:
-    if not run.gaps:
-        return ""
-    more = f" (and {len(run.gaps) - 1} more)" if len(run.gaps) > 1 else ""
-    return f"the script met a gap of hvlab, so Windows may behave otherwise: {run.gaps[0]}{more}"

@@ -161,6 +161,11 @@ def as_json(results: Results) -> dict[str, Any]:
         and {"exit_code": clean.exit_code, "output": clean.output, "steps": tell(clean)},
         "gaps": [dataclasses.asdict(gap) for gap in clean.gaps] if clean else [],
         "outside_commands": outside_commands(results.subject),
+        "loaded_files": [
+            {"script": file.path, "outside_commands": outside_commands(file)}
+            for file in results.subject.loaded
+        ],
+        "stubs": [dataclasses.asdict(stub) for stub in results.stubs.defined],
         "not_tried": not_tried(results),
         "notes": results.notes,
     }
@@ -185,6 +190,7 @@ def _finding_json(explanation: Explanation) -> dict[str, Any]:
         "advice": explanation.advice,
         "related": [_harm_json(other.finding) for other in explanation.related],
         "gaps": [dataclasses.asdict(gap) for gap in evidence.run.gaps],
+        "accept": explanation.accept,
         "accepted": explanation.acceptance,
         "other_cases": explanation.other_cases,
         "repeat": explanation.repeat,
@@ -275,6 +281,6 @@ def _describe(results: Results, case: Case | None, finding: Finding) -> str:
     if finding.ignored:
         lines.append(f"  ignored {finding.ignored}")
     lines.append(f"  mend    {advice_for(results, finding, case)}")
-    if reason := results.accepted.get(finding.key):
+    if reason := results.acceptance_of(finding):
         lines.append(f"  accepted: {reason}")
     return "\n".join(lines)

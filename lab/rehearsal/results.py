@@ -4,10 +4,12 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from lab.rehearsal.acceptances import Acceptances
 from lab.rehearsal.faults.case import Case, NotTried
 from lab.rehearsal.findings import Code, Finding, Key
 from lab.rehearsal.plan import rank
 from lab.rehearsal.run import Run
+from lab.rehearsal.stubs import Stubs
 from lab.rehearsal.subject import Subject
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.results import worst_verdict
@@ -66,15 +68,15 @@ class Results:
     options: Sequence[str] = ()
     """The options that a command needs to repeat a case."""
 
+    stubs: Stubs = field(default_factory=Stubs)
+    acceptances: Acceptances = field(default_factory=Acceptances)
+
     clean: Run | None = None
     reason: str = "the rehearsal was stopped before its end"
     """Why the rehearsal as a whole cannot pass."""
 
     cases: list[CaseResult] = field(default_factory=list)
     evidence: dict[Key, Evidence] = field(default_factory=dict)
-    accepted: dict[Key, str] = field(default_factory=dict)
-    """The user's reasons for the findings that fail nothing."""
-
     not_tried: list[NotTried] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     """Sentences about how the rehearsal ran, for every report."""
@@ -104,7 +106,11 @@ class Results:
         return Verdict.INCONCLUSIVE if result.reason else Verdict.PASS
 
     def is_failure(self, finding: Finding) -> bool:
-        return not finding.is_warning and finding.key not in self.accepted
+        return not finding.is_warning and not self.acceptance_of(finding)
+
+    def acceptance_of(self, finding: Finding) -> str:
+        """Return the user's reason for accepting a finding, or ""."""
+        return self.acceptances.reason_for(finding.name)
 
     @property
     def findings(self) -> list[Evidence]:

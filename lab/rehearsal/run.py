@@ -7,6 +7,7 @@ from pathlib import PurePath
 from hvlab.calls import READING_VERBS, Call
 from hvlab.gaps import Gap
 from lab.rehearsal.snapshot import Row, Snapshot
+from lab.rehearsal.stubs import Stub
 from lab.rehearsal.writes import Effect, has_effect
 from protocol.event_ids import EventId
 from protocol.naming import same_name
@@ -60,6 +61,14 @@ class Hang:
     """On the script's clock."""
 
 
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A mail or a web request that `--offline` has kept from being sent."""
+
+    place: Place
+    text: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
     before: Snapshot
@@ -86,6 +95,10 @@ class Run:
     """The events before the script began."""
 
     gaps: Sequence[Gap] = ()
+    missing: Sequence[Stub] = ()
+    """The commands and modules among the gaps."""
+
+    requests: Sequence[Request] = ()
     prompts: Sequence[Place] = ()
     """The lines that have asked for input, and got none."""
 

@@ -120,6 +120,11 @@ class Agenda:
         return True
 
     @property
+    def is_whole(self) -> bool:
+        """Whether neither a choice of the user nor a limit has left out a case."""
+        return not (self._selection.names or self._in_other_shards or self._beyond_limit)
+
+    @property
     def problem(self) -> str:
         """Why the rehearsal cannot pass, or ""."""
         if not any(map(self.requires, self._beyond_limit)):
@@ -136,11 +141,10 @@ class Agenda:
             left_out.append(NotTried("all other cases", "--case was given"))
         else:
             # A follow-up may fit in another shard, or after a case that did not run.
-            is_whole = not (self._in_other_shards or self._beyond_limit)
             left_out += [
                 NotTried(kind.fault, kind.unfit)
                 for kind in KINDS
-                if kind.family() not in self._families and (is_whole or not kind.is_follow_up)
+                if kind.family() not in self._families and (self.is_whole or not kind.is_follow_up)
             ]
         if self._beyond_limit:
             count = plural(len(self._beyond_limit), "more case")

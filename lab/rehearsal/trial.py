@@ -144,6 +144,8 @@ class _Trial:
             events=self.cluster.events[earlier_events:],
             set_up_events=self.cluster.events[:earlier_events],
             gaps=self.script.gaps(),
+            missing=self.script.missing(),
+            requests=self.script.requests(),
             prompts=self.script.prompts(),
             tasks=read_tasks(self.script.folder),
             output=self.output,

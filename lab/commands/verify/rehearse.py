@@ -76,6 +76,14 @@ def rehearse(
             "are allowed, also run the labs without a network.",
         ),
     ] = False,
+    accepted: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--accept",
+            metavar="NAME=REASON",
+            help="Let a finding or a gap pass. The report prints its name. Repeatable.",
+        ),
+    ] = None,
     is_program: Annotated[
         bool,
         typer.Option(
@@ -130,6 +138,8 @@ def rehearse(
     Exit codes: 0 no finding, 1 a finding, 4 inconclusive.
     """
     from lab.rehearsal import labs, report
+    from lab.rehearsal.acceptances import Acceptances
+    from lab.rehearsal.findings import Code
     from lab.rehearsal.inspection import inspect
     from lab.rehearsal.rehearsal import Rehearsal, Selection
     from lab.rehearsal.results import Results
@@ -151,6 +161,7 @@ def rehearse(
         is_real_time=is_real_time,
         groups=groups or (),
     )
+    acceptances = Acceptances.parse(accepted or (), Code)
     check_groups(setup.groups)
     check_folders(junit, html)
     stub_files = [load_stub_file(name) for name in stub_names or ()]
@@ -185,6 +196,8 @@ def rehearse(
         topology=topology,
         is_strict=setup.topology.strict,
         options=options,
+        stubs=stubs,
+        acceptances=acceptances,
     )
     machine = Machine.current()
     os.environ.pop("HVLAB_TOKEN", None)  # it is another lab's, and the new labs would refuse it
@@ -201,6 +214,7 @@ def rehearse(
         ):
             if network.note:
                 typer.echo(network.note, err=True)
+                results.notes.append(network.note)
             with set_up(setup, setup_file, home(), note) as prepared:
                 rehearsal.setup = prepared
                 run(cancel_on_signals(rehearsal.run(selection, homes)))

@@ -5,6 +5,7 @@ from dataclasses import replace
 import junitparser
 import pytest
 
+from lab.rehearsal.acceptances import Acceptances
 from lab.rehearsal.advice import advise
 from lab.rehearsal.faults.calls import CallFails
 from lab.rehearsal.faults.case import NotTried
@@ -93,7 +94,7 @@ def test_harm_in_the_clean_run_fails_although_the_rest_is_inconclusive():
 
 
 def test_accepted_finding_is_listed_and_fails_nothing():
-    results = results_of(OUTAGE, accepted={OUTAGE.key: "a test VM"})
+    results = results_of(OUTAGE, acceptances=Acceptances({OUTAGE.name: "a test VM"}))
 
     assert as_json(results)["verdict"] == "pass"
     assert "a test VM" in as_text(results)

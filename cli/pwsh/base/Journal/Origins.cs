@@ -19,6 +19,7 @@ static class Origins
 
     static long offset = parent is [_, var start] && long.TryParse(start, out var parsed) ? parsed : 0;
     static ScriptPlace sender;
+    static JsonObject commandLines;
     static bool servesSession;
     static CommandAst lastAnnounced;
 
@@ -43,9 +44,20 @@ static class Origins
             // PowerShell sends a block of one simple pipeline as commands, without any text.
             var origin = literals is [{ EndBlock.Statements: [var only] }] ? ScriptPlace.Of(only.Extent) : ScriptPlace.Current;
             Environment.SetEnvironmentVariable(Variable, $"{Environment.ProcessId}:{Journal.Length(Stream)}");
-            Journal.Append(Stream, new JsonObject { ["pid"] = Environment.ProcessId, ["command"] = command, ["blocks"] = blocks }, origin);
+            Journal.Append(Stream, new JsonObject { ["pid"] = Environment.ProcessId, ["command"] = command, ["blocks"] = blocks, ["lines"] = LinesOfCommands(literals) }, origin);
         }
     }
+
+    /// <summary>A block of several simple pipelines has no text either. A command that it has only once is known by its name.</summary>
+    static JsonObject LinesOfCommands(List<ScriptBlockAst> blocks) => new(blocks.SelectMany(block => block.All<CommandAst>())
+        .GroupBy(call => call.GetCommandName()?.ToLowerInvariant() ?? "")
+        .Where(calls => calls.Count() == 1)
+        .Select(calls => KeyValuePair.Create(Hash(calls.Key), (JsonNode)ScriptPlace.Of(calls.First().Extent).Line)));
+
+    static ScriptPlace PlaceOfRunningCommand() =>
+        Internals.RunningCommand() is PSCmdlet { MyInvocation.InvocationName: { Length: > 0 } name } && commandLines?[Hash(name.ToLowerInvariant())] is { } line
+            ? sender with { Line = (int)line }
+            : null;
 
     /// <summary>Where code without a file was written, or else the line that sent it. Null if no script sent it.</summary>
     public static ScriptPlace Find(IScriptExtent extent)
@@ -53,8 +65,9 @@ static class Origins
         lock (gate)
         {
             if (HasSender && (sender == null || servesSession)) ReadParent();
+            if (extent == null) return PlaceOfRunningCommand() ?? sender;
             var text = ScriptPlace.WholeText(extent);
-            return extent != null && blockStarts.Count > 0 && blockStarts.TryGetValue(Hash(text), out var start)
+            return blockStarts.Count > 0 && blockStarts.TryGetValue(Hash(text), out var start)
                 ? start with { Line = start.Line + extent.StartLineNumber - 1 - LeadingLines(text) }
                 : sender;
         }
@@ -67,6 +80,7 @@ static class Origins
             if (sender == null) servesSession = entry.Str("command") == "New-PSSession";
             else if (!servesSession || entry.Str("command") != "Invoke-Command") continue;
             sender = new(entry.Str("script"), (int)entry.Long("line"));
+            commandLines = entry["lines"] as JsonObject;
             foreach (var (hash, line) in entry["blocks"].AsObject()) blockStarts[hash] = sender with { Line = (int)line };
         }
     }

@@ -50,8 +50,8 @@ sealed class WebRecorder : IObserver<DiagnosticListener>, IObserver<KeyValuePair
 
     public void OnNext(KeyValuePair<string, object?> announced)
     {
-        if (announced.Key != RequestEvent) return;
-        var request = announced.Value?.GetType().GetProperty("Request")?.GetValue(announced.Value) as HttpRequestMessage;
+        if (announced is not { Key: RequestEvent, Value: { } payload }) return;
+        var request = payload.GetType().GetProperty("Request")?.GetValue(payload) as HttpRequestMessage;
         if (request?.RequestUri is not { } target || IsLabApi(target)) return;
         request.RequestUri = address.Value;
         request.Version = HttpVersion.Version11;

@@ -4,6 +4,7 @@ import contextlib
 import json
 import shlex
 import signal
+import socket
 import subprocess
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import junitparser
 import psutil
 import pytest
 
+from lab.doctor import user_namespace_problem
 from lab.polling import until
 from tests.live.cli import ROOT, Cli
 from tests.support.pwsh import needs_pwsh
@@ -27,6 +29,25 @@ $spans = ((Get-Date) - $date), ([datetime]::Now - $now), ([DateTime]::UtcNow - $
     $watch.Elapsed, (New-TimeSpan -Start $date), ($date | New-TimeSpan), (New-TimeSpan -Hours 11)
 "$($spans.Hours) $('2001-02-03' | Get-Date -Format yyyy) [datetime]::Now $args"
 """
+STUBS = """
+New-Module -Name Updates { }
+function Install-Update { "installed on $env:COMPUTERNAME" }
+function Get-Process { 'stubbed' }
+"""
+REAL_SCRIPT = """#Requires -Modules Updates
+param($Port)
+. "$PSScriptRoot/mail.ps1"
+Invoke-RestMethod "https://127.0.0.1:$Port/secret" -Method Post -Body a
+$null = (New-Object Net.WebClient).DownloadString("http://127.0.0.1:$Port")
+try { Get-Unheard } catch { }
+"$(Invoke-Command node2 { Install-Update -All }), $(gps), $(Updates\\Install-Update)"
+[IO.FileInfo]::new('/proc/self/ns/net').LinkTarget
+$null = Start-Job {
+    Install-Update
+    Suspend-ClusterNode node3
+}
+"""
+MAIL = "Send-MailMessage -To a@b.test -From c@d.test -Subject hi -SmtpServer 127.0.0.1 -Port $Port"
 
 
 @pytest.fixture
@@ -104,6 +125,46 @@ def test_neither_a_silenced_gap_nor_a_part_of_the_cases_passes(cli):
     assert (code, [case["verdict"] for case in report["cases"]]) == (4, ["pass"])
     assert {gap["line"] for gap in report["gaps"]} == {1}
     assert "--max-cases" in report["reason"]
+    assert "function Get-CauRun { }" in report["notes"][-1]
+
+
+def test_script_with_stubs_mail_a_job_and_an_accepted_gap_passes_offline(cli, tmp_path):
+    (tmp_path / "stubs.ps1").write_text(STUBS)
+    (tmp_path / "mail.ps1").write_text(MAIL)
+    options = [f"--stubs={tmp_path}/stubs.ps1", "--offline", "--accept=gap@Get-Unheard=harmless"]
+    options += ["--accept=hang@other.ps1:1=in another case", "--case=clean"]
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        code, report = rehearse(cli, REAL_SCRIPT, *options, "--", str(port))
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
+
+    notes, output = "\n".join(report["notes"]), report["clean"]["output"]
+    assert code == 0, report
+    assert "installed on node2, stubbed, installed on node1" in output
+    assert report["clean"]["steps"] == ["paused node3"]
+    assert report["loaded_files"][0]["outside_commands"] == {"Send-MailMessage": 1}
+    assert "mail.ps1:1: mail to a@b.test: hi" in notes
+    assert f"script.ps1:4: POST https://127.0.0.1:{port}\n" in notes
+    assert f"script.ps1:5: GET http://127.0.0.1:{port}\n" in notes
+    assert "module Updates" in notes
+    assert "other.ps1" not in notes
+    if user_namespace_problem() is None:
+        assert "no network" in notes
+        assert "net:[" in output
+        assert str(Path("/proc/self/ns/net").readlink()) not in output
+
+
+def test_stub_file_that_fails_stops_the_rehearsal_with_its_line(cli, tmp_path):
+    (tmp_path / "stubs.ps1").write_text("function Fine { }\nGet-Item /no/such/file\n'goes on'")
+
+    code, report = rehearse(cli, "Get-VM", f"--stubs={tmp_path}/stubs.ps1")
+
+    assert code == 2
+    assert "stubs.ps1:2: " in report["error"]["message"]
+    assert "/no/such/file" in report["error"]["message"]
 
 
 def test_case_in_which_the_script_asks_its_operator_is_inconclusive(cli):
