@@ -21,7 +21,7 @@ from lab.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObser
 from lab.rehearsal.pacing import BLOCKED_AFTER_S, Blocked
 from lab.rehearsal.plays import read_tasks
 from lab.rehearsal.run import Hang, Place, Run
-from lab.rehearsal.script_process import ScriptProcess, running_script
+from lab.rehearsal.script_process import OUTPUT_BYTES_MAX, ScriptProcess, running_script
 from lab.rehearsal.subject import Subject
 from lab.rehearsal.template import Template
 from lab.rehearsal.writes import Effect, has_effect
@@ -191,8 +191,12 @@ class _Trial:
             self.setup.groups,
             is_clean=self.case is None,
         ) as self.process:
-            ending = await self._watch(self.process)
-        self.output += self.process.output.decode(errors="replace")
+            try:
+                ending = await self._watch(self.process)
+            finally:  # a script that runs out of time has output too
+                self.process.read_output()
+                self.output += self.process.output.decode(errors="replace")
+                self.output = self.output[-OUTPUT_BYTES_MAX:]
         await self._settle()
         return ending
 
