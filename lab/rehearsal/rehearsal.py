@@ -186,7 +186,7 @@ class Rehearsal:
                 continue
             if not (disturbance := find_disturbance(run)):
                 self._encounters.add(run)
-                return replace(run, script=self.setup.subject.path)
+                return run
             self._is_busy = True
             problem = f"the machine is too busy ({disturbance}): lower --jobs"
             self.note(f"{case.name if case else 'The clean run'} is discarded: {disturbance}")

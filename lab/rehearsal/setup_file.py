@@ -74,7 +74,7 @@ async def prepare_template(
     wrapper = home.root / "set-up.ps1"
     wrapper.write_text(WRAPPER, encoding="utf-8")
     subject = Subject(name=file.name, path=str(wrapper), text=WRAPPER, arguments=[file.path])
-    result = await run_on(cluster, replace(setup, subject=subject, topology=topology))
+    result = await run_on(cluster, replace(setup, subject=subject, topology=topology, node=""))
     if disturbance := find_disturbance(result):
         raise Inconclusive(f"the machine is too busy for the set-up file: {disturbance}")
     if problem := _describe_failure(result):

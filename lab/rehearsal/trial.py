@@ -18,6 +18,7 @@ from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.injector import Injector
 from lab.rehearsal.labs import new_cluster, shortened
 from lab.rehearsal.observer import POLL_INTERVAL_S, ClusterObserver, ScriptObserver
+from lab.rehearsal.own_node import EXIT_KILLED, dying_with_node
 from lab.rehearsal.pacing import BLOCKED_AFTER_S, Blocked
 from lab.rehearsal.plays import read_tasks
 from lab.rehearsal.run import Hang, Place, Run
@@ -55,6 +56,9 @@ class Setup:
     template: Template | None = None
     """The lab of which each run gets a copy. Without one, each lab is provisioned."""
 
+    node: str = ""
+    """The node on which the script runs and with which it dies, or "" if it survives all nodes."""
+
     known_hangs: frozenset[Place] = frozenset()
     """The lines that have hung twice. Watching them to the end again would only cost time."""
 
@@ -70,7 +74,8 @@ async def run_trial(
     `script_runs` is how often a clean run starts the script.
     """
     slow_vm = case.slow_vm if case else ""
-    topology = shortened(setup.topology, is_patient=is_patient, slow_vm=slow_vm)
+    topology = case.adapt(setup.topology) if case and not setup.template else setup.topology
+    topology = shortened(topology, is_patient=is_patient, slow_vm=slow_vm)
     topology = setup.template.fit(topology) if setup.template else topology
     with_winrm = topology.with_winrm(setup.subject.is_program)
     async with new_cluster(with_winrm, home, setup.template) as cluster:
@@ -112,6 +117,7 @@ class _Trial:
         )
         self.process: ScriptProcess | None = None
         self.output = ""
+        self.died_with_node = False
         self.crawl_ends_s = math.inf
         """The total of skipped time at which a slow migration must be waited for in real time."""
 
@@ -137,6 +143,9 @@ class _Trial:
         return Run(
             before=before,
             after=after,
+            script=self.setup.subject.path,
+            script_node=self.setup.node,
+            died_with_node=self.died_with_node,
             exit_code=ending if isinstance(ending, int) else None,
             unfinished=str(ending) if isinstance(ending, OutOfTime) else "",
             hang=ending if isinstance(ending, Hang) else None,
@@ -187,18 +196,21 @@ class _Trial:
         async with running_script(
             self.setup.subject,
             self.cluster.lab,
-            node,
+            self.setup.node or node,
             self.setup.groups,
             is_clean=self.case is None,
         ) as self.process:
+            dying = dying_with_node(self.process, self.cluster.lab, self.setup.node)
             try:
-                ending = await self._watch(self.process)
+                async with dying as death:
+                    ending = await self._watch(self.process)
             finally:  # a script that runs out of time has output too
                 self.process.read_output()
                 self.output += self.process.output.decode(errors="replace")
                 self.output = self.output[-OUTPUT_BYTES_MAX:]
+        self.died_with_node = death.is_set()
         await self._settle()
-        return ending
+        return EXIT_KILLED if self.died_with_node else ending
 
     async def _watch(self, process: ScriptProcess) -> int | Hang:
         clock, setup = self.clock, self.setup

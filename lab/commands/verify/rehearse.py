@@ -3,6 +3,7 @@
 import os
 import shlex
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -96,13 +97,24 @@ def rehearse(
             "--group", metavar="GROUP", help="Put the nodes into this Ansible group. Repeatable."
         ),
     ] = None,
+    node: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME",
+            help="Run the script on this node, so that it dies when the node goes off. Default: "
+            "it survives, as on a management machine.",
+        ),
+    ] = None,
     names: Annotated[
         list[str] | None,
         typer.Option("--case", metavar="NAME", help="Run only this case. Repeatable."),
     ] = None,
     every_call: Annotated[
-        bool, typer.Option("--all", help="Try every call of a line and every node, not only one.")
+        bool, typer.Option("--all", help="Try every pass of a loop, and every node and VM.")
     ] = False,
+    shard: Annotated[
+        str, typer.Option(metavar="I/N", help="Run only part I of N of the cases, for a CI matrix.")
+    ] = "1/1",
     max_cases: Annotated[int, typer.Option(min=1, help="Run at most this many cases.")] = 100,
     jobs: Annotated[
         int | None,
@@ -141,8 +153,10 @@ def rehearse(
     from lab.rehearsal.acceptances import Acceptances
     from lab.rehearsal.findings import Code
     from lab.rehearsal.inspection import inspect
-    from lab.rehearsal.rehearsal import Rehearsal, Selection
+    from lab.rehearsal.own_node import find_node
+    from lab.rehearsal.rehearsal import Rehearsal
     from lab.rehearsal.results import Results
+    from lab.rehearsal.selection import Selection, Shard
     from lab.rehearsal.setup_file import load_setup_file, set_up
     from lab.rehearsal.stubs import load_stub_file
     from lab.rehearsal.subject import load_program, load_script, typed_path
@@ -162,6 +176,8 @@ def rehearse(
         groups=groups or (),
     )
     acceptances = Acceptances.parse(accepted or (), Code)
+    if node is not None:
+        setup = replace(setup, node=find_node(node, setup.topology, is_program=is_program))
     check_groups(setup.groups)
     check_folders(junit, html)
     stub_files = [load_stub_file(name) for name in stub_names or ()]
@@ -179,11 +195,14 @@ def rehearse(
         *([f"--setup={setup_file.name}"] if setup_file else []),
         *(f"--stubs={file.name}" for file in stub_files),
         *(f"--group={group}" for group in setup.groups),
+        *(["--node", setup.node] if setup.node else []),
         *(["--timeout", timeout] if timeout != TIMEOUT else []),
         *(["--hang-after", hang_after] if hang_after != HANG_AFTER else []),
         *(["--real-time"] if is_real_time else []),
     ]
-    selection = Selection(names=names or (), every_call=every_call, cases_max=max_cases)
+    selection = Selection(
+        names=names or (), every_call=every_call, cases_max=max_cases, shard=Shard.parse(shard)
+    )
     fitting = labs.count_fitting(setup.topology)
     for message in unused_keys(setup.topology):
         typer.echo(f"{setup.topology.name}: {message}", err=True)

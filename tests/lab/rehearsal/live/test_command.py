@@ -167,6 +167,16 @@ def test_stub_file_that_fails_stops_the_rehearsal_with_its_line(cli, tmp_path):
     assert "/no/such/file" in report["error"]["message"]
 
 
+def test_script_dies_with_the_node_that_it_runs_on(cli):
+    script = "$env:COMPUTERNAME; Stop-Computer -Force; [Threading.Thread]::Sleep(1000000); 'alive'"
+
+    _code, report = rehearse(cli, script, "--node=NODE3", "--case=clean")
+
+    assert report["clean"]["output"].lower().split() == ["node3"]
+    assert report["clean"]["exit_code"] == 137
+    assert report["reason"] == ""
+
+
 def test_case_in_which_the_script_asks_its_operator_is_inconclusive(cli):
     script = "Suspend-ClusterNode node3\nif (-not $?) { Read-Host 'Pause it, and press Enter' }"
 
