@@ -246,6 +246,11 @@ def up(
     TOPOLOGY, an existing lab uses the topology that it was started from.
     """
     from lab.process.fork_server import use_fork_server
+
+    # The fork server starts while the rest is imported. It serves loopback only: a process that
+    # enters a namespace must be started on its own.
+    if fabric in (None, "loopback") and not rootless:
+        ctx.with_resource(use_fork_server())
     from lab.topology.topology import find_topology, load_stored_topology
 
     spec = find_topology(topology, personality=personality)
@@ -304,15 +309,12 @@ def up(
         if reaper is not None:
             reaper.register(spec.name, keep=resumes)
 
-    # The fork server starts while the rest is imported. It serves loopback only: a process that
-    # enters a namespace must be started on its own.
-    with use_fork_server() if fabric_name == "loopback" else contextlib.nullcontext():
-        from lab.deploy.form_cluster import bring_up
-        from lab.resume import resume
+    from lab.deploy.form_cluster import bring_up
+    from lab.resume import resume
 
-        start = resume if resumes else functools.partial(bring_up, fresh=fresh)
-        work = start(spec, home(), fabric_name, note, on_checked=take_ownership)
-        record: LabRecord = run(cancel_on_signals(work))
+    start = resume if resumes else functools.partial(bring_up, fresh=fresh)
+    work = start(spec, home(), fabric_name, note, on_checked=take_ownership)
+    record: LabRecord = run(cancel_on_signals(work))
     if spec.condition.has_faults and not was_running:
         from lab.faults.condition import apply_faults
 

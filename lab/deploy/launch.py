@@ -221,10 +221,10 @@ class Launch:
             witness.mkdir(0o700, parents=True, exist_ok=True)
         ensure_cluster_secret(self.folder)
         write_networks(self.folder, self.layout.guests.values())
-        relay = self._start_relay()
         urls = await self._start_etcd() if self.topology.store == "etcd" else ()
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
         san = await self._start_san(chap) if self.topology.san is not None else None
+        relay = self._start_relay()
         coordinators = await self._start_coordinators(urls)
         if relay is not None:  # started in parallel; agents need it to reach their peers
             await wait_until_ready(relay, self.ready_within_s)
