@@ -11,8 +11,6 @@ import os
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterator
 
-import psutil
-
 from agent.guests.workloads import rate_bytes_per_s
 from cli.io.client import Client
 from cli.io.event_loop import run
@@ -28,8 +26,9 @@ from lab.errors import LabError
 from lab.faults.condition import apply_faults
 from lab.home import Home, locked
 from lab.process.interrupts import uninterrupted
-from lab.process.procfs import machine_memory_bytes, stat
+from lab.process.procfs import machine_memory_bytes, with_variable
 from lab.process.spawn import kill
+from lab.process.watchdog import use_watchdog
 from lab.rehearsal.template import Template
 from lab.scenarios.live.speed import faster_topology
 from lab.topology.checks import check_machine
@@ -123,11 +122,15 @@ def prepare_machine(topology: Topology, note: Callable[[str], None]) -> None:
 
 @contextlib.contextmanager
 def private_homes(user_home: Home, count: int) -> Iterator[list[Home]]:
-    """Yield empty homes. What a killed rehearsal has left in them is removed first."""
+    """Yield empty homes.
+
+    If this process is killed, a watchdog ends what runs in them. The next rehearsal removes the
+    files.
+    """
     folder = user_home.root / "rehearsals"
     for private in (user_home.root, folder):
         user_home.make_private_dir(private)
-    with contextlib.ExitStack() as locks:
+    with use_watchdog(), contextlib.ExitStack() as locks:
         homes: list[Home] = []
         for number in itertools.count():
             lock = folder / f"{number}.lock"
@@ -189,9 +192,5 @@ async def _clear(home: Home) -> None:
 
 async def kill_scripts(home: Home) -> None:
     """Kill what writes to a journal in this home: the script, its daemons, and WinRM commands."""
-    entries = []
-    for process in psutil.process_iter():
-        with contextlib.suppress(psutil.Error, OSError):
-            if process.environ().get("HVLAB_JOURNAL", "").startswith(f"{home.root}{os.sep}"):
-                entries.append(stat(process.pid))
-    await kill(entry.process for entry in entries if entry is not None)
+    prefix = f"{home.root}{os.sep}"
+    await kill(with_variable("HVLAB_JOURNAL", lambda journal: journal.startswith(prefix)))

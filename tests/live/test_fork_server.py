@@ -7,7 +7,6 @@ import subprocess
 import sys
 
 import psutil
-import pytest
 
 from hvlab._paths import FORK_SERVER_VARIABLE, child_environment
 from lab.deploy.supervisor import kill_node, restart_node
@@ -18,7 +17,9 @@ from lab.process.procfs import is_running, stat, with_variable
 from lab.process.spawn import kill
 from tests.live.cli import ROOT
 from tests.live.cluster import live_cluster
+from tests.support.environment import without_settings
 from tests.support.other_user import needs_other_user
+from tests.support.pwsh import needs_pwsh
 from tests.support.unprivileged import NOBODY
 
 SERVER = "lab.process.fork_server_main"
@@ -115,26 +116,25 @@ def test_other_user_is_turned_away():
     assert subprocess.run(script, timeout=120, check=False).returncode == 0
 
 
-@pytest.mark.parametrize("is_server_dead", [False, True])
-async def test_killed_test_run_leaves_no_process(tmp_path, is_server_dead):
-    (tmp_path / "test_hanging.py").write_text(HANGING_TEST)
-    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = live")
-    environment = child_environment({**os.environ, "OF_THE_RUN": str(tmp_path)})
+async def assert_kill_leaves_no_process(argv, folder, *, is_server_dead=False):
+    """Kill `argv` once it has created the file `running`. It gets a fork server of its own."""
+    variables = {"OF_THE_RUN": str(folder), "HVLAB_HOME": str(folder / "home")}
+    environment = child_environment(without_settings("HVLAB_PWSH") | variables)
     del environment[FORK_SERVER_VARIABLE]
 
     def processes():
-        return with_variable("OF_THE_RUN", lambda value: value == str(tmp_path))
+        return with_variable("OF_THE_RUN", lambda value: value == str(folder))
 
     async def is_lab_running():
-        return (tmp_path / "running").exists() or None
+        return (folder / "running").exists() or None
 
     async def is_all_gone():
         return not processes() or None
 
-    argv = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "-c", tmp_path / "pytest.ini"]
-    with subprocess.Popen([*argv, tmp_path], cwd=ROOT, env=environment) as run:  # noqa: ASYNC220
+    options = {"cwd": ROOT, "env": environment, "stdin": subprocess.DEVNULL}
+    with subprocess.Popen(argv, **options) as run:  # noqa: ASYNC220
         try:
-            await until("the lab did not start", is_lab_running, 120)
+            await until("the lab did not start", is_lab_running, 600)
             children = psutil.Process(run.pid).children()
             (server,) = [child for child in children if SERVER in child.cmdline()]
             assert stat(server.pid).process in processes()
@@ -145,3 +145,22 @@ async def test_killed_test_run_leaves_no_process(tmp_path, is_server_dead):
             assert await until("processes were left", is_all_gone, 60, every_s=0.2)
         finally:
             await kill(processes())
+
+
+async def test_killed_test_run_leaves_no_process_even_if_its_server_has_died(tmp_path):
+    (tmp_path / "test_hanging.py").write_text(HANGING_TEST)
+    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = live")
+    options = ["-p", "tests.conftest", "-c", tmp_path / "pytest.ini"]
+    argv = [sys.executable, "-m", "pytest", *options, tmp_path]
+
+    await assert_kill_leaves_no_process(argv, tmp_path, is_server_dead=True)
+
+
+@needs_pwsh
+async def test_killed_rehearsal_leaves_no_process(tmp_path):
+    script = tmp_path / "hang.ps1"
+    script.write_text(f"sh -c 'setsid sleep 900 & touch {tmp_path}/running; sleep 900'")
+    topology = ROOT / "tests/lab/rehearsal/live/lab.yaml"
+    argv = [sys.executable, "-m", "lab", "rehearse", script, "--topology", topology]
+
+    await assert_kill_leaves_no_process(argv, tmp_path)
