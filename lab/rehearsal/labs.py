@@ -105,8 +105,8 @@ def count_fitting(topology: Topology) -> int:
     if (overload := find_overload(lab, ANY_PORT.name)) and overload.is_fatal:
         raise LabError(overload.message)
     processors = usable_processors()
-    # One more than processors, because a lab often waits for a timer.
-    for count in range(min(LABS_MAX, int(processors) + 1), 1, -1):
+    # More than processors, because a lab spends most of its time waiting for leases.
+    for count in range(min(LABS_MAX, 2 * int(processors) + 1), 1, -1):
         for_vms = memory_bytes // 2 // count - PWSH_BYTES - PROGRAM_BYTES * len(lab.nodes)
         if not (check_machine(lab, for_vms) or check_heartbeat_load(lab, processors / 2 / count)):
             return count
