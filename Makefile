@@ -30,10 +30,10 @@ demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; nee
 
 ##@ Set up
 
-setup: $(INSTALLED) bytecode ## create .venv, get PowerShell and build the Linux guest image; as root, install system-packages.txt
+setup: $(INSTALLED) bytecode ## create .venv, get PowerShell, compile its modules and build the Linux guest image; as root, install system-packages.txt
 	$(call install_system_packages,system-packages.txt)
 	@$(LINUX_IMAGE) || echo "setup: the tests of Linux guests will be skipped"
-	@.venv/bin/python -m cli.pwsh.io.install >/dev/null || echo "setup: the PowerShell tests will be skipped"
+	@.venv/bin/python -m cli.pwsh.io.build || echo "setup: the PowerShell tests will be skipped"
 
 setup-extended: setup ## also get the newest Python and the oldest PowerShell; as root, install system-packages-extended.txt
 	$(call install_system_packages,system-packages-extended.txt)

@@ -73,9 +73,14 @@ RUN if [ -f /opt/linux-image/image.json ] && ! command -v qemu-system-x86_64; th
     fi
 COPY --from=powershell /opt/powershell /opt/powershell
 COPY --from=build /opt/hvlab /opt/hvlab
-USER hvlab
-ENV PYTHONUNBUFFERED=1 PATH=/opt/hvlab/bin:$PATH:/opt/powershell/bin \
+ENV PYTHONUNBUFFERED=1 PATH=/opt/hvlab/bin:$PATH:/opt/powershell/bin XDG_CACHE_HOME=/var/cache/hvlab \
     HVLAB_LINUX_IMAGE=/opt/linux-image \
     HVLAB_QEMU_REMEDY="a download failed or HVLAB_LINUX was no; on the host, run docker compose build --no-cache, then docker compose up"
+# Every new container would compile PowerShell's modules again. Any user may write to the cache,
+# because a container can run under the user's own id, and a strict lab compiles more.
+RUN mkdir --parents "$XDG_CACHE_HOME/hvlab" \
+    && if command -v pwsh; then python -m cli.pwsh.io.build; fi \
+    && chmod -R a+rwX "$XDG_CACHE_HOME"
+USER hvlab
 ENTRYPOINT ["/opt/hvlab/bin/python", "-m"]
 CMD ["agent", "--help"]

@@ -46,15 +46,23 @@ public static class Modules
         }
     }
 
+    /// <summary>Compile the module unless it is in the cache, and return its assembly.</summary>
+    public static string Compile(string folder, string compiler)
+    {
+        var assembly = AssemblyPath(folder);
+        if (File.Exists(assembly)) return assembly;
+        var name = Path.GetFileName(folder);
+        // Only at a terminal: a job, a remote session and WinRM would take the line for an error.
+        if (!Console.IsErrorRedirected) Console.Error.WriteLine($"hvlab: compiling the {name} module (once)");
+        ScriptBlock.Create("& $args[0] $args[1] $args[2] $args[3] $args[4]")
+            .Invoke(compiler, folder, assembly, typeof(Modules).Assembly.Location, Variant(name));
+        return assembly;
+    }
+
     /// <summary>Compile the module if needed, check that it may be imported, write its help, and return its assembly.</summary>
     public static string Prepare(string folder, string compiler, EngineIntrinsics engine)
     {
-        var assembly = AssemblyPath(folder);
-        if (!File.Exists(assembly))
-        {
-            ScriptBlock.Create("& $args[0] $args[1] $args[2] $args[3] $args[4]")
-                .Invoke(compiler, folder, assembly, typeof(Modules).Assembly.Location, Variant(Path.GetFileName(folder)));
-        }
+        var assembly = Compile(folder, compiler);
         // A failed auto-load would hide the reason, so then the cmdlet reports the missing feature itself.
         if (Path.GetFileName(assembly) == "FailoverClusters.dll" && Node.IsChosen && !Internals.IsAutoLoading(engine))
             RequireFeature();

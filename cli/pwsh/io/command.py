@@ -49,9 +49,16 @@ def run_shell(
     default = default_node(nodes.clusters, running, cluster)
     lab_folder = find_folder(url)
     drives = lab_folder and lab_folder / "drives"
+    strict_releases = [row["personality"] for row in nodes.installations if row.get("strict")]
     with _journal_folder(lab_folder) as journal:
         launch = prepare(
-            url, node=node, cluster=cluster, default_node=default, drives=drives, journal=journal
+            url,
+            node=node,
+            cluster=cluster,
+            default_node=default,
+            drives=drives,
+            journal=journal,
+            strict_release=strict_releases[0] if strict_releases else "",
         )
         if nodes.installations:  # by the script's end, the lab may no longer answer
             launch.env["HVLAB_STRICT"] = "1" if nodes.installations[0].get("strict") else "0"

@@ -1,31 +1,17 @@
 """The command line and environment of a pwsh that runs as if on a node of a lab."""
 
-import hashlib
 import os
-import shutil
-import subprocess
 import sys
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from cli.pwsh.io.cache import cache_folder, locked
-from cli.pwsh.io.install import OFFLINE, REMEDY, NoPowerShell, require_pwsh
+from cli.pwsh.io.build import ASSEMBLY, CATALOGUE, MODULES, require_runtime
+from cli.pwsh.io.cache import cache_folder
+from cli.pwsh.io.install import OFFLINE, require_pwsh
 from protocol.naming import DOMAIN
 
-PACKAGE = Path(__file__).resolve().parent.parent
-BASE, MODULES, PROGRAMS = PACKAGE / "base", PACKAGE / "modules", PACKAGE / "bin"
-
-ASSEMBLY = "Hvlab.dll"
-PWSH_NAMES = ("pwsh", "pwsh.exe", "powershell", "PowerShell", "powershell.exe", "PowerShell.exe")
-SHADOWED_PROGRAMS = {
-    "shutdown.sh": ("shutdown", "shutdown.exe", "reboot", "poweroff", "halt"),
-    "cmd.sh": ("cmd", "cmd.exe"),
-    "hostname.sh": ("hostname", "hostname.exe"),
-    "record-gap.sh": ("hvlab-record-gap",),
-    "whoami.sh": ("whoami", "whoami.exe"),
-}
 PROFILE = r"C:\Users\Administrator"
 WINDOWS_VARIABLES = {
     "ALLUSERSPROFILE": r"C:\ProgramData",
@@ -58,8 +44,6 @@ SESSION_VARIABLES = {
 }
 """Not inherited when one session starts another."""
 
-COMPILE_TIMEOUT_S = 600
-
 
 @dataclass(frozen=True, slots=True)
 class Launch:
@@ -81,19 +65,21 @@ def prepare(
     default_node: str = "",
     drives: Path | None = None,
     journal: Path | None = None,
+    strict_release: str = "",
     environ: Mapping[str, str] = os.environ,
 ) -> Launch:
-    """Return how to start pwsh on a node. The first call installs pwsh and compiles the base.
+    """Return how to start pwsh on a node. The first call installs pwsh and compiles the modules.
 
     `node` is the node that the user chose, whose features and cluster then apply; otherwise the
     session is named after `default_node`. `remote` says that the session ends with its node.
     `drives` is the folder for the nodes' C: drives, by default one in the cache.
     `journal` is the folder in which the session records its gaps and calls.
+    `strict_release` is the release of a strict lab, for which the first call compiles them.
     """
     inherited = {name: value for name, value in environ.items() if name not in SESSION_VARIABLES}
     inherited |= OFFLINE
     cache = cache_folder(environ)
-    runtime = _runtime(require_pwsh(environ), cache, inherited)
+    runtime = require_runtime(require_pwsh(environ), cache, inherited, strict_release)
     drives = drives or cache / "drives" / f"{zlib.crc32(api_url.encode()):08x}"
     temp = environ.get("TMPDIR") or "/tmp"
     session = {
@@ -103,7 +89,7 @@ def prepare(
         "PATH": _search_path(runtime / "bin", environ.get("PATH", os.defpath)),
         "PSModulePath": _prepend(MODULES, environ.get("PSModulePath", "")),
         "HVLAB_API": api_url,
-        "HVLAB_CATALOGUE": str(PACKAGE / "catalogue"),
+        "HVLAB_CATALOGUE": str(CATALOGUE),
         "HVLAB_CLUSTER": cluster,
         "HVLAB_NODE": node or default_node,
         "HVLAB_SESSION": "remote" if remote else "node" if node else "",
@@ -134,67 +120,3 @@ def _search_path(programs: Path, path: str) -> str:
 
 def _prepend(folder: Path, path: str) -> str:
     return os.pathsep.join(dict.fromkeys(filter(None, (str(folder), *path.split(os.pathsep)))))
-
-
-def _runtime(pwsh: Path, cache: Path, environ: Mapping[str, str]) -> Path:
-    """Return the folder with the base assembly and the programs for this pwsh, building it once."""
-    sources = sorted([*BASE.rglob("*.cs"), *PROGRAMS.iterdir()])
-    folder = cache / "modules" / f"Hvlab-{_fingerprint(pwsh.resolve(), sources)}"
-    if not _is_current(folder):
-        with locked(folder):
-            if not _is_current(folder):
-                _build(pwsh, folder, environ)
-    return folder
-
-
-def _fingerprint(pwsh: Path, sources: Iterable[Path]) -> str:
-    digest = hashlib.sha256(os.fsencode(pwsh))
-    for source in sources:
-        digest.update(source.read_bytes())
-    return digest.hexdigest()[:16]
-
-
-def _engine_stamp(program: Path) -> str:
-    """Return a text that changes when PowerShell is upgraded in place."""
-    engine = program.with_name("System.Management.Automation.dll").stat()
-    return f"{engine.st_size} {engine.st_mtime_ns}"
-
-
-def _is_current(folder: Path) -> bool:
-    try:
-        return (folder / "stamp").read_text() == _engine_stamp((folder / "bin/pwsh").readlink())
-    except OSError:
-        return False
-
-
-def _build(pwsh: Path, folder: Path, environ: Mapping[str, str]) -> None:
-    shutil.rmtree(folder, ignore_errors=True)
-    argv = [str(pwsh), "-NoProfile", "-NonInteractive", "-File", str(BASE / "Build.ps1")]
-    try:
-        done = subprocess.run(
-            [*argv, str(folder / ASSEMBLY)],
-            env={**environ, "NO_COLOR": "1"},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            timeout=COMPILE_TIMEOUT_S,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired) as exc:
-        raise NoPowerShell(f"cannot run {pwsh} ({exc}): {REMEDY}") from exc
-    if done.returncode != 0 or not (folder / ASSEMBLY).exists():
-        reason = done.stderr.strip() or "it is not PowerShell"
-        raise NoPowerShell(f"{pwsh} cannot compile hvlab's modules: {reason}: {REMEDY}")
-    program = Path(done.stdout.splitlines()[-1]) / "pwsh"
-    if not os.access(program, os.X_OK):
-        raise NoPowerShell(f"{pwsh} is installed without the program {program}: {REMEDY}")
-    programs = folder / "bin"
-    programs.mkdir()
-    for name in PWSH_NAMES:  # links, because Ansible starts a second pwsh for a wrapper script
-        (programs / name).symlink_to(program)
-    for source, names in SHADOWED_PROGRAMS.items():
-        for name in names:
-            shutil.copyfile(PROGRAMS / source, programs / name)
-            (programs / name).chmod(0o755)
-    (folder / "stamp").write_text(_engine_stamp(program))

@@ -9,8 +9,9 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from cli.errors import EXIT_NO_API
+from cli.pwsh.io.build import COMPILE_TIMEOUT_S, MODULES
 from cli.pwsh.io.install import NoPowerShell
-from cli.pwsh.io.launch import COMPILE_TIMEOUT_S, MODULES, Launch, prepare
+from cli.pwsh.io.launch import Launch, prepare
 from cli.pwsh.io.shell import Request
 
 

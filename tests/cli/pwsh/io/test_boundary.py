@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
+from cli.pwsh.io.build import MODULES
 from cli.pwsh.io.install import OFFLINE, require_pwsh
-from cli.pwsh.io.launch import MODULES
 from tests.cli.fake_api import FakeApi, serving
 from tests.support.pwsh import ANSWERED_WITHIN_S, PowerShell, needs_pwsh
 

@@ -13,8 +13,8 @@ import termios
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from cli.pwsh.io.build import MODULES
 from cli.pwsh.io.install import OFFLINE, find_pwsh
-from cli.pwsh.io.launch import MODULES
 from tests.cli.invocation import call
 from tests.support.pwsh import ANSWERED_WITHIN_S, needs_pwsh
 
