@@ -21,7 +21,6 @@ from lab.rehearsal.run import Place, Run, describe_place
 from lab.rehearsal.selection import Agenda, Selection
 from lab.rehearsal.trial import OutOfTime, Setup, run_trial
 from protocol.units import plural
-from protocol.windows.personalities import Personality
 
 TRIES = 3
 """How many labs a run may use up if they are disturbed, or its fault misses."""
@@ -32,9 +31,6 @@ class Rehearsal:
 
     def __init__(self, setup: Setup, results: Results, note: Callable[[str], None]) -> None:
         self.setup, self.results, self.note = setup, results, note
-        results.personality = Personality(setup.topology.personality)
-        results.topology = setup.topology.name
-        results.is_strict = setup.topology.strict
         self._encounters = Encounters()
         self._ended: set[str] = set()
         """The names of the cases that ran to their end, or turned out not to fit."""

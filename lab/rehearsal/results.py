@@ -60,8 +60,8 @@ class Results:
     """Only the runs of distinct findings are kept, so memory does not grow with the cases."""
 
     subject: Subject
-    personality: Personality = Personality.R2008
-    topology: str = ""
+    personality: Personality
+    topology: str
     """The file or the built-in name, as the user gave it."""
 
     is_strict: bool = False

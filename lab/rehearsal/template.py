@@ -176,7 +176,7 @@ class Template:
             await cluster.api.patch(path("groups", name), {"settings": {"PersistentState": 0}})
 
     def _differences(self, now: Snapshot) -> list[str]:
-        found = [
+        differences = [
             f"{name} is {'up' if node.is_up else 'down'}"
             for name, node in now.nodes.items()
             if node.is_up != self.state.nodes[name].is_up
@@ -184,11 +184,11 @@ class Template:
         for name, wanted in self.state.vms.items():
             vm = now.vms[name]
             if (vm.node, vm.power) != (wanted.node, wanted.power):
-                found.append(f"{name} is {vm.power} on {vm.node}")
+                differences.append(f"{name} is {vm.power} on {vm.node}")
         for key, owner in self.state.owners.items():
             if now.owners.get(key) != owner:
-                found.append(f"{key[1]} is not on {owner}")
-        return found
+                differences.append(f"{key[1]} is not on {owner}")
+        return differences
 
     async def _move_back(self, cluster: Cluster, now: Snapshot) -> None:
         """Ask for what is missing. A request that is refused is repeated at the next look."""

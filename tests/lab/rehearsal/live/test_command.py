@@ -101,6 +101,16 @@ def test_finding_is_in_every_report_with_a_command_that_repeats_it(cli, tmp_path
     assert finding["consequence"] in html.read_text()
 
 
+def test_harm_in_the_clean_run_is_a_finding_although_the_script_then_fails(cli):
+    code, report = rehearse(cli, "Move-ClusterGroup vm1 -Node node3\nexit 7")
+
+    (finding,) = report["findings"]
+    assert code == 1
+    assert finding["case"] == "clean"
+    assert "vm1 stopped running on node2" in finding["consequence"]
+    assert report["clean"]["steps"] == ["moved vm1"]
+
+
 def test_all_clocks_move_with_skipped_sleeps_and_no_change_is_inconclusive(cli):
     code, report = rehearse(cli, CLOCKS, "--", "an argument")
 
@@ -201,5 +211,8 @@ async def test_ctrl_c_leaves_no_lab_or_daemon_and_spares_a_lab_of_the_same_name(
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=WITHIN_S)
 
-    assert json.loads(output)["error"]["code"] == "interrupted"
+    report = json.loads(output)
+    assert process.returncode == 4
+    assert report["verdict"] == "inconclusive"
+    assert report["error"]["code"] == "interrupted"
     assert own_file.exists()
