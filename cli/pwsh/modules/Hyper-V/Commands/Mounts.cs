@@ -15,15 +15,21 @@ static class Mounts
     public static JsonNode Mount(Computer computer, string path, bool isReadOnly)
     {
         var disk = SetLock(computer, path, on: true);
-        ReadOnlyMounts(computer).Put(disk.Str("full_path"), isReadOnly);
+        if (isReadOnly) ReadOnlyMounts(computer).Put(disk.Str("full_path"), true);
+        else Forget(computer, disk);
         return disk;
     }
 
     public static JsonNode Dismount(Computer computer, string path)
     {
         var disk = SetLock(computer, path, on: false);
-        ReadOnlyMounts(computer).Put(disk.Str("full_path"), false);
+        Forget(computer, disk);
         return disk;
+    }
+
+    static void Forget(Computer computer, JsonNode disk)
+    {
+        if (ReadOnlyMounts(computer).Find(disk.Str("full_path"))) ReadOnlyMounts(computer).Remove(disk.Str("full_path"));
     }
 
     public static JsonNode WithoutReadOnlyLock(Computer computer, string path, Func<JsonNode> change)
