@@ -12,9 +12,6 @@ from protocol.event_ids import EventId
 from protocol.names import ResourceState, WitnessState
 from protocol.windows.personalities import Feature
 
-RETRY_PERIOD_S = 3600.0
-"""The default of RetryPeriodOnFailure."""
-
 ONLINE_PENDING_HEARTBEATS = 5
 """Enough for a ping to reach the nodes, and for them to read the witness and report."""
 
@@ -73,10 +70,11 @@ class WitnessRestarts(Component):
     def _fail(self, resource: str) -> None:
         state = self._context.state
         state.witness_resource = ResourceState.FAILED
-        self._next_state_at = state.now + RETRY_PERIOD_S
+        period_s = state.cache.default_resource.number("RetryPeriodOnFailure") / 1000
+        self._next_state_at = state.now + period_s
         text = (
             f"Resource {resource} failed, because no node reaches the witness. It is tried again "
-            f"in {RETRY_PERIOD_S / 60:g} minutes: after a repair, run Start-ClusterResource."
+            f"in {period_s / 60:g} minutes: after a repair, run Start-ClusterResource."
         )
         self._context.writer.put(LogEvents((LogEntry(EventId.RESOURCE_FAILED, "error", text),)))
 

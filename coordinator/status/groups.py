@@ -333,7 +333,7 @@ def _plain_resource(
         "depends_on": [],
         "group": group,
         "owner": owner,
-        "settings": {},
+        "settings": groups.fixed_policy(state),
         "possible_owners": sorted(state.cache.nodes),
         "restarts": 0,
         "reason": "",

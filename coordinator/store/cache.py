@@ -5,7 +5,7 @@ from typing import Any, TypeVar
 
 from coordinator.store.changes import ChangeLog
 from coordinator.store.disk_rows import DiskRow, DiskTombstone
-from coordinator.store.group_rows import GroupRow
+from coordinator.store.group_rows import GroupRow, ResourceRow, new_resource
 from coordinator.store.import_row import ImportRow
 from coordinator.store.indexes import (
     DeletedIndexes,
@@ -131,7 +131,14 @@ class StoreCache:
 
     def group(self, vm: VmName) -> GroupRow:
         """Return the VM's group row, or the defaults if it has never been modified."""
-        return self.groups.get(vm) or GroupRow(vm)
+        if (row := self.groups.get(vm)) is not None:
+            return row
+        resource = self.default_resource
+        return GroupRow(vm, configuration=resource, machine=resource)
+
+    @property
+    def default_resource(self) -> ResourceRow:
+        return new_resource(self.personality, self.is_strict)
 
     def members(self, rule_key: str) -> list[VmName]:
         """Return the groups of an affinity rule or a group set."""

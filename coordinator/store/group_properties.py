@@ -87,6 +87,12 @@ RESOURCE: Mapping[str, Kind] = {
 }
 """An empty PossibleOwners allows every node."""
 
+POLICY = (
+    *("DeadlockTimeout", "IsAlivePollInterval", "LooksAlivePollInterval", "PendingTimeout"),
+    *("RestartAction", "RestartPeriod", "RestartThreshold", "RetryPeriodOnFailure"),
+)
+"""The numbers that every resource has on Windows, and not only a VM's."""
+
 LOOKS_ALIVE_MS, IS_ALIVE_MS = 5_000, 60_000
 """Default poll intervals, for resources that do not set their own."""
 

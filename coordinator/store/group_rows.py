@@ -14,6 +14,7 @@ from protocol.records import (
     Mandatory,
     Record,
 )
+from protocol.windows.personalities import Personality
 
 MACHINE, CONFIGURATION = "machine", "configuration"
 """Field names of a group's two resources."""
@@ -84,6 +85,12 @@ class ResourceRow(Record):
     def effective_settings(self) -> dict[str, Any]:
         """Return all settings, including defaults."""
         return dict(_with_defaults(False, self.settings))
+
+
+@functools.cache
+def new_resource(personality: Personality, is_strict: bool) -> ResourceRow:
+    """Return a resource that was never changed. Once it is, its row keeps these defaults."""
+    return ResourceRow(tuple(sorted(personality.resource_defaults(strict=is_strict).items())))
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from coordinator.groups.holding import is_stopped_with_cluster
 from coordinator.groups.restarting import failover_limit
@@ -10,12 +11,14 @@ from coordinator.storage.disks import queries
 from coordinator.storage.vm import group_disks
 from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.disk_rows import DiskState
+from coordinator.store.group_properties import POLICY
 from coordinator.store.group_rows import CONFIGURATION, KINDS, MACHINE, GroupRow, ResourceRow
 from coordinator.store.rows import VmPhase, VmRow
 from coordinator.store.rule_rows import Reservation
 from coordinator.txn.state import CoreState
 from protocol.api.groups import BasicGroup, BasicResource
 from protocol.names import GroupState, ResourceState
+from protocol.windows.personalities import Feature
 
 PROVIDERS = {CONFIGURATION: (), MACHINE: (CONFIGURATION,)}
 """The resources that each resource depends on. The group's disks come online before both."""
@@ -123,6 +126,13 @@ def resources(
     )
 
 
+def fixed_policy(state: CoreState) -> dict[str, Any]:
+    """Return the settings that a disk or core resource shows. They cannot be changed."""
+    if not state.cache.supports(Feature.RESOURCE_POLICY):
+        return {}
+    return {name: state.cache.default_resource.number(name) for name in POLICY}
+
+
 def disk_resources(state: CoreState, row: VmRow) -> list[BasicResource]:
     """Return the group's Physical Disk resources, which come online first."""
     return [
@@ -133,7 +143,7 @@ def disk_resources(state: CoreState, row: VmRow) -> list[BasicResource]:
             "depends_on": [],
             "group": row.name,
             "owner": disk.owner or row.owner,
-            "settings": {},
+            "settings": fixed_policy(state),
             "possible_owners": sorted(node for _, _, node in queries.candidates(state, disk)),
             "restarts": 0,
             "reason": disk.reason,

@@ -2,7 +2,7 @@
 
 This is the only place that compares releases. Other code asks whether a `Feature` is supported.
 A strict lab also has the features and defaults of Windows where hvlab is otherwise lenient.
-docs/reference/windows-versions.md has the sources.
+A release names the sources of its facts; docs/reference/windows-versions.md lists the others.
 """
 
 import enum
@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from protocol.names import Timing
+from protocol.windows.sources import Source
 
 ONLY_STRICT = True
 """Marks a `Feature` that only a strict lab has, because released programs may rely on its lack."""
@@ -74,10 +75,23 @@ class Personality(enum.Enum):
 
     def defaults(self, *, strict: bool = False) -> dict[str, int | str]:
         """The cluster properties with which a new cluster differs from one of 2008 R2."""
-        level = self.release.functional_level
-        so_far = (release for release in RELEASES.values() if release.functional_level <= level)
-        values = {name: value for release in so_far for name, value in release.new_defaults.items()}
-        return {**values, **STRICT_DEFAULTS} if strict else values
+        values: dict[str, int | str] = dict(STRICT_DEFAULTS) if strict else {}
+        for release in self._releases_so_far():
+            values.update(release.new_defaults)
+            if strict:
+                values.update(release.strict_defaults)
+        return values
+
+    def resource_defaults(self, *, strict: bool) -> dict[str, int]:
+        """The properties with which a new resource differs from one of a lenient lab."""
+        values: dict[str, int] = {}
+        if strict:
+            for release in self._releases_so_far():
+                values.update(release.strict_resource_defaults)
+        return values
+
+    def _releases_so_far(self) -> list["Release"]:
+        return [release for other, release in RELEASES.items() if self.is_at_least(other)]
 
     @property
     def heartbeat_threshold(self) -> int:
@@ -153,6 +167,7 @@ class Feature(enum.Enum):
     DEFAULT_DVD_DRIVE = "2008r2", "a DVD drive in each new VM of generation 1", ONLY_STRICT
     DEFAULT_MEMORY_1_GIB = "2016", "1 GiB of memory for a new VM", ONLY_STRICT
     DEFAULT_PRODUCTION_CHECKPOINTS = "2016", "production checkpoints for a new VM", ONLY_STRICT
+    RESOURCE_POLICY = "2008r2", "showing the policy of disks and core resources", ONLY_STRICT
     VMCX_FILES = "2016", "configuration files that end in .vmcx", ONLY_STRICT
 
     def __init__(self, since: str, label: str, is_only_strict: bool = False) -> None:
@@ -179,6 +194,15 @@ class Release:
     A cluster stores them when it is formed, so a change here leaves existing clusters alone.
     """
 
+    strict_defaults: Mapping[str, int] = field(default_factory=dict)
+    """Further ones that only a strict lab has, because other labs keep their released values."""
+
+    strict_resource_defaults: Mapping[str, int] = field(default_factory=dict)
+    """The same for the common properties of resources."""
+
+    sources: Mapping[str, Source] = field(default_factory=dict)
+    """By the name of a default, `version` or `functional_level`. The rest is unconfirmed."""
+
     service_pack: str = ""
     has_hyper_v_server: bool = True
     """Whether this version was also released as the free Hyper-V Server."""
@@ -199,6 +223,7 @@ RELEASES = {
         6,
         ("3.1",),
         {"SameSubnetThreshold": 5},
+        sources={"SameSubnetThreshold": Source.CLUSTER_SDK},
         service_pack="Service Pack 1",
     ),
     Personality.V2012: Release(
@@ -207,6 +232,12 @@ RELEASES = {
         7,
         ("4.0",),
         {"MigrationsPerNode": 2, "MoveTypeThreshold": 2000, "MinimumNeverPreemptPriority": 3000},
+        strict_defaults={"ClusterGroupWaitDelay": 120},
+        sources={
+            "ClusterGroupWaitDelay": Source.CLUSTER_SDK,
+            "MigrationsPerNode": Source.RECORDED_2012R2,
+            "MinimumNeverPreemptPriority": Source.CLUSTER_SDK,
+        },
     ),
     Personality.R2012: Release(
         "2012 R2",
@@ -220,6 +251,16 @@ RELEASES = {
             "MigrationCompression": "auto",
             "MoveTypeThreshold": 1000,
         },
+        strict_defaults={"ClusterLogSize": 300},
+        sources={
+            "version": Source.RECORDED_2012R2,
+            "functional_level": Source.RECORDED_2012R2,
+            "ClusterLogSize": Source.RECORDED_2012R2,
+            "CrossSubnetThreshold": Source.RECORDED_2012R2,
+            "DrainOnShutdown": Source.RECORDED_2012R2,
+            "MigrationCompression": Source.HYPER_V_WMI,
+            "SameSubnetThreshold": Source.RECORDED_2012R2,
+        },
     ),
     Personality.V2016: Release("2016", "10.0.14393", 9, _UP_TO_8),
     Personality.V2019: Release(
@@ -231,6 +272,16 @@ RELEASES = {
         11,
         ("8.0", *_8_TO_9, *_9_TO_10),
         {"MigrationsPerNode": 1},
+        strict_defaults={"ClusterLogSize": 1536, "ClusSvcRegroupStageTimeout": 15},
+        strict_resource_defaults={"RestartPeriod": 600_000, "RetryPeriodOnFailure": 600_000},
+        sources={
+            "version": Source.FOREMAN,
+            "ClusSvcRegroupStageTimeout": Source.RECORDED_2022,
+            "ClusterLogSize": Source.RECORDED_2022,
+            "MigrationsPerNode": Source.RECORDED_2022,
+            "RestartPeriod": Source.RECORDED_2022,
+            "RetryPeriodOnFailure": Source.RECORDED_2022,
+        },
         has_hyper_v_server=False,
     ),
     Personality.V2025: Release(
@@ -238,6 +289,7 @@ RELEASES = {
         "10.0.26100",
         12,
         ("8.0", *_8_TO_9, *_9_TO_10, "11.0", "12.0"),
+        sources={"version": Source.FOREMAN},
         has_hyper_v_server=False,
     ),
 }

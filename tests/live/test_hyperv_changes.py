@@ -150,3 +150,22 @@ def test_conversion_and_import_wait_until_earlier_files_are_gone(ps):
         Export-VM $back C:\Exports; Remove-VM $back -Force
         (Import-VM C:\Exports\back -Copy -VirtualMachinePath C:\Back).Name"""
     ) == [r"C:\reused.vhdx", "back"]
+
+
+def test_what_only_a_strict_lab_follows_keeps_its_result_and_is_a_gap(ps):
+    result = ps.run(r"""
+        (Get-Cluster).CsvBalancer
+        (Get-ClusterResource 'Cluster IP Address').RestartAction
+        $vm = New-VM lenient 2MB -NewVHDPath C:\VMs\lenient.vhdx -NewVHDSizeBytes 4MB
+        ($vm.HardDrives | Get-VHD).PhysicalSectorSize
+        $vm | Start-VM
+        $vm | Set-VM -AutomaticStopAction ShutDown""")
+
+    assert result.errors == []
+    assert result.output == [0, 0, 512]
+    assert {gap["name"]: gap["kind"] for gap in result.gaps if gap["name"] != "New-VM"} == {
+        "Cluster.CsvBalancer": "default",
+        "ClusterResource.RestartAction": "default",
+        "VirtualHardDisk.PhysicalSectorSize": "default",
+        "-AutomaticStopAction": "not-on-windows",
+    }

@@ -1,7 +1,11 @@
-"""In a strict lab, a remote session reaches a further node only with credentials."""
+"""In a strict lab, a remote session reaches a further node only with credentials.
+
+Its WinRM endpoints also refuse what Windows refuses by default.
+"""
 
 import pytest
 from requests_credssp.exceptions import AuthenticationException, NTStatusException
+from winrm.exceptions import WinRMError, WinRMTransportError
 
 from tests.live.winrm_clients import invoke, pywinrm, runspace_pool, winrm_lab
 from tests.support.pwsh import PowerShell, needs_pwsh
@@ -89,3 +93,31 @@ def test_winrm_clients_make_the_hop_with_credssp(lab):
     wrong = (endpoint.user, "wrong")
     with pywinrm(endpoint, "credssp", auth=wrong) as session, pytest.raises(NTStatusException):
         session.run_cmd("hostname")
+
+
+def opens_shell(endpoint, transport, **options):
+    with pywinrm(endpoint, transport, **options) as session:
+        try:
+            session.protocol.close_shell(session.protocol.open_shell())
+        except (WinRMError, WinRMTransportError):
+            return False
+    return True
+
+
+def test_basic_and_unencrypted_messages_are_refused_until_they_are_allowed(lab):
+    endpoint = lab.endpoint("node1")
+    assert not opens_shell(endpoint, "basic", https=True)
+    assert not opens_shell(endpoint, "ntlm", message_encryption="never")
+    assert opens_shell(endpoint, "ntlm", message_encryption="never", https=True)
+
+    with runspace_pool(endpoint) as pool:
+        invoke(pool, """winrm set winrm/config/service/auth '@{Basic="true"}'""")
+        assert opens_shell(endpoint, "basic", https=True)
+        assert not opens_shell(endpoint, "basic")
+
+        invoke(pool, """winrm set winrm/config/service '@{AllowUnencrypted="true"}'""")
+        assert opens_shell(endpoint, "basic")
+        assert "    AllowUnencrypted = true" in invoke(pool, "winrm get winrm/config/service")
+
+        invoke(pool, """winrm set winrm/config/service/auth '@{Basic="false"}'""")
+        assert not opens_shell(endpoint, "basic")

@@ -143,6 +143,84 @@ def test_value_that_windows_refuses_is_refused(ps, command, named):
     assert named in error_of(ps, command)[1]
 
 
+def error_id(ps, command):
+    catch = "catch { $_.FullyQualifiedErrorId }"
+    return ps.one(f"try {{ $null = {command} -ErrorAction Stop; 'no error' }} {catch}")
+
+
+def test_errors_have_the_ids_that_real_hosts_gave(ps):
+    hyper_v = "Microsoft.HyperV.PowerShell.Commands"
+    vhd = "Microsoft.Vhd.PowerShell.Cmdlets"
+    cluster = "Microsoft.FailoverClusters.PowerShell"
+    expected = {
+        "Get-VM none": f"InvalidParameter,{hyper_v}.GetVM",
+        "Get-VM -Id (New-Guid)": f"ObjectNotFound,{hyper_v}.GetVM",
+        "Get-VMSwitch none": f"InvalidParameter,{hyper_v}.GetVMSwitch",
+        "New-VM huge 2GB | Start-VM": f"OutOfMemory,{hyper_v}.StartVM",
+        rf"New-VHD {V1}\a.vhdx -ParentPath {V1}\none.vhdx": f"InvalidParameter,{vhd}.NewVhd",
+        rf"Mount-VHD {V1}\none.vhdx -NoDriveLetter": f"InvalidParameter,{vhd}.MountVhd",
+        "Get-ClusterGroup none": f"ClusterObjectNotFound,{cluster}.GetClusterGroupCommand",
+        "Get-ClusterGroup -VMId (New-Guid)": f"PSArgument,{cluster}.GetClusterGroupCommand",
+        "Get-ClusterNode -Cluster none": f"ClusterRpcConnection,{cluster}.GetNodeCommand",
+        "Get-ClusterResource -Cluster none": f"ClusterRpcConnection,{cluster}.GetResourceCommand",
+    }
+
+    assert {command: error_id(ps, command) for command in expected} == expected
+
+
+def test_calls_that_fail_on_windows_fail(ps):
+    ps(rf"""$vm = New-VM used 32MB -Path {V1} -NewVHDPath {V1}\used.vhdx -NewVHDSizeBytes 4MB
+        $vm | Start-VM; New-VM snapped 32MB -Path {V1} | Checkpoint-VM
+        New-VM wide 32MB | Set-VMProcessor -Count ((Get-VMHost).LogicalProcessorCount + 1)
+        New-VMGroup full VMCollectionType; Add-VMGroupMember full $vm
+        New-VMSwitch weighted -SwitchType Private -MinimumBandwidthMode Weight""")
+    acl = "Add-VMNetworkAdapterAcl used -Direction Inbound -RemoteMacAddress 00155D000001"
+    expected = {
+        "Start-VM wide": ["too-many-processors"],
+        "Set-VM used -AutomaticStopAction ShutDown": ["vm-on"],
+        "Set-VM used -AutomaticStopAction Save": [],
+        "Set-VM wide -AutomaticStopAction ShutDown": [],
+        rf"Set-VM snapped -SnapshotFileLocation {V2}": ["has-checkpoints"],
+        rf"Set-VM wide -SnapshotFileLocation {V2}": [],
+        rf"New-VHD {V1}\round.vhdx -SizeBytes 2000000000": ["out-of-range"],
+        rf"New-VHD {V1}\round.vhd -SizeBytes 2000000000": [],
+        rf"Get-VHD {V1}\used.vhdx -ComputerName node2": ["vhd-busy"],
+        rf"Get-VHD {V1}\used.vhdx": [],
+        "Remove-VMGroup full -Force": ["group-not-empty"],
+        f"{acl} -Action Meter": ["bad-request"],
+        f"{acl} -Action Deny": [],
+        "Set-VMNetworkAdapterVlan used -Trunk -AllowedVlanIdList 10": ["bad-request"],
+        "Set-VMNetworkAdapterVlan used -Trunk -AllowedVlanIdList 10 -NativeVlanId 0": [],
+        "Set-VMSwitch weighted -DefaultFlowMinimumBandwidthAbsolute 8MB": ["bad-switch"],
+        "Set-VMSwitch weighted -DefaultFlowMinimumBandwidthWeight 10": [],
+        "(Get-Cluster).MinimumPreemptorPriority = 5000": ["out-of-range"],
+        "(Get-Cluster).MinimumPreemptorPriority = 1": [],
+    }
+
+    codes = {call: [error["code"] for error in ps.run(call).errors] for call in expected}
+
+    assert codes == expected
+
+
+def test_core_resources_have_a_policy_and_the_table_of_their_release(ps):
+    assert ps("(Get-ClusterResource 'Cluster IP Address').RestartAction") == [2]
+    assert "OwnerGroup" in ps.one("Get-ClusterResource | Out-String -Width 200")
+
+
+def test_cluster_cmdlets_fail_on_a_node_whose_service_is_stopped(ps):
+    ps("Stop-ClusterNode node2")
+    assert error_id(ps, "Get-Cluster node2").startswith("ClusterEndpointNotRegistered,")
+    assert error_id(ps, "Get-Cluster") == "no error"
+
+    ps("Enter-PSSession node2")
+    on_node2 = error_id(ps, "Get-ClusterNode")
+    ps("Exit-PSSession")
+    ps("Start-ClusterNode node2")
+
+    assert on_node2.startswith("ClusterEndpointNotRegistered,")
+    assert error_id(ps, "Get-Cluster node2") == "no error"
+
+
 def test_lab_is_still_strict_when_it_resumes(lab):
     lab.data("down", "--keep", apart=True)
     lab.data("up", "--name", "strict", apart=True)

@@ -9,6 +9,7 @@ import textwrap
 from collections import Counter, defaultdict
 from pathlib import Path
 
+from tests.support import windows_facts
 from tests.support.pwsh import PowerShell
 
 ROOT = Path(__file__).parents[2]
@@ -31,14 +32,20 @@ def of_kind(rows, kind):
 def derived_files(ps):
     """Return the text that each derived file must have, by its path."""
     files = {}
-    for module in MODULES:
-        rows = read_rows(ps, module)
+    modules = {module: read_rows(ps, module) for module in MODULES}
+    for module, rows in modules.items():
         manifest = ROOT / f"cli/pwsh/modules/{module}/{module}.psd1"
         files[manifest] = _with_exports(manifest.read_text(), of_kind(rows, "cmdlet"))
         page = ROOT / f"docs/reference/{module.lower()}.md"
-        before, after = GENERATED.split(page.read_text())
-        files[page] = before + "".join(f"{line}\n" for line in _tables(rows)) + after
+        files[page] = _with_generated(page, _tables(rows))
+    page = ROOT / "docs/reference/windows-versions.md"
+    files[page] = _with_generated(page, windows_facts.tables(windows_facts.facts(modules)))
     return files
+
+
+def _with_generated(page, lines):
+    before, after = GENERATED.split(page.read_text())
+    return before + "".join(f"{line}\n" for line in lines) + after
 
 
 def _with_exports(manifest, cmdlets):

@@ -94,17 +94,6 @@ public static class Node
         if (IsChosen && LacksClusteringFeature(Installations())) throw ClusteringFeatureMissing();
     }
 
-    /// <summary>Fail as the cluster service does on a node that is in no cluster.</summary>
-    public static void RequireMembership()
-    {
-        if (IsChosen && Lacks(Installations(), "member"))
-            throw new HvlabException("no-cluster",
-                $"The cluster service is not running on {Current}, which is in no cluster: name a cluster, or run New-Cluster.",
-                ErrorCategory.ConnectionError, Current).WithHResult(EndpointNotRegistered);
-    }
-
-    const uint EndpointNotRegistered = 0x800706D9;
-
     internal static bool LacksClusteringFeature(IEnumerable<JsonNode> installations) => Lacks(installations, "failover_clustering");
 
     internal static HvlabException ClusteringFeatureMissing() => new("feature-missing",

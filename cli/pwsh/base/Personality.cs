@@ -21,6 +21,12 @@ public static class Personality
     /// <summary>Whether the node has a Feature, in lower case. Api.Supports asks the same of a cluster.</summary>
     public static bool Supports(string feature) => Installation?.Strings("features").Contains(feature) == true;
 
+    /// <summary>The logical processors of a node. Where the lab states none, they are this machine's.</summary>
+    public static int LogicalProcessors(string node) =>
+        (installations ??= Fetch())?.Find(row => Names.Same(row.Str("node"), node))?.Long("logical_processors") is > 0 and var stated
+            ? (int)stated
+            : Environment.ProcessorCount;
+
     /// <summary>Record something that Windows refuses. Only a strict lab refuses it too.</summary>
     public static void Refuse(string name, Exception error)
     {

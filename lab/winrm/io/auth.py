@@ -12,7 +12,7 @@ import spnego
 from lab.winrm import access, encryption
 from lab.winrm.faults import malformed
 
-CHALLENGES = ("Negotiate", 'Basic realm="WSMAN"')
+BASIC_CHALLENGE = 'Basic realm="WSMAN"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class Verdict:
     challenges: tuple[str, ...] = ()
 
 
-REFUSED = Verdict(False, CHALLENGES)
+REFUSED = Verdict(False, ("Negotiate",))
 
 
 def configure_ntlm(node: str, password: str, path: Path) -> None:
@@ -47,7 +47,7 @@ class ConnectionAuth:
         """Whether the client has handed over its credentials, which allows a second hop."""
         return (session := self._session()) is not None and session.protocol == "credssp"
 
-    def check(self, authorization: str, *, accepts_credssp: bool) -> Verdict:
+    def check(self, authorization: str, *, accepts_credssp: bool, accepts_basic: bool) -> Verdict:
         """Process a request's Authorization header, which may be empty."""
         scheme, _, token = authorization.partition(" ")
         if not scheme:
@@ -58,7 +58,7 @@ class ConnectionAuth:
         ):
             return self._step(scheme, token.strip())
         self._context = None
-        is_basic = scheme.lower() == "basic"
+        is_basic = accepts_basic and scheme.lower() == "basic"
         is_valid = is_basic and access.is_valid_basic(token.strip(), self._node, self._password)
         return Verdict(True) if is_valid else REFUSED
 

@@ -45,8 +45,19 @@ class Node:
 
     def accepts_credssp(self) -> bool:
         """Return whether Enable-WSManCredSSP has given the node the role Server (CredSsp.cs)."""
+        return self._has_mark("CredSSP/server")
+
+    def accepts_basic(self) -> bool:
+        """A strict node refuses it until `winrm set` allows it (WinRmProgram.cs)."""
+        return not self.is_strict or self._has_mark("WinRM/Basic")
+
+    def accepts_unencrypted(self) -> bool:
+        """The same for messages that neither TLS nor the authentication encrypts."""
+        return not self.is_strict or self._has_mark("WinRM/AllowUnencrypted")
+
+    def _has_mark(self, name: str) -> bool:
         drive = self._folder / "drives" / "nodes" / self.name
-        return (drive / "Windows/System32/config/CredSSP/server").exists()
+        return (drive / "Windows/System32/config" / name).exists()
 
     def is_cut_off(self) -> bool:
         return access.is_cut_off(self.name, self._networks, records.cuts(self._folder))

@@ -7,12 +7,14 @@ from aiohttp import web
 
 from lab.winrm import encryption, responses
 from lab.winrm.faults import FaultKind, WsmanFault
-from lab.winrm.io.auth import REFUSED, ConnectionAuth
+from lab.winrm.io.auth import BASIC_CHALLENGE, REFUSED, ConnectionAuth
 from lab.winrm.io.node import Node
 from lab.winrm.io.service import Service, guid
 from lab.winrm.requests import ENVELOPE_BYTES_MAX, parse_envelope, parse_operation
 
 SOAP = "application/soap+xml"
+ALLOW_BASIC = """winrm set winrm/config/service/auth '@{Basic="true"}'"""
+ALLOW_UNENCRYPTED = """winrm set winrm/config/service '@{AllowUnencrypted="true"}'"""
 
 log = logging.getLogger(__name__)
 
@@ -48,12 +50,20 @@ class Server:
         )
         authorization = request.headers.get("Authorization", "")
         accepts_credssp = self._node.accepts_credssp()
-        verdict = auth.check(authorization, accepts_credssp=accepts_credssp)
+        accepts_basic = self._node.accepts_basic()
+        verdict = auth.check(
+            authorization, accepts_credssp=accepts_credssp, accepts_basic=accepts_basic
+        )
         headers = [("WWW-Authenticate", challenge) for challenge in verdict.challenges]
+        if verdict is REFUSED and accepts_basic:
+            headers.append(("WWW-Authenticate", BASIC_CHALLENGE))
         if verdict is REFUSED and accepts_credssp:
             headers.append(("WWW-Authenticate", "CredSSP"))
         if verdict is REFUSED and authorization:
-            log.warning("refused a client with invalid credentials")
+            if not accepts_basic and authorization.lower().startswith("basic "):
+                log.warning("refused Basic, which is off: use NTLM, or run %s", ALLOW_BASIC)
+            else:
+                log.warning("refused a client with invalid credentials")
         if not verdict.is_accepted or not body:  # clients authenticate with an empty request
             return web.Response(status=200 if verdict.is_accepted else 401, headers=headers)
         if request.content_type not in (SOAP, *encryption.MEDIA_TYPES):
@@ -61,7 +71,15 @@ class Server:
                 status=415, text=f"expected Content-Type {SOAP} or {encryption.ONE_PART}"
             )
         content_type = f"{SOAP};charset=UTF-8"
-        if request.content_type == SOAP:
+        if request.content_type == SOAP and not (
+            request.secure or self._node.accepts_unencrypted()
+        ):
+            problem = (
+                f"{self._node.name} refuses unencrypted messages: use message encryption or HTTPS, "
+                f"or run {ALLOW_UNENCRYPTED} there"
+            )
+            status, reply = self._fault(WsmanFault(FaultKind.ACCESS_DENIED, problem), "")
+        elif request.content_type == SOAP:
             status, reply = await self._process(body, auth)
         else:
             try:

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.live.recordings import RECORDINGS
 from tests.support.catalogue import MODULES, NO_LAB, ROOT, derived_files, of_kind, read_rows
 from tests.support.pwsh import PowerShell, needs_pwsh
 
@@ -26,6 +27,29 @@ def descendants(rows):
 def test_manifests_and_coverage_tables_are_current(ps):
     for path, content in derived_files(ps).items():
         assert path.read_text() == content, "run make docs"
+
+
+@pytest.mark.parametrize("release", RECORDINGS)
+def test_property_whose_source_is_a_recording_agrees_with_it(ps, release):
+    """tests/live/test_recordings.py compares these values with a lab."""
+    agreeing = {
+        name
+        for recorded in RECORDINGS[release].values()
+        for name in recorded.values.keys() - recorded.differences.keys()
+    }
+    properties = [
+        row for module in MODULES for row in of_kind(descendants(read_rows(ps, module)), "property")
+    ]
+
+    credited = {
+        row["Name"]
+        for row in properties
+        for line in (row, *row["Children"])
+        if line["Options"].get("source") == f"recorded-{release}"
+    }
+
+    assert credited
+    assert credited <= agreeing
 
 
 @pytest.mark.parametrize("module", MODULES)

@@ -1,17 +1,20 @@
 """In a strict lab, a witness that has failed waits for its retry."""
 
+import pytest
+
 from coordinator.resources.control import SwitchResource
-from coordinator.resources.witness_restarts import RETRY_PERIOD_S
 from lab.simulation.cluster import SHARE_WITNESS, SimCluster, SimConfig
 from protocol.names import QuorumMode, Timing
+from protocol.windows.personalities import Personality
 
 
-def after_outage(seconds, strict=True):
+def after_outage(seconds, strict=True, personality=Personality.R2008):
     config = SimConfig(
         nodes=("node1", "node2"),
         mode=QuorumMode.NODE_AND_SHARE,
         timing=Timing(2.0, 5),
         strict=strict,
+        personality=personality,
     )
     cluster = SimCluster(1, config)
     cluster.start()
@@ -45,9 +48,12 @@ def test_failed_witness_returns_when_its_resource_is_started():
     assert has_vote(cluster)
 
 
-def test_failed_witness_returns_after_the_retry_period():
-    cluster = after_outage(100)
-    cluster.run(RETRY_PERIOD_S - 120)
+@pytest.mark.parametrize(
+    ("personality", "period_s"), [(Personality.R2008, 3600), (Personality.V2022, 600)]
+)
+def test_failed_witness_returns_after_the_retry_period(personality, period_s):
+    cluster = after_outage(100, personality=personality)
+    cluster.run(period_s - 120)
     assert not has_vote(cluster)
 
     cluster.run(120)

@@ -39,7 +39,9 @@ public sealed class SMBIOSInfo
     public string Model => "Emulated node";
     public string UUID => Names.StableId("machine", Node.Current).ToString().ToUpperInvariant();
     public bool ProcessorCountFound => true;
-    public List<Tuple<int, int>> ProcessorInfo => [new(Environment.ProcessorCount, Environment.ProcessorCount)];
+    public List<Tuple<int, int>> ProcessorInfo => [new(Processors, Processors)];
+
+    static int Processors => Personality.LogicalProcessors(Node.Current);
 }
 
 public sealed class SystemInfo
@@ -47,6 +49,6 @@ public sealed class SystemInfo
     const int Amd64 = 9, Arm64 = 12;
 
     public string NetBIOSName => Node.Current.ToUpperInvariant();
-    public int NumberOfProcessors => Environment.ProcessorCount;
+    public int NumberOfProcessors => Personality.LogicalProcessors(Node.Current);
     public int ProcessorArchitecture => RuntimeInformation.OSArchitecture == Architecture.Arm64 ? Arm64 : Amd64;
 }

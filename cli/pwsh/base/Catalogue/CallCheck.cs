@@ -122,6 +122,14 @@ public static class CallCheck
         return SizeProblem(parameter, value);
     }
 
+    /// <summary>The problem of a parameter that binds, but lacks one that its option `needs` names. Otherwise null.</summary>
+    internal static string MissingCompanion(CatalogueRow parameter, IDictionary<string, object> arguments)
+    {
+        if (!parameter.Has("needs") || !arguments.TryGetValue(parameter.Name, out var value)) return null;
+        if (value is SwitchParameter { IsPresent: false }) return null;
+        return Array.Find(parameter.Values("needs"), other => !arguments.ContainsKey(other)) is { } missing ? $"needs -{missing}" : null;
+    }
+
     /// <summary>The problem of a size that binds, but that Hyper-V refuses. The row's options `least` and `step` are the limits.</summary>
     internal static string SizeProblem(CatalogueRow parameter, object value)
     {

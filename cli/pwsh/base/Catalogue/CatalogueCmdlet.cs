@@ -66,6 +66,8 @@ public abstract class CatalogueCmdlet : HvlabCmdlet
         {
             if (IsStrict && CallCheck.SizeProblem(parameter, MyInvocation.BoundParameters.GetValueOrDefault(parameter.Name)) is { } problem)
                 Personality.Refuse(Declaration.Name, new HvlabException("out-of-range", $"-{parameter.Name} {problem}.", ErrorCategory.InvalidArgument));
+            if (CallCheck.MissingCompanion(parameter, MyInvocation.BoundParameters) is { } omission)
+                Personality.Refuse(Declaration.Name, new HvlabException("bad-request", $"-{parameter.Name} {omission}.", ErrorCategory.InvalidArgument));
             if (parameter.State is not ("ignored" or "refused")) continue;
             if (!MyInvocation.BoundParameters.TryGetValue(parameter.Name, out var value) || parameter.IsHarmless(value)) continue;
             if (parameter.State == "refused") throw Refusal(parameter, $"{Declaration.Name} -{parameter.Name}");
@@ -86,9 +88,13 @@ public abstract class CatalogueCmdlet : HvlabCmdlet
         error = Translate(error);
         if (!IsStrict || error.Category == ErrorCategory.NotImplemented) return error.ToErrorRecord();
         var module = System.IO.Path.GetFileNameWithoutExtension(GetType().Assembly.Location); // Add-Type gives the assembly a random name
-        var windows = Catalogue.Find(module, "error", error.Code);
+        var windows = OwnError(error.Code) ?? Catalogue.Find(module, "error", error.Code);
         return new ErrorRecord(error, windows.Option("id") ?? Declaration.Name, Enum.Parse<ErrorCategory>(windows.Option("category")), error.Target);
     }
+
+    /// <summary>The cmdlet's own row for an error code, if it applies to this call.</summary>
+    CatalogueRow OwnError(string code) => Declaration.Children.Find(row => row.Kind == "error" && row.Name == code
+        && (row.Option("with") is not { } parameter || MyInvocation.BoundParameters.ContainsKey(parameter)));
 
     /// <summary>On Windows, a cmdlet without -WhatIf acts whatever $WhatIfPreference says.</summary>
     protected new bool ShouldProcess(string target, string action)

@@ -44,6 +44,11 @@ public sealed class CatalogueRow
         return lenient;
     }
 
+    /// <summary>The row as it holds in a strict lab of this release, with the options of its rows `release`.</summary>
+    internal CatalogueRow InRelease(string release) => Children
+        .Where(child => child.Kind == "release" && string.CompareOrdinal(child.Name, release) <= 0)
+        .Aggregate(this, (row, change) => row.With(change.Options));
+
     /// <summary>A copy with further options. The flag no-X removes the option X.</summary>
     internal CatalogueRow With(Dictionary<string, string> options)
     {

@@ -54,6 +54,25 @@ public static class DerivedProperty
         return value;
     }
 
+    /// <summary>Record the use of a value that only a lenient lab has from `release` on, and pass it on.</summary>
+    public static T DiffersFrom<T>(string release, object owner, T value, [CallerMemberName] string property = null)
+    {
+        var name = $"{owner.GetType().Name}.{property}";
+        var gap = new Gap(GapKind.Default, name, $"{name} has Windows' value only in a strict lab.");
+        if (Personality.IsAtLeast(release)) Gaps.RecordIfNamed(gap, property);
+        return value;
+    }
+
+    /// <summary>Pass on a value that is assigned. One outside Windows' range is refused in a strict lab.</summary>
+    public static T InRange<T>(object owner, T value, long least, long most, [CallerMemberName] string property = null)
+    {
+        if (!LanguagePrimitives.TryConvertTo(value, out long number) || (least <= number && number <= most)) return value;
+        var message = $"{property} must be {least} to {most}, not {number}.";
+        var error = new HvlabException("out-of-range", message, ErrorCategory.InvalidArgument);
+        Personality.Refuse($"{owner.GetType().Name}.{property}", error);
+        return value;
+    }
+
     /// <summary>Lists and exports read every property, which is no use of one.</summary>
     static bool IsNamedByStatement(string property)
     {

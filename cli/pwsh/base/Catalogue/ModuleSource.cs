@@ -44,16 +44,17 @@ public sealed class ModuleSource
 
     bool IsDeclared(CatalogueRow row) => !IsStrict || row.IsIn(strictRelease);
 
-    CatalogueRow InThisLab(CatalogueRow row) => IsStrict ? row : row.Lenient();
+    CatalogueRow InThisLab(CatalogueRow row) => IsStrict ? row.InRelease(strictRelease) : row.Lenient();
 
     void WriteCmdlet(CatalogueRow row)
     {
         var cmdlet = InThisLab(row);
         var isRefused = cmdlet.State == "refused";
         var stem = cmdlet.Name.Replace("-", "");
-        source.AppendLine($"namespace {module.Option("namespace")} {{");
+        var windowsClass = IsStrict ? cmdlet.Option("class") : null; // it ends each FullyQualifiedErrorId
+        var name = OpenNamespace(windowsClass ?? $"{module.Option("namespace")}.{stem}{module.Option("suffix")}");
         source.AppendLine($"[{string.Join(", ", CmdletAttributes(cmdlet))}]");
-        source.AppendLine($"public sealed class {stem}{module.Option("suffix")} : {(isRefused ? "Refused" : stem)}Body {{");
+        source.AppendLine($"public sealed class {name} : {(isRefused ? "Refused" : stem)}Body {{");
         source.AppendLine($"protected override string DeclarationText => {Quote(CatalogueText.Format(row))};");
         source.AppendLine("protected override void Process() { CheckCall(); base.Process(); }");
         var parameters = cmdlet.Parameters.FindAll(IsDeclared).ConvertAll(InThisLab);
@@ -125,18 +126,20 @@ public sealed class ModuleSource
     {
         var properties = type.Children.FindAll(property => property.Type != null);
         if (properties.Count == 0 && type.State != "refused") return;
-        var name = OpenNamespace(type);
+        var name = OpenNamespace(type.Name);
         source.AppendLine($"public partial {(type.Has("record") ? "record" : "class")} {name} {{");
         if (type.State == "refused") source.AppendLine($"{name}() {{ }}");
-        foreach (var property in properties) WriteProperty(InThisLab(property));
+        foreach (var property in properties) WriteProperty(property);
         source.AppendLine("}}");
     }
 
-    void WriteProperty(CatalogueRow property)
+    void WriteProperty(CatalogueRow row)
     {
+        var property = InThisLab(row);
         var type = property.Type;
         var getter = $"DerivedProperty.Constant<{type}>({Quote(property.Option("value"))})";
         var assigned = NoticeUse(property, "value");
+        if (property.Option("range") is { } range) assigned = $"DerivedProperty.InRange(this, {assigned}, {range})";
         var setter = $"DerivedProperty.Ignore(this, {assigned}, {getter})";
         if (!IsDeclared(property))
         {
@@ -161,6 +164,8 @@ public sealed class ModuleSource
             getter = $"DerivedProperty.Default(this, {getter})";
             if (!IsStrict) type = "object"; // released setters take any value
         }
+        if (!IsStrict && property.State == "constant" && FirstReleaseWithOtherValue(row) is { } release)
+            getter = $"DerivedProperty.DiffersFrom({Quote(release)}, this, {getter})";
         getter = NoticeUse(property, getter);
 
         // Outside a strict lab, lists and exports keep the properties that they were released with.
@@ -168,6 +173,11 @@ public sealed class ModuleSource
         var accessors = property.Has("settable") ? $"get => {getter}; set => {setter};" : $"get => {getter};";
         source.AppendLine($"{(isHidden ? Hidden : "")}public {type} {property.Name} {{ {accessors} }}");
     }
+
+    /// <summary>The first release in which a constant differs from that of a lenient lab, or null.</summary>
+    static string FirstReleaseWithOtherValue(CatalogueRow row) => row.Lenient().Option("value") != row.Option("value")
+        ? row.Option("since") ?? "2008r2"
+        : row.Children.Find(child => child.Kind == "release")?.Name;
 
     /// <summary>Wrap an expression of an accessor, so that it records a gap if the node's Windows lacks the property.</summary>
     string NoticeUse(CatalogueRow property, string expression)
@@ -181,18 +191,18 @@ public sealed class ModuleSource
     {
         var members = new CatalogueRow();
         foreach (var line in row.Children.Where(line => line.Kind == "values" || !IsStrict)) members = members.With(line.Options);
-        var name = OpenNamespace(row);
+        var name = OpenNamespace(row.Name);
         source.AppendLine($"{(row.Has("flags") ? "[Flags] " : "")}public enum {name} : {row.Option("base") ?? "int"} {{");
         foreach (var (member, number) in members.Options) source.AppendLine($"{member} = {number},");
         source.AppendLine("}}");
     }
 
     /// <summary>Open the namespace of a type, and return the type's own name.</summary>
-    string OpenNamespace(CatalogueRow type)
+    string OpenNamespace(string type)
     {
-        var dot = type.Name.LastIndexOf('.');
-        source.AppendLine($"namespace {type.Name[..dot]} {{");
-        return type.Name[(dot + 1)..];
+        var dot = type.LastIndexOf('.');
+        source.AppendLine($"namespace {type[..dot]} {{");
+        return type[(dot + 1)..];
     }
 
     static string Quote(string text) => text == null ? "null" : $"@\"{text.Replace("\"", "\"\"")}\"";

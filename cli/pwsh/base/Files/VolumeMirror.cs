@@ -161,6 +161,7 @@ static class VolumeMirror
     static void Measure(JsonNode disk)
     {
         var length = Api.Session.GetOnce($"/vhds/details?path={Location(disk)}").Long("file_bytes");
+        length = DiskFormat.ShownLength(PathOf(disk), length);
         var real = SystemDrive.ToReal(PathOf(disk));
         if (length != LengthOf(real) && IsPlaceholder(real)) WritePlaceholder(real, length);
     }

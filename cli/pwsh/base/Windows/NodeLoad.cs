@@ -8,19 +8,20 @@ public sealed class NodeLoad(string node)
 
     readonly List<JsonNode> vms = [.. Api.OfNode(node)?.List($"/vms").Where(vm => vm.Str("node") == node) ?? []];
 
-    public double ProcessorPercent => PercentOfNode(vms.Sum(BusyProcessors));
+    public double ProcessorPercent => PercentOfNode(node, vms.Sum(BusyProcessors));
 
     /// <summary>The load of each processor, which is spread evenly, and of "_Total".</summary>
     public IEnumerable<(string Name, double Percent)> Processors(string prefix)
     {
         var percent = ProcessorPercent;
-        return Enumerable.Range(0, Environment.ProcessorCount).Select(number => ($"{prefix}{number}", percent)).Prepend(("_Total", percent));
+        return Enumerable.Range(0, Personality.LogicalProcessors(node)).Select(number => ($"{prefix}{number}", percent)).Prepend(("_Total", percent));
     }
 
     public double SentBytesPerS(string switchName) =>
         vms.Where(vm => Names.Same(vm.Str("switch"), switchName)).Sum(vm => KnownOrZero(vm, "sent_bytes_per_s", setting: "network_demand"));
 
-    public static double PercentOfNode(double busyProcessors) => Math.Min(100, 100 * busyProcessors / Environment.ProcessorCount);
+    public static double PercentOfNode(string node, double busyProcessors) =>
+        Math.Min(100, 100 * busyProcessors / Personality.LogicalProcessors(node));
 
     public static double BusyProcessors(JsonNode vm) => KnownOrZero(vm, "busy_processors", setting: "processor_demand");
 

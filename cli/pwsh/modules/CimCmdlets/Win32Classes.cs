@@ -59,21 +59,21 @@ static class Win32Classes
         {
             { "Name", node }, { "Caption", node }, { "DNSHostName", node }, { "Domain", Node.Domain }, { "PartOfDomain", true },
             { "DomainRole", memberServer }, { "Manufacturer", "hvlab" }, { "Model", "Emulated node" }, { "SystemType", "x64-based PC" },
-            { "HypervisorPresent", true }, { "Status", "OK" }, { "NumberOfProcessors", 1u }, { "NumberOfLogicalProcessors", ProcessorCount },
+            { "HypervisorPresent", true }, { "Status", "OK" }, { "NumberOfProcessors", 1u }, { "NumberOfLogicalProcessors", Cores(node) },
         };
         if (new Machine(node).Member is { } member) system.Add("TotalPhysicalMemory", (ulong)member.Long("memory_bytes"));
         return [system];
     }
 
-    /// <summary>A node has one socket, with a core for each processor of this machine.</summary>
-    static uint ProcessorCount => (uint)Environment.ProcessorCount;
+    /// <summary>A node has one socket, with a core for each logical processor.</summary>
+    static uint Cores(string node) => (uint)Personality.LogicalProcessors(node);
 
     static IEnumerable<Instance> Processor(string node)
     {
         var processor = new Instance
         {
             { "DeviceID", "CPU0" }, { "SystemName", node }, { "AddressWidth", (ushort)64 }, { "Status", "OK" },
-            { "NumberOfCores", ProcessorCount }, { "NumberOfLogicalProcessors", ProcessorCount },
+            { "NumberOfCores", Cores(node) }, { "NumberOfLogicalProcessors", Cores(node) },
         };
         if (new Machine(node).Processor is var (name, vendor))
         {

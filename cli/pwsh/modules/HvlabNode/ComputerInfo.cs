@@ -43,7 +43,7 @@ public sealed class GetComputerInfoCommand : HvlabCmdlet
             ["WindowsSystemRoot"] = windows["SystemRoot"],
             ["CsName"] = node, ["CsCaption"] = node, ["CsDNSHostName"] = node, ["CsDomain"] = Node.Domain, ["CsPartOfDomain"] = true,
             ["CsDomainRole"] = "MemberServer", ["CsManufacturer"] = "hvlab", ["CsModel"] = "Emulated node", ["CsSystemType"] = "x64-based PC",
-            ["CsHypervisorPresent"] = true, ["CsNumberOfProcessors"] = 1u, ["CsNumberOfLogicalProcessors"] = (uint)Environment.ProcessorCount,
+            ["CsHypervisorPresent"] = true, ["CsNumberOfProcessors"] = 1u, ["CsNumberOfLogicalProcessors"] = (uint)Personality.LogicalProcessors(node),
             ["CsTotalPhysicalMemory"] = total, ["CsPhysicallyInstalledMemory"] = total / 1024,
             ["OsName"] = $"Microsoft {windows["ProductName"]}", ["OsType"] = "WINNT", ["OsProductType"] = "Server", ["OsArchitecture"] = "64-bit",
             ["OsVersion"] = machine.Release.Version.ToString(3), ["OsBuildNumber"] = windows["CurrentBuild"],

@@ -46,10 +46,10 @@ sealed class Counters(string node)
         ("Network Interface", "Bytes Total/sec", node => node.Interfaces()),
         ("Network Interface", "Bytes Sent/sec", node => node.Interfaces()),
         ("Network Interface", "Bytes Received/sec", node => node.Interfaces().Select(adapter => (adapter.Name, 0.0))),
-        ("Hyper-V Hypervisor", "Logical Processors", _ => [(null, Environment.ProcessorCount)]),
+        ("Hyper-V Hypervisor", "Logical Processors", node => [(null, node.Processors)]),
         // These two count the root partition.
         ("Hyper-V Hypervisor", "Partitions", node => [(null, 1 + node.Started.Count())]),
-        ("Hyper-V Hypervisor", "Virtual Processors", node => [(null, Environment.ProcessorCount + node.Started.Sum(vm => vm.Long("processor_count")))]),
+        ("Hyper-V Hypervisor", "Virtual Processors", node => [(null, node.Processors + node.Started.Sum(vm => vm.Long("processor_count")))]),
         ("Hyper-V Virtual Machine Health Summary", "Health Ok", node => [(null, node.VMs.Count(vm => !IsCritical(vm)))]),
         ("Hyper-V Virtual Machine Health Summary", "Health Critical", node => [(null, node.VMs.Count(IsCritical))]),
         ("Hyper-V Dynamic Memory Balancer", "Available Memory", node => [("System Balancer", Math.Floor(node.FreeBytes / MiB))]),
@@ -63,6 +63,7 @@ sealed class Counters(string node)
 
     NodeLoad load;
 
+    int Processors => Personality.LogicalProcessors(node);
     NodeLoad Load => load ??= new(node);
     IEnumerable<JsonNode> Switches => Cluster.List($"/nodes/{node}/switches");
     HvlabException NoCluster => new("not-a-member", $"{node} is in no cluster, so hvlab has no counters for it", ErrorCategory.ResourceUnavailable, node);

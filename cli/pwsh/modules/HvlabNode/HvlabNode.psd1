@@ -12,6 +12,6 @@
         'New-EventLog', 'Write-EventLog', 'Remove-EventLog', 'Get-Acl'
     )
     AliasesToExport   = 'tnc'
-    FunctionsToExport = 'ImportSystemModules', 'Invoke-Ping'
+    FunctionsToExport = 'ImportSystemModules', 'Invoke-Ping', 'winrm'
     FormatsToProcess  = 'HvlabNode.Format.ps1xml'
 }

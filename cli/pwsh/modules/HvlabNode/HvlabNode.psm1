@@ -27,3 +27,6 @@ function Invoke-Ping {
     "    Packets: Sent = $count, Received = $received, Lost = $($count - $received) ($($received ? 0 : 100)% loss),"
     $global:LASTEXITCODE = $received ? 0 : 1
 }
+
+# A strict lab needs it to allow Basic and unencrypted messages.
+function winrm { [Hvlab.Windows.WinRmProgram]::Run([string[]]$args) }

@@ -70,8 +70,8 @@ sealed class Connection
         }
         var api = Api.For(cluster);
         Hvlab.Windows.SecondHop.CheckCluster(cluster);
-        if (api == Api.Lab && needsMembership)
-            Node.RequireMembership();
+        if (needsMembership)
+            Hvlab.Windows.ClusterService.Require(cluster);
         lock (Open)
             return Open.TryGetValue(api.Cluster, out var open) ? open : Open[api.Cluster] = new(api);
     }

@@ -10,8 +10,13 @@ public abstract class SettingsObject : ClusterObject
     /// <summary>Changes several settings atomically.</summary>
     internal abstract void Change(Dictionary<string, object> settings);
 
-    private protected uint Number([CallerMemberName] string name = null) =>
-        (uint)Row["settings"].Long(name);
+    /// <summary>Only a strict lab shows the policy of a disk or core resource.</summary>
+    private protected uint Number([CallerMemberName] string name = null)
+    {
+        if (Row["settings"]?[name] is null)
+            Gaps.RecordDefault(GetType().Name, name);
+        return (uint)Row["settings"].Long(name);
+    }
 
     private protected string Text([CallerMemberName] string name = null) => Row["settings"].Str(name);
 

@@ -41,14 +41,12 @@ public sealed partial class Cluster : ClusterObject
     }
 
     public uint AddEvictDelay { get => Number(); set => Set(value); }
-    public uint ClusSvcRegroupStageTimeout { get => Number(); set => Set(value); }
     public uint ClusterGroupWaitDelay { get => Number(); set => Set(value); }
     public uint ClusterLogLevel { get => Number(); set => Set(value); }
     public uint ClusterLogSize { get => Number(); set => Set(value); }
     public uint CrossSubnetDelay { get => Number(); set => Set(value); }
     public uint CrossSubnetThreshold { get => Number(); set => Set(value); }
     public uint QuorumArbitrationTimeMax { get => Number(); set => Set(value); }
-    public uint RequestReplyTimeout { get => Number(); set => Set(value); }
 
     internal ClusterResiliencyLevel OwnResiliencyLevel
     {

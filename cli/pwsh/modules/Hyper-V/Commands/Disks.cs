@@ -17,6 +17,9 @@ public abstract class NewVHDBody : ComputerCmdlet
         ForEachComputer(computer => ForEach(Path.Select(path => Paths.OfNewVhd(computer, path)).ToList(), path =>
         {
             if (!ShouldProcess(path, "New-VHD")) return;
+            WindowsRefusals.CheckNewDisk(path, SizeBytes);
+            if (Given("PhysicalSectorSizeBytes") is 512u && DiskFormat.IsVhdx(path) && Personality.IsStrict)
+                Unmodelled.Parameters(this, "PhysicalSectorSizeBytes");
             var parentPath = ParentPath;
             var size = parentPath != null && SizeBytes == 0 ? null : (ulong?)SizeBytes;
             var kind = parentPath != null ? null : Fixed ? "fixed" : "dynamic";
@@ -58,8 +61,12 @@ public abstract class GetVHDBody : ComputerCmdlet
         ForEach(holder.Row.Rows("disks"), row => Write(computer, CheckpointFiles.TopOf(holder.Row, row.Str("full_path")) ?? row, holder));
     }
 
-    void Write(Computer computer, JsonNode row, VirtualMachine holder) =>
-        WriteObject(new VirtualHardDisk(computer, row, isAttached: holder is { State: not (VMState.Off or VMState.Saved) }));
+    void Write(Computer computer, JsonNode row, VirtualMachine holder)
+    {
+        var isAttached = holder is { State: not (VMState.Off or VMState.Saved) };
+        if (isAttached) WindowsRefusals.CheckDiskRead(computer, row.Str("full_path"), holder);
+        WriteObject(new VirtualHardDisk(computer, row, isAttached));
+    }
 
     (List<JsonNode> Disks, List<VirtualMachine> VMs) List(Computer computer)
     {

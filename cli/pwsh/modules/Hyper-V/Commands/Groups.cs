@@ -52,7 +52,9 @@ public abstract class RemoveVMGroupBody : VMGroupCmdlet
 
     protected override void Process(VMGroup group)
     {
-        if (Confirm(group.Name, "Remove-VMGroup", Force)) VMGroup.Records(group.ComputerName).Remove(group.Name);
+        if (!Confirm(group.Name, "Remove-VMGroup", Force)) return;
+        WindowsRefusals.CheckRemoval(group);
+        VMGroup.Records(group.ComputerName).Remove(group.Name);
     }
 }
 

@@ -95,6 +95,7 @@ public abstract class NewVMBody : ComputerCmdlet
         var newVhd = NewVHDPath == null ? null : new { path = vhd, size = NewVHDSizeBytes, kind = "dynamic" };
         if (newVhd != null)
         {
+            WindowsRefusals.CheckNewDisk(vhd, NewVHDSizeBytes);
             operation.WhenFree(() => api.Check("POST", $"/vms", newVM));
             operation.WhenFree(() => api.Check("POST", $"/vhds", newVhd));
         }

@@ -99,7 +99,11 @@ public abstract class AclCmdlet : PortFeatureCmdlet
 
 public abstract class AddVMNetworkAdapterAclBody : AclCmdlet
 {
-    protected override void Process() => AddRules(Rules());
+    protected override void Process()
+    {
+        WindowsRefusals.CheckAcl(Action, hasMacAddress: LocalMacAddress?.Length > 0 || RemoteMacAddress?.Length > 0);
+        AddRules(Rules());
+    }
 }
 
 public abstract class RemoveVMNetworkAdapterAclBody : AclCmdlet

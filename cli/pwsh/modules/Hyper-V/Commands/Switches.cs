@@ -28,6 +28,7 @@ public abstract class SwitchCmdlet : ComputerCmdlet
     protected void Change(VMSwitch found, Dictionary<string, object> settings)
     {
         if (!ShouldProcess(found.Name, MyInvocation.MyCommand.Name)) return;
+        WindowsRefusals.CheckDefaultFlow(found, settings);
         if (settings.Count > 0) found.Change(settings);
         PassThrough(found);
     }

@@ -67,7 +67,8 @@ public sealed partial class VMHost : VirtualizationObject
     public long MemoryCapacity => node.Long("memory_bytes");
     public string MacAddressMinimum => node.Str("mac_minimum");
     public string MacAddressMaximum => node.Str("mac_maximum");
-    public int LogicalProcessorCount => Environment.ProcessorCount;
+    public int LogicalProcessorCount =>
+        node.Long("logical_processors") is > 0 and var stated ? (int)stated : Personality.LogicalProcessors(Name);
     public string VirtualMachinePath => node.Str("vm_path") is { Length: > 0 } path ? path : LocalVirtualMachinePath;
     public string VirtualHardDiskPath => node.Str("vhd_path") is { Length: > 0 } path ? path : LocalVirtualHardDiskPath;
     public uint MaximumVirtualMachineMigrations => (uint)node.Long("migrations_max");

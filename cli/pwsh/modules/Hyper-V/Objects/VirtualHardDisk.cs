@@ -11,6 +11,7 @@ public sealed partial class VirtualHardDisk
 
     readonly JsonNode row;
     readonly Lazy<JsonNode> file;
+    readonly bool isRealFile;
 
     internal VirtualHardDisk(Computer computer, JsonNode row, bool isAttached)
     {
@@ -18,7 +19,11 @@ public sealed partial class VirtualHardDisk
         file = new(() => Details(computer, $"{row.Str("volume")}/{row.Str("path")}"));
     }
 
-    internal VirtualHardDisk(Computer computer, Hvlab.Windows.RealDisk real) : this(computer, real.Row, isAttached: false) => file = new(real.Row);
+    internal VirtualHardDisk(Computer computer, Hvlab.Windows.RealDisk real) : this(computer, real.Row, isAttached: false)
+    {
+        file = new(real.Row);
+        isRealFile = true;
+    }
 
     internal static JsonNode Details(Computer computer, string path, string check = "false") =>
         computer.Cluster.RequiringQuorum.Get($"/vhds/details?path={path}&check={check}");
@@ -27,9 +32,17 @@ public sealed partial class VirtualHardDisk
     public string Path => Hvlab.Windows.DataDrives.Show(row.Str("full_path"));
     public VhdFormat VhdFormat => Enum.Parse<VhdFormat>(row.Str("format"), true);
     public VhdType VhdType => Enum.Parse<VhdType>(row.Str("kind"), true);
-    public ulong FileSize => (ulong?)file.Value["file_bytes"] ?? (VhdType == VhdType.Fixed && file.Value["problem"] == null ? Size + 512 : 0);
+    public ulong FileSize => (ulong)Hvlab.Windows.DiskFormat.ShownLength(Path, (long)FileBytes);
+    ulong FileBytes => (ulong?)file.Value["file_bytes"] ?? (VhdType == VhdType.Fixed && file.Value["problem"] == null ? Size + 512 : 0);
     public ulong Size => (ulong)row.Long("size_bytes");
-    public uint BlockSize => VhdType == VhdType.Fixed ? 0 : (uint?)file.Value["block_bytes"] ?? 0;
+    public uint BlockSize => VhdType switch
+    {
+        VhdType.Fixed => 0,
+        VhdType.Dynamic when !isRealFile => ByFormat(BlockBytes, Hvlab.Windows.DiskFormat.VhdxBlockBytes),
+        _ => BlockBytes,
+    };
+    uint BlockBytes => (uint?)file.Value["block_bytes"] ?? 0;
+    public uint PhysicalSectorSize => ByFormat(512, Hvlab.Windows.DiskFormat.VhdxPhysicalSectorBytes);
     public string ParentPath => Hvlab.Windows.DataDrives.Show(row.Str("parent_full_path")) ?? "";
     public bool Attached { get; }
 
@@ -53,4 +66,9 @@ public sealed partial class VirtualHardDisk
     }
 
     public string DiskIdentifier => file.Value.Str("identifier")?.ToUpperInvariant();
+
+    uint ByFormat(uint ofVhd, uint ofVhdx, [System.Runtime.CompilerServices.CallerMemberName] string property = null) =>
+        VhdFormat != VhdFormat.VHDX ? ofVhd
+        : Personality.IsStrict ? ofVhdx
+        : DerivedProperty.DiffersFrom("2008r2", this, ofVhd, property);
 }

@@ -52,6 +52,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
         // A minimum that was never set follows the startup memory. On Windows it stays.
         var isDynamic = (body["dynamic_memory"] ?? row["dynamic_memory"])?.ToJsonString() == "true";
         if (isDynamic && memory > row.Long("memory_bytes") && row.Long("memory_minimum") == 0) body["memory_minimum"] ??= MemoryMinimum;
+        Commands.WindowsRefusals.CheckChange(this, body);
         Api.Patch($"/vms/{row.Str("name")}", body);
     }
 
@@ -102,8 +103,10 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
 
     public StartAction AutomaticStartAction => Enum.TryParse(Row.Str("start_action"), out StartAction action) ? action
         : IsClustered ? StartAction.Nothing : StartAction.StartIfRunning;
-    public StopAction AutomaticStopAction => Enum.TryParse(Row.Str("stop_action"), out StopAction action) ? action
-        : Row.Bool("shared_storage") ? StopAction.Save : StopAction.TurnOff;
+    internal StopAction StopActionOnWindows => Enum.TryParse(Row.Str("stop_action"), out StopAction action) ? action : StopAction.Save;
+    public StopAction AutomaticStopAction => Row.Str("stop_action") != "Default" || Row.Bool("shared_storage") || Personality.IsStrict
+        ? StopActionOnWindows
+        : DerivedProperty.DiffersFrom("2008r2", this, StopAction.TurnOff);
     public int AutomaticStartDelay => (int)Row.Long("start_delay_s");
     public string SmartPagingFilePath => Row.Str("smart_paging_path") is { Length: > 0 } path ? path : Path;
 
@@ -120,7 +123,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     public object KnownCreationTime => Row["created_at"] == null ? null : DateTime.UnixEpoch.AddSeconds(Row.Double("created_at")).ToLocalTime();
 
     [Hidden, JsonIgnore]
-    public object KnownCPUUsage => (double?)Row["busy_processors"] is { } busy ? (int)Math.Round(Hvlab.Windows.NodeLoad.PercentOfNode(busy)) : null;
+    public object KnownCPUUsage => (double?)Row["busy_processors"] is { } busy ? (int)Math.Round(Hvlab.Windows.NodeLoad.PercentOfNode(ComputerName, busy)) : null;
 
     [Hidden, JsonIgnore]
     public object KnownUptime => !HoldsMemory ? TimeSpan.Zero
