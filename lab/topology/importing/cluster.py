@@ -224,7 +224,9 @@ def _properties(
         usual = [level.defaults().get(name, entry.default)]
         if entry.feature and not level.supports(entry.feature):
             usual += [EARLIER_VALUES.get(name, entry.default)]
-        if value in usual:
+        # The topology may also be run strict, as whatif does, and then has other defaults.
+        differs_if_strict = level.defaults(strict=True).get(name, usual[0]) != usual[0]
+        if value in usual and not differs_if_strict:
             continue
         if problem := check_property(name, value, level.value):
             report.add(name, f"skipped: {problem}")

@@ -281,7 +281,9 @@ class VmConverter:
             if name == "PossibleOwners" and sorted(value) == sorted(nodes.entries):
                 continue
             value = NONE if value == -1 else value
-            if value in (None, default):
+            # The topology may also be run strict, as whatif does, and then has other defaults.
+            differs_if_strict = name in self._level.resource_defaults(strict=True)
+            if value is None or (value == default and not differs_if_strict):
                 continue
             if problem := check_settings(key, {name: value}, tuple(nodes.entries)):
                 self._report.add_for_vm(vm, f"skipped: {problem}", Unknown.PLACEMENT)

@@ -51,13 +51,15 @@ public sealed partial class VirtualHardDisk
     {
         get
         {
-            var isBlank = VhdType == VhdType.Dynamic && !file.Value.Bool("in_use") && !Attached && (ulong?)file.Value["file_bytes"] is null or < DataBytesMin;
-            if (!isBlank) Unmodelled.ReadIfNamed(this, nameof(MinimumSize), "it does not read partition tables");
+            if (!IsBlank) Unmodelled.ReadIfNamed(this, nameof(MinimumSize), "it does not read partition tables");
             return null;
         }
     }
 
-    internal uint? OwnFragmentationPercentage => DerivedProperty.Default<uint?>(this, null, nameof(FragmentationPercentage));
+    bool IsBlank => VhdType == VhdType.Dynamic && !file.Value.Bool("in_use") && !Attached && (ulong?)file.Value["file_bytes"] is null or < DataBytesMin;
+
+    internal uint? OwnFragmentationPercentage => Personality.IsStrict && IsBlank ? 0
+        : DerivedProperty.Default<uint?>(this, null, nameof(FragmentationPercentage));
 
     internal uint? OwnDiskNumber(string property)
     {
