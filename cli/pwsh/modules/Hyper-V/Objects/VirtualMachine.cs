@@ -106,7 +106,7 @@ public sealed partial class VirtualMachine : VirtualizationObject, ILoggedByName
     internal StopAction StopActionOnWindows => Enum.TryParse(Row.Str("stop_action"), out StopAction action) ? action : StopAction.Save;
     public StopAction AutomaticStopAction => Row.Str("stop_action") != "Default" || Row.Bool("shared_storage") || Personality.IsStrict
         ? StopActionOnWindows
-        : DerivedProperty.DiffersFrom("2008r2", this, StopAction.TurnOff);
+        : StopAction.TurnOff;
     public int AutomaticStartDelay => (int)Row.Long("start_delay_s");
     public string SmartPagingFilePath => Row.Str("smart_paging_path") is { Length: > 0 } path ? path : Path;
 
