@@ -108,11 +108,11 @@ def _build(pwsh: Path, folder: Path, environ: Mapping[str, str], strict_release:
 
 def _compile(pwsh: Path, assembly: Path, environ: Mapping[str, str]) -> Path:
     """Run Build.ps1 and show its progress. Return PowerShell's folder."""
-    argv = [pwsh, "-NoProfile", "-NonInteractive", "-File", BASE / "Build.ps1", assembly]
+    argv = [str(pwsh), "-NoProfile", "-NonInteractive", "-File", str(BASE / "Build.ps1")]
     with tempfile.TemporaryFile("w+", errors="replace") as errors:
         try:
             process = subprocess.Popen(
-                argv,
+                [*argv, str(assembly)],
                 env=environ,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
