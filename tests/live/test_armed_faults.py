@@ -187,7 +187,7 @@ async def test_odd_arguments_leave_the_lab_running(lab, tmp_path):
         await lab.arm("kill", "nod1", at="S5")
 
     assert (tmp_path / "cluster.bak").exists()
-    assert list((await lab.state()).volumes) == ["Volume1"]
+    assert list((await lab.state()).volumes) == ["Volume1", "Volume2"]
 
 
 async def test_restarted_node_stays_down_until_healed(lab):
