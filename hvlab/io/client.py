@@ -23,6 +23,10 @@ VIEW_PENDING = "view-pending"
 VIEW_PENDING_TIMEOUT_FACTOR = 8
 """VIEW_PENDING is retried for this multiple of the client's timeout."""
 
+FILES_REMAIN = "files-remain"
+FILES_REMAIN_TIMEOUT_S = 5.0
+"""A deleted VM's files are removed just after the answer, unless their volume is offline."""
+
 LEADER_PROBE_TIMEOUT_S = 1.0
 """Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
 
@@ -106,6 +110,8 @@ class ApiClient:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
         if error.code == VIEW_PENDING:
             return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
+        if error.code == FILES_REMAIN:
+            return FILES_REMAIN_TIMEOUT_S
         if isinstance(error, TlsFailed) and len(self._urls) == 1:
             return 0.0
         is_unavailable = (

@@ -88,8 +88,9 @@ def test_request_that_definitely_had_no_effect_is_retried(api: FakeApi) -> None:
     assert (result.code, result.out) == (EXIT_OK, "sql01 was started: Online on node1.\n")
 
 
-def test_request_is_retried_while_a_view_is_pending(api: FakeApi) -> None:
-    api.respond("DELETE /nodes/node4", (409, error("view-pending", "Ask again.")), (200, {}))
+@pytest.mark.parametrize("code", ["view-pending", "files-remain"])
+def test_request_is_retried_after_a_refusal_that_soon_passes(api: FakeApi, code: str) -> None:
+    api.respond("DELETE /nodes/node4", (409, error(code, "Ask again.")), (200, {}))
 
     result = call(api.url, "node", "evict", "node4", "--yes", timeout_s=5.0)
 
