@@ -38,6 +38,7 @@ def api(server):
     api.asked.clear()
     api.respond("GET /cluster", (200, CLUSTER))
     api.respond("GET /clusters", (200, [CLUSTER]))
+    api.respond("GET /installations", (200, []))
     api.respond("GET /groups/vm0", (200, group()))
     return api
 
