@@ -49,7 +49,9 @@ def run_shell(
     default = default_node(nodes.clusters, running, cluster)
     lab_folder = find_folder(url)
     drives = lab_folder and lab_folder / "drives"
-    strict_releases = [row["personality"] for row in nodes.installations if row.get("strict")]
+    strict_releases = [
+        row.get("personality", "") for row in nodes.installations if row.get("strict")
+    ]
     with _journal_folder(lab_folder) as journal:
         launch = prepare(
             url,
