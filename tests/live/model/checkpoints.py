@@ -50,16 +50,18 @@ def through_layers(lists: Lists, files: ByPath) -> ByPath:
         tree = tree_of(vm, files)
         bases = dict(zip((disk["path"] for disk in vm.disks), lists.disks_of(name), strict=True))
 
-        def ledger(path: str, among: list[str], vm=vm, tree=tree, bases=bases):
+        def ledger(disk: dict, among: list[str], vm=vm, tree=tree, bases=bases):
+            path = disk["path"]
             layers = (layer for layer in tree.get("layers", ()) if layer["name"] in among)
             top = next((layer["name"] for layer in layers if layer["disk"] == path), None)
-            base = bases.get(path, "")  # a restored row may lack a disk that the checkpoint has
+            # A restored row may lack a disk that the checkpoint has.
+            base = bases.get(path, f"{disk['volume']}/{path}")
             return files.get(f"{vm.home}/{vm.folder}/checkpoints/{top}" if top else base)
 
         for checkpoint in tree.get("checkpoints", ()):
-            paths = (disk["path"] for disk in checkpoint["spec"].get("disks", ()))
+            disks = checkpoint["spec"].get("disks", ())
             seen[f"{name}@{checkpoint['name']}"] = [
-                ledger(path, checkpoint.get("layers", ())) for path in paths
+                ledger(disk, checkpoint.get("layers", ())) for disk in disks
             ]
         for disk in vm.disks:
             if location(disk) in files:
