@@ -124,6 +124,12 @@ DIGEST_MISMATCH = (
 )
 NO_PURE_POSTCOPY = "Pure post-copy is not possible; choose a policy that copies at least 1 round."
 
+LONG_LAST_ROUND_S = 0.003
+"""A shorter last round waits for the devices to be saved.
+
+With few processors, sending pages meanwhile delays QEMU's save by about as much.
+"""
+
 
 def begin(order: Migrate, context: NodeContext) -> StepResult:
     """Return the initial state and the actions that connect to the target."""
@@ -465,10 +471,17 @@ def _on_guest_paused(
         return send_last_pages(switchover, order, context, now)
     draining = Draining(switchover, paused.unanswered)
     precopy = switchover.precopy
-    if precopy.post_copy or not context.has_device_state:
+    if precopy.post_copy or not context.has_device_state or not _is_last_round_long(precopy):
         return draining, ()
     rate = order.rate_on(precopy.network)
     return draining, (BeginLastPages(order.attempt, len(precopy.rounds), rate),)
+
+
+def _is_last_round_long(precopy: PrecopyProgress) -> bool:
+    """Estimate from the previous round whether the last one is worth beginning early."""
+    previous = precopy.rounds[-1]
+    seconds_per_page = previous.seconds / max(previous.pages, 1)
+    return previous.dirty_pages_at_end * seconds_per_page >= LONG_LAST_ROUND_S
 
 
 def send_last_pages(

@@ -560,12 +560,15 @@ def test_last_pages_wait_for_outstanding_disk_requests_to_drain() -> None:
     assert SendLastPages(A, 1, Verify.FULL) in actions
 
 
-def test_last_pages_begin_while_the_devices_are_saved() -> None:
+@pytest.mark.parametrize(("dirty_pages", "expected"), [(10, ()), (1000, (BeginLastPages(A, 1),))])
+def test_long_last_round_begins_while_the_devices_are_saved(dirty_pages, expected) -> None:
+    previous = replace(ENOUGH, pages=10_000, seconds=0.1, dirty_pages_at_end=dirty_pages)
+    switchover = replace(SWITCH, precopy=replace(PRECOPY_PROGRESS, rounds=(previous,)))
     paused = replace(here(holds=Hold.ATTEMPT), has_device_state=True)
     saving = GuestPaused(VM, 9, 0.001, unanswered=1)
 
-    state, actions = step(Pausing(SWITCH), saving, ORDER, paused, 1.1)
-    assert actions == (BeginLastPages(A, 1),)
+    state, actions = step(Pausing(switchover), saving, ORDER, paused, 1.1)
+    assert actions == expected
 
     _, actions = step(state, GuestIoDrained(VM), ORDER, paused, 1.5)
     assert SendLastPages(A, 1, Verify.FULL) in actions
