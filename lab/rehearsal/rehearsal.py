@@ -89,7 +89,7 @@ class Rehearsal:
                 result = await self._try_case(clean, case, agenda, home)
             except Inconclusive as error:
                 if agenda.drop(case, str(error)):
-                    self.note(f"{case.name} is left out: {error}")
+                    self.note(f"{case.name} is listed as not tried: {error}")
                     continue
                 result = CaseResult(case=case, reason=str(error))
             self.results.cases.append(replace(result, seconds=time.monotonic() - began_at))
