@@ -16,6 +16,7 @@ from dataclasses import dataclass
 
 from hvlab._paths import child_environment
 from tests.live.cli import ROOT, WITHIN_S, Cli
+from tests.support.doc_examples import fits
 
 PARTS = re.compile(r"^## ([^\n]+)$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 PROMPT = re.compile(r"(\$ |(?:\[[\w-]+\]: )?PS [\w-]*> )(.*)")
@@ -56,20 +57,6 @@ def typed(text: str) -> Iterator[Typed]:
             while lines and not PROMPT.fullmatch(lines[0]):
                 answer.append(lines.popleft())
             yield Typed(section, prompt[1], prompt[2], "\n".join(answer))
-
-
-def fits(expected: str, answer: str) -> bool:
-    """Return whether the output matches the expected text."""
-    pattern = "".join(
-        r"(?:.*\n)*?" if line == "..." else re.escape(line).replace(r"\.\.\.", ".*") + r"\n"
-        for line in clean(expected).splitlines()
-    )
-    return re.fullmatch(pattern, clean(answer)) is not None
-
-
-def clean(printed: str) -> str:
-    """Remove empty lines and trailing spaces."""
-    return "".join(f"{line.rstrip()}\n" for line in printed.splitlines() if line.strip())
 
 
 def until_prompt(shell: subprocess.Popen[str], typed: str) -> tuple[str, str]:

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.guide.transcript import Terminal, Typed, fits, typed
+from tests.guide.transcript import Terminal, Typed, typed
 from tests.live.cli import ROOT, Cli
+from tests.support.doc_examples import fits
 from tests.support.pwsh import needs_pwsh
 
 pytestmark = needs_pwsh
