@@ -31,7 +31,11 @@ TOPOLOGY, TIMEOUT, HANG_AFTER = "sample", "5min", "65min"
 
 def rehearse(
     script: Annotated[
-        str, typer.Argument(metavar="SCRIPT", help="PowerShell script; with --command, a program.")
+        str,
+        typer.Argument(
+            metavar="SCRIPT",
+            help="PowerShell script, or the built-in name example; with --command, a program.",
+        ),
     ],
     arguments: Annotated[
         list[str] | None, typer.Argument(metavar="[-- ARGS...]", help="Its arguments.")
@@ -140,6 +144,13 @@ def rehearse(
         Path | None,
         typer.Option(metavar="FILE", help="Write an HTML report: the script beside a time line."),
     ] = None,
+    annotations: Annotated[
+        bool,
+        typer.Option(
+            "--annotations",
+            help="Also print the findings as annotations for GitHub Actions, on standard error.",
+        ),
+    ] = False,
     as_json: Json = False,
 ) -> None:
     """Run a script on a healthy lab, and then on a new lab for each fault that fits it.
@@ -151,6 +162,7 @@ def rehearse(
     """
     from lab.rehearsal import labs, report
     from lab.rehearsal.acceptances import Acceptances
+    from lab.rehearsal.annotations import as_annotations
     from lab.rehearsal.findings import Code
     from lab.rehearsal.inspection import inspect
     from lab.rehearsal.own_node import find_node
@@ -159,7 +171,7 @@ def rehearse(
     from lab.rehearsal.selection import Selection, Shard
     from lab.rehearsal.setup_file import load_setup_file, set_up
     from lab.rehearsal.stubs import load_stub_file
-    from lab.rehearsal.subject import load_program, load_script, typed_path
+    from lab.rehearsal.subject import typed_path
     from lab.rehearsal.surroundings import surroundings
     from lab.rehearsal.trial import Setup
     from lab.report.page import Machine
@@ -168,7 +180,7 @@ def rehearse(
     from protocol.windows.personalities import Personality
 
     setup = Setup(
-        subject=(load_program if is_program else load_script)(script, arguments or ()),
+        subject=_subject(script, arguments or [], is_program=is_program),
         topology=_topology(topology, personality, cluster_name, node_names, is_strict=strict),
         timeout_s=_duration("--timeout", timeout),
         hang_after_s=_duration("--hang-after", hang_after),
@@ -247,12 +259,29 @@ def rehearse(
 
             command = shlex.join(["hvlab", *sys.argv[1:]])
             html.write_text(as_html(results, machine, command), encoding="utf-8")
+        if annotations:
+            repository = Path(os.environ.get("GITHUB_WORKSPACE", "")).resolve()
+            for line in as_annotations(results, repository):
+                typer.echo(line, err=True)
     if as_json:
         print_json(report.as_json(results) | interruption)
     else:
         note("")
         typer.echo(report.as_text(results))
     raise typer.Exit(EXIT_CODES[results.verdict])
+
+
+def _subject(name: str, arguments: list[str], *, is_program: bool) -> "Subject":
+    from lab.rehearsal.example import is_example, listing, load_example
+    from lab.rehearsal.subject import load_program, load_script
+
+    if is_program:
+        return load_program(name, arguments)
+    if not is_example(name):
+        return load_script(name, arguments)
+    example = load_example(arguments)
+    typer.echo(listing(example), err=True)
+    return example
 
 
 def _topology(
@@ -329,6 +358,7 @@ def add_to(app: typer.Typer) -> None:
     app.command(
         cls=CommandWithScriptArguments,
         epilog=examples(
+            "hvlab rehearse example",
             "hvlab rehearse patch-node.ps1 -- -Node node2",
             "hvlab rehearse patch.ps1 --personality 2022 --node-names HV01,HV02 --offline",
             "hvlab rehearse patch-node.ps1 --topology cluster.yaml --html report.html",
