@@ -5,8 +5,9 @@ from importlib import import_module
 from typing import Annotated, Any
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
 
+from cli.help import CommandWithHelp
 from cli.session import get_runner
 from protocol.version import VERSION
 
@@ -38,7 +39,7 @@ COMMAND_MODULES: Mapping[str, Sequence[str]] = {
 """Each command module and the top-level commands that it defines."""
 
 SUBJECTS: Mapping[str, Sequence[str]] = {
-    "Get started": ("demo", "up", "status", "console", "down"),
+    "Get started": ("demo", "rehearse", "up", "status", "console", "down"),
     "VMs and live migration": (
         "vm",
         "vhd",
@@ -56,7 +57,7 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
     "Storage and networks": ("disk", "csv", "job", "iso", "network", "switch"),
     "Automation": ("shell", "calls", "inventory", "batch", "token"),
     "Faults and testing": (
-        *("fault", "power", "rehearse", "play", "incident", "whatif"),
+        *("fault", "power", "play", "incident", "whatif"),
         *("chaos", "sim", "record", "check", "bench", "experiment", "trace"),
     ),
     "Labs and this machine": (
@@ -112,7 +113,8 @@ def build(command: str = "", modules: Mapping[str, Sequence[str]] = COMMAND_MODU
     app = typer.Typer(
         name="hvlab",
         help="Run a Hyper-V failover cluster with live migration on this machine, inject faults, "
-        "and measure the results. To start, try hvlab demo or hvlab up.",
+        "and measure the results. To start, try hvlab demo, hvlab rehearse example or hvlab up "
+        "sample.",
         cls=CommandsBySubject,
         context_settings={"help_option_names": ["--help", "-h"]},
         no_args_is_help=True,
@@ -126,4 +128,15 @@ def build(command: str = "", modules: Mapping[str, Sequence[str]] = COMMAND_MODU
         return app
     for module in [name for name, commands in modules.items() if command in commands] or modules:
         import_module(module).add_to(app)
+    _set_default_class(app)
     return app
+
+
+def _set_default_class(app: typer.Typer) -> None:
+    """Give each command the layout of `CommandWithHelp`. Typer has no setting for that."""
+    for command in app.registered_commands:
+        if command.cls is TyperCommand:
+            command.cls = CommandWithHelp
+    for group in app.registered_groups:
+        if group.typer_instance is not None:
+            _set_default_class(group.typer_instance)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 import rich.console
 import typer
 
+from cli.help import EXAMPLES_HEADING
 from cli.paths import path
 from cli.sse import ServerEvent
 
@@ -185,7 +186,7 @@ def get_runner(context: typer.Context) -> CommandRunner:
 
 def examples(*lines: str) -> str:
     """Format example command lines as a help epilog."""
-    return "\n\n".join(("Examples:", *lines))
+    return "\n\n".join((EXAMPLES_HEADING, *lines))
 
 
 Json = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]

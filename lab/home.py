@@ -492,7 +492,8 @@ class Home:
                 f"--name LAB (stopped: {stopped})"
             )
         problem = f"there is no lab {name!r}" if name is not None else "no lab is running"
-        raise NoSuchLab(f"{problem}: {f'running: {known}' if known else 'start one with hvlab up'}")
+        remedy = f"running: {known}" if known else "start one with hvlab up sample"
+        raise NoSuchLab(f"{problem}: {remedy}")
 
     def has_data(self, name: str) -> bool:
         """Return whether the lab's folder holds more than a start leaves before it has begun."""

@@ -14,6 +14,8 @@ def short_enough(seen: Seen, downtime_s: float) -> Stop | None:
     if not seen.fits(downtime_s):
         return None
     left = seen.left_pages
+    if left == 0:
+        return Stop("No pages remain to be sent.")
     copying_s = seen.copying_s(downtime_s)
     return Stop(f"The remaining {plural(left, 'page')} can be sent within {format_ms(copying_s)}.")
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from cli.command import api_command
+from cli.commands.migrate import CompareForecast
 from cli.errors import EXIT_OK, Inconclusive, RequestRefused
 from cli.paths import path
 from cli.render import forecasts
@@ -61,13 +62,17 @@ async def try_estimate(session: Session, node: str) -> Data | None:
     return data
 
 
-async def drain_node(session: Session, node: str, options: Data | None = None) -> int:
+async def drain_node(
+    session: Session, node: str, options: Data | None = None, *, compares_forecast: bool = False
+) -> int:
     """Drain the node, showing progress until it is empty or the remaining VMs cannot move."""
     async with watch_memory(session) as watch:
-        return await _drain(watch, node, options)
+        return await _drain(watch, node, options, compares_forecast)
 
 
-async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
+async def _drain(
+    watch: MemoryWatch, node: str, options: Data | None, compares_forecast: bool
+) -> int:
     session = watch.session
     forecast = await try_estimate(session, node)
     if forecast is not None and forecast["vms"] and not session.options.as_json:
@@ -127,7 +132,7 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
     if left and status and status.get("drain_reason") and not session.options.as_json:
         session.stderr.print(status["drain_reason"], soft_wrap=True)
     error = OperationFailed("drain-failed", failure) if failure else None
-    return await watch.show(data, lambda: _render_drain(data, failure), error)
+    return await watch.show(data, lambda: _render_drain(data, failure, compares_forecast), error)
 
 
 def _drain_failure(node: str, status: "NodeData | None", left: list[str]) -> str:
@@ -139,7 +144,7 @@ def _drain_failure(node: str, status: "NodeData | None", left: list[str]) -> str
     return status.get("drain_reason", "") if status else ""
 
 
-def _render_drain(data: Data, failure: str) -> list[str]:
+def _render_drain(data: Data, failure: str, compares_forecast: bool) -> list[str]:
     node, moved, offline = data["node"], data["moved"], ", ".join(data.get("taken_offline", ()))
     summary = f"{plural(len(moved), 'VM')} moved" if moved or offline else "nothing to move"
     summary += f", {offline} taken offline" if offline else ""
@@ -149,8 +154,12 @@ def _render_drain(data: Data, failure: str) -> list[str]:
         lines.append(f"Taken offline: {offline}.")
     if ignored := data.get("not_clustered"):
         lines.append(f"Not clustered, and still running on {node}: {', '.join(ignored)}.")
-    if moved and data["predicted"] and not (failure or data["predicted"].get("not_live")):
-        lines.append(forecasts.compare_duration(data["predicted"], data["took_s"]))
+    if compares_forecast:
+        predicted = data["predicted"]
+        if moved and predicted and not (failure or predicted.get("not_live")):
+            lines.append(forecasts.compare_duration(predicted, data["took_s"]))
+        else:
+            lines.append("There is no forecast that this drain can be compared with.")
     return lines
 
 
@@ -170,6 +179,7 @@ def drain(
     no_wait: Annotated[
         bool, typer.Option("--no-wait", help="Do not wait; hvlab node show has the drain's status.")
     ] = False,
+    compare_forecast: CompareForecast = False,
 ) -> Command:
     """Pause a node, migrate its VMs to other nodes, and wait until it is empty.
 
@@ -184,7 +194,7 @@ def drain(
             session.show(row, lambda: [f"{node} is paused. Drain: {row['drain_status']}."])
             return EXIT_OK
         if not estimate:
-            return await drain_node(session, node, options)
+            return await drain_node(session, node, options, compares_forecast=compare_forecast)
         data = await session.api.post(path("nodes", node, "estimate"))
         session.show(data, lambda: forecasts.drain(data))
         return EXIT_OK

@@ -1,5 +1,6 @@
 """`hvlab migrate`: run a live migration and show its progress."""
 
+import functools
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -127,6 +128,9 @@ Queue = Annotated[
 QueuePriority = Annotated[
     Priority | None, typer.Option(help="Queue with this priority. Implies --queue.")
 ]
+CompareForecast = Annotated[
+    bool, typer.Option("--compare-forecast", help="Compare the result with what was predicted.")
+]
 
 
 def failure(record: "Attempt") -> OperationFailed | None:
@@ -159,7 +163,7 @@ def request_body(options: Mapping[str, Any]) -> Data:
     return body
 
 
-async def run_migration(session: Session, vm: str, body: Data) -> int:
+async def run_migration(session: Session, vm: str, body: Data, compares_forecast: bool) -> int:
     try:
         started = await session.api.post(path("vms", vm, "migrate"), body)
     except RequestRefused as exc:
@@ -170,7 +174,8 @@ async def run_migration(session: Session, vm: str, body: Data) -> int:
         return EXIT_FAILED
     with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
         record = await follow_attempt(session, started["attempt"], bars)
-    return show_result(session, record, lambda: tables.record(record), failure(record))
+    render = functools.partial(tables.record, record, compares_forecast=compares_forecast)
+    return show_result(session, record, render, failure(record))
 
 
 async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress) -> "Attempt":
@@ -237,6 +242,7 @@ def migrate(
     downtime: Downtime = None,
     queue: Queue = False,
     priority: QueuePriority = None,
+    compare_forecast: CompareForecast = False,
     cancel: Annotated[
         bool,
         typer.Option("--cancel", help="Cancel the VM's migration, unless it has committed."),
@@ -265,7 +271,7 @@ def migrate(
     async def command(session: Session) -> int:
         if cancel:
             return await cancel_migration(session, name)
-        return await run_migration(session, name, body)
+        return await run_migration(session, name, body, compare_forecast)
 
     return command
 

@@ -90,8 +90,8 @@ def shell(
 def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
-            'hvlab shell -Command "Get-ClusterNode"',
-            "hvlab shell -Command \"Get-ClusterGroup | ? { $_.State -ne 'Online' }\" --json",
+            "hvlab shell -Command Get-ClusterNode",
+            "hvlab shell -Command 'Get-ClusterGroup | ? { $_.State -ne \"Online\" }' --json",
             "hvlab shell --node node2 -File drain.ps1 -- -Node node1",
             "hvlab shell --check drain.ps1",
             "hvlab shell --module-path",

@@ -125,9 +125,7 @@ def heading(data: Row) -> list[str]:
         lines.append(f"Witness {witness['name']}: {witness['state']}{holder}")
     if quorum.get("forced"):
         lines.append("Quorum is FORCED: an operator confirmed that no other node is running.")
-    leader_line = (
-        f"Coordinator {text(data.get('leader'))} is the leader in term {text(data.get('term'))}"
-    )
+    leader_line = f"Leader: {text(data.get('leader'))} (term {text(data.get('term'))})"
     if not data.get("leader"):
         leader_line = f"No coordinator is the leader; the latest term is {text(data.get('term'))}"
     if data.get("followers"):
@@ -387,14 +385,15 @@ VERIFICATION_NOTES = {
 
 
 def outcome_line(record: "Attempt") -> str:
-    """Summarise the attempt's outcome in one sentence."""
+    """Summarise the attempt's outcome, with the reason unless it has completed."""
     head = (
         f"Migration {text(record.get('attempt'))} of {record['vm']} from {text(record['source'])} "
         f"to {text(record['target'])}: {text(record.get('outcome'))}"
     )
     took = "" if record.get("total_s") is None else f" in {format_ms(record['total_s'])}"
-    reason = f" ({record['reason'].rstrip('.')})" if record.get("reason") else ""
-    return f"{head}{took}{reason}."
+    if record.get("outcome") == "completed" or not record.get("reason"):
+        return f"{head}{took}."
+    return f"{head}{took}. Reason: {record['reason'].rstrip('.')}."
 
 
 def loss_line(record: "Attempt") -> str:
@@ -403,7 +402,7 @@ def loss_line(record: "Attempt") -> str:
     return f"{text(record.get('vm'))} lost its memory after the switchover: {cause}"
 
 
-def record(row: "Attempt") -> Renderables:
+def record(row: "Attempt", *, compares_forecast: bool = False) -> Renderables:
     """Render the record of a migration attempt."""
     parts: list[Any] = [outcome_line(row)]
     if row.get("memory_lost"):
@@ -412,6 +411,8 @@ def record(row: "Attempt") -> Renderables:
         parts.append(rounds(row["rounds"]))
     if row.get("outcome") == "completed":
         goodput, wire = format_rate(row["goodput_bytes_per_s"]), format_size(row["wire_bytes"])
+        if row.get("reason"):
+            parts.append(f"Reason for the switchover: {row['reason']}")
         parts += [
             blackout(row),
             f"Throughput: {goodput} of guest memory, {wire} sent on network {text(row['network'])}",
@@ -421,7 +422,8 @@ def record(row: "Attempt") -> Renderables:
         parts.append(blackout(row))
     parts += tracking_note(row)
     parts += [reconnect_note(round_) for round_ in row.get("rounds") or () if round_.get("resumed")]
-    parts += prediction_lines(row)
+    if compares_forecast:
+        parts += prediction_lines(row)
     if row.get("queued_s"):
         parts.append(f"Queued for {format_ms(row['queued_s'])}.")
     if row.get("waited_s"):
@@ -435,7 +437,7 @@ def prediction_lines(row: "Attempt") -> list[str]:
     """Return the prediction for the attempt and the explanation of any difference."""
     predicted = row.get("predicted")
     if not predicted:
-        return []
+        return ["There is no forecast of this migration."]
     sent = (
         f"{format_size(predicted['wire_bytes'])} in {plural(round(predicted['rounds']), 'round')}"
     )

@@ -108,7 +108,7 @@ def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
 
 
 def leader_elected(leader: str, term: Term) -> LogEntry:
-    text = f"Coordinator {leader} became the leader in term {term}."
+    text = f"{leader} became the leader in term {term}."
     return LogEntry(EventId.LEADER_ELECTED, "info", text)
 
 

@@ -78,7 +78,7 @@ class Report:
     def record(self, record: Attempt, *, show_rounds: bool = False) -> None:
         """Print a migration's whole record with --verbose, and otherwise at most its rounds."""
         if self.shows_details:
-            for part in tables.record(record):
+            for part in tables.record(record, compares_forecast=True):
                 is_text = isinstance(part, str)
                 self.console.print(part, soft_wrap=is_text)
         elif show_rounds and record["rounds"] and not self.silent:

@@ -151,7 +151,7 @@ def test_a_failed_start_leaves_only_its_logs(home: Home) -> None:
 
 
 def test_default_lab_is_the_only_running_one(home: Home) -> None:
-    with pytest.raises(NoSuchLab, match="no lab is running: start one with hvlab up"):
+    with pytest.raises(NoSuchLab, match="no lab is running: start one with hvlab up sample"):
         home.lab()
     put(home, "stale", running=False)
     demo = put(home, "demo")

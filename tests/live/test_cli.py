@@ -49,7 +49,7 @@ def test_without_a_lab_every_command_says_so_with_exit_code_3(idle: Cli) -> None
         assert (code, out, err) == (
             EXIT_NO_API,
             "",
-            "hvlab: no lab is running: start one with hvlab up\n",
+            "hvlab: no lab is running: start one with hvlab up sample\n",
         )
 
 

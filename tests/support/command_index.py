@@ -19,7 +19,8 @@ INTRODUCTION = """\
 
 `hvlab COMMAND --help` gives a command's options and examples. `python -m lab.command_reference`
 prints all of them as one Markdown page, with every alias. See also the [exit codes](exit-codes.md),
-and the [settings](vm-settings.md) that `vm create` and `vm set` take.
+and the [settings](vm-settings.md) that `vm create` and `vm set` take. Their `--help` leaves out the
+settings that are only stored, and `--help-all` shows them too.
 
 Most commands take `--json` to print data, `--name LAB` to choose among several labs, and
 `--api URL` for a cluster elsewhere. `--cluster NAME`, before the command, chooses among a lab's

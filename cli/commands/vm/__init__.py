@@ -152,21 +152,32 @@ async def report(watch: MemoryWatch, name: str, state: str | None, done: str) ->
 @setting_options(GENERATED_SETTINGS)
 def create(
     name: Name,
-    memory: Annotated[str, typer.Option(help="Memory size, such as 1GiB.")],
+    memory: Annotated[str, typer.Option(metavar="SIZE", help="Memory size, such as 1GiB.")],
     node: Annotated[
-        str | None, typer.Option(help="Node to run on. Default: chosen automatically.")
+        str | None,
+        typer.Option(metavar="NODE", help="Node to run on. Default: chosen automatically."),
     ] = None,
     workload: Annotated[
         str,
         typer.Option(
+            metavar="SPEC",
             help="Guest workload, such as hotspot:rate=50MB/s,set=64MiB or trace:FILE,speed=2. "
-            f"Kinds: {', '.join(WORKLOADS)}."
+            f"Kinds: {', '.join(WORKLOADS)}.",
         ),
     ] = "idle",
-    fill: Annotated[Fill, typer.Option(help="Initial contents of the VM's memory.")] = Fill.RANDOM,
+    fill: Annotated[
+        Fill,
+        typer.Option(
+            metavar="KIND",
+            help=f"Initial contents of the VM's memory: {', '.join(kind.value for kind in Fill)}.",
+        ),
+    ] = Fill.RANDOM,
     guest: Annotated[
         GuestKind,
-        typer.Option(help="What the VM runs: a synthetic workload, or a real Linux under QEMU."),
+        typer.Option(
+            metavar="KIND",
+            help="What the VM runs: synthetic (a workload) or linux (a real Linux under QEMU).",
+        ),
     ] = GuestKind.SYNTHETIC,
     kernel: Annotated[
         Path | None,
@@ -201,21 +212,24 @@ def create(
     boot: Annotated[
         BootSource | None,
         typer.Option(
-            help="Boot a Linux guest from a kernel, or by its disk's boot loader. Default: kernel."
+            metavar="SOURCE",
+            help="How a Linux guest boots: kernel, or disk (by its boot loader). Default: kernel.",
         ),
     ] = None,
     seed: Annotated[
         int | None,
         typer.Option(
+            metavar="N",
             help="Seed for the memory contents and the guest's writes. Default: chosen by the "
-            "cluster."
+            "cluster.",
         ),
     ] = None,
     volume: Annotated[
         str | None,
         typer.Option(
+            metavar="VOLUME",
             help="Shared volume for the VM's files, or a folder of a node, such as hv1:/VMs. "
-            "Default: the volume with the most free space."
+            "Default: the volume with the most free space.",
         ),
     ] = None,
     disk: Annotated[
@@ -236,12 +250,14 @@ def create(
     disk_resource: Annotated[
         str | None,
         typer.Option(
+            metavar="DISK",
             help="Store the VM on this disk from Available Storage, which then moves with it, "
-            "instead of on a shared volume."
+            "instead of on a shared volume.",
         ),
     ] = None,
     switch: Annotated[
-        str | None, typer.Option(help="Virtual switch to connect the VM to. Default: none.")
+        str | None,
+        typer.Option(metavar="SWITCH", help="Virtual switch to connect the VM to. Default: none."),
     ] = None,
     iso: Annotated[
         str | None, typer.Option(metavar="FILE", help=f"Add a DVD drive. {drives.ISO_HELP}")

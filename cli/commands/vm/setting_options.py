@@ -8,6 +8,7 @@ import typer
 
 from cli.commands.csv import parse_on_off
 from cli.errors import UsageError
+from cli.help import STORED_PANEL
 from protocol.names import PAGE_BYTES
 from protocol.units import parse_size
 from protocol.vm_settings.host import HOST_SETTINGS
@@ -17,6 +18,14 @@ from protocol.vm_settings.table import SETTINGS
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 Given = int | str | None
 """An option's value as Typer passes it. None if the option is absent."""
+
+PLACEHOLDERS = {
+    Kind.FLAG: "on|off",
+    Kind.NUMBER: "N",
+    Kind.MEMORY: "SIZE",
+    Kind.TEXT: "TEXT",
+    Kind.CHOICE: "NAME",
+}
 
 
 def setting_options(
@@ -47,8 +56,8 @@ def _parameter(setting: VmSetting, is_of_vm: bool) -> inspect.Parameter:
     option = typer.Option(
         setting.option,
         help=" ".join(sentences),
-        metavar={Kind.FLAG: "on|off", Kind.NUMBER: "N", Kind.CHOICE: "NAME"}.get(setting.kind),
-        rich_help_panel=f"Settings: {setting.page}",
+        metavar=PLACEHOLDERS[setting.kind],
+        rich_help_panel=f"Settings: {setting.page}" if setting.has_effect else STORED_PANEL,
     )
     annotation = Annotated[int | None, option] if is_number else Annotated[str | None, option]
     kind = inspect.Parameter.KEYWORD_ONLY

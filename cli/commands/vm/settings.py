@@ -37,8 +37,7 @@ def change(
         raise UsageError("--switch cannot be combined with --no-switch")
     body = parse_settings(settings | {"switch": ""} if no_switch else settings)
     if not body:
-        options = ", ".join(setting.option for setting in SETTINGS.values())
-        raise UsageError(f"nothing to change: pass {options} or --no-switch")
+        raise UsageError("nothing to change: pass an option such as --memory or --switch")
 
     async def command(session: Session) -> int:
         row: Vm = await session.api.patch(path("vms", name), body)

@@ -46,7 +46,7 @@ public static class HvlabProgram
         {
             throw HvlabException.NoApi($"cannot look for a lab ({error.Message}): {remedy}");
         }
-        if (running.Count == 0) throw HvlabException.NoApi($"no lab is running: start one with hvlab up, or {remedy}");
+        if (running.Count == 0) throw HvlabException.NoApi($"no lab is running: start one with hvlab up sample, or {remedy}");
         if (running.Count > 1) throw HvlabException.NoApi($"{running.Count} labs are running: {remedy}");
         Environment.SetEnvironmentVariable("HVLAB_API", running[0].Str("api"));
         return running[0].Str("api");

@@ -6,10 +6,11 @@ import shlex
 from typing import Any
 
 import typer
-from typer.core import TyperCommand
+
+from cli.help import CommandWithHelp
 
 
-class CommandWithScriptArguments(TyperCommand):
+class CommandWithScriptArguments(CommandWithHelp):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         words = list(args)
         try:

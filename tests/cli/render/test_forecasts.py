@@ -153,12 +153,22 @@ def test_drain_prints_its_forecast_and_the_actual_duration(api: FakeApi) -> None
     drained(api)
     api.respond("POST /nodes/node1/estimate", (200, DRAIN))
 
-    result = call(api.url, "drain", "node1")
+    result = call(api.url, "drain", "node1", "--compare-forecast")
 
     assert result.code == EXIT_OK
     assert "Total: 2.5 s" in result.err
     assert "Predicted 2.5 s, took " in result.out
     assert "outside the range of 2.2 s to 3.0 s" in result.out
+
+
+def test_drain_does_not_judge_its_forecast_unless_asked(api: FakeApi) -> None:
+    drained(api)
+    api.respond("POST /nodes/node1/estimate", (200, DRAIN))
+
+    result = call(api.url, "drain", "node1")
+
+    assert "node1 is drained" in result.out
+    assert "Predicted" not in result.out
 
 
 def test_drain_proceeds_if_the_forecast_fails(api: FakeApi) -> None:
@@ -172,7 +182,7 @@ def test_drain_proceeds_if_the_forecast_fails(api: FakeApi) -> None:
     assert result.data["took_s"] >= 0
 
 
-def test_migration_record_shows_the_prediction(api: FakeApi) -> None:
+def test_migration_record_shows_the_prediction_only_when_asked(api: FakeApi) -> None:
     predicted = {"rounds": 4.0, "wire_bytes": 2**28, "total_s": 1.5, "blackout_s": 0.05}
     record = {
         **RECORD,
@@ -183,6 +193,8 @@ def test_migration_record_shows_the_prediction(api: FakeApi) -> None:
     api.respond("POST /vms/sql01/migrate", (202, {"attempt": 7}))
     api.respond("GET /attempts/7", (200, record))
 
-    result = call(api.url, "migrate", "sql01")
+    result = call(api.url, "migrate", "sql01", "--compare-forecast")
 
+    assert "redicted" not in call(api.url, "migrate", "sql01").out
+    assert call(api.url, "migrate", "sql01", "--json").data["predicted"] == predicted
     assert "Predicted: 1.5 s, 256 MiB in 4 rounds, blackout 50.0 ms. As predicted." in result.out

@@ -51,7 +51,8 @@ def test_blackout_without_a_total_shows_the_measured_parts() -> None:
 def test_record_shows_rounds_blackout_throughput_and_verification() -> None:
     text = printed(tables.record(RECORD))
 
-    assert "Migration 3 of sql01 from node1 to node2: completed in 1,250 ms (The rest fits" in text
+    assert "Migration 3 of sql01 from node1 to node2: completed in 1,250 ms.\n" in text
+    assert "Reason for the switchover: The rest fits" in text
     rounds = next(line.split() for line in text.splitlines() if "262,144" in line)
     assert rounds == ["0", "262,144", "1,024", "1,020.0", "800.0", "1,342", "16,384", "84"]
     assert "Blackout: 15.0 ms = pause 1.0 ms + last pages 10.5 ms + commit 3.5 ms" in text
@@ -64,7 +65,7 @@ def test_a_failed_attempt_says_that_the_guest_was_not_stopped() -> None:
 
     text = printed(tables.record(failed))
 
-    assert "failed in 1,250 ms (node2 is gone)." in text
+    assert "failed in 1,250 ms. Reason: node2 is gone." in text
     assert "Blackout: none, the guest was not paused." in text
     assert "Throughput" not in text
 

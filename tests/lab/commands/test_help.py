@@ -10,6 +10,7 @@ from cli.app import SUBJECTS
 from hvlab._paths import ROOT
 from lab.command_reference import walk
 from lab.commands.program import program
+from protocol.vm_settings.table import GENERATED_SETTINGS
 
 
 @pytest.mark.parametrize("flag", ["--version", "-V"])
@@ -42,3 +43,31 @@ def test_h_prints_the_help(args):
 
     assert (short.exit_code, short.stdout) == (0, full.stdout)
     assert f"hvlab {args}" in short.stdout
+
+
+def help_text(*args):
+    shown = CliRunner().invoke(program(args[0]), list(args), env={"COLUMNS": "80"})
+    assert shown.exit_code == 0
+    return shown.stdout
+
+
+@pytest.mark.parametrize("command", ["create", "set"])
+def test_options_without_an_effect_are_only_in_the_full_help(command):
+    stored = {setting.option for setting in GENERATED_SETTINGS if not setting.has_effect}
+    effective = {setting.option for setting in GENERATED_SETTINGS} - stored
+
+    short = set(re.findall(r"--[\w-]+", help_text("vm", command, "--help")))
+    full = set(re.findall(r"--[\w-]+", help_text("vm", command, "--help-all")))
+
+    assert not short & stored
+    assert effective & full <= short
+    assert {"--help-all", "--memory", "--dynamic-memory"} <= short
+    assert stored <= full
+
+
+def test_long_example_stays_on_one_line():
+    assert "--node node1 --fill files --workload hotspot:" in help_text("vm", "create", "--help")
+
+
+def test_paragraph_does_not_keep_the_line_breaks_of_its_docstring():
+    assert "VM outside shared storage" in help_text("vm", "create", "--help")
