@@ -7,10 +7,10 @@ import itertools
 import re
 import shlex
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 BLOCK = re.compile(r"^((?:<!-- [^\n]* -->\n+)*)```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-DIRECTIVE = re.compile(r"<!-- (file|varies|not run): (.+) -->")
+DIRECTIVE = re.compile(r"<!-- (file|varies|test adds|not run): (.+) -->")
 PROMPT = re.compile(r"(\$|PS[^>\n]*>) (.+)")
 EXIT_CODE = re.compile(r"#.*\bexit code (\d+)")
 OPENS_SHELL = re.compile(r"hvlab shell( --node \S+)?( +#.*)?")
@@ -56,7 +56,16 @@ def read_steps(page: str) -> Iterator[Step]:
         elif language == "sh":
             yield Step(text, line)
         elif language == "console":
-            yield from _read_transcript(text, line, directives.get("varies", "").split())
+            for step in _read_transcript(text, line, directives.get("varies", "").split()):
+                yield _with_words(step, directives.get("test adds"))
+
+
+def _with_words(step: Step, words: str | None) -> Step:
+    """Add words to the end of a command, before its comment."""
+    if words is None:
+        return step
+    command, mark, comment = step.command.partition(" #")
+    return replace(step, command=f"{command} {words}{mark}{comment}")
 
 
 def _read_transcript(text: str, first_line: int, varying: Collection[str]) -> Iterator[Step]:

@@ -29,6 +29,7 @@ def console(*lines):
         console("$ name=web01") + console("$ echo $name", "web01"),
         "<!-- varies: 1,024 -->\n" + console("$ echo 7 pages", "1,024 pages"),
         "<!-- file: a/b.txt -->\n```text\nit's $x\n```\n" + console("$ cat a/b.txt", "it's $x"),
+        "<!-- test adds: b -->\n" + console("$ ! echo a   # exit code 1", "a b"),
         "<!-- not run: it would fail -->\n```sh\nfalse\n```\n",
     ],
 )
