@@ -13,9 +13,10 @@ from lab.rehearsal.encounters import Encounters
 from lab.rehearsal.faults.case import Case
 from lab.rehearsal.faults.injector import Unfit
 from lab.rehearsal.faults.restarts import was_restarted
-from lab.rehearsal.findings import Code, Finding
+from lab.rehearsal.findings import Code, Finding, Key
 from lab.rehearsal.inspection import find_missing
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge, judge_clean
+from lab.rehearsal.repeats import Repeats
 from lab.rehearsal.results import CaseResult, Evidence, Results
 from lab.rehearsal.run import Place, Run, describe_place
 from lab.rehearsal.selection import Agenda, Selection
@@ -44,6 +45,8 @@ class Rehearsal:
         """A clean run that has started the script twice. It is made when a case first needs it."""
 
         self._repeated_clean_lock = asyncio.Lock()
+
+        self._repeats = Repeats()
 
     async def run(self, selection: Selection, homes: Sequence[Home]) -> None:
         """Run one lab at a time in each home."""
@@ -83,6 +86,12 @@ class Rehearsal:
         return "; ".join(filter(None, [doubt, self._describe_gaps(clean), agenda.problem]))
 
     async def _work(self, clean: Run, agenda: Agenda, home: Home) -> None:
+        """Run cases in one home.
+
+        Several cases often show the same finding. If another lab is repeating it already, this
+        home goes on with the next case instead of repeating it too.
+        """
+        postponed: list[CaseResult] = []
         for case in agenda.take():
             began_at = time.monotonic()
             try:
@@ -92,10 +101,32 @@ class Rehearsal:
                     self.note(f"{case.name} is listed as not tried: {error}")
                     continue
                 result = CaseResult(case=case, reason=str(error))
-            self.results.cases.append(replace(result, seconds=time.monotonic() - began_at))
-            self.note(f"[{len(self.results.cases)}/{agenda.total}] {case.name}: {result.outcome}")
+            result = replace(result, seconds=time.monotonic() - began_at)
+            if self._repeats.covers(self._unconfirmed(result.findings)):
+                postponed.append(result)
+            else:
+                await self._conclude(result, agenda, home)
+        for result in postponed:
+            await self._repeats.wait_for(self._unconfirmed(result.findings))
+            await self._conclude(result, agenda, home)
+
+    async def _conclude(self, result: CaseResult, agenda: Agenda, home: Home) -> None:
+        """Add a case to the results, with those of its findings that have been seen twice."""
+        began_at = time.monotonic()
+        doubt = await self._confirm(result.findings, result.case, home)
+        confirmed = self.results.evidence
+        result = replace(
+            result,
+            findings=[finding for finding in result.findings if finding.key in confirmed],
+            reason="; ".join(filter(None, [result.reason, doubt])),
+            seconds=result.seconds + time.monotonic() - began_at,
+        )
+        self.results.cases.append(result)
+        progress = f"{len(self.results.cases)}/{agenda.total}"
+        self.note(f"[{progress}] {result.case.name}: {result.outcome}")
 
     async def _try_case(self, clean: Run, case: Case, agenda: Agenda, home: Home) -> CaseResult:
+        """Run a case once. Its findings are not confirmed yet."""
         run = await self.undisturbed_run(case, home)
         agenda.follow_up(clean, case, run)
         findings = await self._judge(case, run, home)
@@ -113,10 +144,9 @@ class Rehearsal:
         has_news = any(finding.key not in unasked for finding in findings)
         if any(reasons) and not has_news and not agenda.requires(case):
             raise Inconclusive("; ".join(filter(None, reasons)))
-        reasons.append(await self._confirm(findings, case, home))
         return CaseResult(
             case=case,
-            findings=[finding for finding in findings if finding.key in self.results.evidence],
+            findings=findings,
             reason="; ".join(filter(None, reasons)),
             exit_code=run.exit_code,
         )
@@ -136,15 +166,20 @@ class Rehearsal:
                 )
         return judge(clean, case, run, self._repeated_clean)
 
+    def _unconfirmed(self, findings: Sequence[Finding]) -> set[Key]:
+        return {finding.key for finding in findings} - self.results.evidence.keys()
+
     async def _confirm(self, findings: Sequence[Finding], case: Case | None, home: Home) -> str:
         """Keep the new findings that a second lab shows too. Return what remains in doubt."""
         self._encounters.finding_names.update(finding.name for finding in findings)
         confirmed = self.results.evidence
         outcome = "not in the repeat"
-        if new_keys := {finding.key for finding in findings} - confirmed.keys():
+        if new_keys := self._unconfirmed(findings):
             try:
-                repeat = await self.undisturbed_run(case, home, is_patient=True)
-                for finding in await self._judge(case, repeat, home):
+                with self._repeats.running(new_keys):
+                    repeat = await self.undisturbed_run(case, home, is_patient=True)
+                    repeated = await self._judge(case, repeat, home)
+                for finding in repeated:
                     if finding.key in new_keys:
                         evidence = Evidence(finding=finding, case=case, run=repeat)
                         confirmed.setdefault(finding.key, evidence)
