@@ -1,8 +1,8 @@
 """Parse and format sizes, rates, durations and counts.
 
-The `format_*` functions round, and are for text that people read: sizes in MiB, and rates in MB/s,
-the unit in which limits are set. The `exact_*` functions produce text that parses back to the same
-value.
+The `format_*` functions round, and are for text that people read: sizes in MiB, or in KiB if they
+are tiny, and rates in MB/s, the unit in which limits are set. The `exact_*` functions produce text
+that parses back to the same value.
 """
 
 import math
@@ -152,6 +152,8 @@ def exact_bit_rate(bytes_per_s: int) -> str:
 
 
 def format_size(size_bytes: float | None) -> str:
+    if size_bytes and size_bytes < MIB / 10:
+        return _with_unit(size_bytes, 2**10, "KiB")
     return _with_unit(size_bytes, MIB, "MiB")
 
 

@@ -131,6 +131,11 @@ def windows_path(volume: str, path: str) -> str:
     return "\\".join(("C:", *folders_of(volume), *filter(None, path.split("/"))))
 
 
+def on_drive_c(path: str) -> str:
+    r"""Return `C:\ClusterStorage\Volume1` for the API's `ClusterStorage/Volume1`."""
+    return "C:\\" + path.replace("/", "\\")
+
+
 def disk_extension(path: str) -> str | None:
     """Return the last `.vhd` or `.vhdx` of a name such as a.vhd or a.vhdx.old, in lower case."""
     extensions = re.findall(r"\.vhdx?(?=\.|$)", path.rpartition("/")[2].lower())

@@ -12,6 +12,7 @@ from cli.results import watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
 from cli.waiting import check_owner, wait_for_row
 from protocol.error_codes import ErrorCode
+from protocol.vm_files import on_drive_c
 
 Volume = Annotated[
     str, typer.Argument(metavar="VOLUME", help="Name of the volume, such as Volume1.")
@@ -79,7 +80,8 @@ async def enable(
     rows = await session.api.patch("/cluster/properties", body)
     properties = {row["name"]: row["value"] for row in rows}
     data = {"enabled": True, "root": properties["SharedVolumesRoot"]}
-    text = f"Cluster Shared Volumes are enabled, under {data['root']} on every node."
+    folder = on_drive_c(properties["SharedVolumesRoot"])
+    text = f"Cluster Shared Volumes are enabled, under {folder} on every node."
     session.show(data, lambda: [text])
     return EXIT_OK
 
@@ -131,7 +133,8 @@ async def add(
     """Turn a disk in Available Storage into a volume that all nodes share."""
     created = await session.api.post("/volumes", {"disk": disk, "force": force})
     row = await wait_until_added(session, created["name"], disk, no_wait)
-    session.show(row, lambda: [f"{disk} is now {row['name']}, at {row['path']} on every node."])
+    folder = on_drive_c(row["path"])
+    session.show(row, lambda: [f"{disk} is now {row['name']}, at {folder} on every node."])
     return EXIT_OK
 
 
@@ -211,7 +214,7 @@ async def rename(
 ) -> int:
     """Rename a volume's folder on every node."""
     row = await session.api.post(path("volumes", name, "rename"), {"name": new_name})
-    session.show(row, lambda: [f"{name} is now at {row['path']}."])
+    session.show(row, lambda: [f"{name} is now at {on_drive_c(row['path'])}."])
     return EXIT_OK
 
 

@@ -9,6 +9,7 @@ from cli.render.cluster import field_table
 from cli.render.tables import Row, table, text
 from cli.session import Renderables
 from protocol.units import format_size, plural
+from protocol.vm_files import on_drive_c
 
 
 def disks(rows: Iterable[Row]) -> rich.table.Table:
@@ -62,7 +63,7 @@ def volumes(rows: Iterable[Row]) -> rich.table.Table:
             row["name"],
             row["state"],
             text(row["owner"]),
-            text(row["path"]),
+            on_drive_c(row["path"]),
             text(row["disk"]),
             format_size(row["size_bytes"]),
             format_size(row["free_bytes"]),
@@ -78,7 +79,7 @@ def volume(row: Row) -> Renderables:
     facts = [
         ("state", row["state"]),
         ("owner", text(row["owner"])),
-        ("path", text(row["path"])),
+        ("path", on_drive_c(row["path"])),
         ("disk", f"{text(row['disk'])} ({text(row['disk_id'])})"),
         ("epoch", text(row["epoch"])),
         ("size", format_size(row["size_bytes"])),

@@ -21,6 +21,7 @@ from protocol.units import (
     format_size,
     plural,
 )
+from protocol.vm_files import on_drive_c
 from protocol.vm_settings.adapter_list import describe_adapter
 from protocol.vm_settings.setting import Kind, Value, VmSetting
 from protocol.vm_settings.table import GENERATED_SETTINGS
@@ -91,7 +92,10 @@ def status(data: Row) -> Renderables:
     if data.get("migrations"):
         parts.append(_migrations(data["migrations"]))
     if data.get("volumes"):
-        rows = [_cells(volume, "name", "state", "owner", "path") for volume in data["volumes"]]
+        rows = [
+            [*_cells(volume, "name", "state", "owner"), on_drive_c(volume["path"])]
+            for volume in data["volumes"]
+        ]
         parts.append(table("Volumes", ("name", "state", "owner", "path"), rows))
     if data.get("available"):
         parts.append(f"Nodes in no cluster: {text(data['available'])}")

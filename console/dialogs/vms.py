@@ -26,6 +26,7 @@ from console.model.targets import Target
 from protocol.api.vms import Vm, VmDisk
 from protocol.naming import name_key
 from protocol.units import exact_size
+from protocol.vm_files import on_drive_c
 from protocol.vm_settings.host import HOST_SETTINGS
 from protocol.vm_settings.setting import ONLY_STORED, Kind, VmSetting, When
 from protocol.windows.personalities import Personality
@@ -96,7 +97,7 @@ class _GuestFields:
 
 async def create(page: Page, on_node: str) -> None:
     state, switches = page.state, await page.api.get("/switches")
-    locations = {name: row["path"] for name, row in state.volumes.items()}
+    locations = {name: on_drive_c(row["path"]) for name, row in state.volumes.items()}
     locations[LOCAL] = "The node's local disk" if locations else "Default (no shared volume)"
 
     async def submit() -> None:
@@ -131,8 +132,10 @@ async def create(page: Page, on_node: str) -> None:
             chosen = on_node if on_node in up else ANY_NODE
             node = choice_field("Node", {ANY_NODE: "Best possible node"} | up, chosen)
         with ui.element().classes("hv-columns"):
-            memory = text_field("Memory", "256MiB", presets=MEMORY_PRESETS)
-            generation = choice_field("Generation", {"1": "1", "2": "2 (2012 R2 or later)"}, "1")
+            with ui.element().classes("hv-stack").style("flex: 2"):
+                memory = text_field("Memory", "256MiB", presets=MEMORY_PRESETS)
+            generation = choice_field("Generation", {"1": "1", "2": "2 (UEFI)"}, "1")
+            generation.visible = state.supports("generation_2")
         with ui.element().classes("hv-columns"):
             location = choice_field("Location", locations, next(iter(locations)))
             disk = text_field("Virtual hard disk", "", "A size such as 64MiB, or empty for none")
@@ -320,7 +323,9 @@ class _DestinationFields:
     """A shared volume other than `home`, or a folder on a node's drive C:."""
 
     def __init__(self, state: ClusterState, home: str) -> None:
-        places = {name: row["path"] for name, row in state.volumes.items() if name != home}
+        places = {
+            name: on_drive_c(row["path"]) for name, row in state.volumes.items() if name != home
+        }
         places[LOCAL] = "A folder on the node's local disk"
         self._place = choice_field("Destination", places, next(iter(places)))
         self._folder = text_field("Folder", r"C:\VMs", "The VM is not highly available there")

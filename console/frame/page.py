@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from nicegui import ui
 
 from cli.errors import CliError
+from cli.paths import path
 from console.frame.dialog import show_error
 from console.frame.registry import Registry, View
 from console.frame.widgets import ContextMenu, EntryList, Notices, Tree
@@ -17,6 +18,9 @@ from console.model.state import CLUSTER, PROPERTIES, ClusterState
 from console.model.targets import Target
 from console.server.api import Api
 from console.server.feed import Feed, Feeds
+
+MENU_WAIT_S = 2.0
+"""How long a VM's context menu waits for the details that enable its entries."""
 
 NAMES_MAX = 10
 REDRAW_INTERVAL_S = 0.1
@@ -55,6 +59,7 @@ class Page:
         self._expanded = {targets.ROOT, targets.CLUSTER}
         self._view: View | None = None
         self._needs: set[str] = set()
+        self._menu_target: Target | None = None
         self._redraw: asyncio.TimerHandle | None = None
         self._next_redraw_at = 0.0
         self._takeover = feed.state.takeover
@@ -167,6 +172,7 @@ class Page:
         if not self.state.cluster or target.kind not in self.registry.views:
             target = targets.ROOT
         self.target, self.picked = target, None
+        self._menu_target = None
         self._had_cluster = bool(self.state.cluster)
         if folder := targets.FOLDERS.get(target.kind):
             self._expanded |= {targets.ROOT, targets.CLUSTER, folder}
@@ -191,8 +197,14 @@ class Page:
         """Return the entries, disabled as far as this login requires."""
         return entries.restricted(offered, entries.READ_ONLY) if self.read_only else tuple(offered)
 
-    def show_menu(self, target: Target, x: float, y: float) -> None:
+    async def show_menu(self, target: Target, x: float, y: float) -> None:
         """Open the context menu of `target` at a position in the viewport."""
+        self._menu_target = target
+        self._update_needs()
+        if target.kind == "vm" and not self.state.stale:
+            await self.feed.wait_until(lambda now: bool(now.vm_details(target.name)), MENU_WAIT_S)
+        if self._menu_target != target:  # the user has gone on meanwhile
+            return
         self._menu.open(self.registry.menu(self.state, target), self._label(target), x, y)
 
     async def run(self, entry: Entry) -> None:
@@ -250,6 +262,9 @@ class Page:
         self._draw_actions()
         self._draw_contact()
         self._announce_losses()
+        self._update_needs()
+
+    def _update_needs(self) -> None:
         needs = set(self._needed_paths())
         if needs - self._needs:
             self.feed.fetch_now()
@@ -282,6 +297,9 @@ class Page:
     def _needed_paths(self) -> Iterator[str]:
         assert self._view is not None
         yield from self._view.needs
+        for target in (self.picked, self._menu_target):
+            if target is not None and target.kind == "vm":  # some entries depend on its guest
+                yield path("vms", target.name)
         state = self.state
         if state.cluster and not state.migrating:
             yield from (CLUSTER,) if state.has_shared_volumes else (CLUSTER, PROPERTIES)

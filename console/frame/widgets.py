@@ -32,9 +32,9 @@ class Widget(ui.element, dependencies=["hvlab-parts.js"]):
             self._sent = self.props["model"] = model
             self.update()
 
-    def _on_menu(self, event: GenericEventArguments) -> None:
+    async def _on_menu(self, event: GenericEventArguments) -> None:
         key, x, y = event.args
-        self.page.show_menu(Target.from_key(str(key)), x, y)
+        await self.page.show_menu(Target.from_key(str(key)), x, y)
 
 
 class Tree(Widget, component="hv_tree.js"):

@@ -26,6 +26,9 @@ from protocol.names import PAGE_BYTES, Step
 from protocol.units import format_count, format_duration, format_ms, format_size
 
 ROUNDS_LISTED = 12
+CLOSE = 0.1
+"""Up to this difference from the prediction, the coordinator too says "As predicted"."""
+
 OUTCOME_TONES = {"completed": GOOD, "cancelled": IDLE, "refused": WARNING}
 PHASES = (
     ("Prepare", (Step.REQUEST, Step.ADMISSION, Step.RESERVE, Step.CONNECT)),
@@ -216,15 +219,20 @@ def _forecast(attempt: Attempt) -> Content:
         if explained is not None:
             # The prediction excludes queueing and verification, and so does this figure.
             value = predicted[key] + explained["errors"][key] * max(predicted[key], 1e-9)
-            is_outside = key in explained["outside"]
-            verdict = "outside the range" if is_outside else "within the range"
-            mark = symbol(WARNING if is_outside else GOOD)
-            measured = tag("span", tag("b", show(value)), " ", mark, title=verdict)
+            measured = tag("span", tag("b", show(value)), " ", _difference(predicted[key], value))
         rows.append([label, show(predicted[key]), f"{show(least)} to {show(most)}", measured])
     return (
         table(("", "Predicted", "Range", "Measured"), rows),
         note(explained["sentence"] if explained else f"Based on {predicted['basis']}."),
     )
+
+
+def _difference(predicted: float, measured: float) -> Content:
+    """Mark a figure by how far off it is. A range may be so wide or narrow that it says little."""
+    if not predicted:
+        return None
+    share = measured / predicted - 1
+    return tag("span.muted", f"{share:+.0%} "), symbol(GOOD if abs(share) <= CLOSE else WARNING)
 
 
 def _why(attempt: Attempt, why: Data | None) -> Content:

@@ -14,7 +14,7 @@ from console.live.clients import Clients
 from console.live.fault_controls import SUBMENU
 from console.live.figure import Figure, card, heading
 from console.live.markup import Content, note, tag
-from console.model.entries import Entry, goto
+from console.model.entries import LOADING, Entry, goto
 from console.model.state import ClusterState
 from console.model.targets import Target
 from protocol.api.vms import Vm
@@ -87,7 +87,7 @@ def install(registry: Registry, clients: Clients) -> None:
         if client and not client.problem:
             return [goto(WATCH, Target(KIND, vm.name), "network_ping")]
         details = state.vm_details(vm.name)
-        disabled = "" if details is None or _serves(details) else NO_SERVICE
+        disabled = LOADING if details is None else "" if _serves(details) else NO_SERVICE
         entry = Entry(WATCH, "start-client", (vm.name,), "network_ping", disabled)
         return [entry] if state.vm(vm.name) else []
 

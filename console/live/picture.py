@@ -31,6 +31,7 @@ from protocol.api.attempts import Attempt
 from protocol.api.groups import GroupInStatus
 from protocol.api.nodes import Node
 from protocol.units import plural
+from protocol.vm_files import on_drive_c
 
 VM_CHIPS_MAX = 6
 COMPACT_CHIPS_MAX = 2
@@ -299,7 +300,9 @@ def _volume_head(scene: PictureData, volume: Data) -> Markup:
         tag("span.muted", f"owner {volume['owner']}" if volume["owner"] else "no owner"),
         badge(tone, state),
     )
-    return tag("th", tag("div.bus-head.storage", content, title=volume["path"]), scope="col")
+    return tag(
+        "th", tag("div.bus-head.storage", content, title=on_drive_c(volume["path"])), scope="col"
+    )
 
 
 def _node(scene: PictureData, node: Node, vms: Sequence[GroupInStatus]) -> Markup:

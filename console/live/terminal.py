@@ -12,7 +12,7 @@ from nicegui import background_tasks, ui
 from cli.paths import path
 from console.frame.registry import Registry
 from console.live.figure import card, heading
-from console.model.entries import READ_ONLY, Entry, goto
+from console.model.entries import LOADING, READ_ONLY, Entry, goto
 from console.model.state import ClusterState
 from console.model.targets import Target
 from protocol.api.vms import Vm
@@ -120,7 +120,7 @@ class TerminalView:
         elif details is not None:
             problem = _why_no_console(details)
         else:
-            problem = "" if self._address else "Loading..."
+            problem = "" if self._address else LOADING
         address = "" if problem else details["address"] if details else self._address
         if address != self._address:
             self._address, self._node, self._terminal = address, "", None
@@ -150,7 +150,7 @@ def _connect_entry(state: ClusterState, vm: Target) -> list[Entry]:
     if state.vm(vm.name) is None:
         return []
     details = state.vm_details(vm.name)
-    disabled = "" if details is None else _why_no_console(details)
+    disabled = LOADING if details is None else _why_no_console(details)
     return [Entry("Connect", "go", (Target(KIND, vm.name),), "terminal", disabled)]
 
 

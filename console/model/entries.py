@@ -8,6 +8,7 @@ from console.model.state import ClusterState
 from console.model.targets import Target
 
 READ_ONLY = "You logged in with the read-only token."
+LOADING = "Loading..."
 
 
 @dataclass(frozen=True, slots=True)

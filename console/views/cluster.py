@@ -25,6 +25,7 @@ from console.model.state import ClusterState, Data
 from console.model.targets import Target
 from console.views.common import empty_text
 from console.views.events import event_table
+from protocol.event_ids import EventId
 from protocol.units import plural
 
 RECENT_EVENTS = 6
@@ -83,16 +84,23 @@ def summary(state: ClusterState, target: Target) -> Pane:
     configure = [menus.CONFIGURE_SERVICE, menus.VALIDATE_CLUSTER, menus.ADD_NODE]
     if not state.has_shared_volumes:
         configure.insert(2, menus.ENABLE_CSV)
-    recent = [event for event in reversed(state.events) if event["level"] != "info"]
+    recent = [event for event in reversed(state.events) if _needs_attention(state, event)]
     sections: list[Section] = [
         Tiles(tuple(_tiles(state))),
         Facts("Cluster", tuple(_facts(state))),
         Links("Configure", "", relabel(state, configure)),
-        event_table("Recent Cluster Events", recent[:RECENT_EVENTS], "No warnings or errors."),
+        event_table("Recent Cluster Events", recent[:RECENT_EVENTS], "None needs attention."),
     ]
     roles = plural(len(state.groups), state.label("service"))
     subtitle = f"{plural(len(state.nodes), 'node')}, {roles}"
     return Pane(f"Cluster {state.cluster}", subtitle, sections)
+
+
+def _needs_attention(state: ClusterState, event: Data) -> bool:
+    """A cluster is formed before it gets its witness, so that advice may have been followed."""
+    if event["id"] == EventId.WITNESS_RECOMMENDED:
+        return not state.status["quorum"]["witness"]
+    return bool(event["level"] != "info")
 
 
 def health(states: Iterable[str], normal: str) -> Cell:

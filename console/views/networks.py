@@ -21,6 +21,13 @@ def _preference(state: ClusterState, name: str) -> Cell:
     return Cell(f"Fallback {place}" if place else "Preferred", order=place)
 
 
+def describe_address(address: str, subnet: str) -> str:
+    """Explain an address outside of its subnet: the loopback fabric emulates that on 127/8."""
+    if address.startswith("127.") and subnet and not subnet.startswith("127."):
+        return f"{address} (loopback, emulating {subnet})"
+    return address
+
+
 def networks(state: ClusterState, target: Target) -> Pane:
     details = by_name(state, NETWORKS)
 
@@ -58,14 +65,17 @@ def network(state: ClusterState, target: Target) -> Pane:
     ]
     if details:
         facts.append(("Carries CSV Traffic", "Yes" if details["csv"] else "No"))
+
+    def connection(interface: Data) -> Row:
+        address = describe_address(interface["address"], row["subnet"])
+        cells = (link("node", interface["node"]), state_cell(interface["state"]), address)
+        return Row(interface["node"], cells)
+
     connections = Table(
         "Network connections",
         ("Node", "Status", "Address"),
         details["interfaces"] if details else (),
-        lambda interface: Row(
-            interface["node"],
-            (link("node", interface["node"]), state_cell(interface["state"]), interface["address"]),
-        ),
+        connection,
         empty_text(state, NETWORKS, "None."),
     )
     return Pane(name, "Cluster network", [Facts(f"Summary of {name}", facts), connections], NEEDS)

@@ -21,6 +21,7 @@ from console.model.state import ClusterState, Data
 from console.model.targets import SERVICES, Target
 from console.model.tree import label_of
 from console.views.common import PENDING, empty_text, gone
+from console.views.networks import describe_address
 from console.views.vms import NOT_CLUSTERED, vm_table
 from protocol.api.nodes import Node, NodeInStatus
 
@@ -126,5 +127,6 @@ def _facts(row: NodeInStatus, details: Node | None) -> Iterator[tuple[str, Value
 
 def _adapter_row(adapter: tuple[Data, Data]) -> Row:
     network, interface = adapter
-    cells = (link("network", network["name"]), state_cell(interface["state"]), interface["address"])
+    address = describe_address(interface["address"], network["subnet"])
+    cells = (link("network", network["name"]), state_cell(interface["state"]), address)
     return Row(network["name"], cells)

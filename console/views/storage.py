@@ -20,6 +20,7 @@ from console.model.state import ClusterState, Data
 from console.model.targets import Target
 from console.views.common import PENDING, by_name, empty_text, gone
 from console.views.vms import vm_table
+from protocol.vm_files import on_drive_c
 
 VOLUME_STATES = {"direct": "Online", "redirected": "Online (Redirected access)"}
 
@@ -41,7 +42,7 @@ def volumes(state: ClusterState, target: Target) -> Pane:
             named("volume", name),
             _volume_status(volume),
             link("node", volume["owner"]),
-            volume["path"],
+            on_drive_c(volume["path"]),
             _space_in_use(more),
         )
         return Row(name, cells, Target("volume", name))
@@ -61,7 +62,7 @@ def volume(state: ClusterState, target: Target) -> Pane:
     facts: list[tuple[str, Value]] = [
         ("Status", _volume_status(row)),
         (state.label("Current Owner"), link("node", row["owner"])),
-        ("Path", row["path"]),
+        ("Path", on_drive_c(row["path"])),
         ("Disk", PENDING if details is None else link("disk", details["disk"])),
         ("Space in Use", _space_in_use(details)),
     ]

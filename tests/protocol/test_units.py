@@ -67,7 +67,8 @@ def test_exact_size_round_trips(size_bytes: int) -> None:
     ("formatter", "value", "text"),
     [
         (units.format_size, 0, "0 MiB"),
-        (units.format_size, 4096, "0.00391 MiB"),
+        (units.format_size, 4096, "4 KiB"),
+        (units.format_size, 2**18, "0.25 MiB"),
         (units.format_size, 3 * 2**19, "1.5 MiB"),
         (units.format_size, 99.99 * 2**20, "100 MiB"),
         (units.format_size, 2**30, "1,024 MiB"),

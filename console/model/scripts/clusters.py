@@ -15,8 +15,8 @@ from console.model.scripts.lines import (
     sh,
     sh_remark,
 )
-from console.model.scripts.vms import windows_path
 from console.model.state import ClusterState, Data
+from protocol.vm_files import on_drive_c
 
 HOST_PARAMETERS = {
     "numa_spanning": "NumaSpanningEnabled",
@@ -217,7 +217,7 @@ def _storage(request: Request, row: Data) -> Iterator[Line]:
             yield ps("Move-ClusterSharedVolume", Name=row["disk"], Node=request["to"])
             yield sh("csv move", name, to=request["to"])
         case "POST", "volumes", name, "rename":
-            yield ps("Rename-Item", LiteralPath=windows_path(row["path"]), NewName=request["name"])
+            yield ps("Rename-Item", LiteralPath=on_drive_c(row["path"]), NewName=request["name"])
             yield sh("csv rename", name, request["name"])
         case "POST", "volumes", name, "redirect" | "maintenance" as mode:
             if request["on"]:

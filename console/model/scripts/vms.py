@@ -20,6 +20,7 @@ from protocol.api.vms import Vm
 from protocol.names import PAGE_BYTES
 from protocol.naming import same_name
 from protocol.units import SECTOR_BYTES
+from protocol.vm_files import on_drive_c
 from protocol.vm_settings.setting import Kind
 from protocol.vm_settings.table import SETTINGS
 
@@ -50,16 +51,12 @@ IN_PARENT = ps_remark("It also turns on the VM's setting Configuration in the pa
 LINUX_PARAMETERS = {"kernel": "KernelPath", "initrd": "InitrdPath", "disk_image": "DiskImagePath"}
 
 
-def windows_path(on_drive: str) -> str:
-    return "C:\\" + on_drive.replace("/", "\\")
-
-
 def _place(state: ClusterState, place: str) -> str:
     """Return the Windows path for the API's `VOLUME/FILE` or `NODE:/FILE`. Others are kept."""
     first, slash, rest = place.partition("/")
     if first in state.volumes:
-        return windows_path(state.volumes[first]["path"] + slash + rest)
-    return windows_path(rest) if first.endswith(":") else place
+        return on_drive_c(state.volumes[first]["path"] + slash + rest)
+    return on_drive_c(rest) if first.endswith(":") else place
 
 
 def lines(request: Request, state: ClusterState, row: Vm) -> Iterator[Line]:

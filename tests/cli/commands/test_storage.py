@@ -76,6 +76,7 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
 
     assert "ClusterStorage" in call(api.url, "csv", "show").out
     shown = call(api.url, "csv", "show", "Volume1").out
+    assert r"C:\ClusterStorage\Volume1" in shown
     assert "redirected" in shown
     assert "it has no path" in shown
 

@@ -90,13 +90,14 @@ def test_a_cluster_without_quorum_says_so() -> None:
         "nodes": [{"name": "node1", "state": "Up", "votes": 1, "vms": ["sql01", "web01"]}],
         "networks": [],
         "groups": [],
-        "volumes": [],
+        "volumes": [{"name": "V1", "state": "direct", "owner": "a", "path": "ClusterStorage/V1"}],
     }
 
     text = printed(tables.status(data))
 
     assert "Cluster demo: NO QUORUM, 2 of 4 votes (3 needed, NodeMajority)" in text
     assert "sql01, web01" in text
+    assert r"C:\ClusterStorage\V1" in text
 
 
 def test_status_shows_witness_forced_quorum_standbys_and_waiting_vms() -> None:

@@ -7,6 +7,8 @@ import pytest
 from playwright.sync_api import expect
 
 from console.dialogs.vms import COMPATIBILITY
+from console.live.client_view import NO_SERVICE
+from console.live.terminal import SYNTHETIC
 from console.model.menus import LIVE_MIGRATE
 from tests.console.driver import Console, ConsoleLab, open_console, running_lab
 
@@ -80,6 +82,7 @@ def manage_a_cluster(ui: Console, lab: ConsoleLab) -> None:
     ui.finish()
     expect(ui.title).to_have_text(f"Cluster {CLUSTER}")
     expect(ui.centre).to_contain_text("3 of 3 present")
+    expect(ui.centre).not_to_contain_text("no witness")
 
 
 def enable_shared_volumes(ui: Console, lab: ConsoleLab) -> None:
@@ -101,12 +104,17 @@ def add_storage(ui: Console, lab: ConsoleLab) -> None:
     ui.dialog.get_by_role("checkbox", name=re.compile(r"^Disk \d \(128 MiB\)$")).click()
     ui.finish()
     expect(ui.row("Volume1")).to_contain_text("Online")
-    expect(ui.row("Volume1")).to_contain_text("ClusterStorage/Volume1")
+    expect(ui.row("Volume1")).to_contain_text(r"C:\ClusterStorage\Volume1")
 
 
 def create_a_virtual_machine(ui: Console, lab: ConsoleLab) -> None:
     ui.menu(ui.item(SERVICES), "New virtual machine")
     ui.choose("Node", "server1")
+    expect(ui.dialog).not_to_contain_text("Generation")
+    field = ui.dialog.locator(".q-field", has_text="Memory").first.bounding_box()
+    smallest = ui.dialog.get_by_role("button", name="16MiB").bounding_box()
+    assert smallest["x"] == field["x"]
+    assert smallest["y"] >= field["y"] + field["height"]
     ui.press("64MiB")
     ui.finish("Create")
     expect(ui.title).to_have_text("vm1")
@@ -157,6 +165,12 @@ def order_the_migration_networks(ui: Console, lab: ConsoleLab) -> None:
 
 def cancel_a_live_migration(ui: Console, lab: ConsoleLab) -> None:
     ui.select("Nodes", "server1")
+    ui.menu(ui.row("vm1"))
+    for place, role in ((ui.page, "menuitem"), (ui.actions, "button")):
+        for name, reason in (("Connect", SYNTHETIC), ("Watch as a client", NO_SERVICE)):
+            expect(place.get_by_role(role, name=name)).to_be_disabled()
+            expect(place.get_by_role(role, name=name)).to_have_attribute("title", reason)
+    ui.title.click()
     ui.menu(ui.row("vm1"), LIVE_MIGRATE, "Choose node and rate limit")
     ui.dialog.get_by_role("radio", name="Slow enough to watch").click()
     ui.finish("Migrate")

@@ -253,7 +253,7 @@ def test_volume_is_renamed_and_a_refusal_without_a_dialog_gets_one(ui, console_l
     ui.menu(ui.row("Volume2"), "Rename")
     ui.dialog.get_by_label("New name").fill("Data")
     ui.finish("Rename")
-    expect(ui.row("Data")).to_contain_text("ClusterStorage/Data")
+    expect(ui.row("Data")).to_contain_text(r"C:\ClusterStorage\Data")
     ui.menu(ui.row("Data"), "Remove from Cluster Shared Volumes")
     ui.finish("Remove from Cluster Shared Volumes")
     expect(ui.row("Data")).to_have_count(0)

@@ -100,3 +100,22 @@ def test_looking_at_unwatched_attempts_does_not_displace_a_recording():
     for number in range(2 * RECORDINGS_MAX):
         recordings.of(number)
     assert recordings.of("watched").frames == [MAP]
+
+
+def test_prediction_is_marked_by_its_difference_and_not_by_its_range():
+    figures = {"total_s": 1.0, "blackout_s": 0.01, "wire_bytes": 4096, "rounds": 0}
+    errors = {"total_s": 3.41, "blackout_s": 0.0, "wire_bytes": 0.016, "rounds": 2e9}
+    attempt = record("completed") | {
+        "predicted": {**figures, "bounds": dict.fromkeys(figures, (0, 9, 9))},
+        "explained": {"errors": errors, "outside": ["wire_bytes"], "sentence": ""},
+    }
+
+    rows = report.render_details(attempt, None, None).split("<tr")
+    (total,) = (row for row in rows if "Total time" in row)
+    (sent,) = (row for row in rows if "On the wire" in row)
+
+    assert "+341%" in total
+    assert "warning" in total
+    assert "+2%" in sent
+    assert "warning" not in sent
+    assert "4 KiB" in sent
