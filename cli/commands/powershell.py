@@ -71,6 +71,11 @@ def shell(
     if command is not None and file is not None:
         raise UsageError("-Command and -File are mutually exclusive")
 
+    if words and command is not None:
+        raise UsageError(
+            f"unexpected argument {words[0]!r}: put all of the code after -Command in single quotes"
+        )
+
     if words and file is None:
         raise UsageError(
             f"unexpected argument {words[0]!r}: use -File FILE for a script, or -Command TEXT for "

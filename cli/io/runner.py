@@ -3,10 +3,11 @@
 import functools
 import json
 import os
+import re
 import sys
 import threading
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
 import rich.console
@@ -21,9 +22,13 @@ from cli.io.event_loop import STOPPED
 from cli.io.event_loop import run as run
 from cli.io.session import POLL_INTERVAL_S, LiveSession
 from cli.io.terminal import Terminal
+from cli.mistakes.calls import is_malformed
+from cli.mistakes.doubts import doubts
+from cli.mistakes.help_words import move_leading_help, respell_help
 from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
 from hvlab.io.client import RETRY_TIMEOUT_S
+from protocol.naming import escape_controls
 
 INTERRUPTED = 130
 
@@ -57,6 +62,7 @@ class LiveRunner:
         find_api: FindApi = no_labs,
         *,
         find_folder: Callable[[str], Path | None] = lambda url: None,
+        lab_names: Callable[[], Collection[str]] = tuple,
         out: rich.console.Console | None = None,
         stderr: rich.console.Console | None = None,
         timeout_s: float = RETRY_TIMEOUT_S,
@@ -66,6 +72,9 @@ class LiveRunner:
         self.find_api = find_api
         self.find_folder = find_folder
         """Returns the folder of the lab with this API, if it is on this machine."""
+
+        self.lab_names = lab_names
+        """Returns the names of the labs on this machine."""
 
         self.read_answer = read_answer
         self.out = out or Terminal()
@@ -143,19 +152,27 @@ def invoke(
     Errors of the `known` types supply their own message and `exit_code`.
     """
     runner.select_cluster("")  # a batch reuses the runner, and --cluster applies to one line
+    warnings: list[str] = []
     try:
+        args = move_leading_help(args)
         command = _command_group(program(args[0] if args else ""), threading.get_ident())
-        code = command(args=list(args), prog_name="hvlab", standalone_mode=False, obj=runner)
+        args = respell_help(command, args)
+        warnings = doubts(command, args)
+        try:
+            code = command(args=list(args), prog_name="hvlab", standalone_mode=False, obj=runner)
+        except typer.exceptions.TyperException as exc:
+            lines = _corrections(program, args, runner) if is_malformed(command, args) else []
+            return _report_error(runner, args, ParseError(exc, args, lines), EXIT_USAGE, warnings)
         # Typer's exit code for Ctrl-C is not one of hvlab's documented codes.
         if code == INTERRUPTED:
             return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
+        for warning in [] if "--json" in args else warnings:
+            runner.stderr.print(f"hvlab: warning: {warning}", soft_wrap=True)
         return int(code or 0)
     except KeyboardInterrupt:  # while the command's modules were imported
         return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
     except known as exc:
-        return _report_error(runner, args, exc, getattr(exc, "exit_code", EXIT_FAILED))
-    except typer.exceptions.TyperException as exc:
-        return _report_error(runner, args, ParseError(exc), EXIT_USAGE)
+        return _report_error(runner, args, exc, getattr(exc, "exit_code", EXIT_FAILED), warnings)
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
@@ -166,28 +183,47 @@ def invoke(
         )
 
 
+def _corrections(program: Program, args: Sequence[str], runner: LiveRunner) -> list[str]:
+    """Return what `args` may have meant. Only this needs the definitions of all commands."""
+    from cli.mistakes.corrections import corrections  # deferred: only for a wrong command line
+
+    return corrections(_command_group(program(""), threading.get_ident()), args, runner.lab_names())
+
+
 class ParseError(CliError):
-    """A Typer usage error, reformatted as one line."""
+    """A Typer usage error as one line, which ends with the right command if that is known."""
 
     exit_code = EXIT_USAGE
     code = "bad-words"
 
-    def __init__(self, error: Exception) -> None:
+    def __init__(self, error: Exception, args: Sequence[str], corrections: Sequence[str]) -> None:
         detail = error.format_message() if hasattr(error, "format_message") else str(error)
         context = getattr(error, "ctx", None)
         where = context.command_path if context is not None else "hvlab"
-        for args, instead in (("Value error, ", ""), (". Did you mean", ", did you mean")):
-            detail = detail.replace(args, instead)
+        remedy = f"see {where} --help"
+        if corrections:
+            remedy = f"try {', or '.join(corrections)}"
+            detail = re.split(r"\. Did you mean| \(Possible options", detail)[0]
+        if re.fullmatch("No such option: -[^-]", detail):  # Typer reads -Node as -N -o -d -e
+            words = (word for word in args if re.match("-[^-]", word) and detail[-1] in word)
+            options = [] if context is None else [o for p in context.command.params for o in p.opts]
+            typed = next((word for word in words if word not in options), detail[-2:])
+            detail = f"No such option: {escape_controls(typed)}"
+        for text, instead in (("Value error, ", ""), (". Did you mean", ", did you mean")):
+            detail = detail.replace(text, instead)
         message = " ".join(detail.split()).rstrip(".?")
-        super().__init__(f"{message or 'missing command'}: see {where} --help")
+        super().__init__(f"{message or 'missing command'}: {remedy}")
 
 
-def _report_error(runner: LiveRunner, args: Sequence[str], error: Exception, code: int) -> int:
+def _report_error(
+    runner: LiveRunner, args: Sequence[str], error: Exception, code: int, hints: Sequence[str] = ()
+) -> int:
     if "--json" in args:
         runner.out.file.write(json.dumps(error_json(error)) + "\n")
         runner.out.file.flush()
     else:
-        runner.stderr.print(f"hvlab: {error}", soft_wrap=True)
+        message = f"{str(error).rstrip('.')} ({'; '.join(hints)})" if hints else error
+        runner.stderr.print(f"hvlab: {message}", soft_wrap=True)
     return code
 
 

@@ -121,10 +121,10 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
         return Declined(ErrorCode.BAD_MEMORY, message)
     if size % PAGE_BYTES:
         below, above = size // PAGE_BYTES * PAGE_BYTES, -(-size // PAGE_BYTES) * PAGE_BYTES
-        suggestion = f"{below} or {above}" if below else f"{above}"
+        suggestion = f"use {below} or {above}" if below else "add a unit such as MiB"
         message = (
             f"A memory size of {size} {'byte' if size == 1 else 'bytes'} is not a multiple of the "
-            f"page size, {PAGE_BYTES} bytes: use {suggestion}."
+            f"page size, {PAGE_BYTES} bytes: {suggestion}."
         )
         return Declined(ErrorCode.BAD_MEMORY, message)
     if spec.booted_bytes < 0 or spec.booted_bytes % PAGE_BYTES:  # of an import

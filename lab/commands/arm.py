@@ -56,7 +56,9 @@ def arm(
             "timeout."
         ),
     ] = None,
-    rate: Annotated[str | None, typer.Option(help="Bandwidth limit, such as 2MB/s.")] = None,
+    rate: Annotated[
+        str | None, typer.Option(metavar="RATE", help="Bandwidth limit, such as 2MB/s.")
+    ] = None,
     delay: Annotated[str | None, typer.Option(help="Added delay, such as 20ms.")] = None,
     fraction: Annotated[
         str | None, typer.Option(help="Fraction of packets to drop, such as 20%.")

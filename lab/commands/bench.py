@@ -19,7 +19,9 @@ def bench(
     rounds: Annotated[
         int, typer.Option(min=1, help="Number of interleaved rounds for each variant.")
     ] = 10,
-    memory: Annotated[str, typer.Option(help="VM memory size, such as 512MiB or 1GiB.")] = "1GiB",
+    memory: Annotated[
+        str, typer.Option(metavar="SIZE", help="VM memory size, such as 512MiB or 1GiB.")
+    ] = "1GiB",
     listed: Annotated[
         bool, typer.Option("--list", help="List the benchmarks and comparisons.")
     ] = False,

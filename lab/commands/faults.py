@@ -329,7 +329,8 @@ def slow_command(
         ),
     ] = None,
     rate: Annotated[
-        str | None, typer.Option("--rate", help="Bandwidth limit, such as 100Mbit/s.")
+        str | None,
+        typer.Option("--rate", metavar="RATE", help="Bandwidth limit, such as 100Mbit/s."),
     ] = None,
     network: NetworkOption = None,
     peer: Peer = None,

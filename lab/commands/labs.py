@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from cli.docker_commands import NeedsEngine, compose_command, compose_project
+from cli.errors import UsageError
 from cli.io.runner import LiveRunner, run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
@@ -120,11 +121,15 @@ def find_folder(api: str) -> Path | None:
     return None if record is None else record.state_dir
 
 
+def lab_names() -> list[str]:
+    return [folder.name for folder in (home().root / "labs").glob("*")]
+
+
 class ReapingRunner(LiveRunner):
     """A runner whose labs are stopped when its process ends."""
 
     def __init__(self, process: contextlib.ExitStack) -> None:
-        super().__init__(find_api, find_folder=find_folder)
+        super().__init__(find_api, find_folder=find_folder, lab_names=lab_names)
         self._process = process
         self._reaper: Reaper | None = None
 
@@ -537,6 +542,8 @@ def logs(
     names = [program.name for program in programs]
     names += [VM_SWITCH] if record.log_path(VM_SWITCH).exists() else []
     if target is not None:
+        if target not in names and target in lab_names():
+            raise UsageError(f"{target} is a lab: try hvlab logs --name {target}")
         if target not in names:
             record.node(target)  # raises an error that lists the nodes
         names = [target]

@@ -7,6 +7,7 @@ from typing import Any
 
 import typer
 
+from cli.errors import UsageError
 from cli.help import CommandWithHelp
 
 
@@ -23,11 +24,10 @@ class CommandWithScriptArguments(CommandWithHelp):
             if at is None or at == 0 or is_typo:
                 raise
             command = shlex.join([*words[:at], "--", *words[at:]])
-            ctx.fail(
+            raise UsageError(
                 f"No such option: {words[at]!r}. If it is the script's, put -- before the script's "
                 f"arguments ({ctx.command_path} {command})"
-            )
-            raise
+            ) from None
 
 
 def _is_spelling(word: str, option: str) -> bool:

@@ -12,7 +12,7 @@ from tests.coordinator.plan_harness import NODE_BYTES, PlanHarness
     [
         (0, ("0 bytes", "at least 4096")),
         (-4096, ("-4096 bytes", "at least 4096")),
-        (1, ("1 byte ", "use 4096.")),
+        (1, ("1 byte ", "add a unit")),
         (5000, ("5000 bytes", "use 4096 or 8192.")),
         (
             NODE_BYTES + 4096,
