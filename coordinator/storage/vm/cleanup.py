@@ -41,7 +41,8 @@ class FileCleanup:
         for disk in sorted(detached.keys()):
             if move_cleanup.has_left(state, DiskId(disk)):
                 for vhd in detached[disk]:
-                    writer.put(move_cleanup.ForgetDetachedVhd(vhd))
+                    if not move_cleanup.protects_parent(state, vhd):
+                        writer.put(move_cleanup.ForgetDetachedVhd(vhd))
         for orphans in state.cache.orphaned_files.values():
             if _is_expired(state, orphans) or queries.row_of(state, orphans.disk) is None:
                 writer.put(move_cleanup.ForgetOrphans(orphans))

@@ -21,7 +21,7 @@ from coordinator.txn.state import CoreState
 from protocol.checkpoints.files import is_checkpoint_file, layer_path
 from protocol.disks import DiskContent, DiskRole
 from protocol.error_codes import ErrorCode
-from protocol.names import DiskFile, VhdKind, VmDisk, VmName, VmSpec
+from protocol.names import DiskFile, VhdKind, VmDisk, VmName, VmSpec, VolumeName
 from protocol.naming import file_key, same_file
 from protocol.vm_files import configuration_path, node_of
 
@@ -90,7 +90,7 @@ def _key(disk: VmDisk) -> str:
 
 
 def children(state: CoreState, parent: VmDisk) -> list[usage.Vhd]:
-    """Return the known disks whose parent is this file."""
+    """Return the known disks whose parent is this file, also those on an evicted node."""
     key = _key(parent)
     vhds = [
         usage.Vhd(disk, vm.name)
@@ -99,7 +99,17 @@ def children(state: CoreState, parent: VmDisk) -> list[usage.Vhd]:
         if disk.parent is not None and _key(disk.parent) == key
     ]
     vhds += [usage.Vhd(disk, None) for disk in _detached_children(state, key)]
+    vhds += [
+        usage.Vhd(row.on(VolumeName(row.disk)), None)
+        for row in state.cache.detached_index.by_parent[key]
+        if is_on_evicted_node(state, row.disk)
+    ]
     return sorted(vhds, key=lambda vhd: (vhd.disk.volume, vhd.path))
+
+
+def is_on_evicted_node(state: CoreState, volume: str) -> bool:
+    node = node_of(volume)
+    return node is not None and node not in state.cache.nodes
 
 
 def _detached_children(state: CoreState, parent_key: str) -> Iterator[VmDisk]:
@@ -125,6 +135,8 @@ def _check_no_children(
         f"{_parent_clause(disk, others)}, so it cannot be {verb}: delete or merge what depends on "
         "it first."
     )
+    if any(is_on_evicted_node(state, child.disk.volume) for child in others):
+        message += " `vhd delete` also takes a detached disk on an evicted node."
     return Declined(ErrorCode.VHD_HAS_CHILDREN, message)
 
 

@@ -56,19 +56,24 @@ def parse(state: CoreState, text: str, node: NodeName | None = None) -> LocalPat
     if (host := NodeName(resolve(name, state.cache.nodes))) not in state.cache.nodes:
         message = unknown_name_message("node", name, state.cache.nodes, "see `node list`")
         return Declined(ErrorCode.UNKNOWN_NODE, message)
-    return _check_path(state, parts) or check_agent(state, host) or (host, parts)
+    return _check_path(state, host, parts) or check_agent(state, host) or (host, parts)
 
 
-def _check_path(state: CoreState, parts: list[str]) -> Declined | None:
+def _check_path(state: CoreState, node: NodeName, parts: list[str]) -> Declined | None:
     if not parts:
         return None
-    if same_file(parts[0], volumes_root(state.cache.cluster)) or has_file(parts[1:], "saved"):
+    refusal = files.check_path("/".join(parts[:-2] or ["-"]))
+    refusal = refusal or files.check_path("/".join(parts[-2:]))
+    is_reserved = has_file(parts[1:], "saved")
+    if is_reserved and not refusal:  # a VM that is called `saved` has its disks in such a folder
+        is_reserved = usage.find_vhd(state, *split(state, node, parts)) is None
+    if is_reserved or same_file(parts[0], volumes_root(state.cache.cluster)):
         message = (
             f"{windows_path('', '/'.join(parts))[:80]} is reserved for shared volumes or saved "
             "states: choose another folder."
         )
         return Declined(ErrorCode.BAD_PATH, message)
-    return files.check_path("/".join(parts[:-2] or ["-"])) or files.check_path("/".join(parts[-2:]))
+    return refusal
 
 
 def check_agent(state: CoreState, node: NodeName) -> Declined | None:

@@ -18,7 +18,7 @@ from protocol.disks import DiskId, DiskRole
 from protocol.error_codes import ErrorCode
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
 from protocol.naming import file_key
-from protocol.vm_files import configuration_path, is_among, state_folder
+from protocol.vm_files import configuration_path, is_among, node_of, state_folder
 
 REUSE_GRACE_S = 10.0
 """How long after the removal the VM may not put files on that volume, as a removal request may
@@ -173,6 +173,16 @@ class ForgetDetachedVhd(InternalPlan):
         if not is_stored or not has_left(core_state, self.vhd.disk):
             return None
         return WriteSet(deletes=(self.vhd.key,))
+
+
+def protects_parent(state: CoreState, vhd: DetachedVhdRow) -> bool:
+    """Return whether a disk on a node's drive depends on a file that the cluster still has.
+
+    Its row outlives the node's eviction, or that file could be deleted.
+    """
+    if node_of(vhd.disk) is None or not vhd.parents:
+        return False
+    return queries.volume_row(state, vhd.parents[0].volume) is not None
 
 
 def has_left(state: CoreState, disk: DiskId) -> bool:

@@ -24,14 +24,16 @@ from coordinator.storage.vm import (
 )
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, disk_key
+from coordinator.store.indexes import path_key
 from coordinator.store.rows import HotPlug, Rollback, VmRow, vm_key
 from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import WriteSet
 from protocol.api.vms import VhdType
+from protocol.disks import DiskId
 from protocol.error_codes import ErrorCode
-from protocol.names import DiskFile, NodeName, VhdKind, VmDisk, VmName, VmSpec
+from protocol.names import DiskFile, NodeName, VhdKind, VmDisk, VmName, VmSpec, VolumeName
 from protocol.naming import file_key, has_file, has_suffix, resolve, same_file
 from protocol.suggestions import unknown_name_message
 from protocol.units import exact_size
@@ -249,6 +251,8 @@ class DeleteVhdPlan(Operation[DeleteVhd]):
     """Delete a virtual disk that no VM has, or the configuration and saved state of no VM."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if stranded := _find_on_evicted_node(core_state, self.body.path):
+            return _delete_on_evicted_node(core_state, stranded)
         located = find_detached(core_state, self.body.path, "deleted")
         if isinstance(located, Declined):
             return located
@@ -264,6 +268,24 @@ class DeleteVhdPlan(Operation[DeleteVhd]):
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return {"path": self.body.path}
+
+
+def _find_on_evicted_node(state: CoreState, text: str) -> DetachedVhdRow | None:
+    """Return the detached disk that a path such as `hv1:/VMs/a.vhd` names, if hv1 is evicted."""
+    key = file_key(text.replace("\\", "/"))
+    places = (at for at in queries.locations(state) if dependents.is_on_evicted_node(state, at))
+    vhds = (vhd for place in places for vhd in state.cache.detached_index.by_disk[DiskId(place)])
+    return next((vhd for vhd in vhds if path_key(vhd.disk, vhd.path) == key), None)
+
+
+def _delete_on_evicted_node(state: CoreState, vhd: DetachedVhdRow) -> WriteSet | Declined:
+    """Free the parent of a disk whose node may never return. No node can remove its file."""
+    disk = vhd.on(VolumeName(vhd.disk))
+    if refusal := dependents.check_changeable(state, disk, "deleted"):
+        return refusal
+    path = usage.full_path_on(state, disk.volume, disk.path)
+    log_entry = entries.vhd_changed(path, "deleted from the database, as its node is evicted")
+    return WriteSet(deletes=(vhd.key,), log_entries=(log_entry,))
 
 
 def _running_or_changeable(state: CoreState, name: VmName) -> VmRow | Declined:

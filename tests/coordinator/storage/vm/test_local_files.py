@@ -329,6 +329,14 @@ def test_saved_memory_in_a_folder_without_configuration_is_not_listed(cluster):
     assert cluster.detached() == [r"C:\x.vhd"]
 
 
+def test_kept_disk_of_a_vm_that_is_called_saved_can_be_deleted(cluster):
+    cluster.ask(CreateVm("saved", WEB, None, False))
+    cluster.ask(DeleteVm("saved", keep_disks=True))
+    cluster.ask(DeleteVhd("a:/VMs/saved/disk1.vhd"))
+    assert cluster.detached() == []
+    assert cluster.refuse(DeleteVhd("a:/VMs/saved/other.vhd")).code == "bad-path"
+
+
 def test_parent_on_an_evicted_node_keeps_its_path(cluster):
     child = VmDisk("gone:/VMs", "base.vhd", MIB).child("gone:/VMs", "child.vhd")
     assert kind_data(cluster.world.core.state, child)["parent_full_path"] == r"C:\VMs\base.vhd"

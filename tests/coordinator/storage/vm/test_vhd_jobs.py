@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.membership.evicting import EvictNode
 from coordinator.requests import Accepted
 from coordinator.status.storage import vhds_of
 from coordinator.storage.disks import fencing
@@ -29,7 +30,7 @@ from protocol.names import VhdKind, VmDisk
 from protocol.vm_files import CHAIN_DEPTH_MAX, VHD_BYTES_MAX
 from tests.coordinator.builders import spec
 from tests.coordinator.driver import another
-from tests.coordinator.storage.clusters import DETECTED_S, SQL, V1, A
+from tests.coordinator.storage.clusters import DETECTED_S, SQL, V1, A, C
 from tests.coordinator.storage.vm.test_moves import with_two_volumes
 from tests.mutants import instead
 
@@ -340,3 +341,34 @@ def test_only_a_sparse_disk_without_children_is_compacted_and_not_by_a_released_
     for agent in lab.world.core.snapshot().state.agents:
         agent.hello = replace(agent.hello, revision=0)
     assert lab.run(CompactVhd(CHILD)).code == "volume-not-reached"
+
+
+STRANDED = f"{C}:/VMs/child.vhd"
+
+
+@pytest.fixture
+def evicted_child(lab):
+    """The disk of sql01 has a detached child on the drive of a node that is evicted."""
+    agent = lab.world.core.state.agents.by_node(C)
+    agent.hello = replace(agent.hello, has_local_storage=True)
+    lab.do(CreateVhd(STRANDED, 0, parent=OWN))
+    lab.world.die(C)
+    lab.world.after(DETECTED_S)
+    lab.world.ask(EvictNode(C))
+    lab.world.after(DETECTED_S)
+    assert C not in lab.world.core.state.cache.nodes
+    return lab
+
+
+def test_parent_of_a_disk_on_an_evicted_node_outlives_its_vm(evicted_child):
+    evicted_child.do(DeleteVm(SQL))
+    assert OWN in evicted_child.disks()
+
+    refusal = evicted_child.run(DeleteVhd(OWN))
+    assert refusal.code == "vhd-has-children"
+    assert STRANDED in refusal.message
+
+
+def test_disk_on_an_evicted_node_can_be_given_up_to_free_its_parent(evicted_child):
+    evicted_child.do(DeleteVm(SQL), DeleteVhd(STRANDED.upper()), DeleteVhd(OWN))
+    assert OWN not in evicted_child.disks()
