@@ -34,6 +34,8 @@ MERGED_AT = 780
 _VOLUME_OR_DRIVE = re.compile(r"^(C:/[^/]+/[^/]+|//[^/]+/C\$)")
 """The start of an absolute locator."""
 
+_DRIVE = re.compile(r"//([^/]+)/C\$")
+
 _replay_cached = functools.lru_cache(maxsize=4)(replay_journal)
 """Each search for a parent reads every volume again, whose journal has seldom changed."""
 
@@ -177,10 +179,14 @@ def _find_parent(
 
     def distance(file: ImageFile) -> tuple[bool, bool, bool]:
         is_named = file_key(f"/{file.path}") == wanted
-        is_beside_child = _place_of(file) == _place_of(child)
+        place = _place_of(file)
+        if drive := _DRIVE.match(locator):
+            is_in_place = place.name == "C" and file_key(place.parent.name) == file_key(drive[1])
+        else:
+            is_in_place = (place == _place_of(child)) == is_relative
         # A LUN does not know its volume's name. A copy that was written since has another stamp.
         has_stamp = is_named and _stamp_of(file) == header[56:60]
-        return not is_named, is_beside_child != is_relative, not has_stamp
+        return not is_named, not is_in_place, not has_stamp
 
     for file in sorted(_files_near(child.image), key=distance):
         if (footer := file.footer()) is not None and footer[3] == uuid:

@@ -1,4 +1,4 @@
-"""The Hypothesis state machine: each step is one operation, followed by the invariants."""
+"""The random walk: each step is one operation, followed by the invariants."""
 
 import asyncio
 import contextlib
@@ -6,9 +6,6 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from random import Random
-
-import hypothesis
-from hypothesis import stateful, strategies
 
 from tests.live.model import names
 from tests.live.model.driver import Lab
@@ -84,36 +81,10 @@ async def take_step(lab: Lab, outcomes: Counter) -> None:
 def run_steps(lab: Lab, run: Callable, seed: int, steps: int) -> Counter:
     """Take random steps. Return how often each operation succeeded (True) and failed (False)."""
     outcomes = Counter()
-    errors: list[Exception] = []
     lab.names = names.draw(Random(seed))
     lab.emphasis = emphasis_of(seed)
-
-    class Machine(stateful.RuleBasedStateMachine):
-        # Hypothesis has no weights for rules, and its draws must not depend on a lab's timing. So
-        # there is one rule, which draws only the source of its choices.
-
-        @stateful.initialize(is_random=strategies.booleans())
-        def skip_minimal_example(self, is_random: bool) -> None:
-            hypothesis.assume(is_random)
-
-        @stateful.rule(random=strategies.randoms(use_true_random=True))
-        def step(self, random: Random) -> None:
-            # Hypothesis would run a failing example again, which a used lab cannot do.
-            if not errors:
-                lab.random = random
-                try:
-                    run(take_step(lab, outcomes))
-                except Exception as error:
-                    errors.append(error)
-
-    settings = hypothesis.settings(
-        max_examples=1,
-        stateful_step_count=steps + 1,
-        phases=[hypothesis.Phase.generate],
-        database=None,
-        suppress_health_check=list(hypothesis.HealthCheck),
-    )
-    stateful.run_state_machine_as_test(hypothesis.seed(seed)(Machine), settings=settings)
-    if errors:
-        raise errors[0]
+    for step in range(steps):
+        # A step's draws depend on the lab's timing, so they must not shift those of later steps.
+        lab.random = Random(f"{seed}/{step}")
+        run(take_step(lab, outcomes))
     return outcomes
