@@ -44,6 +44,12 @@ class Call:
     fault: str = ""
     """The armed fault that fired at this call."""
 
+    callers: tuple[str, ...] = ()
+    """The lines that called its function or file, innermost first, each as `PATH:LINE`."""
+
+    caught_at: str = ""
+    """If the call has failed: the `catch` block around it that neither throws nor exits."""
+
     @property
     def changes(self) -> bool:
         """Whether the call asked for a change."""

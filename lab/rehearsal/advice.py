@@ -86,6 +86,8 @@ ADVICE = {
 NEEDS_THE_FAULTS_ADVICE = (Cure.CHECK_RESULT, Cure.STOP_VMS_FIRST)
 """These are general, and the fault can say what to check."""
 
+PREFERENCE = re.compile(r"ErrorActionPreference\s*=\s*\W?(\w+)", re.IGNORECASE)
+
 
 def advise(finding: Finding, source: str, personality: Personality) -> str:
     """`source` is the text of the script or play."""
@@ -100,38 +102,56 @@ def advise(finding: Finding, source: str, personality: Personality) -> str:
 
 
 def _stop_on_error(ignored: IgnoredError, source: str) -> list[str]:
+    """Name each thing that stands between the error and the script's exit code, innermost first."""
+
     def has(pattern: str) -> bool:
         return re.search(pattern, source, re.IGNORECASE) is not None
 
     call = ignored.call
-    sentences = [f"Stop when {call.cmdlet} at {describe_place(ignored.place)} fails: "]
-    action = call.arguments.get("ErrorAction")
-    is_terminating = action == "Stop" or (
-        action is None and has(r"\$ErrorActionPreference\s*=\s*.Stop")
-    )
-    if call.arguments.get("AsJob"):
-        sentences[0] += "wait for its job, and throw unless the job's State is Completed."
-    elif ignored.came_later and call.cmdlet == "Suspend-ClusterNode":
-        sentences[0] += "add `-Wait -ErrorAction Stop`, because a drain fails after it has begun."
-    elif ignored.came_later:
-        sentences[0] += "it only starts the work, so wait for that, and throw if it has failed."
-    elif is_terminating and has(r"\b(catch|trap)\b"):
-        sentences[0] += "its error is caught, so `throw` it again in the `catch` block."
-        sentences.append("If a function reports the failure instead, throw in its caller.")
-    elif call.cmdlet.startswith("."):
-        sentences[0] += "set `$ErrorActionPreference = 'Stop'` before it."
-    elif action not in (None, "Stop"):
-        sentences[0] += f"replace `-ErrorAction {action}` with `-ErrorAction Stop`."
-    elif action is None:
-        sentences[0] += "add `-ErrorAction Stop`."
+    start = f"Stop when {call.cmdlet} at {describe_place(ignored.place)} fails:"
+    change = _make_terminating(ignored, source)
+    catch = f"`catch` block at {ignored.caught_at}"
+    if ignored.caught_at and change:
+        sentences = [start, change, f"The {catch} must then end with `throw`."]
+    elif ignored.caught_at:
+        sentences = [start, f"the {catch} takes its error, so end that block with `throw`."]
     else:
-        sentences[0] += "pass its error on to the caller."
-    if not is_terminating and has(r"\b(catch|trap)\b"):
-        sentences.append("A `catch` block around it must `throw` again.")
+        sentences = [start, change or "its error ends only a part of the script, so pass it on."]
+    if ignored.caught_at and ignored.callers:
+        caller = ignored.callers[0]
+        sentences.append(f"If the function reports the failure instead, check that at {caller}.")
+    is_in_job = has(r"\bStart-(Thread)?Job\b")
+    is_remote = has(r"\bInvoke-Command\b")
     if ignored.place.task:
         sentences.append("The task must then fail: remove its ignore_errors or failed_when.")
-    elif has(r"\bStart-(Thread)?Job\b"):
+    elif is_in_job:
         sentences.append("Collect a job with `Receive-Job -Wait -ErrorAction Stop`.")
-    elif has(r"\bInvoke-Command\b"):
+    elif is_remote:
         sentences.append("An Invoke-Command around it needs `-ErrorAction Stop` too.")
+    # The call log knows the `catch` blocks only of the process and the moment of the failure.
+    may_be_caught = is_in_job or is_remote or ignored.came_later
+    if has(r"\btrap\s*[\[{]") or (may_be_caught and has(r"\bcatch\s*[\[{]")):
+        sentences.append("Any other `catch` or `trap` block on the way must `throw` too.")
     return sentences
+
+
+def _make_terminating(ignored: IgnoredError, source: str) -> str:
+    """Return how to make the failure a terminating error, or "" if it is one."""
+    call = ignored.call
+    action = call.arguments.get("ErrorAction")
+    if call.arguments.get("AsJob"):
+        return "wait for its job with Wait-Job, and throw unless the job's State is Completed."
+    if ignored.came_later and call.cmdlet == "Suspend-ClusterNode":
+        return "add `-Wait -ErrorAction Stop`, because a drain fails after it has begun."
+    if ignored.came_later:
+        return "it only starts the work, so wait for that, and throw if it has failed."
+    if action is not None:
+        return (
+            "" if action == "Stop" else f"replace `-ErrorAction {action}` with `-ErrorAction Stop`."
+        )
+    preferences = {value.lower() for value in PREFERENCE.findall(source)}
+    if ignored.caught_at and preferences == {"stop"}:
+        return ""
+    if call.cmdlet.startswith("."):
+        return "set `$ErrorActionPreference = 'Stop'` before it."
+    return "add `-ErrorAction Stop`."

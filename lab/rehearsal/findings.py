@@ -2,6 +2,7 @@
 
 import enum
 from dataclasses import dataclass
+from pathlib import PurePath
 
 from hvlab.calls import Call
 from lab.rehearsal.run import Place, describe_place
@@ -67,8 +68,18 @@ class IgnoredError:
     came_later: bool = False
     """Whether the call returned without an error, and the work that it had started failed."""
 
+    @property
+    def callers(self) -> list[str]:
+        """The lines that called the function or the file of the call, such as `patch.ps1:3`."""
+        return [PurePath(caller).name for caller in self.call.callers]
+
+    @property
+    def caught_at(self) -> str:
+        return PurePath(self.call.caught_at).name
+
     def __str__(self) -> str:
-        return f"{self.call.cmdlet} at {describe_place(self.place)}: {self.message}"
+        callers = "".join(f", called from {caller}" for caller in self.callers)
+        return f"{self.call.cmdlet} at {describe_place(self.place)}{callers}: {self.message}"
 
 
 Key = tuple[Code, Place]

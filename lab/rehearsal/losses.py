@@ -6,6 +6,7 @@ from itertools import pairwise
 from math import inf
 
 from hvlab.calls import Call
+from lab.rehearsal.exports import deletion_of
 from lab.rehearsal.findings import Code, Cure, Harm
 from lab.rehearsal.run import Run, is_about
 from lab.rehearsal.snapshot import Item
@@ -107,9 +108,7 @@ def _loss(run: Run, item: Item, fate: str, cure: Cure) -> Harm:
 
 def _removal_of(run: Run, item: Item) -> Call | None:
     if item.kind == "export":
-        # An export is a folder of plain files, whose removal the call log does not have.
-        exports = [call for call in run.calls if call.cmdlet.startswith("Export-VM")]
-        return next(reversed(exports or run.changes), None)
+        return deletion_of(item, run.calls) or next(reversed(run.changes), None)
     removals = [
         call for call in run.changes if has_effect(call, Effect.REMOVE) and not _exports(call)
     ]

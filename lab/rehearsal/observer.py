@@ -13,7 +13,7 @@ from hvlab.io.journal import JournalReader
 from lab.cluster import Cluster
 from lab.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
-from lab.rehearsal.exports import find_exports
+from lab.rehearsal.exports import find_exports, with_windows_paths
 from lab.rehearsal.pacing import SPINNING_STEP_S, Activity, Blocked, activity_of, is_at_rest
 from lab.rehearsal.run import Place, Request
 from lab.rehearsal.snapshot import COLLECTIONS, Lists, Row, Snapshot, build_snapshot
@@ -36,6 +36,7 @@ CALLS_PER_CHECK = 10
 class ClusterObserver:
     def __init__(self, cluster: Cluster, lease_s: float) -> None:
         self.cluster, self._lease_s = cluster, lease_s
+        self._drives = cluster.lab.state_dir / "drives"
         self.events: list[Row] = []
         self.vms: list[Vm] = []
         self.states: object = None
@@ -75,7 +76,9 @@ class ClusterObserver:
         if is_powering or await self.get("/jobs"):
             activity = Activity.WORKING
         events = await self.cluster.events(self.events[-1]["index"] if self.events else 0)
-        self.events += events
+        self.events += [
+            {**event, "text": with_windows_paths(event["text"], self._drives)} for event in events
+        ]
         if events or activity is Activity.WORKING:
             self._active_at = time.monotonic()
         self.states = (
@@ -97,7 +100,7 @@ class ClusterObserver:
                 tree = await self.cluster.api.get(path("vms", vm["name"], "checkpoints"))
                 checkpoints[vm["name"]] = tree["checkpoints"]
         quorum = await self.get("/quorum") or {}
-        exports = find_exports(self.cluster.lab.state_dir / "drives")
+        exports = find_exports(self._drives)
         return build_snapshot(lists, checkpoints, quorum, self._boots(), exports)
 
 

@@ -185,6 +185,7 @@ def _finding_json(explanation: Explanation) -> dict[str, Any]:
             "script": ignored.place.script,
             "line": ignored.place.line,
             "task": ignored.place.task,
+            "callers": ignored.callers,
             "message": ignored.message,
         },
         "advice": explanation.advice,

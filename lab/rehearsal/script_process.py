@@ -11,6 +11,7 @@ from pathlib import Path
 
 from cli.pwsh.io.launch import prepare
 from cli.pwsh.io.shell import Request
+from hvlab.io.journal import JournalReader
 from lab.deploy.winrm import read_password
 from lab.errors import LabError
 from lab.home import WINRM_HOST, WINRM_USER, Home, LabRecord
@@ -27,17 +28,27 @@ PIPE_BYTES = 64 * 1024
 class ScriptProcess:
     """A process in a session of its own, so that it can be killed with its children."""
 
-    def __init__(self, child: "subprocess.Popen[bytes]") -> None:
+    def __init__(self, child: "subprocess.Popen[bytes]", journal: Path) -> None:
         entry = stat(child.pid)
         assert entry is not None, "a child stays in the table until it is reaped"
         assert child.stdout is not None
         self._child, self._process = child, entry.process
+        self._journal = journal
         self.pipe = child.stdout.fileno()
         self.output = b""
 
     @property
     def exit_code(self) -> int | None:
         return self._child.poll()
+
+    def failure(self) -> int | None:
+        """Return the exit code of a script that has failed, even while its jobs still run.
+
+        Such a script had no chance to stop a job that only watches, so that job is no hang.
+        """
+        entries = JournalReader(self._journal, "failures").read()
+        codes = [entry["exit_code"] for entry in entries if entry["pid"] == self._child.pid]
+        return codes[-1] if codes else None
 
     def read_output(self) -> None:
         with contextlib.suppress(BlockingIOError):
@@ -61,7 +72,7 @@ async def running_script(
     """
     loop = asyncio.get_running_loop()
     with _start(subject, lab, node, groups, is_clean=is_clean) as child:
-        process = ScriptProcess(child)
+        process = ScriptProcess(child, lab.state_dir / "logs")
         os.set_blocking(process.pipe, False)
         loop.add_reader(process.pipe, process.read_output)
         try:

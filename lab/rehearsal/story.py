@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from hvlab.calls import Call
+from lab.rehearsal.exports import deleted_export
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.run import Run, is_about
 from lab.rehearsal.stops import vm_of
@@ -53,6 +54,7 @@ def tell(run: Run) -> list[str]:
     steps = [
         *(step for call in run.changes for step in _steps_of(run, call)),
         *_moves(run),
+        *(Step(call.at, "deleted an export") for call in run.calls if deleted_export(call)),
         *_unlogged_restarts(run),
     ]
     steps.sort(key=lambda step: step.at)

@@ -239,7 +239,8 @@ class _Trial:
             place = blocked.place if blocked else self.script.sleep_place
             hang_after_s = setup.hang_after_s_at(place)
             if is_at_rest and wait.is_hang(hang_after_s, is_out_of_time=is_out_of_time):
-                return Hang(place=place, watched_s=max(wait.blocked_s, wait.slept_s))
+                watched_s = max(wait.blocked_s, wait.slept_s)
+                return process.failure() or Hang(place=place, watched_s=watched_s)
             if is_out_of_time:
                 last = f" (its last call: {self.script.calls[-1]})" if self.script.calls else ""
                 raise OutOfTime(

@@ -307,6 +307,15 @@ def test_no_move_or_export_puts_a_disk_and_a_file_at_one_path(ps, files):
     assert state_of(ps, files) == before
 
 
+def test_failed_export_names_its_folder_as_windows_does(ps):
+    ps(r"$null = New-VM twice 1MB -NoVHD; Export-VM twice C:\Twice")
+
+    (error,) = ps.run(r"Export-VM twice C:\Twice").errors
+
+    assert r" C:\Twice\twice already exists" in error["message"]
+    ps("Remove-VM twice -Force")
+
+
 def test_move_that_its_target_refuses_leaves_the_files_where_they_are(ps):
     ps(rf"$null = New-VM big 48MB -Path {V1} -NewVHDPath {V1}\big\os.vhd -NewVHDSizeBytes 1MB")
 

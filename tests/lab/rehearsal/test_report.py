@@ -180,20 +180,39 @@ def test_every_cure_has_advice(cure):
     assert advise(replace(OUTAGE, cure=cure), "", WINDOWS).endswith(".")
 
 
+STOPS = "$ErrorActionPreference = 'Stop'"
+CAUGHT = {"caught_at": "/scripts/Tools.psm1:7"}
+
+
 @pytest.mark.parametrize(
-    ("arguments", "source", "expected"),
+    ("fields", "source", "expected"),
     [
         ({}, "", "add `-ErrorAction Stop`"),
-        ({"ErrorAction": "Ignore"}, "", "replace `-ErrorAction Ignore`"),
-        ({}, "$ErrorActionPreference = 'Stop'; try {} catch {}", "`throw` it again"),
-        ({"AsJob": True}, "", "State is Completed"),
+        ({}, f"{STOPS}; try {{}} catch {{}}", "add `-ErrorAction Stop`"),
+        ({"arguments": {"ErrorAction": "Ignore"}}, "", "replace `-ErrorAction Ignore`"),
+        (CAUGHT, STOPS, "Tools.psm1:7 takes its error"),
+        (CAUGHT, "", "Tools.psm1:7 must then end with `throw`"),
+        (CAUGHT, f"{STOPS}; $ErrorActionPreference = 'Continue'", "add `-ErrorAction Stop`"),
+        (CAUGHT | {"callers": (f"{SCRIPT}:3",)}, STOPS, "at patch.ps1:3"),
+        ({"arguments": {"AsJob": True}}, "", "State is Completed"),
         ({}, "Start-Job {}", "Receive-Job"),
+        ({}, "trap { continue }", "`trap`"),
     ],
 )
-def test_advice_fits_the_way_in_which_the_error_was_lost(arguments, source, expected):
-    ignored = replace(IGNORED, call=replace(DRAIN, arguments=arguments))
+def test_advice_fits_the_way_in_which_the_error_was_lost(fields, source, expected):
+    ignored = replace(IGNORED, call=replace(DRAIN, **fields))
 
     assert expected in advise(replace(OUTAGE, ignored=ignored), source, WINDOWS)
+
+
+def test_ignored_error_in_a_function_has_its_callers():
+    failed = replace(DRAIN, callers=("/scripts/Tools.psm1:9", f"{SCRIPT}:3"))
+    results = results_of(replace(OUTAGE, ignored=replace(IGNORED, call=failed)))
+
+    (finding,) = as_json(results)["findings"]
+
+    assert finding["ignored_error"]["callers"] == ["Tools.psm1:9", "patch.ps1:3"]
+    assert "called from patch.ps1:3" in " ".join(as_text(results).split())
 
 
 def test_story_joins_like_steps_and_counts_many_vms():

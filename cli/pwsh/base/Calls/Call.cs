@@ -32,6 +32,7 @@ sealed class Call
         this.name = name;
         boundParameters = boundArguments is Dictionary<string, object> bound ? new(bound) : null;
         Log(new() { ["cmdlet"] = name, ["arguments"] = arguments.Convert(boundArguments) as JsonObject, ["pid"] = Environment.ProcessId });
+        if (CallStack.CallersOf(place) is [_, ..] callers) Log(new() { ["callers"] = arguments.Convert(callers) });
     }
 
     /// <summary>Do the call's work, unless an armed fault prevents it. `work` is told whether its reply will be lost.</summary>
@@ -90,7 +91,12 @@ sealed class Call
         if (message != error.Message) Internals.SetMessage(error, message);
         if (hasFailed) return;
         hasFailed = true;
-        Log(new() { ["error_code"] = HvlabException.Find(error)?.Code ?? error.GetType().Name, ["error"] = CallArguments.Shorten(message) });
+        Log(new()
+        {
+            ["error_code"] = HvlabException.Find(error)?.Code ?? error.GetType().Name,
+            ["error"] = CallArguments.Shorten(message),
+            ["caught_at"] = CallStack.CatchThatGoesOn(),
+        });
     }
 
     public void NoteWrite(string request)
@@ -121,6 +127,13 @@ sealed class Call
             response = send();
         });
         return response;
+    }
+
+    /// <summary>Log what a file cmdlet or a .NET method does to the lab without a request.</summary>
+    public static void Note(Dictionary<string, object> arguments)
+    {
+        if (Internals.RunningCommand() is { } command and not HvlabCmdlet && NameOfCaller(command) is { } name)
+            new Call(name, arguments).Run(_ => { });
     }
 
     /// <summary>A file cmdlet's name, or else the member in the script's text: the JIT may have inlined that member's stack frame.</summary>

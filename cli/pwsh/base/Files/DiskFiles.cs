@@ -38,6 +38,9 @@ sealed class DiskFiles : DriveFilter
         if (Volumes.ContainsKey(path)) throw InUse(path, "It is a shared volume: use Remove-ClusterSharedVolume.");
         if (DiskAt(path, mayBeStray: true) is not { } disk) BeginChange(path);
         else Post(path, $"/vhds/delete", new { path = LocationToChange(disk) });
+        // An export is plain files, so only this entry tells a rehearsal which line has deleted it.
+        if (path.EndsWith(".json") && ExportFolder.IsManifest(SystemDrive.ToReal(path)))
+            Call.Note(new() { ["Export"] = WindowsPath.GetDirectoryName(path) });
     }
 
     public override bool Copy(string from, string to)

@@ -24,7 +24,7 @@ public static class ExportFolder
     /// <summary>Whether a configuration file is an export's. Beside a VM's own, FOLDER.json may be any file of a script.</summary>
     internal static bool HasConfiguration(string real) => Manifests(Path.GetDirectoryName(Path.GetDirectoryName(real))).Any(IsManifest);
 
-    static bool IsManifest(string file)
+    internal static bool IsManifest(string file)
     {
         try
         {

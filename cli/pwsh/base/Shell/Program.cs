@@ -46,8 +46,11 @@ static class Program
     {
         if (error != null) return report.Refuse("bad-script", error.Describe(), HvlabException.ExitUsage);
         var code = request.File == null ? runner.RunText(request.Text) : runner.RunFile(request.File, request.Text, request.Arguments);
-        // A script that has failed takes its jobs with it, as powershell.exe -File does: it has had no chance to stop them.
-        if (ScriptClock.IsShared && code == 0 && !runner.Interrupted) runner.WaitForJobs();
+        if (ScriptClock.IsShared && !runner.Interrupted)
+        {
+            if (code != 0) Journal.Append("failures", new() { ["pid"] = Environment.ProcessId, ["exit_code"] = code });
+            runner.WaitForJobs();
+        }
         if (runner.Interrupted) return report.Refuse("interrupted", "interrupted before completion", HvlabException.ExitFailed);
         return report.Finish(code);
     }

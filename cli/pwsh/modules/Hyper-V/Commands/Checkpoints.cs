@@ -153,7 +153,8 @@ public abstract class ExportVMSnapshotBody : SnapshotCmdlet
         if (!ShouldProcess(snapshot.Name, "Export-VMSnapshot")) return;
         Run(snapshot.VMName, operation =>
         {
-            var exported = Post(operation, snapshot, "export", new { folder });
+            VMSnapshot exported = null;
+            Transfer.InFolder(folder, () => exported = Post(operation, snapshot, "export", new { folder }));
             Hvlab.Windows.VMLayout.AddToExport(snapshot.Owner.Api, snapshot.Owner.Refresh(), folder, withCheckpoints: false);
             return exported;
         });

@@ -29,6 +29,21 @@ static class Transfer
         }
         Operation.RequireCompleted(transfer, $"{kind}-failed", $"The {kind} of VM {name}", name);
     }
+
+    /// <summary>The node knows only the Linux path of an export's folder, and names that in its errors.</summary>
+    public static void InFolder(string folder, Action work)
+    {
+        try
+        {
+            work();
+        }
+        catch (HvlabException error) when (SystemDrive.ToWindows(folder) != folder && error.Message.Contains(folder))
+        {
+            var shown = SystemDrive.ToWindows(folder);
+            var message = error.Message.Replace($"{folder}/", $@"{shown.TrimEnd('\\')}\").Replace(folder, shown);
+            throw new HvlabException(error.Code, message, error.Category, error.Target) { ExitCode = error.ExitCode };
+        }
+    }
 }
 
 public abstract class ExportVMBody : VMOperationCmdlet
@@ -38,14 +53,14 @@ public abstract class ExportVMBody : VMOperationCmdlet
     protected override void Process(VirtualMachine vm)
     {
         var folder = Paths.OfExport(SessionState, vm, Path);
-        Run(vm, operation =>
+        Run(vm, operation => Transfer.InFolder(folder, () =>
         {
             vm.Refresh();
             var isLive = vm.State is VMState.Running or VMState.Paused && vm.Api.Supports("live_export");
             if (isLive) ExportLive(operation, vm, folder);
             else Transfer.Follow(operation, vm.Api, vm.Api.Post($"/vms/{vm.CurrentName}/export", new { folder }), "export");
             VMLayout.AddToExport(vm.Api, vm.Refresh(), folder, withCheckpoints: !isLive);
-        });
+        }));
     }
 
     /// <summary>Export a checkpoint that is taken for the purpose, and then delete it.</summary>
@@ -182,15 +197,8 @@ sealed class Importer
         var named = Place(computer, body);
         var diskFolder = VMFolders.OfImportedDisks(api, body.Str("volume"), body.Str("name"), named[^1]);
         if (diskFolder != null) body["disk_folder"] = diskFolder;
-        try
-        {
-            Transfer.Follow(operation, api, Start(operation, computer, body), "import");
-        }
-        catch (HvlabException error) when (error.Code == "import-failed")
-        {
-            var folder = body.Str("folder"); // the node knows only its Linux path
-            throw new HvlabException(error.Code, error.Message.Replace(folder, SystemDrive.ToWindows(folder)), error.Category, error.Target);
-        }
+        var started = Start(operation, computer, body);
+        Transfer.InFolder(body.Str("folder"), () => Transfer.Follow(operation, api, started, "import"));
         var vm = Inventory.Of(api).Update(api.Get($"/vms/{body.Str("name")}"));
         if (!Copy) operation.WarnOfGap("Import-VM", $"hvlab cannot use an export in place: VM {vm.Name} was copied to {vm.Path}.");
         else
