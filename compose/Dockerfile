@@ -1,4 +1,5 @@
 # One image for all programs: docker run hvlab coordinator|agent|san ...
+# run.yaml runs the hvlab command in it.
 #
 # `docker compose up` builds it. To build it alone:
 #
@@ -25,6 +26,7 @@ RUN python3 -m venv /opt/hvlab \
 # Only what the installer imports is copied, so that most changes of the source download nothing.
 FROM dependencies AS powershell
 ARG POWERSHELL=yes
+ARG HVLAB_CONDA_MIRROR
 WORKDIR /source
 COPY cli/errors.py cli/
 COPY hvlab/_client_errors.py hvlab/

@@ -262,6 +262,7 @@ services:
         BASE: ${HVLAB_BASE:-python:3.13-slim}
         POWERSHELL: ${HVLAB_POWERSHELL:-yes}
         LINUX: ${HVLAB_LINUX:-yes}
+        HVLAB_CONDA_MIRROR: null
         HVLAB_DEBIAN_MIRROR: null
         PIP_INDEX_URL: null
         PIP_NO_INDEX: null

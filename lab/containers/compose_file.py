@@ -72,7 +72,8 @@ BUILD_ARGUMENTS = {
     "BASE": "${HVLAB_BASE:-python:3.13-slim}",
     "POWERSHELL": "${HVLAB_POWERSHELL:-yes}",
     "LINUX": "${HVLAB_LINUX:-yes}",
-    "HVLAB_DEBIAN_MIRROR": None,  # from the environment, if set
+    "HVLAB_CONDA_MIRROR": None,  # from the environment, if set
+    "HVLAB_DEBIAN_MIRROR": None,
     "PIP_INDEX_URL": None,
     "PIP_NO_INDEX": None,
 }

@@ -73,7 +73,7 @@ def build(note: Note, *, as_shipped: bool = False, powershell: bool = True) -> N
     wanted = [] if powershell else ["POWERSHELL=no"]
     if has_base_image():
         note(f"building the image on {BASE_IMAGE}")
-        _build_from_dockerfile(ROOT, [*wanted, "PIP_INDEX_URL"])
+        _build_from_dockerfile(ROOT, [*wanted, "PIP_INDEX_URL", "HVLAB_CONDA_MIRROR"])
     elif as_shipped and debian.can_bootstrap():
         note("no registry is reachable: building the image on a debootstrap base")
         with debian.offline_checkout() as context:

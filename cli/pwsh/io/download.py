@@ -1,14 +1,36 @@
 """Installs a conda package with py-rattler: `python download.py CHANNEL SPEC PREFIX [STRATEGY]`."""
 
 import asyncio
+import base64
 import os
 import sys
 import tempfile
 from pathlib import Path
-from typing import Literal, cast
+from typing import TYPE_CHECKING, Literal, cast
+from urllib.parse import unquote, urlsplit
+
+if TYPE_CHECKING:
+    from rattler import Client
+
+LOGIN_VARIABLE = "HVLAB_CONDA_LOGIN"
+"""USER:PASSWORD of the channel, as in a URL. Other users could read it in a command line."""
 
 Strategy = Literal["highest", "lowest-direct"]
 """Which of the versions that match the spec is installed."""
+
+
+def _client(channel: str) -> "Client | None":
+    """Return a client that sends the login to the channel's host, and to no other."""
+    from rattler.networking import AddHeadersMiddleware, Client, RetryMiddleware
+
+    if not (login := os.environ.get(LOGIN_VARIABLE)):
+        return None
+    headers = {"Authorization": f"Basic {base64.b64encode(unquote(login).encode()).decode()}"}
+
+    def headers_for(host: str, _path: str) -> dict[str, str] | None:
+        return headers if host == urlsplit(channel).hostname else None
+
+    return Client([RetryMiddleware(), AddHeadersMiddleware(headers_for)])
 
 
 async def download(
@@ -16,7 +38,8 @@ async def download(
 ) -> None:
     from rattler import Gateway, VirtualPackage, install, solve
 
-    gateway = Gateway(cache_dir=scratch / "repodata")
+    client = _client(channel)
+    gateway = Gateway(cache_dir=scratch / "repodata", client=client)
     records = await solve(
         [channel],
         [spec],
@@ -24,7 +47,9 @@ async def download(
         virtual_packages=VirtualPackage.detect(),
         strategy=strategy,
     )
-    await install(records, prefix, cache_dir=scratch / "packages", show_progress=False)
+    await install(
+        records, prefix, cache_dir=scratch / "packages", client=client, show_progress=False
+    )
 
 
 def main(channel: str, spec: str, prefix: str, strategy: str = "highest") -> int:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from cli.errors import CliError
 from cli.pwsh.io.cache import cache_folder, locked
+from cli.pwsh.io.download import LOGIN_VARIABLE
 
 VARIABLE = "HVLAB_PWSH"
 TESTED_VERSIONS = ("7.5", "7.6")
@@ -17,6 +18,7 @@ TESTED_VERSIONS = ("7.5", "7.6")
 
 VERSION = TESTED_VERSIONS[-1]
 CHANNEL = "conda-forge"
+MIRROR_VARIABLE = "HVLAB_CONDA_MIRROR"
 PROGRAM = "bin/pwsh"
 COMPLETE = ".complete"
 """Marks a prefix whose installation was not interrupted."""
@@ -96,21 +98,39 @@ def install(prefix: Path, environ: Mapping[str, str] = os.environ) -> Path:
     """Install PowerShell into `prefix` unless it is there, and return the program."""
     with locked(prefix):
         if not (prefix / COMPLETE).exists():
+            channel, login = _find_channel(environ)
             print(
-                f"hvlab: installing PowerShell {VERSION} from {CHANNEL} into {prefix} "
+                f"hvlab: installing PowerShell {VERSION} from {channel} into {prefix} "
                 "(once; about 90 MB to download)",
                 file=sys.stderr,
                 flush=True,
             )
-            _download(prefix, environ)
+            _download(channel, prefix, {**environ, LOGIN_VARIABLE: login})
             (prefix / COMPLETE).touch()
     return prefix / PROGRAM
 
 
-def _download(prefix: Path, environ: Mapping[str, str]) -> None:
+def _find_channel(environ: Mapping[str, str]) -> tuple[str, str]:
+    """Return conda-forge or its mirror, and apart from it the login, which is never shown."""
+    mirror = environ.get(MIRROR_VARIABLE, "").strip()
+    if not mirror:
+        return CHANNEL, ""
+    if url := re.fullmatch(r"(https?://)(?:(\S*)@)?(\S+)", mirror, re.IGNORECASE):
+        scheme, login, rest = url.groups("")
+        return scheme + rest, login
+    folder = Path(os.path.expanduser(mirror.removeprefix("file://")))  # noqa: PTH111 - Path's may raise
+    if os.path.isdir(folder):  # noqa: PTH112 - as above
+        return folder.absolute().as_uri(), ""
+    raise NoPowerShell(
+        f"{MIRROR_VARIABLE} is neither a URL nor a folder: set it to a value such as "
+        f"https://HOST/{CHANNEL}"
+    )
+
+
+def _download(channel: str, prefix: Path, environ: Mapping[str, str]) -> None:
     # In a process of its own: rattler starts threads, and the caller may be in an event loop.
     script = Path(__file__).with_name("download.py")
-    argv = [sys.executable, "-P", str(script), CHANNEL, f"powershell {VERSION}.*", str(prefix)]
+    argv = [sys.executable, "-P", str(script), channel, f"powershell {VERSION}.*", str(prefix)]
     try:
         done = subprocess.run(
             argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True,
@@ -123,8 +143,14 @@ def _download(prefix: Path, environ: Mapping[str, str]) -> None:
             return
         root_cause = done.stderr.rpartition("Caused by:")[2]
         reason = " ".join(root_cause.split()) or f"exit code {done.returncode}"
+    if "certificate" in reason:  # as behind a proxy that inspects TLS
+        remedy = "name the certificates of your company's authority in SSL_CERT_FILE"
+    elif channel == CHANNEL:
+        remedy = f"connect to the network, name a mirror of it in {MIRROR_VARIABLE}"
+    else:
+        remedy = f"check {MIRROR_VARIABLE}, which must name the folder that has noarch/ in it"
     raise NoPowerShell(
-        f"cannot install PowerShell from {CHANNEL} ({reason}): connect to the network, or {REMEDY}"
+        f"cannot install PowerShell from {channel} ({reason}): {remedy}, or {REMEDY}"
     )
 
 
