@@ -27,8 +27,10 @@ from cli.pwsh.io.install import REMEDY, find_pwsh, is_tested
 from cli.pwsh.io.trial import try_cmdlet
 from hvlab._paths import child_environment
 from lab.containers import engine
+from lab.deploy import etcd
 from lab.net.netns import rootless
 from lab.process.namespaces import missing_capabilities
+from lab.process.wsl import is_wsl
 from linux_image.io.cache import find_image
 from linux_image.io.packages import check_requirements
 from linux_image.recipe import BuildError, ImageError
@@ -38,7 +40,6 @@ from protocol.names import VhdKind
 
 PROGRAMS = (
     ("openssl", "openssl", "migrations cannot be encrypted"),
-    ("etcd", "etcd-server", "labs cannot use store: etcd or several coordinators"),
     (
         "qemu-system-x86_64",
         "qemu-system-x86",
@@ -127,12 +128,19 @@ def check_powershell() -> Check:
 
 def check_wsl(kernel_release: str, environ: Mapping[str, str]) -> list[Check]:
     """Under WSL, say which programs of the real Windows a script can run."""
-    if "microsoft" not in kernel_release.lower() and not environ.get("WSL_DISTRO_NAME"):
+    if not is_wsl(kernel_release, environ):
         return []
     detail = "hvlab runs under WSL; PowerShell scripts cannot start Windows' own programs"
     if allowed := environ.get(ALLOW_VARIABLE):
         detail += f", except those in {ALLOW_VARIABLE}: {allowed}"
     return [Check("WSL", None, cost="", remedy="", detail=detail)]
+
+
+def check_etcd() -> Check:
+    executable = etcd.installed_executable()
+    problem = None if executable else "not installed"
+    cost = "labs cannot use store: etcd or several coordinators"
+    return Check("etcd", problem, cost, etcd.INSTALL_REMEDY, executable or "")
 
 
 def check_vhdx() -> Check:
@@ -261,6 +269,7 @@ def check_machine() -> list[Check]:
         *check_linux_guests(tracking_problem is None),
         check_linux_image(),
         check_vhdx(),
+        check_etcd(),
         *(
             Check(
                 program,

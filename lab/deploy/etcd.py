@@ -1,5 +1,6 @@
 """Run an etcd cluster for a lab: one process and data directory per member, on loopback."""
 
+import os
 import shutil
 import socket
 import sys
@@ -11,6 +12,10 @@ from lab.errors import LabError
 from lab.polling import Poll
 from lab.process.procfs import Process, is_running
 
+SYSTEM_FOLDERS = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
+"""These come before the PATH, so that the etcd which wrote a kept lab's data also opens it."""
+
+INSTALL_REMEDY = "install the Debian package etcd-server, or put etcd on the PATH"
 POLL_INTERVAL_S = 0.02
 HEARTBEAT_INTERVAL_MS, ELECTION_TIMEOUT_MS = 50, 500
 """Half of etcd's defaults.
@@ -39,11 +44,18 @@ class Member:
         return f"http://{self.client}"
 
 
+def installed_executable(system_folders: str = SYSTEM_FOLDERS) -> str | None:
+    """Return the path of the system's etcd, or else of one on the PATH."""
+    folders = f"{system_folders}:{os.environ.get('PATH', os.defpath)}"
+    executable = shutil.which("etcd", path=folders)
+    return executable and str(Path(executable).absolute())
+
+
 def find_executable() -> str:
     """Return the path of etcd, or raise LabError with installation instructions."""
-    executable = shutil.which("etcd", path="/usr/local/bin:/usr/bin:/bin")
+    executable = installed_executable()
     if executable is None:
-        raise LabError("etcd is not installed: install the Debian package etcd-server")
+        raise LabError(f"etcd is not installed: {INSTALL_REMEDY}")
     return executable
 
 

@@ -5,7 +5,8 @@ import sys
 
 import pytest
 
-from lab.doctor import check_powershell, check_vhdx, check_wsl
+from lab.deploy.etcd import find_executable
+from lab.doctor import check_etcd, check_powershell, check_vhdx, check_wsl
 from tests.support.needs import needs_program, skip_without_user_namespaces
 from tests.support.pwsh import needs_pwsh
 
@@ -46,6 +47,14 @@ def test_wsl_is_reported_with_the_allowed_programs():
 def test_wsl_with_another_kernel_is_known_by_its_variable():
     assert check_wsl("6.12.0", {"WSL_DISTRO_NAME": "Debian"})
     assert not check_wsl("6.12.0", {})
+
+
+@needs_program("etcd", "etcd-server")
+def test_etcd_is_the_one_that_a_lab_starts(monkeypatch):
+    monkeypatch.setenv("PATH", "/nowhere")
+
+    assert check_etcd().problem is None
+    assert check_etcd().detail == find_executable()
 
 
 @needs_program("qemu-img", "qemu-utils")
