@@ -47,6 +47,19 @@ class Http(Transport):
                 reason = str(exc) or TIMED_OUT
                 raise NoApi(f"lost the event stream from {redact(base)}: {reason}") from exc
 
+    async def page(self, base: str, path: str) -> bytes:
+        """Return one of the server's own pages, such as /api/docs, without parsing it."""
+        async with self._connect(base, STREAM_IDLE_TIMEOUT_S) as exchange:
+            try:
+                status = await exchange.send("GET", path, {}, self._token_header(), b"")
+                content = await exchange.read_body()
+            except (OSError, h11.RemoteProtocolError) as exc:
+                reason = str(exc) or TIMED_OUT
+                raise NoApi(f"lost the connection to the API at {redact(base)}: {reason}") from exc
+        if status != 200:
+            self._parse_response(base, "GET", status, content)
+        return content
+
     @functools.cached_property
     def _tls_context(self) -> ssl.SSLContext:
         ca_file = os.environ.get(CA_VARIABLE, "").strip()

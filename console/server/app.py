@@ -13,6 +13,7 @@ from fastapi.responses import HTMLResponse, Response
 from nicegui import app, ui
 
 from cli.errors import CliError
+from cli.io.http import Http
 from cli.paths import path
 from console import dialogs, views
 from console.frame.page import Page
@@ -76,6 +77,17 @@ def serve(listener: socket.socket, settings: Settings, on_ready: Callable[[], No
         except CliError as exc:
             return refusal(404, str(exc))
         return HTMLResponse(document["html"])
+
+    @app.get("/api/docs")
+    @app.get("/api/openapi.json")
+    async def api_reference(request: Request) -> Response:
+        """A browser outside WSL, or outside a rootless lab, cannot reach the API's own address."""
+        try:
+            content = await Http().page(feeds.of("").client().url, request.url.path)
+        except CliError as exc:
+            return refusal(502, str(exc))
+        is_json = request.url.path.endswith(".json")
+        return Response(content, media_type="application/json" if is_json else "text/html")
 
     app.on_startup(on_ready)
     outer = FastAPI(openapi_url=None)

@@ -28,6 +28,7 @@ from lab.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.interrupts import cancel_on_signals
 from lab.process.procfs import boot_id
+from lab.process.wsl import is_wsl
 from protocol.io.log_rotation import old_log
 from protocol.naming import node_name, resolve
 from protocol.units import plural
@@ -344,6 +345,10 @@ def up(
     )
     if console_url:
         typer.echo(f"Console: {console_url}")
+    elif is_wsl(os.uname().release, os.environ):  # WSL forwards only 127.0.0.1
+        typer.echo(
+            "That address works only inside WSL. For a browser on Windows, run hvlab console."
+        )
     if record.endpoints:
         ports = ", ".join(
             f"{endpoint.node} on port {endpoint.port}" for endpoint in record.endpoints

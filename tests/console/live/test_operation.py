@@ -103,6 +103,7 @@ def test_login_trades_the_token_for_a_cookie(console_lab) -> None:
         "/?token=",
         "/?token=wr%C3%B6ng",
         "/report?validation=1",
+        "/api/docs",
         "/favicon.ico",
         "/_nicegui_ws/socket.io/?EIO=4&transport=polling",
     ],
