@@ -6,4 +6,5 @@ starts a lab, and `process_ops` and `faults` inject faults.
 
 In the lab of `docker compose up`, `console_service` and `bootstrap` form the cluster. `demo` is
 `make compose-demo`; most of `make compose-test` is in `lab.selftest.compose_walkthrough`.
+`folder_owner` is the entry point of compose/run.yaml, which runs a single command.
 """

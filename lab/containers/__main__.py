@@ -31,6 +31,7 @@ from lab.containers.engine import Engine
 from lab.errors import LabError
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import TERMINATION_SIGNALS, uninterrupted
+from lab.selftest.compose_commands import check_commands
 from lab.selftest.compose_walkthrough import Walkthrough, api_urls, console_url
 
 CONTAINERS = "lab.containers"
@@ -85,6 +86,7 @@ def walk(
     linux: bool = False,
 ) -> None:
     """The part of `test` that must run where the engine publishes its ports."""
+    check_commands(folder, note, build=build, powershell=powershell)
     steps = Walkthrough(folder, profiles or [], note)
     runner.run(steps.run(build=build, powershell=powershell, linux=linux))
 
@@ -112,7 +114,7 @@ def run_test(
     ] = True,
     scenarios: Annotated[bool, typer.Option(help="Run the two scenarios.")] = True,
 ) -> None:
-    """Start, use and restart the lab as a user does, and run two scenarios.
+    """Run single commands, use and restart the lab as a user does, and run two scenarios.
 
     Starts a private engine if none is running.
     """

@@ -26,7 +26,8 @@ HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""
 
 THIRD_PARTY_PROGRAMS = ("etcd", "prometheus")
-PROGRAMS = ("bash", "dirname", "grep", "install", "openssl", "sleep", *THIRD_PARTY_PROGRAMS)
+SHELL_TOOLS = ("bash", "chmod", "dirname", "grep", "install", "sleep", "tr")
+PROGRAMS = (*SHELL_TOOLS, "openssl", *THIRD_PARTY_PROGRAMS)
 """Programs that containers run besides Python; copied if installed."""
 
 BIN = Path("/usr/local/bin")
@@ -58,6 +59,14 @@ CHANGES = (
     *("USER hvlab", f"ENV PYTHONUNBUFFERED=1 PATH={HOME}/bin:{BIN}:{POWERSHELL}/bin"),
     *('ENTRYPOINT ["/opt/hvlab/bin/python", "-m"]', 'CMD ["agent", "--help"]'),
 )
+COMPILING_DOCKERFILE = """\
+FROM {tag}
+ENV XDG_CACHE_HOME=/var/cache/hvlab
+USER root
+RUN python -m cli.pwsh.io.build && chmod -R a+rwX "$XDG_CACHE_HOME"
+USER hvlab
+"""
+"""Without the compiled modules, each container of compose/run.yaml would compile them again."""
 
 
 def powershell_prefix() -> Path | None:
@@ -101,6 +110,15 @@ def make(
             _add_generated_files(tar, python)
         out.seek(0)
         run_command(["docker", "import", *changes, "-", tag], stdin=out)
+    if powershell is not None:
+        _compile_modules(tag)
+
+
+def _compile_modules(tag: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="hvlab-image-") as context:
+        dockerfile = COMPILING_DOCKERFILE.format(tag=tag)
+        Path(context, "Dockerfile").write_text(dockerfile, encoding="utf-8")
+        run_command(["docker", "build", "--network", "none", "--tag", tag, context])
 
 
 def _walk_files(folder: Path) -> Iterator[Path]:

@@ -99,10 +99,10 @@ class Walkthrough:
         self._hvlab("vm", "delete", deleted)
         kept = [row["name"] for row in await api.vms()]
         self._compose("stop")
-        _expect("the console's address after a restart", await self._up(), url)
+        expect("the console's address after a restart", await self._up(), url)
         await self._expect_vms(kept)
         after = (await api.get("/status"))["cluster_id"]
-        _expect("the cluster's id after a restart", after, before)
+        expect("the cluster's id after a restart", after, before)
         self._note(f"after stop and up, {' and '.join(kept)} run again and {deleted} stays deleted")
 
     async def _up(self, *options: str) -> str:
@@ -124,22 +124,22 @@ class Walkthrough:
 
         await until("the VMs did not start", are_online, TIMEOUT_S, POLL_INTERVAL_S)
         listed = [row["name"] for row in self._hvlab("vm", "list")]
-        _expect("the VMs", sorted(listed), sorted(names))
+        expect("the VMs", sorted(listed), sorted(names))
 
     def _check_access(self, url: str) -> None:
-        _expect("the console's answer", _http_status(url), 200)
-        _expect("the console's answer without a token", _http_status(url.partition("?")[0]), 401)
+        expect("the console's answer", _http_status(url), 200)
+        expect("the console's answer without a token", _http_status(url.partition("?")[0]), 401)
         has_token = bool(os.environ.get(TOKEN_VARIABLE))
         for api in api_urls().split(","):
             status = _http_status(f"{api}/api/v1/status")
-            _expect("the API's answer without a token", status, 401 if has_token else 200)
+            expect("the API's answer without a token", status, 401 if has_token else 200)
         ports = " ".join(project_objects("container", form="{{.Ports}}"))
-        _expect("the published addresses", set(re.findall(r"(\S+):\d+->", ports)), {"127.0.0.1"})
+        expect("the published addresses", set(re.findall(r"(\S+):\d+->", ports)), {"127.0.0.1"})
         self._note(f"the console{' and the API need' if has_token else ' needs'} a token")
 
     def _check_powershell(self) -> None:
         answer = self._hvlab("shell", "-Command", "(Get-ClusterNode | Sort-Object Name).Name")
-        _expect("the nodes in PowerShell", answer["output"], sorted(self._nodes))
+        expect("the nodes in PowerShell", answer["output"], sorted(self._nodes))
         self._note("hvlab shell runs PowerShell")
 
     def _check_linux_guest(self) -> None:
@@ -156,14 +156,14 @@ class Walkthrough:
             assert ssh.stdin is not None
             assert ssh.stdout is not None
             print("kept=21; echo ready", file=ssh.stdin, flush=True)
-            _expect("the answer by ssh", "ready\n" in ssh.stdout, True)
+            expect("the answer by ssh", "ready\n" in ssh.stdout, True)
             moved: Attempt = self._hvlab("migrate", vm, "--verify", "full")
-            _expect("the migration", (moved["outcome"], moved["verified"]), ("completed", True))
+            expect("the migration", (moved["outcome"], moved["verified"]), ("completed", True))
             answer, _ = ssh.communicate("echo $((kept * 2))\n", TIMEOUT_S)
-            _expect("the same shell's answer", answer, "42\n")
+            expect("the same shell's answer", answer, "42\n")
         with open_session("console") as serial:
             answer, _ = serial.communicate("echo on-$(hostname)\n", TIMEOUT_S)
-            _expect("an answer on the serial console", f"on-{vm}" in answer, True)
+            expect("an answer on the serial console", f"on-{vm}" in answer, True)
         self._hvlab("vm", "stop", vm)
         self._hvlab("vm", "delete", vm)
         self._note(f"a Linux guest migrated to {moved['target']} under an open ssh session")
@@ -183,6 +183,6 @@ def _http_status(url: str) -> int:
         raise LabError(f"cannot open {url.partition('?')[0]}: {exc}") from exc
 
 
-def _expect(what: str, actual: object, expected: object) -> None:
+def expect(what: str, actual: object, expected: object) -> None:
     if actual != expected:
         raise LabError(f"{what}: expected {expected}, but found {actual}")

@@ -39,4 +39,5 @@ def test_compose_lab_starts_passes_its_demo_and_is_removed(option) -> None:
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert "the console and the API need a token" in done.stdout
+    assert "owned by the user" in done.stdout
     assert "all checks passed" in done.stdout

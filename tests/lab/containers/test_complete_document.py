@@ -51,6 +51,15 @@ def test_first_service_builds_the_image_and_no_other_pulls_it(name):
     assert {service["pull_policy"] for service in others} == {"never"}
 
 
+def test_single_commands_use_the_labs_image_and_have_no_network():
+    (service,) = yaml.safe_load((ROOT / "compose/run.yaml").read_text())["services"].values()
+    first, *_ = complete_document(SHIPPED, "..")["services"].values()
+
+    assert service["image"] == first["image"]
+    assert service["build"] == first["build"]
+    assert service["network_mode"] == "none"
+
+
 def test_every_subnet_has_a_variable_that_replaces_all_of_its_addresses():
     defaults = dict(re.findall(r"^#(\w+_PREFIX)=(.*)", (ROOT / "compose/.env").read_text(), re.M))
     moved = {name: f"172.30.{number}" for number, name in enumerate(defaults)}
