@@ -13,7 +13,7 @@ COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 PYTEST := PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder
 
 .PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands model soak clean compose-up compose-demo compose-test compose-down
+	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands install-test model soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
 
@@ -98,6 +98,9 @@ chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check di
 console-commands: $(INSTALLED) bytecode ## run the PowerShell and hvlab commands that the console shows for each action
 	@HVLAB_ALL_SHOWN_COMMANDS=1 .venv/bin/python -m pytest -v tests/console/live/test_shown_commands.py
 
+install-test: $(INSTALLED) ## install hvlab with pip, pipx and uv, and rehearse with each; needs a package index
+	@HVLAB_ALL_INSTALLERS=1 .venv/bin/python -m pytest -v tests/live/test_ways_in.py
+
 model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life of VMs and disks, in three labs at a time
 	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) .venv/bin/python -m pytest -v -rA -n 3 \
 		--dist load --maxschedchunk 1 tests/live/model/test_random_steps.py
@@ -166,7 +169,7 @@ compose-up: $(INSTALLED) ## start the container lab of compose/ and form its clu
 compose-demo: $(INSTALLED) ## in the container lab: migrate a VM, cut a network, kill a node
 	@.venv/bin/python -m lab.containers demo
 
-compose-test: $(INSTALLED) ## run docker compose up as a user does, test the lab, remove it; installs Docker as root on Debian
+compose-test: $(INSTALLED) ## rehearse in a container, run docker compose up, test the lab, remove it; installs Docker as root on Debian
 	@PATH="$$PATH:/usr/sbin:/sbin" .venv/bin/python -m lab.containers test --as-shipped $(PROFILES)
 
 compose-down: $(INSTALLED) ## stop the containers and remove their networks and volumes

@@ -11,7 +11,7 @@ def main() -> None:
         system = {"win32": "Windows", "darwin": "macOS"}.get(sys.platform, sys.platform)
         sys.exit(
             f"error: hvlab needs Linux, but this is {system}. Use a Linux VM or WSL 2, "
-            "or run the lab in containers: see compose/README.md."
+            "or Docker: see docs/how-to/install.md."
         )
     sys.path.insert(0, str(ROOT))
     from lab.start import main as run
