@@ -1,0 +1,5 @@
+name: c1
+personality: 2012r2
+networks: {management: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}, node3: {memory: 1GiB}}
+vms: {vm1: {memory: 8MiB, node: node2}}
