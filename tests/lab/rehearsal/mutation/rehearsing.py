@@ -19,7 +19,7 @@ def rehearse(name: str, folder: Path, *options: str) -> str:
     folder.mkdir(parents=True, exist_ok=True)
     file = folder / f"{script}.ps1"
     file.write_text(TEXTS[name])
-    command = [sys.executable, "-P", "-m", "hvlab", "rehearse", file.name, *options]
+    command = [str(Path(sys.executable).with_name("hvlab")), "rehearse", file.name, *options]
     command += ["--topology", str(SCRIPTS / f"{script}.yaml")]
     if (setup := SCRIPTS / f"{script}.setup.ps1").exists():
         command += ["--setup", str(setup)]
