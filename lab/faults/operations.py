@@ -6,6 +6,7 @@ import contextlib
 from dataclasses import dataclass, field
 from typing import ClassVar
 
+from agent.vm.io.staging import PREFIX as STAGING_PREFIX
 from cli.errors import Inconclusive, UsageError
 from lab.faults.breakpoints import BOOT, CALL, Hit, Reply, listening
 from lab.faults.interface import Fault, wait_for_effect
@@ -154,8 +155,19 @@ class JobFails(OperationFault):
     kind: JobKind | None = None
     """Fail only the jobs of this kind."""
 
+    leaves_remains: bool = False
+    """Leave a file in the folder of a failed export. A script must not rely on a clean-up."""
+
     async def on_hit(self, hit: Hit) -> Reply:
-        return await super().on_hit(hit) if self.kind in (None, hit.get("kind")) else None
+        reply = await super().on_hit(hit) if self.kind in (None, hit.get("kind")) else None
+        if reply and self.leaves_remains and hit["kind"] == "export":
+            await asyncio.to_thread(self._leave_remains)
+        return reply
+
+    def _leave_remains(self) -> None:
+        with contextlib.suppress(OSError):  # a job of the script may be deleting a folder
+            for staging in (self.lab.state_dir / "drives").rglob(f"{STAGING_PREFIX}*"):
+                staging.with_name("incomplete.tmp").touch()
 
     async def reply(self) -> Reply:
         return {"fails": "The request could not be performed because of an I/O device error."}

@@ -56,13 +56,19 @@ class NodePower:
         had_quorum = await self._has_quorum()
         await self.shut_down()
         await asyncio.sleep(OFF_S)
-        await self._pass_boot_breakpoint()
+        if (await self._pass_boot_breakpoint()).get("without_service"):
+            await self._start_without_service()
+            return
         await self.start()
         if had_quorum:
             async for _ in Poll(QUORUM_TIMEOUT_S, POLL_INTERVAL_S):
                 if await self._has_quorum():
                     break
             await self._wait_until_back()
+
+    async def _start_without_service(self) -> None:
+        await operations_for(self.record)["restart"](self.record, self.node, False)
+        await until(f"{self.node} did not start", self._answers, BOOT_TIMEOUT_S, POLL_INTERVAL_S)
 
     async def _wait_until_back(self) -> None:
         await until(f"{self.node} did not start", self._is_back, BOOT_TIMEOUT_S, POLL_INTERVAL_S)
@@ -73,8 +79,8 @@ class NodePower:
                 return bool((await cluster.get("/cluster"))["has_quorum"])
         return False
 
-    async def _pass_boot_breakpoint(self) -> None:
-        """Wait for as long as the fault `stays-down` holds the node."""
+    async def _pass_boot_breakpoint(self) -> dict[str, Any]:
+        """Wait for as long as the fault `stays-down` holds the node. Return a fault's reply."""
         hit = {"point": BOOT, "node": self.node}
         folder = self.record.state_dir / FOLDER
         # Not asyncio.to_thread, whose thread would keep the process from ending on Ctrl-C.
@@ -87,6 +93,7 @@ class NodePower:
                 break
         if replies[0].get("unanswered"):
             raise LabError(f"{self.node} did not boot: start it with hvlab power on {self.node}")
+        return replies[0]
 
     async def _cluster(self) -> Client | None:
         for row in await self.lab.get("/clusters"):
@@ -117,9 +124,15 @@ class NodePower:
                 if row["stopped"]:
                     await cluster.post(path("nodes", self.node, "start"))
 
+    async def _answers(self) -> bool | None:
+        with contextlib.suppress(CliError):
+            if any(row["node"] == self.node for row in await self.lab.get("/installations")):
+                return True
+        return None
+
     async def _is_back(self) -> bool | None:
         with contextlib.suppress(CliError):
-            if not any(row["node"] == self.node for row in await self.lab.get("/installations")):
+            if not await self._answers():
                 return None
             cluster = await self._cluster()
             if cluster is None or not (await cluster.get("/cluster"))["has_quorum"]:

@@ -57,6 +57,10 @@ ADVICE = {
         "Leave the newest out of what you delete, as with "
         "`Sort-Object CreationTime -Descending | Select-Object -Skip 1`."
     ),
+    Cure.SKIP_INCOMPLETE: (
+        "What a failed export has left counts as a backup in the next run. Export into a folder "
+        "that the rotation ignores, and give it its final name only after the export has succeeded."
+    ),
     Cure.CHECK_RESULT: (
         "Wait for the work to end, read the state that it should have reached, and throw or "
         "`exit 1` if that does not hold."

@@ -35,6 +35,7 @@ class Cure(enum.Enum):
     CHECK_USE = enum.auto()
     DELETE_LAST = enum.auto()
     KEEP_NEWEST = enum.auto()
+    SKIP_INCOMPLETE = enum.auto()
     CHECK_RESULT = enum.auto()
     SET_DEADLINE = enum.auto()
     UNDO = enum.auto()

@@ -22,14 +22,6 @@ from protocol.event_ids import EventId
 NAMED_MAX = 5
 """A consequence names this many differences, and counts the others."""
 
-CURES_OF_A_RERUN = {
-    Cure.CHECK_RESULT: Cure.REMEMBER_STATE,
-    Cure.START_AGAIN: Cure.REMEMBER_STATE,
-    Cure.UNDO: Cure.REMEMBER_STATE,
-    Cure.RESUME_NODE: Cure.FINISH_EARLIER_RUN,
-}
-"""No check and no `finally` block runs in a script that is killed. Its next run must make good."""
-
 
 def find_disturbance(run: Run) -> str:
     """Return what went wrong in the lab that neither fault nor script explains, or "".
@@ -139,8 +131,8 @@ def _finding(clean: Run, case: Case | None, run: Run, harms: list[Harm]) -> Find
     consequence = _ending(run, first.code) + "; ".join(texts[:NAMED_MAX]) + more
     node = next(iter(first.call.nodes), "") if first.call else ""
     finding = Finding(first.code, run.place_of(first.call), consequence, first.cure, node=node)
-    if case is not None and case.script_runs > 1 and first.cure in CURES_OF_A_RERUN:
-        return replace(finding, cure=CURES_OF_A_RERUN[first.cure])
+    if case is not None and first.cure in case.cures:
+        return replace(finding, cure=case.cures[first.cure])
     if finding.is_warning:
         return replace(finding, cure=Cure.RUN_ELSEWHERE) if run.died_with_node else finding
     if first.code is Code.FALSE_SUCCESS:

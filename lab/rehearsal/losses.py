@@ -8,6 +8,7 @@ from math import inf
 from hvlab.calls import Call
 from lab.rehearsal.exports import deletion_of
 from lab.rehearsal.findings import Code, Cure, Harm
+from lab.rehearsal.rotations import find_lost_renewals
 from lab.rehearsal.run import Run, is_about
 from lab.rehearsal.snapshot import Item
 from lab.rehearsal.writes import Effect, has_effect
@@ -35,6 +36,7 @@ def find_losses(run: Run) -> Iterator[Harm]:
         )
         if is_renewed and item.vm in run.after.vms and not remaining[item.kind, item.vm]:
             yield _loss(run, item, "is gone, and so is the new one", Cure.KEEP_NEWEST)
+    yield from find_lost_renewals(run, exported)
 
 
 def compare_losses(clean: Run, run: Run) -> Iterator[Harm]:

@@ -21,7 +21,7 @@ def find_outages(
     failed calls, with the requests that they would have sent.
     """
     stops = find_stops(run)
-    for loss in run.events_of(EventId.QUORUM_LOST)[:1]:
+    for loss in _quorum_losses(run)[:1]:
         if _script_took_vote(run, loss) and not _is_orderly_shutdown(run, loss, stops, failed):
             yield _quorum_harm(run, loss)
         # Without quorum every VM stops, which says nothing new.
@@ -37,6 +37,16 @@ def find_outages(
 
 
 # ---- quorum
+
+
+def _quorum_losses(run: Run) -> list[Row]:
+    """A run in which the last node goes off may end before the loss is in the event log."""
+    losses = run.events_of(EventId.QUORUM_LOST)
+    was_up = any(node.is_up for node in run.before.nodes.values())
+    is_off = bool(run.after.nodes) and not any(node.boot for node in run.after.nodes.values())
+    if not losses and was_up and is_off and not run.events_of(EventId.CLUSTER_STOPPED):
+        return [{"at": run.began_at + run.seconds, "node": None, "vm": None}]
+    return losses
 
 
 def _script_took_vote(run: Run, loss: Row) -> bool:
@@ -60,8 +70,12 @@ def _is_orderly_shutdown(run: Run, loss: Row, stops: list[Stop], failed: Collect
     A shutdown on battery rightly turns the hosts off even if Stop-Cluster has failed.
     """
     at = loss["at"]
+    # `Stop-Computer; Stop-Cluster` asks too late, even if the loss is noticed later still.
+    cause = _last_node_stop(run, loss)
     has_asked = any(
-        call.at < at and has_effect(call, Effect.STOP_CLUSTER) for call in (*run.calls, *failed)
+        call.at < at and (call.result == "ok" or cause is None or call.at <= cause.at)
+        for call in (*run.calls, *failed)
+        if has_effect(call, Effect.STOP_CLUSTER)
     )
     running = {name for name, vm in run.before.vms.items() if vm.is_running}
     stopped = {stop.vm for stop in stops if stop.event["at"] < at < stop.ended_at}

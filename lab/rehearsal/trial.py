@@ -133,7 +133,8 @@ class _Trial:
             await self.injector.verify()
             for _ in range(script_runs - 1):
                 if self.case is not None:
-                    self.output += "\n(hvlab killed the script here, and ran it again)\n"
+                    await self.injector.disarm()
+                    self.output += "\n(the first run ended here, and hvlab ran the script again)\n"
                 ending = await self._execute()
         except OutOfTime as error:  # the harm that it has done so far still counts
             ending = error

@@ -4,11 +4,12 @@ import re
 import sys
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Self
+from typing import ClassVar, Self
 
 from hvlab.calls import Call
 from lab.rehearsal.faults.case import Case, Excuses, file_name
 from lab.rehearsal.faults.injector import Injector
+from lab.rehearsal.findings import Cure
 from lab.rehearsal.run import Run
 
 FOREVER = sys.maxsize
@@ -127,6 +128,13 @@ class Interrupted(AtChange):
     summary = "the script is killed after {call}, and run again"
     advice = "Make the script idempotent: it must cope with what a run that was killed has left."
     script_runs = 2
+    # No check and no `finally` block runs in a script that is killed. Its next run must make good.
+    cures: ClassVar = {
+        Cure.CHECK_RESULT: Cure.REMEMBER_STATE,
+        Cure.START_AGAIN: Cure.REMEMBER_STATE,
+        Cure.UNDO: Cure.REMEMBER_STATE,
+        Cure.RESUME_NODE: Cure.FINISH_EARLIER_RUN,
+    }
 
     async def arm(self, injector: Injector) -> None:
         assert self.trigger is not None

@@ -1,7 +1,7 @@
 """The base class of a rehearsal's faults. An instance is one case: a fault at one place."""
 
 import abc
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import PureWindowsPath
 from typing import ClassVar, Self
@@ -9,6 +9,7 @@ from typing import ClassVar, Self
 from hvlab.calls import Call
 from lab.faults.armed import Trigger
 from lab.rehearsal.faults.injector import Injector
+from lab.rehearsal.findings import Cure
 from lab.rehearsal.run import Run
 from lab.topology.topology import Topology
 from protocol.event_ids import EventId
@@ -62,7 +63,10 @@ class Case(abc.ABC):
     """Whether a case runs only by name, or because another case's run has shown that it fits."""
 
     script_runs: ClassVar[int] = 1
-    """How often the script is started on the case's lab."""
+    """How often the script is started on the case's lab. The fault is only in the first run."""
+
+    cures: ClassVar[Mapping[Cure, Cure]] = {}
+    """What cures a harm under this fault, in place of its usual cure."""
 
     call: Call | None = None
     """The call of the clean run that the fault is armed for. None if the fault is there at once."""

@@ -4,12 +4,14 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from cli.errors import Inconclusive
+from cli.errors import CliError, Inconclusive
+from cli.paths import path
 from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.faults.armed import ArmedFault, Trigger, armed, on_trigger
-from lab.faults.breakpoints import Hit
+from lab.faults.breakpoints import BOOT, Hit, Reply, listening
 from lab.topology.topology import Topology
+from protocol.naming import same_name
 
 
 class Unfit(LabError):
@@ -29,7 +31,8 @@ class Injector:
     kill_script: Callable[[Hit], Awaitable[None]]
 
     _armed: ArmedFault | None = None
-    _is_kill_pending: bool = False
+    _miss: str = ""
+    """Why a fault that is not of `LIVE_FAULTS` has had no effect so far."""
 
     async def arm(
         self, name: str, target: str, trigger: Trigger | None, **parameters: object
@@ -41,16 +44,38 @@ class Injector:
 
     async def kill_script_at(self, trigger: Trigger) -> None:
         async def kill(hit: Hit) -> None:
-            self._is_kill_pending = False
+            self._miss = ""
             await self.kill_script(hit)
 
-        self._is_kill_pending = True
+        self._miss = "the script did not make that call this time"
         await self.resources.enter_async_context(on_trigger(self.cluster.lab, trigger, kill))
+
+    async def boot_without_service(self, node: str) -> None:
+        """Let a node return from its restarts with its cluster service stopped."""
+
+        async def stop_service(hit: Hit) -> Reply:
+            if not same_name(hit["node"], node):
+                return None
+            try:
+                await self.cluster.api.post(path("nodes", node, "stop"))
+            except CliError as error:
+                self._miss = f"the cluster service of {node} could not be kept stopped: {error}"
+                return None
+            self._miss = ""
+            return {"without_service": True}
+
+        self._miss = f"the script did not restart {node} this time"
+        await self.resources.enter_async_context(listening(self.cluster.lab, [BOOT], stop_service))
+
+    async def disarm(self) -> None:
+        """Let the script's next run meet no fault. What the fault has done stays."""
+        if self._armed is not None:
+            await self._armed.end(heals=False)
 
     async def verify(self) -> None:
         """Raise Inconclusive unless the fault has had its effect."""
-        if self._is_kill_pending:
-            raise Inconclusive("the script did not make that call this time")
+        if self._miss:
+            raise Inconclusive(self._miss)
         if self._armed is not None:
             await self._armed.verify()
 

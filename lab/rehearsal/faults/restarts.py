@@ -1,13 +1,14 @@
-"""The fault of a restart: the node does not come back."""
+"""The faults of a restart: the node does not come back, or its cluster service does not."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Self
 
 from hvlab.calls import Call
-from lab.rehearsal.faults.case import Case
+from lab.rehearsal.faults.case import Case, Excuses
 from lab.rehearsal.faults.injector import Injector
-from lab.rehearsal.run import Run
-from lab.rehearsal.writes import Effect, targets_of
+from lab.rehearsal.run import NODE_STOPS, Run
+from lab.rehearsal.writes import Effect, has_effect, targets_of
 
 
 def was_restarted(run: Run, node: str) -> bool:
@@ -40,3 +41,29 @@ class StaysDown(Case):
     @property
     def held_node(self) -> str:
         return self.node
+
+
+class NoRejoin(Case):
+    """`Restart-Computer -Wait` returns once Windows answers, whatever the cluster service does."""
+
+    fault = "no-rejoin"
+    summary = "{case.node} boots after {call}, but its cluster service does not start"
+    advice = "Wait with a deadline until Get-ClusterNode shows the node as Up or Paused."
+    unfit = "after a restart the script neither reads the cluster's nodes nor stops another one"
+
+    @classmethod
+    def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
+        nodes = targets_of(call, Effect.RESTART_NODE)
+        if nodes and any(
+            later.cmdlet == "Get-ClusterNode" or has_effect(later, *NODE_STOPS)
+            for later in clean.calls
+            if later.at > call.at
+        ):
+            yield cls(call=call, node=nodes[0])
+
+    async def arm(self, injector: Injector) -> None:
+        await injector.boot_without_service(self.node)
+
+    def excuses(self, clean: Run, run: Run) -> Excuses:
+        excuses = super().excuses(clean, run)
+        return replace(excuses, nodes=excuses.nodes | {self.node})

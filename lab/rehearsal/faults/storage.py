@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Self
+from typing import ClassVar, Self
 
 from hvlab.calls import Call
 from lab.rehearsal.faults.case import Case, Excuses
 from lab.rehearsal.faults.injector import Injector, Unfit
+from lab.rehearsal.findings import Cure
 from lab.rehearsal.run import Run
 from lab.rehearsal.writes import Effect, has_effect
 from protocol.api.vms import Vm
@@ -42,7 +43,24 @@ class JobFails(Case):
                 return
 
     async def arm(self, injector: Injector) -> None:
-        await injector.arm("job-fails", "", self.trigger, kind=self.kind)
+        await injector.arm("job-fails", "", self.trigger, kind=self.kind, leaves_remains=True)
+
+
+class ExportFailsOnce(JobFails):
+    """A nightly backup may report a failure, and yet count its remains as a backup next time."""
+
+    fault = "export-fails-once"
+    summary = "the export of {call} fails, and the script is run again"
+    unfit = "the script does not replace older exports"
+    script_runs = 2
+    cures: ClassVar = {Cure.DELETE_LAST: Cure.SKIP_INCOMPLETE}
+
+    @classmethod
+    def at_call(cls, clean: Run, call: Call) -> Iterator[Self]:
+        if has_effect(call, Effect.EXPORT) and any(
+            item.kind == "export" for item in clean.before.items_not_in(clean.after)
+        ):
+            yield cls(call=call)
 
 
 class VolumeFull(Case):

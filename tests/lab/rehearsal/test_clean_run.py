@@ -161,3 +161,26 @@ def test_export_is_found_on_the_drives_and_keeps_its_identity_when_renamed(tmp_p
 
     assert str(export) == r"export C:\ClusterStorage\Volume1\Backup of vm1"
     assert renamed.identity == export.identity
+
+
+@pytest.mark.parametrize(("asked_at", "expected"), [(2.8, []), (3.2, ["outage@patch.ps1:3"])])
+def test_stop_of_the_cluster_excuses_lost_quorum_only_before_the_hosts_go_off(asked_at, expected):
+    stop_cluster = call(asked_at, "Stop-Cluster", "POST /cluster/stop", result="failed")
+    calls = [STOP, stop_cluster, call(3, "Stop-Computer", "POWER /nodes/node2/off")]
+    events = [event(2.2, 1204, "node2", "vm1"), event(4, 1177)]
+    after = cluster(node1=DOWN, node2=DOWN, node3=DOWN)
+
+    clean = run(after, calls=sorted(calls, key=lambda call: call.at), events=events)
+
+    assert [finding.name for finding in judge_clean(clean)] == expected
+
+
+@pytest.mark.parametrize(
+    ("events", "expected"),
+    [([], [("outage", 2, Cure.STOP_CLUSTER_FIRST)]), ([event(1, 9132)], [])],
+)
+def test_running_cluster_has_lost_quorum_once_all_its_hosts_are_off(events, expected):
+    calls = [call(2, "Stop-Computer", "POWER /nodes/node2/off")]
+    after = cluster(node1=DOWN, node2=DOWN, node3=DOWN)
+
+    assert findings(run(after, calls=calls, events=events)) == expected

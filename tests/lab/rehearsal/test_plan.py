@@ -125,3 +125,17 @@ def test_node_that_runs_the_script_is_never_taken_down():
 
 def test_restart_by_a_program_is_tried_too():
     assert "stays-down@node2" in names(replace(PATCHED, calls=[DRAIN]))
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        (call(3, "Resume-ClusterNode", "POST /nodes/node2/resume"), set()),
+        (call(3, "Get-ClusterNode"), {"no-rejoin@Restart-Computer:2"}),
+        (call(3, "Stop-Computer", "POWER /nodes/node3/off"), {"no-rejoin@Restart-Computer:2"}),
+    ],
+)
+def test_node_fails_to_rejoin_only_if_the_script_relies_on_it(later, expected):
+    calls = [call(1, "Get-ClusterNode"), RESTART, later]
+
+    assert names(replace(PATCHED, calls=calls), "no-rejoin") == expected
