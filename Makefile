@@ -13,7 +13,7 @@ COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 PYTEST := PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder
 
 .PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands install-test model soak clean compose-up compose-demo compose-test compose-down
+	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands install-test model rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
 
@@ -104,6 +104,9 @@ install-test: $(INSTALLED) ## install hvlab with pip, pipx and uv, and rehearse 
 model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life of VMs and disks, in three labs at a time
 	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) .venv/bin/python -m pytest -v -rA -n 3 \
 		--dist load --maxschedchunk 1 tests/live/model/test_random_steps.py
+
+rehearse-mutants: $(INSTALLED) bytecode ## rehearse six careful scripts and their mutants, and count the misses; RESUME=1 goes on after a stop
+	@.venv/bin/python -m tests.lab.rehearsal.mutation $(if $(RESUME),--resume)
 
 MINUTES ?= 60
 

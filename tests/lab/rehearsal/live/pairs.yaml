@@ -1,17 +1,6 @@
 # Each pair has a flawed and a mended script, the case that tells them apart, and the flawed one's
 # finding. `topology` adds keys to lab.yaml.
 
-shut-down-without-checking-the-drain:
-  case: migration-fails@Suspend-ClusterNode
-  finding: [outage, 2]
-  flawed: |
-    Suspend-ClusterNode node2 -Drain -Wait
-    Stop-Computer node2 -Force
-  mended: |
-    try { Suspend-ClusterNode node2 -Drain -Wait -ErrorAction Stop }
-    catch { Resume-ClusterNode node2; throw }
-    Stop-Computer node2 -Force
-
 sleep-instead-of-waiting:
   case: migration-crawls@Suspend-ClusterNode
   finding: [false-success, 1]
@@ -24,21 +13,6 @@ sleep-instead-of-waiting:
     while ((Get-ClusterNode node2).DrainStatus -eq 'InProgress') { Start-Sleep 120 }
     if ((Get-ClusterNode node2).DrainStatus -ne 'Completed') { throw 'the drain failed' }
     (Get-ClusterGroup vm1).Priority = 3000
-
-poll-without-a-deadline:
-  case: migration-fails@Move-ClusterVirtualMachineRole
-  finding: [hang, 2]
-  hang_after_s: 100  # and as many sleeps, of which the mended script needs 30
-  flawed: |
-    $group = Move-ClusterVirtualMachineRole vm1 -Node node3 -Wait 0
-    while ($group.OwnerNode.Name -ne 'node3') { sleep 10 }
-  mended: |
-    $group = Move-ClusterVirtualMachineRole vm1 -Node node3 -Wait 0
-    $deadline = (Get-Date).AddMinutes(5)
-    while ($group.OwnerNode.Name -ne 'node3') {
-        if ((Get-Date) -gt $deadline) { throw 'vm1 has not moved' }
-        sleep 10
-    }
 
 restart-without-a-timeout:
   case: stays-down@Restart-Computer

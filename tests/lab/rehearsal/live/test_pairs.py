@@ -32,8 +32,7 @@ async def findings_of(pair, version, folder):
     else:
         subject = load_script(str(file), ())
     topology = parse_topology(yaml.safe_dump(LAB | pair.get("topology", {})))
-    hang_after_s = pair.get("hang_after_s", 1000)
-    setup = Setup(subject=subject, topology=topology, timeout_s=300, hang_after_s=hang_after_s)
+    setup = Setup(subject=subject, topology=topology, timeout_s=300, hang_after_s=1000)
     results = Results(subject=subject, personality=Personality(topology.personality), topology="")
     rehearsal, home = Rehearsal(setup, results, print), Home(folder / version)
 

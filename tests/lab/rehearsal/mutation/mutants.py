@@ -4,9 +4,8 @@ The rules read lines, so a script has one statement on a line, indents its block
 in lower case, and puts positional arguments first.
 """
 
-import hashlib
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -34,12 +33,6 @@ def derive_mutants(script: str, text: str) -> list[Mutant]:
         Mutant(f"{script}:{index + 1}:{change}", "".join(mutated))
         for index, change, mutated in sorted(changes)
     ]
-
-
-def draw(mutants: Sequence[Mutant], count: int) -> list[Mutant]:
-    """Return those whose names have the lowest hashes, so that nobody picks them."""
-    by_hash = sorted(mutants, key=lambda mutant: hashlib.sha256(mutant.name.encode()).digest())
-    return [mutant for mutant in mutants if mutant in by_hash[:count]]
 
 
 Change = tuple[int, str, list[str]]
