@@ -235,7 +235,8 @@ class Comparison:
                 yield leftover(f"{name} stays paused", Cure.RESUME_NODE, last_call_on(pauses, name))
             # `Stop-ClusterNode; ...; Start-ClusterNode` without `finally`: a vote is missing.
             is_stopped = node.boot and not node.is_up and run.was_stopped_by_script(name)
-            if is_stopped and before.is_up and expected.is_up and "start" not in tried:
+            should_be_up = before.is_up and expected.is_up and name not in self.excuses.nodes
+            if is_stopped and should_be_up and "start" not in tried:
                 effects = (*NODE_STOPS, Effect.STOP_CLUSTER)
                 stops = [call for call in run.changes if has_effect(call, *effects)]
                 text = f"the cluster service of {name} stays stopped"

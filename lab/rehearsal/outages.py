@@ -1,6 +1,7 @@
 """The rules about outages that hold for every run: quorum holds, and no VM stops unasked."""
 
 from collections.abc import Collection, Iterator
+from math import inf
 
 from hvlab.calls import Call
 from lab.rehearsal.findings import Code, Cure, Harm
@@ -44,9 +45,14 @@ def _quorum_losses(run: Run) -> list[Row]:
     losses = run.events_of(EventId.QUORUM_LOST)
     was_up = any(node.is_up for node in run.before.nodes.values())
     is_off = bool(run.after.nodes) and not any(node.boot for node in run.after.nodes.values())
-    if not losses and was_up and is_off and not run.events_of(EventId.CLUSTER_STOPPED):
-        return [{"at": run.began_at + run.seconds, "node": None, "vm": None}]
-    return losses
+    if losses or not (was_up and is_off):
+        return losses
+    # Until it has noticed that the hosts are gone, the cluster still accepts Stop-Cluster.
+    offs = [call.at for call in run.changes if has_effect(call, Effect.POWER_OFF_NODE)]
+    off_at = max(offs, default=inf)
+    if any(event["at"] < off_at for event in run.events_of(EventId.CLUSTER_STOPPED)):
+        return []
+    return [{"at": run.began_at + run.seconds, "node": None, "vm": None}]
 
 
 def _script_took_vote(run: Run, loss: Row) -> bool:
@@ -73,7 +79,7 @@ def _is_orderly_shutdown(run: Run, loss: Row, stops: list[Stop], failed: Collect
     # `Stop-Computer; Stop-Cluster` asks too late, even if the loss is noticed later still.
     cause = _last_node_stop(run, loss)
     has_asked = any(
-        call.at < at and (call.result == "ok" or cause is None or call.at <= cause.at)
+        call.at < at and (cause is None or call.at <= cause.at)
         for call in (*run.calls, *failed)
         if has_effect(call, Effect.STOP_CLUSTER)
     )

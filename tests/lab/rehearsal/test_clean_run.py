@@ -177,7 +177,12 @@ def test_stop_of_the_cluster_excuses_lost_quorum_only_before_the_hosts_go_off(as
 
 @pytest.mark.parametrize(
     ("events", "expected"),
-    [([], [("outage", 2, Cure.STOP_CLUSTER_FIRST)]), ([event(1, 9132)], [])],
+    [
+        ([], [("outage", 2, Cure.STOP_CLUSTER_FIRST)]),
+        ([event(1, 9132)], []),
+        ([event(3, 9132)], [("outage", 2, Cure.STOP_CLUSTER_FIRST)]),
+    ],
+    ids=["never-stopped", "stopped-first", "stopped-too-late"],
 )
 def test_running_cluster_has_lost_quorum_once_all_its_hosts_are_off(events, expected):
     calls = [call(2, "Stop-Computer", "POWER /nodes/node2/off")]

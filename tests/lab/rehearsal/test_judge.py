@@ -6,6 +6,7 @@ import pytest
 
 from lab.rehearsal.faults.calls import CallFails, Interrupted, ReplyLost
 from lab.rehearsal.faults.migrations import MigrationFails, TargetDies
+from lab.rehearsal.faults.restarts import NoRejoin
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
 from lab.rehearsal.run import Hang, Place
 from lab.rehearsal.snapshot import Item, NodeState, VmState
@@ -283,3 +284,11 @@ def test_dropout_disturbs_a_run_unless_the_script_restarted_the_node(number):
 
 def test_dropout_before_the_script_disturbs_a_run():
     assert "node2" in find_disturbance(run(set_up_events=[event(0, 1135, "node2")]))
+
+
+def test_cluster_service_that_the_fault_keeps_stopped_is_not_left_so_by_the_script():
+    after = cluster(node2=replace(RESTARTED, is_up=False), vm1="node3")
+    gave_up = replace(PATCHED, after=after, exit_code=1)
+
+    assert findings(PATCHED, gave_up, NoRejoin(call=RESTART, node="node2")) == []
+    assert findings(PATCHED, gave_up, CallFails(call=RESTART)) == [("left-changed", 2)]
