@@ -9,15 +9,13 @@ from cli.errors import CliError
 from lab.rehearsal.acceptances import option_to_accept
 from lab.rehearsal.advice import NEEDS_THE_FAULTS_ADVICE, advise
 from lab.rehearsal.faults.case import Case
-from lab.rehearsal.findings import Cure, Finding
+from lab.rehearsal.findings import CureKey, Finding
 from lab.rehearsal.results import Evidence, Results
-from lab.rehearsal.run import Place, describe_place
+from lab.rehearsal.run import describe_place
 from lab.rehearsal.subject import Subject, load_script
 
 SOURCE_CHARACTERS_MAX = 200
 CASES_NAMED_MAX = 4
-
-CureKey = tuple[Cure, Place]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

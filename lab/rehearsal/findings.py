@@ -84,6 +84,8 @@ class IgnoredError:
 
 
 Key = tuple[Code, Place]
+CureKey = tuple[Cure, Place, str]
+"""With the cmdlet whose error was ignored: each cmdlet of a pipeline needs its own -ErrorAction."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,11 +109,11 @@ class Finding:
         return f"{self.code}@{self.place.name}"
 
     @property
-    def cure_key(self) -> tuple[Cure, Place]:
+    def cure_key(self) -> CureKey:
         """One edit of the script cures all findings that have this in common."""
         if self.cure is Cure.STOP_ON_ERROR and self.ignored is not None:
-            return self.cure, self.ignored.place
-        return self.cure, self.place
+            return self.cure, self.ignored.place, self.ignored.call.cmdlet
+        return self.cure, self.place, ""
 
     @property
     def is_warning(self) -> bool:

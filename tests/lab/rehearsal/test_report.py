@@ -142,6 +142,17 @@ def test_finding_has_the_advice_for_each_of_its_causes():
     assert "Get-ClusterQuorum" in finding["advice"][1]
 
 
+def test_each_cmdlet_of_a_pipeline_has_its_own_advice():
+    piped = replace(OUTAGE, ignored=replace(IGNORED, call=call(1, "Get-VMHardDiskDrive")))
+    results = results_of(OUTAGE)
+    results.cases.append(CaseResult(case=CallFails(call=RESTART), findings=[piped]))
+
+    (finding,) = as_json(results)["findings"]
+
+    assert "Suspend-ClusterNode" in finding["advice"][0]
+    assert "Get-VMHardDiskDrive" in finding["advice"][1]
+
+
 def test_junit_has_all_findings_of_a_case_in_its_one_failure():
     (suite,) = junitparser.JUnitXml.fromstring(as_junit(results_of(OUTAGE, UNMET)))
 
