@@ -29,7 +29,8 @@ ADVICE = {
     Cure.CHECK_VOTES: (
         "Before this line, check that the cluster can spare a vote. Throw if "
         "`Get-ClusterNode | Where-Object State -eq Down` lists a node, or if there is a witness "
-        "and `(Get-ClusterQuorum).QuorumResource.State` is not Online. Two nodes need a witness."
+        "and `(Get-ClusterQuorum).QuorumResource.State` is not Online. Without a witness, "
+        "a cluster of two nodes has no vote to spare."
     ),
     Cure.ONE_NODE_AT_A_TIME: (
         "Take down one node at a time. Restart it with `-Wait -Timeout 900 -ErrorAction Stop`, and "
@@ -129,7 +130,9 @@ def _stop_on_error(ignored: IgnoredError, source: str) -> list[str]:
     if ignored.place.task:
         sentences.append("The task must then fail: remove its ignore_errors or failed_when.")
     elif is_in_job:
-        sentences.append("Collect a job with `Receive-Job -Wait -ErrorAction Stop`.")
+        sentences.append(
+            "If it is in a job, pipe the job to `Receive-Job -Wait -ErrorAction Stop`."
+        )
     elif is_remote:
         sentences.append("An Invoke-Command around it needs `-ErrorAction Stop` too.")
     # The call log knows the `catch` blocks only of the process and the moment of the failure.

@@ -81,7 +81,7 @@ class ReadFails(Case):
     """The failure lasts, so that one case shows both a wrong decision and an endless wait."""
 
     fault = "read-fails"
-    summary = "{call} fails, then and each time after"
+    summary = "{call} fails, and so does each later call from that line"
     advice = "A read that fails returns nothing: give it -ErrorAction Stop before you act on it."
     unfit = "the script reads nothing from the cluster before a change"
 
