@@ -9,7 +9,7 @@ from pathlib import Path
 from lab.scenarios.results import EXIT_CODES
 from tests.lab.rehearsal.mutation.corpus import SCRIPTS, TEXTS
 
-CONFIRMED_FINDING = re.compile(r"\[\d+/\d+\] \S+: (outage|data-loss|false-success|hang)\b")
+CONFIRMED_FINDING = re.compile(r"\[(\d+)/(\d+)\] \S+: (outage|data-loss|false-success|hang)\b")
 VERDICTS = {code: verdict.value for verdict, code in EXIT_CODES.items()}
 
 
@@ -37,9 +37,13 @@ def rehearse(name: str, folder: Path, *options: str) -> str:
         is_stopping = False
         for line in process.stdout:
             report.write(line)
-            if CONFIRMED_FINDING.match(line) and not is_stopping:
+            finding = CONFIRMED_FINDING.match(line)
+            # After the last case the signal could only cut the report short.
+            if finding and finding[1] != finding[2] and not is_stopping:
                 process.send_signal(signal.SIGINT)
                 is_stopping = True
+    if is_stopping:
+        return "fail"  # a signal that comes as the command ends replaces its exit code
     text = (folder / "report.txt").read_text()
     # Python also exits with 1 if it crashes, and that must not count as a finding.
     if process.returncode not in VERDICTS or "Traceback (most recent call last)" in text:
