@@ -14,7 +14,7 @@ from tests.support.doc_examples import Step, differences, read_steps, to_bash
 from tests.support.pwsh import needs_pwsh
 
 SH_BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-STARTS_PWSH = re.compile(r"hvlab (shell|rehearse)")
+STARTS_PWSH = re.compile(r"hvlab (shell|rehearse)|lab\.powershell")
 PAGE_WITHIN_S = 800.0  # pytest ends a test after 900 s
 GUIDE = "docs/tutorial/live-migration-guide.md"  # it answers menus, so test_guide.py types it
 

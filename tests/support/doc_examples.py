@@ -61,11 +61,11 @@ def read_steps(page: str) -> Iterator[Step]:
 
 
 def _with_words(step: Step, words: str | None) -> Step:
-    """Add words to the end of a command, before its comment."""
+    """Add words to a command: before its `--` or its comment, or else at its end."""
     if words is None:
         return step
-    command, mark, comment = step.command.partition(" #")
-    return replace(step, command=f"{command} {words}{mark}{comment}")
+    own = re.split(" -- | #", step.command)[0]
+    return replace(step, command=f"{own} {words}{step.command.removeprefix(own)}")
 
 
 def _read_transcript(text: str, first_line: int, varying: Collection[str]) -> Iterator[Step]:

@@ -30,6 +30,7 @@ def console(*lines):
         "<!-- varies: 1,024 -->\n" + console("$ echo 7 pages", "1,024 pages"),
         "<!-- file: a/b.txt -->\n```text\nit's $x\n```\n" + console("$ cat a/b.txt", "it's $x"),
         "<!-- test adds: b -->\n" + console("$ ! echo a   # exit code 1", "a b"),
+        "<!-- test adds: b -->\n" + console("$ echo a -- c", "a b -- c"),
         "<!-- not run: it would fail -->\n```sh\nfalse\n```\n",
     ],
 )
