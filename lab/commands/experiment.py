@@ -32,7 +32,7 @@ def experiment(
     as_json: Json = False,
 ) -> None:
     """Migrate under every combination of factors, and write CSV files and a report."""
-    from lab.experiment import design, results, runner  # deferred: slow to import
+    from lab.experiment import design, report, runner  # deferred: slow to import
     from lab.report.page import as_rich
 
     wanted = design.load_experiment(file)
@@ -49,10 +49,10 @@ def experiment(
             sys.stdout.reconfigure(errors="backslashreplace")  # names may not suit the locale
         width = None if Terminal().is_terminal else 150
         out = Terminal(width=width)
-        out.print(as_rich(results.summary(wanted, data["migrations"])))
+        out.print(as_rich(report.summary(wanted, data["migrations"])))
         out.out(f"Failed runs: {data['failed']}. Report: {folder / 'report.html'}")
-    if not results.can_plot():
-        progress.out(results.NO_PLOTS)
+    if not report.can_plot():
+        progress.out(report.NO_PLOTS)
     if data["failed"]:
         raise typer.Exit(1)
 

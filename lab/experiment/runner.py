@@ -22,7 +22,8 @@ from lab.chaos.guard import guarded
 from lab.deploy.reaper import reaping
 from lab.errors import LabError, TopologyError
 from lab.experiment.design import Experiment
-from lab.experiment.results import Run, write_results
+from lab.experiment.report import Run
+from lab.experiment.results import write_results
 from lab.experiment.stats import interleaved
 from lab.experiment.testbed import VM, Case, Testbed
 from lab.home import Home

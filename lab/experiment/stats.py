@@ -1,7 +1,7 @@
 """Summary statistics and their formatting."""
 
 import statistics
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self, TypeVar
 
@@ -38,16 +38,37 @@ class Spread:
             "count": self.count,
         }
 
-    @property
-    def brief(self) -> str:
-        """The text without a range that is only the median."""
-        return format_number(self.median) if self.least == self.most else str(self)
+    def text(self, *, is_count: bool = False) -> str:
+        """Return the median and its range. The median of a count may end in .5."""
+        show = _format_count if is_count else format_number
+        return f"{show(self.median)} ({show(self.least)} to {show(self.most)})"
+
+    def brief(self, *, is_count: bool = False) -> str:
+        """Return the text, without a range that is only the median."""
+        text = self.text(is_count=is_count)
+        return text.partition(" ")[0] if self.least == self.most else text
 
     def __str__(self) -> str:
-        return (
-            f"{format_number(self.median)} ({format_number(self.least)} to "
-            f"{format_number(self.most)})"
-        )
+        return self.text()
+
+
+def describe_extremes(
+    what: str, unit: str, medians: Mapping[str, float], *, is_count: bool = False
+) -> str:
+    """Return a sentence with the lowest and the highest of the cases' medians, or ""."""
+    if not medians:
+        return ""
+    show = _format_count if is_count else format_number
+    lowest = min(medians, key=lambda name: medians[name])
+    highest = max(medians, key=lambda name: medians[name])
+    low, high = (f"{show(medians[name])} {unit}".rstrip() for name in (lowest, highest))
+    if low == high:
+        return f"The {what} is {low}{' in every case' if len(medians) > 1 else ''}."
+    return f"The {what} ranges from {low} ({lowest}) to {high} ({highest})."
+
+
+def _format_count(value: float) -> str:
+    return f"{value:,.1f}".removesuffix(".0")
 
 
 def spread_text(values: Iterable[float], scale: float = 1.0) -> str:

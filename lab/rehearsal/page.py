@@ -1,65 +1,170 @@
-"""A rehearsal's HTML report: for each finding, the script beside a time line of the run."""
+"""A rehearsal's HTML report: the verdict, each finding with its advice, and then all cases."""
 
-import itertools
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from lab.rehearsal.explanation import Explanation, explain, source_lines
-from lab.rehearsal.report import headline, healthy_run, not_tried, printable, summary
-from lab.rehearsal.results import Results
+from lab.rehearsal.report import healthy_run, not_tried, printable
+from lab.rehearsal.results import CaseResult, Results
 from lab.rehearsal.run import Place, Run
 from lab.rehearsal.subject import Subject
-from lab.report.page import Machine, Section, Table, render_page
-from lab.report.templating import render
+from lab.rehearsal.time_line import build_lanes
+from lab.report.page import Machine, Page, Section, Summary, Table, Tone, render_page
+from lab.report.time_line import render_lanes
 from lab.scenarios.expectations import Verdict
-from lab.scenarios.report import CAPTION
-from lab.scenarios.time_line import BROKEN, DONE, Bar, Lane, render_lanes
-from protocol.event_ids import EventId
+from protocol.units import plural
 
-GOOD, BAD = "#3b7d5b", "#b03a2e"
-CONTEXT_LINES = 15
+CONTEXT_LINES = 6
 """How much of the script is shown on each side of a finding. The clean run shows all of it."""
 
-MEMBERSHIP_EVENTS = (EventId.NODE_JOINED, EventId.NODE_REMOVED, EventId.NODE_LEFT)
-VM_RUNNING_EVENTS = (EventId.GROUP_ONLINE, EventId.MIGRATION_COMMITTED, EventId.VM_RESUMED)
-VM_STATES = {
-    EventId.RESOURCE_FAILED: "failed",
-    EventId.GROUP_OFFLINE: "off",
-    EventId.SAVE_COMPLETED: "stopped (saved state)",
-    EventId.VM_PAUSED: "paused",
+CASE_VERDICTS = {
+    "fail": "failed",
+    "inconclusive": "inconclusive",
+    "warning": "with a warning",
+    "accepted": "with an accepted finding",
+    "pass": "passed",
 }
+"""The verdicts of the table of cases, the gravest first, and their words in the summary."""
+
+REASONS_SHOWN = 3
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownRun:
+    lines: Sequence[tuple[int, str]]
+    blamed: int
+    """The number of the line to mark, or 0."""
+
+    time_line: str
+    output_title: str
+    output: str
+
+
+@dataclass(frozen=True, slots=True)
+class Fact:
+    label: str
+    parts: Sequence[tuple[str, bool]]
+    """The pieces of its text, each with whether it is code."""
+
+    is_advice: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownFinding:
+    title: str
+    tone: Tone
+    consequence: str
+    facts: Sequence[Fact]
+    run: ShownRun
 
 
 def as_html(results: Results, machine: Machine, command: str) -> str:
-    """The verdict comes first, then the findings, and then what they were found in."""
-    remarks = [text for text in (results.reason, *results.notes) if text]
-    if results.verdict is Verdict.PASS:
-        remarks.append(f"Not tried: {'; '.join(not_tried(results))}.")
-    sections = [
-        Section(summary(results), healthy_run(results), remarks=remarks),
-        *(_finding_section(results, explanation) for explanation in explain(results)),
-    ]
+    explanations = explain(results)
+    page = Page(
+        kind="Rehearsal",
+        title=results.subject.name,
+        subtitle=f"Rehearsed on {results.lab}",
+        summary=_summary(results, explanations),
+        sections=[_cases(results)] if results.cases else [],
+        details={"Duration": f"{results.seconds:.0f} s", **machine.details(command)},
+        has_time_lines=True,
+    )
+    html = render_page(
+        page,
+        "rehearsal/report.html",
+        findings=[_shown_finding(results, explanation) for explanation in explanations],
+        clean=results.clean and _shown_run(results.subject, results.clean, Place()),
+        healthy_run=healthy_run(results),
+        not_tried=not_tried(results),
+        notes=results.notes,
+    )
+    return printable(html)
+
+
+def _summary(results: Results, explanations: Sequence[Explanation]) -> Summary:
+    """A pass is green only if there is nothing to read: no warning, and no accepted finding."""
+    failures = sum(results.is_failure(each.finding) for each in explanations)
+    accepted = sum(bool(each.acceptance) for each in explanations)
+    warnings = len(explanations) - failures - accepted
+    counts = {"finding": failures, "warning": warnings, "accepted finding": accepted}
+    found = " and ".join(plural(count, noun) for noun, count in counts.items() if count)
+    lines = list(_summary_lines(results))
+    if results.verdict is Verdict.FAIL:
+        return Summary(Tone.BAD, f"Fail: {found}", lines)
+    if results.verdict is Verdict.INCONCLUSIVE:
+        return Summary(
+            Tone.UNKNOWN, f"Inconclusive, with {found}" if found else "Inconclusive", lines
+        )
+    if found:
+        return Summary(Tone.WARN, f"Pass with {found}", lines)
+    return Summary(Tone.GOOD, "Pass: no findings", [*lines, healthy_run(results)])
+
+
+def _summary_lines(results: Results) -> Iterator[str]:
+    if results.reason:
+        yield _sentence(results.reason)
+    if any(each.case is None and results.is_failure(each.finding) for each in results.findings):
+        yield "The script does harm even on a healthy cluster, without any fault."
     if results.cases:
-        rows = [
-            (each.case.name, each.case.description, results.verdict_of(each).value, each.outcome)
-            for each in results.cases
-        ]
-        table = Table("", ("case", "fault", "verdict", "outcome"), rows)
-        sections.append(Section("The cases", "Each ran on a new lab, with one fault.", [table]))
-    if results.clean is not None:
-        picture = _picture(results.subject, results.clean, Place())
-        about = "On a healthy lab. Every case is compared with this run."
-        sections.append(Section("The clean run", about, pictures=[(picture, "")]))
-    title = f"hvlab rehearse: {headline(results)}"
-    return printable(render_page(title, machine, command, sections, "rehearsal/page.html"))
+        counts = Counter(_case_verdict(results, result) for result in results.cases)
+        verdicts = ", ".join(
+            f"{counts[verdict]} {words}"
+            for verdict, words in CASE_VERDICTS.items()
+            if counts[verdict]
+        )
+        yield f"{plural(len(results.cases), 'case')}, each with one fault: {verdicts}."
+    inconclusive = [result for result in results.cases if result.reason]
+    for result in inconclusive[:REASONS_SHOWN]:
+        yield _sentence(f"case {result.case.name} is inconclusive: {result.reason}")
 
 
-def _finding_section(results: Results, explanation: Explanation) -> Section:
-    facts = [f"{label.capitalize()}: {text}" for label, text in explanation.rows()]
-    picture = _picture(results.subject, explanation.evidence.run, explanation.finding.place)
-    return Section(explanation.title, facts[0], remarks=facts[1:], pictures=[(picture, "")])
+def _sentence(text: str) -> str:
+    """A text that begins with a name, such as that of a file or a node, keeps its spelling."""
+    if text.partition(" ")[0].isalpha():
+        text = text[0].upper() + text[1:]
+    return text if text.endswith(".") else f"{text}."
 
 
-def _picture(subject: Subject, run: Run, place: Place) -> str:
+def _case_verdict(results: Results, result: CaseResult) -> str:
+    verdict = results.verdict_of(result)
+    if verdict is not Verdict.PASS or not result.findings:
+        return verdict.value
+    return "accepted" if all(map(results.acceptance_of, result.findings)) else "warning"
+
+
+def _cases(results: Results) -> Section:
+    rows = [
+        (result.case.name, result.case.description, _case_verdict(results, result), result.outcome)
+        for result in results.cases
+    ]
+    rows.sort(key=lambda row: list(CASE_VERDICTS).index(row[2]))
+    table = Table("", ("Case", "Fault", "Verdict", "Outcome"), rows)
+    about = "Each case ran on a new lab, and was compared with the clean run."
+    return Section("All cases", about, [table])
+
+
+def _shown_finding(results: Results, explanation: Explanation) -> ShownFinding:
+    finding = explanation.finding
+    return ShownFinding(
+        title=explanation.title,
+        tone=Tone.BAD if results.is_failure(finding) else Tone.WARN,
+        consequence=finding.consequence,
+        facts=[_fact(explanation, label, text) for label, text in explanation.rows()],
+        run=_shown_run(results.subject, explanation.evidence.run, finding.place),
+    )
+
+
+def _fact(explanation: Explanation, label: str, text: str) -> Fact:
+    """Only advice has code in backticks. Elsewhere a backtick may be the script's own."""
+    if text in explanation.advice:
+        parts = [(part, index % 2 == 1) for index, part in enumerate(text.split("`"))]
+        return Fact(label.capitalize(), parts, is_advice=True)
+    is_command = text in (explanation.repeat, explanation.accept)
+    return Fact(label.capitalize(), [(text, is_command)])
+
+
+def _shown_run(subject: Subject, run: Run, place: Place) -> ShownRun:
     """Show the file that has the place, or else the subject."""
     source = source_lines(subject, place.script)
     blamed = place.line if source else 0
@@ -68,76 +173,11 @@ def _picture(subject: Subject, run: Run, place: Place) -> str:
         for number, text in enumerate(source or subject.lines, start=1)
         if not blamed or abs(number - blamed) <= CONTEXT_LINES
     ]
-    return render(
-        "rehearsal/run.html",
+    exit_code = "" if run.exit_code is None else f" (exit code {run.exit_code})"
+    return ShownRun(
         lines=lines,
         blamed=blamed,
-        time_line=render_lanes(_lanes(run), max(run.seconds, 0.001)),
-        caption=CAPTION,
-        run=run,
+        time_line=render_lanes(build_lanes(run), run.seconds),
+        output_title=f"Output{exit_code}",
+        output=run.output,
     )
-
-
-def _lanes(run: Run) -> Iterator[Lane]:
-    calls: dict[str, list[Bar]] = {}
-    for call in run.calls:
-        at_s = call.at - run.began_at
-        lasts_s = run.seconds - at_s if call.took_s is None else call.took_s
-        colour = BAD if call.result == "failed" else BROKEN if call.fault else DONE
-        bar = Bar(at_s, lasts_s, colour, call.fault, str(call))
-        calls.setdefault(f"{call.line}: {call.cmdlet}", []).append(bar)
-    yield from calls.items()
-    for node in run.before.nodes:
-        yield node, _bars(run, _node_states(run, node))
-    active = {event["vm"] for event in run.events}
-    for vm in run.before.vms:
-        if vm in active:
-            yield vm, _bars(run, _vm_states(run, vm))
-    problems = [
-        Bar(event["at"] - run.began_at, 0.0, BAD, "", f"{event['id']}: {event['text']}")
-        for event in run.events
-        if event["level"] in ("error", "critical")
-    ]
-    if problems:
-        yield "error events", problems
-
-
-States = Mapping[float, tuple[str, str]]
-"""The text and colour of each state, by the time at which it began."""
-
-
-def _node_states(run: Run, name: str) -> States:
-    is_up, is_paused = run.before.nodes[name].is_up, run.before.nodes[name].is_paused
-
-    def state() -> tuple[str, str]:
-        if not is_up:
-            return "down", BAD
-        return ("paused", BROKEN) if is_paused else ("up", GOOD)
-
-    states = {run.began_at: state()}
-    for event in run.events:
-        if event["node"] == name and event["id"] in (EventId.NODE_PAUSED, EventId.NODE_RESUMED):
-            is_paused = event["id"] == EventId.NODE_PAUSED
-            states[event["at"]] = state()
-        elif event["node"] == name and event["id"] in MEMBERSHIP_EVENTS:
-            is_up = event["id"] == EventId.NODE_JOINED
-            states[event["at"]] = state()
-    return states
-
-
-def _vm_states(run: Run, name: str) -> States:
-    vm = run.before.vms[name]
-    states = {run.began_at: (f"on {vm.node}", GOOD) if vm.is_running else (vm.power.lower(), DONE)}
-    for event in run.events_of(*VM_RUNNING_EVENTS, *VM_STATES):
-        if event["vm"] == name:
-            stopped = VM_STATES.get(event["id"])
-            states[event["at"]] = (stopped, BAD) if stopped else (f"on {event['node']}", GOOD)
-    return states
-
-
-def _bars(run: Run, states: States) -> list[Bar]:
-    bars = []
-    for began_at, ended_at in itertools.pairwise([*states, run.began_at + run.seconds]):
-        text, colour = states[began_at]
-        bars.append(Bar(began_at - run.began_at, ended_at - began_at, colour, text, text))
-    return bars

@@ -1,1 +1,1 @@
-"""HTML reports of benchmarks, scenarios and the fault matrix. Start with `page.py`."""
+"""The template, style, time lines and plots that all HTML reports share. Start with `page.py`."""

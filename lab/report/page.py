@@ -1,8 +1,10 @@
-"""A self-contained HTML report with tables and plots."""
+"""What a report consists of, and its self-contained HTML page."""
 
+import enum
 import os
 import platform
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
@@ -12,32 +14,101 @@ from lab.process.procfs import machine_memory_bytes
 from lab.report.templating import render
 from protocol.io.realtime import can_boost
 
-COLOURED_WORDS = ("held", "missed", "pass", "fail", "inconclusive")
-"""A cell that starts with one of these words is coloured."""
+
+class Tone(enum.StrEnum):
+    """The colour and sign of a result. Each is a class of `page.css`."""
+
+    GOOD = "good"
+    WARN = "warn"
+    UNKNOWN = "unknown"
+    BAD = "bad"
+    INFO = "info"
+
+
+TONES = {
+    **dict.fromkeys(("pass", "held", "met"), Tone.GOOD),
+    **dict.fromkeys(("warning", "accepted"), Tone.WARN),
+    **dict.fromkeys(("fail", "missed"), Tone.BAD),
+    "inconclusive": Tone.UNKNOWN,
+}
+"""The tone of each word for a verdict."""
+
+VERDICT_HEADINGS = ("verdict", "result", "goal")
+_FIGURE = re.compile(r"(?P<figure>[-+]?\d[\d.,]*(?: [\w%/]+)?)(?: \((?P<range>\S+ to \S+)\))?")
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table of text.
-
-    In a wider table, a two-cell row is a name and the reason its result is missing.
-    """
+    """A table of text."""
 
     title: str
     columns: Sequence[str]
     rows: Sequence[Sequence[str]]
     caption: str = ""
 
+    def is_missing(self, row: Sequence[str]) -> bool:
+        """In a wider table, a row of two cells is a name and the reason that it has no result."""
+        return len(row) == 2 < len(self.columns)
+
+    @property
+    def numeric_columns(self) -> set[int]:
+        """The columns after the first that hold figures, and at most a word in place of one."""
+        numeric = set()
+        for index in range(1, len(self.columns)):
+            cells = [row[index] for row in self.rows if len(row) == len(self.columns)]
+            words = [cell for cell in cells if cell and not _FIGURE.fullmatch(cell)]
+            figures = [cell for cell in cells if _FIGURE.fullmatch(cell)]
+            if figures and not any(" " in cell for cell in words):
+                numeric.add(index)
+        return numeric
+
+    def tone_of(self, column: int, cell: str) -> Tone | None:
+        """Return the tone of a cell that begins with a verdict. A user's text gets none."""
+        if column == 0 or self.columns[column].lower() not in VERDICT_HEADINGS:
+            return None
+        return TONES.get(cell.partition(" ")[0].rstrip(":").lower())
+
+    @staticmethod
+    def split_range(cell: str) -> tuple[str, str]:
+        """Split `2.0 (1.9 to 2.4)`. With the range below the figure, a wide table fits the page."""
+        match = _FIGURE.fullmatch(cell)
+        return (match["figure"], match["range"] or "") if match else (cell, "")
+
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A report section. `pictures` holds (SVG, caption) pairs."""
+    """A card of a report. `pictures` holds pairs of escaped markup and a caption."""
 
     title: str
     about: str
     tables: Sequence[Table] = ()
     pictures: Sequence[tuple[str, str]] = ()
     remarks: Sequence[str] = ()
+    tone: Tone | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """The answer with which a report begins."""
+
+    tone: Tone
+    title: str
+    lines: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Page:
+    kind: str
+    """What was run, for the title bar, such as "Rehearsal"."""
+
+    title: str
+    subtitle: str = ""
+    summary: Summary
+    sections: Sequence[Section] = ()
+    details: Mapping[str, str]
+    """The command, the machine and their like, by label. They come last."""
+
+    has_time_lines: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,13 +133,17 @@ class Machine:
         load = ", ".join(f"{figure:.2f}" for figure in self.load)
         return f"{self.began}: {self.text}; load average at start: {load}"
 
+    def details(self, command: str) -> dict[str, str]:
+        """Return a page's details for a command that ran here."""
+        return {"Command": command, "Machine": str(self)}
+
 
 def as_rich(table: Table) -> rich.table.Table:
     """Convert a report table to a rich table, listing missing results in the caption."""
     shown = rich.table.Table(title=table.title, caption_justify="left")
     for number, heading in enumerate(table.columns):
         shown.add_column(heading, justify="right" if number else "left")
-    missing = [row for row in table.rows if len(row) == 2 < len(table.columns)]
+    missing = [row for row in table.rows if table.is_missing(row)]
     for row in table.rows:
         if row not in missing:
             shown.add_row(*row)
@@ -77,19 +152,6 @@ def as_rich(table: Table) -> rich.table.Table:
     return shown
 
 
-def render_page(
-    title: str,
-    machine: Machine | str,
-    command: str,
-    sections: Sequence[Section],
-    template: str = "report/page.html",
-) -> str:
-    """Render a self-contained HTML report. Another `template` must extend the default one."""
-    return render(
-        template,
-        title=title,
-        machine=machine,
-        command=command,
-        sections=sections,
-        marked=COLOURED_WORDS,
-    )
+def render_page(page: Page, template: str = "report/page.html", **values: object) -> str:
+    """Return the HTML document. Another `template` fills the blocks of this one from `values`."""
+    return render(template, page=page, **values)

@@ -3,7 +3,7 @@
 import io
 import itertools
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -14,14 +14,28 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from matplotlib.axes import Axes
+    from matplotlib.axis import Axis
 
 WIDTH_IN = 8.4
 MB = 1e6
 COLOURS = (
-    *("#31688e", "#d95f02", "#35b779", "#7b3294", "#b8860b", "#666666", "#c51b7d", "#1b1b1b"),
+    *("#1c5fc4", "#d95f02", "#1a7a3c", "#7b3294", "#b8860b", "#666666", "#c51b7d", "#1b1b1b"),
     *("#4cc9f0", "#8b0000", "#9acd32", "#f4a582"),
 )
 ROUND, BLACKOUT, PREPARE, REST = "#7fb3d5", "#c0392b", "#d5d8dc", "#ecf0f1"
+STYLE: dict[Any, Any] = {
+    "svg.fonttype": "none",
+    "svg.hashsalt": "hvlab",
+    "font.size": 8.5,
+    "axes.spines.top": False,
+    "axes.spines.right": False,
+    "axes.grid": True,
+    "axes.axisbelow": True,
+    "grid.color": "#dce1e8",
+    **dict.fromkeys(("axes.edgecolor", "xtick.color", "ytick.color"), "#586476"),
+    **dict.fromkeys(("axes.labelcolor", "text.color"), "#1b2330"),
+}
+NO_METADATA = dict.fromkeys(("Creator", "Date", "Format", "Type"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +81,7 @@ def rounds(lines: Sequence[Line]) -> str:
                     range(len(dirty)), dirty, "o-", color=colour, label=line.name, markersize=4
                 )
         axes.set_yscale("symlog", linthresh=0.1)
+        _use_whole_ticks(axes.xaxis, ())
         axes.set_xlabel("round")
         axes.set_ylabel("dirty at end of round, MB")
         _legend(axes)
@@ -118,7 +133,7 @@ def predicted(lines: Sequence[Line]) -> str:
 
 def curves(lines: Sequence[Curve], x_label: str, y_label: str, ticks: Sequence[str] = ()) -> str:
     """Plot measured points with error bars on their curves. `ticks` names x = 0, 1 and so on."""
-    with _drawing(3.4) as (axes, done):
+    with _drawing(2.9) as (axes, done):
         for line, colour in zip(lines, itertools.cycle(COLOURS)):
             if line.theory:
                 axes.plot(*zip(*line.theory, strict=True), color=colour, linewidth=1)
@@ -136,6 +151,9 @@ def curves(lines: Sequence[Curve], x_label: str, y_label: str, ticks: Sequence[s
                     capsize=2,
                     label=_literal(line.name),
                 )
+        points = [point for line in lines for point in line.measured]
+        _use_whole_ticks(axes.xaxis, (point[0] for point in points))
+        _use_whole_ticks(axes.yaxis, (point[1] for point in points))
         if ticks:
             axes.set_xticks(range(len(ticks)), map(_literal, ticks), rotation=20, ha="right")
         axes.set_ylim(bottom=0)
@@ -143,6 +161,16 @@ def curves(lines: Sequence[Curve], x_label: str, y_label: str, ticks: Sequence[s
         axes.set_ylabel(y_label)
         _legend(axes)
     return done[0]
+
+
+def _use_whole_ticks(axis: "Axis", values: Iterable[float]) -> None:
+    """Keep ticks such as 1.5 off an axis whose values are all counts."""
+    from matplotlib.ticker import MaxNLocator
+
+    if all(float(value).is_integer() for value in values):
+        axis.set_major_locator(
+            MaxNLocator("auto", integer=True, steps=[1, 2, 5, 10], min_n_ticks=1)
+        )
 
 
 def _literal(text: str) -> str:
@@ -171,7 +199,7 @@ def _colours(lines: Sequence[Line]) -> list[str]:
 def _legend(axes: "Axes") -> None:
     """Place the legend outside the plot area."""
     if axes.get_legend_handles_labels()[0]:
-        axes.figure.legend(fontsize=7, frameon=False, loc="outside right upper")
+        axes.figure.legend(fontsize=8, frameon=False, loc="outside right upper")
 
 
 @contextmanager
@@ -184,14 +212,13 @@ def _drawing(height_in: float) -> "Iterator[tuple[Axes, list[str]]]":
     from matplotlib.figure import Figure
 
     done = list[str]()
-    with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": "hvlab", "font.size": 8}):
+    with matplotlib.rc_context(STYLE):
         figure = Figure(figsize=(WIDTH_IN, height_in), layout="constrained")
         axes = figure.add_subplot()
-        axes.spines[["top", "right"]].set_visible(False)
         yield axes, done
         text = io.StringIO()
         with warnings.catch_warnings():  # the browser draws the text, with its own fonts
             warnings.filterwarnings("ignore", "Glyph .* missing from")
-            figure.savefig(text, format="svg", metadata={"Date": None})
+            figure.savefig(text, format="svg", metadata=NO_METADATA, transparent=True)
     drawn = text.getvalue()
     done.append(drawn[drawn.index("<svg") :])

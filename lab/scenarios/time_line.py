@@ -1,41 +1,13 @@
-"""A zoomable HTML timeline of a run, with lanes over one time axis.
-
-CSS positions each bar from its own time and the visible range, so the zoom script changes only two
-variables. Without JavaScript the whole run is shown.
-"""
+"""The time line of a scenario's run: its script, faults, nodes, VMs and migrations."""
 
 import itertools
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
 
-from lab.report.plots import BLACKOUT, COLOURS, ROUND
-from lab.report.templating import render
+from lab.report.plots import COLOURS
+from lab.report.time_line import AMBER, BLUE, GREEN, GREY, RED, Bar, Lane, render_lanes
 from lab.scenarios.history import MEMBERSHIP, History, Span, find_fault_periods
 from protocol.api.attempts import AttemptRecord, Round
 from protocol.units import plural
-
-TICKS = 10
-UP, BROKEN, DONE = "#d5d8dc", "#e8a33d", "#555555"
-
-
-@dataclass(frozen=True, slots=True)
-class Bar:
-    """An interval on the timeline, or an instant if its duration is 0."""
-
-    at_s: float
-    lasts_s: float
-    colour: str
-    text: str
-    details: str = ""
-    """The text of the tooltip."""
-
-    @property
-    def tooltip(self) -> str:
-        duration = f" for {self.lasts_s:.3f} s" if self.lasts_s else ""
-        return f"{self.details} at {self.at_s:.3f} s{duration}".strip()
-
-
-Lane = tuple[str, list[Bar]]
 
 
 def render_time_line(history: History) -> str:
@@ -43,22 +15,16 @@ def render_time_line(history: History) -> str:
     return render_lanes(build_lanes(history), history.duration_s)
 
 
-def render_lanes(lanes: Iterable[Lane], duration_s: float) -> str:
-    ticks_s = [duration_s * n / TICKS for n in range(TICKS)]
-    return render(
-        "scenarios/time_line.html",
-        duration_s=duration_s,
-        ticks=[Bar(at_s, 0.0, "", f"{at_s:.0f} s") for at_s in ticks_s],
-        lanes=lanes,
-    )
-
-
 def build_lanes(history: History) -> Iterator[Lane]:
     """Yield the lanes: the script, its faults, the nodes, and each VM with its migrations."""
-    yield "script", [Bar(command.at_s, 0.0, DONE, "", command.text) for command in history.commands]
+    commands = [
+        Bar(command.at_s, 0.0, GREY, command.text, command.text, is_important=True)
+        for command in history.commands
+    ]
+    yield "script", commands
     for period in find_fault_periods(history):
         duration_s = period.ended_s - period.began_s
-        yield period.text, [Bar(period.began_s, duration_s, BROKEN, "", period.text)]
+        yield period.text, [Bar(period.began_s, duration_s, AMBER, "", period.text)]
     nodes = sorted({event["node"] for event in history.events if event["id"] in MEMBERSHIP})
     for node in nodes:
         yield node, list(_membership_bars(history, node))
@@ -72,7 +38,7 @@ def build_lanes(history: History) -> Iterator[Lane]:
 
 
 def _span_bar(span: Span, colours: Mapping[str, str]) -> Bar:
-    duration_s, colour = span.ended_s - span.began_s, colours.get(span.node, DONE)
+    duration_s, colour = span.ended_s - span.began_s, colours.get(span.node, GREY)
     details = f"running on {span.node} at epoch {span.epoch}"
     return Bar(span.began_s, duration_s, colour, span.node, details)
 
@@ -90,7 +56,7 @@ def _owner_bars(history: History, vm: str, colours: Mapping[str, str]) -> Iterat
     ends_s = [*(first_events[epoch]["at"] for epoch in epochs[1:]), history.duration_s]
     for epoch, end_s in zip(epochs, ends_s, strict=True):
         at_s, node = first_events[epoch]["at"], first_events[epoch]["node"]
-        colour = colours.get(node, DONE)
+        colour = colours.get(node, GREY)
         yield Bar(at_s, end_s - at_s, colour, f"{node}, epoch {epoch}", first_events[epoch]["text"])
 
 
@@ -110,7 +76,7 @@ def _membership_bars(history: History, node: str) -> Iterator[Bar]:
 
 def _member_bar(since_s: float, until_s: float, text: str) -> Bar:
     since_s = max(0.0, since_s)
-    return Bar(since_s, until_s - since_s, UP, "", text)
+    return Bar(since_s, until_s - since_s, GREEN, "member", text)
 
 
 def _migration_bars(history: History, attempt: AttemptRecord) -> Iterator[Bar]:
@@ -123,16 +89,17 @@ def _migration_bars(history: History, attempt: AttemptRecord) -> Iterator[Bar]:
     if blackout_s:
         paused_s = _paused_s(history, attempt, end_s)
         at_s = max(at_s, paused_s - sum(map(_round_duration_s, copied)))
-        yield Bar(paused_s, blackout_s, BLACKOUT, "", f"blackout: {blackout_s * 1000:.1f} ms")
+        text = f"blackout: {blackout_s * 1000:.1f} ms"
+        yield Bar(paused_s, blackout_s, RED, text, text, is_important=True)
     for round_record in copied:
         text = (
             f"round {round_record['round']}: {plural(round_record['pages'], 'page')} sent, "
             f"{round_record['dirty_pages_at_end']:,} dirty at the end"
         )
-        yield Bar(at_s, _round_duration_s(round_record), ROUND, str(round_record["round"]), text)
+        yield Bar(at_s, _round_duration_s(round_record), BLUE, str(round_record["round"]), text)
         at_s += _round_duration_s(round_record)
     outcome = f"{attempt['outcome'] or 'open'}: {attempt['reason']}".rstrip(": ")
-    yield Bar(end_s, 0.0, DONE, "", outcome)
+    yield Bar(end_s, 0.0, GREY, "", outcome)
 
 
 def _paused_s(history: History, attempt: AttemptRecord, end_s: float) -> float:

@@ -4,19 +4,21 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from lab.report.templating import render
+import hvlab
+from lab.report.page import TONES, Page, Summary, Tone, render_page
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.results import worst_verdict
 from lab.scenarios.whatif import report, summary
-from lab.scenarios.whatif.answers import Answer
+from lab.scenarios.whatif.answers import Answer, overall_verdict
 from lab.scenarios.whatif.cases import Scope
 from lab.scenarios.whatif.memory import gib
 from lab.scenarios.whatif.unknowns import describe
 from lab.topology.memory import usable_bytes
 from lab.topology.topology import Topology
+from protocol.units import plural
 from protocol.windows.personalities import Personality
 
-VERDICTS = {Verdict.PASS: "Passes", Verdict.FAIL: "Fails", Verdict.INCONCLUSIVE: "Unknown"}
+VERDICTS = {Tone.GOOD: "Passes", Tone.WARN: "Warning", Tone.BAD: "Fails", Tone.UNKNOWN: "Unknown"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,20 +51,28 @@ class Section:
 
     title: str
     text: str
-    verdict: Verdict
     fixes: list[report.Fix]
     chart: Chart | None
 
 
 def render_html(topology: Topology, answers: Sequence[Answer], today: date) -> str:
     """Return the complete HTML document."""
-    return render(
+    sections = _sections(topology, answers)
+    release = Personality(topology.personality).release.title
+    page = Page(
+        kind="What if",
+        title=f"What if a part of {topology.name} fails?",
+        subtitle=f"Simulated as Windows Server {release}. Nothing was tried on the real cluster.",
+        summary=_summary(answers, sections),
+        details={"Date": str(today), "Simulated by": f"hvlab {hvlab.__version__}"},
+    )
+    return render_page(
+        page,
         "scenarios/whatif/report.html",
-        name=topology.name,
-        release=Personality(topology.personality).release.title,
-        today=today,
-        sections=_sections(topology, answers),
+        sections=sections,
         verdicts=VERDICTS,
+        tones=TONES,
+        tone_of=lambda answer: _tone([answer], []),
         gib=gib,
         answers=answers,
         overview=report.overview(answers),
@@ -71,6 +81,33 @@ def render_html(topology: Topology, answers: Sequence[Answer], today: date) -> s
         not_simulated=report.not_modelled(topology, answers),
         not_carried_over=list(map(describe, topology.not_carried_over)),
     )
+
+
+def _tone(answers: Sequence[Answer], fixes: Sequence[report.Fix]) -> Tone:
+    """Cases that pass are green only if there is no warning about them, and nothing to fix."""
+    verdict = worst_verdict(answer.verdict for answer in answers)
+    if verdict is Verdict.PASS and (fixes or any(answer.findings for answer in answers)):
+        return Tone.WARN
+    return TONES[verdict.value]
+
+
+def _summary(answers: Sequence[Answer], sections: Sequence[Section]) -> Summary:
+    """The verdict is that of the exit code, so it leaves out the loss of storage."""
+    judged = [answer for answer in answers if not answer.case.is_informational]
+    lines = [section.text for section in sections]
+    if not judged:
+        return Summary(Tone.INFO, "No case was judged", lines)
+    cases = plural(len(judged), "case")
+    count = sum(answer.verdict is overall_verdict(answers) for answer in judged)
+    present_faults = [fix for section in sections for fix in section.fixes if not fix.cases]
+    tone = _tone(judged, present_faults)
+    titles = {
+        Tone.BAD: f"Fail in {count} of {cases}",
+        Tone.UNKNOWN: f"Inconclusive: {count} of {cases} cannot be judged",
+        Tone.WARN: f"Pass with warnings: the cluster survives {cases}",
+        Tone.GOOD: f"Pass: the cluster survives {cases}",
+    }
+    return Summary(tone, titles[tone], lines)
 
 
 def _sections(topology: Topology, answers: Sequence[Answer]) -> list[Section]:
@@ -84,9 +121,8 @@ def _sections(topology: Topology, answers: Sequence[Answer]) -> list[Section]:
         shown = None if scope is Scope.STORAGE else summary.example(of_scope)
         if shown is None and scope is Scope.SINGLE:
             shown = _tightest(topology, of_scope)
-        verdict = worst_verdict(answer.verdict for answer in of_scope)
         chart = None if shown is None else Chart(shown, _bars(topology, shown))
-        sections.append(Section(report.TITLES[scope], text, verdict, listed, chart))
+        sections.append(Section(report.TITLES[scope], text, listed, chart))
     return sections
 
 

@@ -1,7 +1,7 @@
 """What every benchmark receives and returns."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -28,3 +28,8 @@ class PartResult:
     data: Any
     tables: Sequence[Table]
     sections: Sequence[Section] = ()
+    goals: Mapping[str, bool | None] = field(default_factory=dict)
+    """Whether each goal was met, or None if it could not be judged."""
+
+    conclusion: str = ""
+    """A sentence for the top of the report."""

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from statistics import median
 
 import uvloop
 
@@ -49,7 +50,7 @@ def run_part(part: Part, options: Options) -> PartResult:
     benchmark = BENCHMARKS[part]
     if missing := benchmark.missing_requirement():
         table = Table(part.value, ("result",), [(f"not available: {missing}",)])
-        return PartResult({"not_available": missing}, [table])
+        return PartResult({"not_available": missing}, [table], goals={missing: None})
     if benchmark.rounds_max is not None:
         options = replace(options, rounds=min(options.rounds, benchmark.rounds_max))
     return benchmark.run(options)
@@ -63,7 +64,8 @@ def _paired(
     def run(options: Options) -> PartResult:
         pairs = compare(options.rounds, options.folder, options.note)
         data = {pair.name: pair.as_data() for pair in pairs}
-        return PartResult(data, [initiators.as_table(title, pairs)])
+        goals = {pair.name: median(pair.ratios) >= pair.goal for pair in pairs if pair.goal}
+        return PartResult(data, [initiators.as_table(title, pairs)], goals=goals)
 
     return run
 
@@ -91,7 +93,8 @@ def _run_scale(options: Options) -> PartResult:
             ("The largest cluster", large.table_rows()),
         )
     ]
-    return PartResult(figures, [*tables, *aged.tables])
+    goals = {"idle": not rest.problem, **large.verdicts(), **aged.goals}
+    return PartResult(figures, [*tables, *aged.tables], goals=goals)
 
 
 BENCHMARKS = {

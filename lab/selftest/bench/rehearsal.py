@@ -105,7 +105,9 @@ def run_benchmark(options: Options) -> PartResult:
     ]
     title = "hvlab rehearse of a careful drain"
     data = {"plain_s": plain_s, "rehearsals": list(map(asdict, rehearsals)), "ratio": median(ratio)}
-    return PartResult(data, [Table(title, ("what", "median (min to max)", "goal"), rows)])
+    goals = {"time": median(ratio) <= RATIO_MAX, "memory": median(growth) <= GROWTH_MAX}
+    table = Table(title, ("what", "median (min to max)", "goal"), rows)
+    return PartResult(data, [table], goals=goals)
 
 
 def _goal(values: list[float], limit: float) -> str:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from lab.experiment.stats import Spread
+from lab.experiment.stats import Spread, describe_extremes
 from lab.experiment.testbed import Measurement
 from lab.report import plots
 from lab.report.page import Section, Table
@@ -43,9 +43,20 @@ def _row(case_result: CaseResult, first: CaseResult, brief: bool) -> list[str]:
         return [label(case_result.case.name), f"not available: {case_result.missing}"]
     cells = [label(case_result.case.name), str(case_result.relative_to(first) or "")]
     for heading, figure, factor in COLUMNS:
-        text = str(spread.scaled(factor)) if (spread := case_result.spread(figure)) else ""
+        spread = case_result.spread(figure)
+        text = spread.scaled(factor).text(is_count=heading == "rounds") if spread else ""
         cells.append(text.split(" (")[0] if brief and heading not in WITH_SPREAD else text)
     return cells
+
+
+def conclusion(result: ComparisonResult) -> str:
+    """Return a sentence that names the fastest and the slowest case."""
+    medians = {
+        label(case_result.case.name): spread.median
+        for case_result in result.found
+        if (spread := case_result.spread(lambda run: run.total_s))
+    }
+    return describe_extremes("total time", "s", medians)
 
 
 def comparison_section(result: ComparisonResult) -> Section:

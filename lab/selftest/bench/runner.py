@@ -15,18 +15,18 @@ import uvloop
 
 from cli.io.terminal import Terminal
 from lab.process.interrupts import interrupt_on_termination
-from lab.report.page import Machine, Section, as_rich, render_page
+from lab.report.page import Machine, as_rich
 from lab.selftest.bench import Part
 from lab.selftest.bench.benchmark import Options, PartResult
 from lab.selftest.bench.labels import label
 from lab.selftest.bench.migration import comparison_runner, comparisons, marking
 from lab.selftest.bench.migration.page_path import CHUNK_BYTES
 from lab.selftest.bench.migration.run_goals import NAMES
+from lab.selftest.bench.page import as_html
 from lab.selftest.bench.parts import run_part
-from lab.selftest.bench.report import comparison_section, comparison_table
+from lab.selftest.bench.report import comparison_section, comparison_table, conclusion
 from protocol.units import parse_size
 
-TITLE = "hvlab benchmark results"
 WIDTH = 150
 """The table width when output is not a terminal."""
 
@@ -95,7 +95,9 @@ def compare(name: str, options: Options) -> PartResult:
         settled = marking.plateaus(compared)
         data["plateaus"] = [dataclasses.asdict(plateau) for plateau in settled]
         return PartResult(data, [marking.table(settled), table], [marking.report_section(compared)])
-    return PartResult(data, [table], [comparison_section(compared)])
+    return PartResult(
+        data, [table], [comparison_section(compared)], conclusion=conclusion(compared)
+    )
 
 
 @interrupt_on_termination()
@@ -114,9 +116,11 @@ def run(
     memory_bytes, machine = parse_memory(memory), Machine.current()
     data: dict[str, object] = {"memory_bytes": memory_bytes, "rounds": rounds}
     data["machine"], data["command"] = str(machine), shlex.join(sys.argv)
-    sections, rows = list[Section](), parse_goals(only)
+    rows = parse_goals(only)
     requested = [*names, *([Part.GOALS.value] if rows else [])]
-    for name in select_benchmarks(requested):
+    selected = select_benchmarks(requested)
+    results: dict[str, PartResult] = {}
+    for name in selected:
         with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
             options = Options(memory_bytes, rounds, Path(folder), note=progress.print, goals=rows)
             if name in comparisons.NAMES:
@@ -125,12 +129,13 @@ def run(
             else:
                 result = run_part(Part(name), options)
                 data[name.replace("-", "_")] = result.data
-        sections += result.sections or [Section(name.replace("-", " "), "", result.tables)]
+        results[name] = result
         for table in result.tables:
             out.print(as_rich(table))
         # Rewrite after each benchmark so that an interrupted run keeps its results.
         if html_file is not None:
-            html_file.write_text(render_page(TITLE, machine, shlex.join(sys.argv), sections))
+            page = as_html(selected, results, machine, shlex.join(["hvlab", *sys.argv[1:]]))
+            html_file.write_text(page, encoding="utf-8")
         if json_file is not None:
             json_file.write_text(json.dumps(data, indent=2))
     if as_json:

@@ -136,7 +136,7 @@ def as_table(result: ShellResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_shell(options.rounds, options.folder, options.note))
-    return PartResult(result.as_data(), [as_table(result)])
+    return PartResult(result.as_data(), [as_table(result)], goals=result.verdicts())
 
 
 def missing_requirement() -> str | None:

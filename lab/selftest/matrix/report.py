@@ -2,10 +2,11 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from lab.faults.catalog import CATALOG
-from lab.report.page import Machine, Section, Table, render_page
+from lab.report.page import Machine, Page, Section, Summary, Table, Tone, render_page
 from lab.selftest.matrix.cell_runner import CellResult, Verdict
 from lab.selftest.matrix.cells import IMPOSSIBLE, STATE_ROWS, Cell
 from lab.selftest.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
@@ -13,7 +14,7 @@ from lab.selftest.matrix.rows import ACTORS, ROWS
 from protocol.names import Step
 from protocol.units import plural
 
-TITLE = "hvlab sim --matrix: every fault at every step and state of a migration"
+TITLE = "Every fault at every step and state of a migration"
 SYMBOLS = {"committed": "T", "aborted": "S", "never opened": "-"}
 LEGEND = (
     "T: the VM moved to the target; S: it stayed on the source; -: the migration never began; *: "
@@ -97,9 +98,24 @@ def html(machine: Machine, command: str, results: Sequence[CellResult], elapsed_
         *(steps_table(by_cell), states_table(by_cell), actors),
         Table("impossible cells", ("cell", "why"), impossible),
     ]
-    return render_page(
-        TITLE, machine, command, [Section("Fault matrix", summary(results, elapsed_s), tables)]
+    verdicts = {cell_result.verdict for cell_result in results}
+    lines = summary(results, elapsed_s).splitlines()
+    if Verdict.BROKEN in verdicts:
+        answer = Summary(Tone.BAD, "Fail", lines)
+    elif Verdict.INCONCLUSIVE in verdicts:
+        answer = Summary(Tone.UNKNOWN, "Inconclusive", lines)
+    else:
+        answer = Summary(Tone.GOOD, "Pass", lines)
+    page = Page(
+        kind="Fault matrix",
+        title=TITLE,
+        summary=answer,
+        sections=[
+            Section(table.title.capitalize(), "", [replace(table, title="")]) for table in tables
+        ],
+        details=machine.details(command),
     )
+    return render_page(page)
 
 
 def to_json(results: Sequence[CellResult]) -> dict[str, Any]:

@@ -4,7 +4,7 @@ import pytest
 
 from lab.errors import TopologyError
 from lab.experiment.design import load_experiment
-from lab.experiment.results import conditions, summary
+from lab.experiment.report import conditions, summary
 
 
 def load(folder, text, encoding="utf-8"):
@@ -87,9 +87,8 @@ def test_case_is_compared_with_the_baseline_that_has_its_other_factors(tmp_path,
 
     table = summary(experiment, runs)
 
-    assert table.columns[2:4] == ["total vs. matched baseline", "total vs. baseline"]
-    assert [row[2] for row in table.rows] == ["1.00", "0.90", "1.00", "0.50"]
-    assert [row[3] for row in table.rows] == ["1.00", "0.90", "4.00", "2.00"]
+    assert [name for name in table.columns if "baseline" in name] == ["total vs. baseline"]
+    assert [row[2] for row in table.rows] == ["baseline", "0.90", "baseline", "0.50"]
     _, workload, link, memory, matched = conditions(experiment).rows[-1]
     assert (workload, memory, matched) == ("idle", "256MiB", "memory=256MiB, policy=2008r2")
     assert link.startswith("50")

@@ -75,8 +75,9 @@ def test_report_escapes_markup_from_the_scenario():
         played = ScenarioResult(text, script, "simulated", judged, history, "", 1.0)
         return ParsedHtml(render_report(Machine("", (0, 0, 0)), text, [played]))
 
-    plain, marked_up = report_with("harmless"), report_with(MARKUP)
+    harmless = "x" * len(MARKUP)  # where a label goes depends on its length
+    plain, marked_up = report_with(harmless), report_with(MARKUP)
 
     assert marked_up.structure == plain.structure
-    assert marked_up.count(MARKUP) == plain.count("harmless") > 10
+    assert marked_up.count(MARKUP) == plain.count(harmless) > 10
     assert [tag for tag, _ in plain.structure].count("script") == 1, "the zoom script"

@@ -377,4 +377,5 @@ def _nan_to_none(value: object) -> object:
 
 def run_benchmark(options: Options) -> PartResult:
     samples = uvloop.run(measure_failovers(options.rounds, options.folder, options.note))
-    return PartResult(as_data(samples), [as_table(samples)])
+    goals = {"correct and within bounds": not any(sample.problem for sample in samples)}
+    return PartResult(as_data(samples), [as_table(samples)], goals=goals)

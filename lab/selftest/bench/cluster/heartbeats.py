@@ -36,6 +36,7 @@ GAP_MAX_DELAYS = 1.5
 NODES = ("node1", "node2", "node3")
 FILL_TIMEOUT_S = MIGRATION_TIMEOUT_S = 300.0
 
+IN_THREADS = "pages in threads"
 PRODUCT = (sys.executable, "-m", "agent")
 CONTROL = (sys.executable, "-m", "lab.selftest.bench.cluster.control_agent")
 
@@ -108,7 +109,7 @@ async def measure_with_control(
 ) -> dict[str, HeartbeatStats]:
     """Measure the real agents, and a control that sends pages on the event loop."""
     load, stats = full_load(), dict[str, HeartbeatStats]()
-    for name, agent in (("pages in threads", PRODUCT), ("pages on the loop", CONTROL)):
+    for name, agent in ((IN_THREADS, PRODUCT), ("pages on the loop", CONTROL)):
         note(f"heartbeats, {name}")
         stats[name] = await measure_heartbeats(load, folder / str(len(stats)), note, agent)
     return stats
@@ -223,4 +224,6 @@ def as_table(title: str, stats: Mapping[str, HeartbeatStats], caption: str = "")
 def run_benchmark(options: Options) -> PartResult:
     runs = uvloop.run(measure_with_control(options.folder, options.note))
     table = as_table("Heartbeat gaps during back-to-back migrations", runs)
-    return PartResult({name: stats.as_data() for name, stats in runs.items()}, [table])
+    data = {name: stats.as_data() for name, stats in runs.items()}
+    goals = {"not affected by migrations": not runs[IN_THREADS].problem}
+    return PartResult(data, [table], goals=goals)

@@ -264,4 +264,5 @@ def as_table(result: HistoryResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_history(options.folder, options.note, Size(rounds=options.rounds)))
-    return PartResult(result.as_data(), [as_table(result)])
+    goals = {comparison.name: comparison.holds for comparison in result.comparisons}
+    return PartResult(result.as_data(), [as_table(result)], goals=goals)

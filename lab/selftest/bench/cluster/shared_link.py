@@ -47,14 +47,20 @@ class SharedLinkResult:
     found: dict[str, HeartbeatStats] = field(default_factory=dict)
 
     @property
-    def verdict(self) -> str:
-        """The verdict; inconclusive unless heartbeats degrade without classes."""
+    def is_met(self) -> bool | None:
+        """None unless heartbeats degrade without classes, because then the test shows nothing."""
         classed, bare = self.found[WITH], self.found[WITHOUT]
         if classed.downs:
-            return f"missed: {'; '.join(classed.downs)}"
-        if bare.downs or bare.longest_s > 2 * classed.longest_s:
+            return False
+        return True if bare.downs or bare.longest_s > 2 * classed.longest_s else None
+
+    @property
+    def verdict(self) -> str:
+        if self.is_met is None:
+            return "inconclusive: heartbeats did not degrade without traffic classes"
+        if self.is_met:
             return "held: heartbeats degrade only without traffic classes"
-        return "inconclusive: heartbeats did not degrade without traffic classes"
+        return f"missed: {'; '.join(self.found[WITH].downs)}"
 
     def as_data(self) -> dict[str, Any]:
         stats = {name: beats.as_data() for name, beats in self.found.items()}
@@ -119,4 +125,5 @@ def as_table(shared: SharedLinkResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_shared_link(options.folder, options.note))
-    return PartResult(result.as_data(), [as_table(result)])
+    goals = {"heartbeats are protected by traffic classes": result.is_met}
+    return PartResult(result.as_data(), [as_table(result)], goals=goals)

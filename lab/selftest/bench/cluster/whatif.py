@@ -83,4 +83,5 @@ def as_table(result: dict[str, Any]) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = measure_whatif(options.note)
-    return PartResult(result, [as_table(result)])
+    goals = {f"under {GOAL_S:g} s": result["seconds"] < GOAL_S}
+    return PartResult(result, [as_table(result)], goals=goals)

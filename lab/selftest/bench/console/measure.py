@@ -252,4 +252,4 @@ def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(
         measure_console(options.memory_bytes, options.rounds, options.folder, options.note)
     )
-    return PartResult(result.as_data(), [as_table(result)])
+    return PartResult(result.as_data(), [as_table(result)], goals=result.verdicts())

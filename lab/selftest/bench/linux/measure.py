@@ -33,6 +33,7 @@ from lab.selftest.bench.linux.results import (
     Sample,
     Variant,
 )
+from lab.selftest.bench.migration.goals import outcomes
 from lab.selftest.bench.qemu.qmp import read_version
 from linux_image.io.cache import require_image
 from linux_image.recipe import ImageError
@@ -164,4 +165,4 @@ def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(
         measure_linux(options.memory_bytes, options.rounds, options.folder, options.note)
     )
-    return PartResult(result.as_data(), result.tables())
+    return PartResult(result.as_data(), result.tables(), goals=outcomes(result.goals()))

@@ -58,9 +58,15 @@ class EmulatedResult:
     totals_s: dict[str, list[float]] = field(default_factory=dict)
     missing: dict[str, str] = field(default_factory=dict)
 
+    def deviation(self, fabric: str) -> float:
+        return Spread.of(self.totals_s[fabric]).median / self.expected_s - 1
+
+    def is_met(self, fabric: str) -> bool:
+        return abs(self.deviation(fabric)) <= TOLERANCE
+
     def verdict(self, fabric: str) -> str:
-        deviation = Spread.of(self.totals_s[fabric]).median / self.expected_s - 1
-        return f"{'held' if abs(deviation) <= TOLERANCE else 'missed'}: {deviation * 100:+.1f} %"
+        word = "held" if self.is_met(fabric) else "missed"
+        return f"{word}: {self.deviation(fabric) * 100:+.1f} %"
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -114,4 +120,6 @@ def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(
         measure_emulated(options.memory_bytes, options.rounds, options.folder, options.note)
     )
-    return PartResult(result.as_data(), [as_table(options.memory_bytes, result)])
+    goals: dict[str, bool | None] = {fabric: result.is_met(fabric) for fabric in result.totals_s}
+    goals |= dict.fromkeys(result.missing)
+    return PartResult(result.as_data(), [as_table(options.memory_bytes, result)], goals=goals)

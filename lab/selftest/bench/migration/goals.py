@@ -80,4 +80,9 @@ class GoalResult:
         }
 
 
+def outcomes(results: Sequence[GoalResult]) -> dict[str, bool | None]:
+    """Return whether each goal was met, or None if it could not be measured."""
+    return {label(each.goal.name): each.is_met if each.figures else None for each in results}
+
+
 MEMORY_OVERHEAD = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)

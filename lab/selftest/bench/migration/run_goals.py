@@ -16,7 +16,7 @@ from lab.selftest.bench.iperf import iperf_bytes_per_s
 from lab.selftest.bench.migration import client_gaps, comparison_runner, growth, page_path, tracking
 from lab.selftest.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.selftest.bench.migration.comparisons import comparison
-from lab.selftest.bench.migration.goals import Goal, GoalResult
+from lab.selftest.bench.migration.goals import Goal, GoalResult, outcomes
 from lab.selftest.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.selftest.bench.report import comparison_section
 from protocol.io.clock import boottime
@@ -138,4 +138,4 @@ def run_benchmark(options: Options) -> PartResult:
     report = measure_goals(
         options.memory_bytes, options.rounds, options.folder, options.note, options.goals
     )
-    return PartResult(report.as_data(), [report.table()], report.sections())
+    return PartResult(report.as_data(), [report.table()], report.sections(), outcomes(report.rows))

@@ -22,7 +22,7 @@ from lab.polling import until
 from lab.process.procfs import descendants
 from lab.selftest.bench import release
 from lab.selftest.bench.benchmark import Options, PartResult
-from lab.selftest.bench.migration.goals import Goal, GoalResult
+from lab.selftest.bench.migration.goals import Goal, GoalResult, outcomes
 from lab.selftest.bench.migration.run_goals import GoalReport
 from protocol.units import exact_size
 
@@ -209,4 +209,4 @@ def run_benchmark(options: Options) -> PartResult:
         measure_sizes(options.memory_bytes, options.rounds, options.folder, options.note)
     )
     table = replace(GoalReport(rows).table("Real sizes"), caption="Median (min to max).")
-    return PartResult([row.as_data() for row in rows], [table])
+    return PartResult([row.as_data() for row in rows], [table], goals=outcomes(rows))

@@ -6,6 +6,7 @@ The counters are read from the guests' shared memory.
 
 import asyncio
 import contextlib
+import statistics
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -251,4 +252,9 @@ def as_table(measured: GuestIoResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_guest_io(options.rounds, options.folder, options.note))
-    return PartResult(result.as_data(), [as_table(result)])
+    goals = {
+        "redirected / direct": statistics.median(result.ratios) >= REDIRECTED_MIN,
+        "pause, owner moved": statistics.median(result.moves) < MOVE_MAX_S,
+        "pause, owner killed": statistics.median(result.deaths) < death_max_s(),
+    }
+    return PartResult(result.as_data(), [as_table(result)], goals=goals)

@@ -18,7 +18,7 @@ from lab.scenarios.whatif import report, summary
 from lab.scenarios.whatif.answers import Answer, answer_cases
 from lab.scenarios.whatif.cases import cases_of
 from lab.scenarios.whatif.page import render_html
-from lab.scenarios.whatif.remedies import Finding
+from lab.scenarios.whatif.remedies import Finding, Level
 from lab.topology.topology import load_topology, parse_topology
 
 OFFICE = Path(__file__).parents[4] / "docs/examples/whatif/office.yaml"
@@ -174,7 +174,7 @@ def test_names_stay_text_in_the_html_report():
     page = render_html(topology, [answer(topology, "drain-a")], date(2025, 1, 1))
 
     assert "&lt;b&gt;.iso" in page
-    assert "<b>" not in page
+    assert "<b>.iso" not in page
 
 
 def test_command_exits_with_1_only_if_a_case_fails():
@@ -276,6 +276,21 @@ def test_html_report_has_the_answer_and_its_chart_then_the_fixes_then_rarer_even
 
     assert sorted(parts, key=page.index) == list(parts)
     assert not any(text in page for text in ("MiB", str(OFFICE.parent), str(tmp_path)))
+
+
+@pytest.mark.parametrize(
+    ("level", "tone"),
+    [(None, "good"), (Level.WARNING, "warn"), (Level.INCONCLUSIVE, "unknown"), (Level.FAIL, "bad")],
+)
+def test_html_report_is_green_only_without_a_warning(level, tone):
+    topology = lab("{web: {memory: 1GiB}}")
+    found = [Finding("no-memory", "web", "It stays down.", level=level)] if level else []
+    answers = [Answer(cases_of(topology)[0], "", True, findings=found)]
+
+    page = render_html(topology, answers, date(2025, 1, 1))
+
+    assert f'class="summary {tone}"' in page
+    assert ("status good" in page) == (level is None)
 
 
 def made_up_answers(topology, failing):

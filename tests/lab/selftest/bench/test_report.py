@@ -7,11 +7,13 @@ from typing import Any
 import pytest
 
 from lab.experiment.testbed import Measurement
-from lab.report.page import Machine, Section, Table, as_rich, render_page
+from lab.report.page import Machine, as_rich
+from lab.selftest.bench.benchmark import PartResult
 from lab.selftest.bench.labels import label
 from lab.selftest.bench.migration.comparison_runner import CaseResult, ComparisonResult, as_data
 from lab.selftest.bench.migration.comparisons import comparison
-from lab.selftest.bench.report import comparison_section, comparison_table
+from lab.selftest.bench.page import as_html
+from lab.selftest.bench.report import comparison_section, comparison_table, conclusion
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 pytestmark = pytest.mark.usefixtures("_fonts")
@@ -57,6 +59,10 @@ def compared() -> ComparisonResult:
     )
 
 
+def page_of(section):
+    return as_html(["rounds"], {"rounds": PartResult({}, [], [section])}, MACHINE, "hvlab bench")
+
+
 def test_case_is_shown_relative_to_the_first_case_of_the_same_round() -> None:
     rows = comparison_table(compared()).rows
 
@@ -87,7 +93,7 @@ def test_data_has_every_run() -> None:
 def test_report_is_a_self_contained_html_file() -> None:
     section = comparison_section(compared())
 
-    text = render_page("hvlab & bench", MACHINE, "hvlab bench rounds", [section])
+    text = page_of(section)
 
     assert len(section.pictures) == 4
     assert not re.search(r"<(script|link|img|iframe)|@import|url\(h", text)
@@ -116,26 +122,29 @@ def test_forecast_report_has_all_plots_with_one_legend_entry_per_case() -> None:
             assert picture.count(legend) == 1, "one colour, and one word for it"
 
 
-def test_verdict_cells_get_a_css_class() -> None:
-    rows = [("blackout", "held"), ("gap", "missed by 3 ms")]
-    section = Section("goals", "", [Table("", ["what", "verdict"], rows)])
+@pytest.mark.parametrize(
+    ("goals", "selected", "tone", "title"),
+    [
+        ({"a": True}, ["shell"], "good", "1 of 1 goal met"),
+        ({"a": True, "b": False}, ["shell"], "bad", "1 of 2 goals met"),
+        ({"a": True, "b": None}, ["shell"], "unknown", "Incomplete: 1 of 1 goal met"),
+        ({"a": True}, ["shell", "console"], "unknown", "Incomplete: 1 of 1 goal met"),
+        ({}, ["shell"], "info", "1 benchmark measured"),
+    ],
+)
+def test_report_is_green_only_if_every_goal_was_judged_and_met(goals, selected, tone, title):
+    text = as_html(selected, {"shell": PartResult({}, [], goals=goals)}, MACHINE, "")
 
-    text = render_page("t", MACHINE, "c", [section])
-
-    assert '<td class="held">held</td>' in text
-    assert '<td class="missed">missed by 3 ms</td>' in text
+    assert re.search(r'class="summary (\w+)">\s*<h2>([^<]*)', text).groups() == (tone, title)
 
 
-def test_markup_is_escaped_in_every_page_field():
-    def page_with(text):
-        table = Table("", [text] * 3, [[text, f"held {text}", text], [text, text]], text)
-        section = Section(text, text, [table], [("<svg></svg>", text)], [text])
-        return ParsedHtml(render_page(text, Machine(text, (0, 0, 0)), text, [section]))
+def test_conclusion_names_the_fastest_and_the_slowest_case():
+    first, second, *_ = comparison("rounds").cases
+    found = [CaseResult(first, [a_run(3.0)]), CaseResult(second, [a_run(2.0)])]
 
-    plain, marked_up = page_with("harmless"), page_with(MARKUP)
+    text = conclusion(ComparisonResult(comparison("rounds"), 1 << 28, found))
 
-    assert marked_up.structure == plain.structure
-    assert marked_up.count(MARKUP) == plain.count("harmless") == 18
+    assert f"2.00 s ({label(second.name)}) to 3.00 s ({label(first.name)})" in text
 
 
 def test_markup_in_case_name_is_escaped_in_plots():
@@ -144,7 +153,7 @@ def test_markup_in_case_name_is_escaped_in_plots():
         ComparisonResult(comparison("rounds"), 1 << 28, [CaseResult(case, [a_run(1.0)])])
     )
 
-    parsed = ParsedHtml(render_page("t", MACHINE, "c", [section]))
+    parsed = ParsedHtml(page_of(section))
 
     assert not {"script", "u"} & {tag for tag, _ in parsed.structure}
     assert parsed.count(MARKUP) > len(section.pictures)
