@@ -39,14 +39,15 @@ class Spread:
         }
 
     def text(self, *, is_count: bool = False) -> str:
-        """Return the median and its range. The median of a count may end in .5."""
+        """Return the median and its range. The median of a small count may end in .5."""
         show = _format_count if is_count else format_number
         return f"{show(self.median)} ({show(self.least)} to {show(self.most)})"
 
     def brief(self, *, is_count: bool = False) -> str:
         """Return the text, without a range that is only the median."""
-        text = self.text(is_count=is_count)
-        return text.partition(" ")[0] if self.least == self.most else text
+        show = _format_count if is_count else format_number
+        is_constant = show(self.least) == show(self.most)
+        return show(self.median) if is_constant else self.text(is_count=is_count)
 
     def __str__(self) -> str:
         return self.text()
@@ -68,7 +69,7 @@ def describe_extremes(
 
 
 def _format_count(value: float) -> str:
-    return f"{value:,.1f}".removesuffix(".0")
+    return f"{value:.1f}".removesuffix(".0") if value < 100 else f"{value:,.0f}"
 
 
 def spread_text(values: Iterable[float], scale: float = 1.0) -> str:

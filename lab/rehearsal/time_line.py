@@ -30,14 +30,7 @@ def build_lanes(run: Run) -> Iterator[Lane]:
         if vm in active:
             yield vm, _bars(run, _vm_states(run, vm))
     problems = [
-        Bar(
-            event["at"] - run.began_at,
-            0.0,
-            RED,
-            str(event["id"]),
-            f"{event['id']}: {event['text']}",
-            is_important=True,
-        )
+        Bar(event["at"] - run.began_at, 0.0, RED, "", f"{event['id']}: {event['text']}")
         for event in run.events
         if event["level"] in ("error", "critical")
     ]
@@ -88,8 +81,10 @@ def _vm_states(run: Run, name: str) -> States:
 
 
 def _bars(run: Run, states: States) -> list[Bar]:
+    """An event that leaves the state as it is begins no new bar."""
+    changes = [next(times) for _, times in itertools.groupby(states, key=states.get)]
     bars = []
-    for began_at, ended_at in itertools.pairwise([*states, run.began_at + run.seconds]):
+    for began_at, ended_at in itertools.pairwise([*changes, run.began_at + run.seconds]):
         text, colour = states[began_at]
         at_s = began_at - run.began_at
         is_important = colour in (RED, AMBER)

@@ -29,7 +29,7 @@ class PartResult:
     tables: Sequence[Table]
     sections: Sequence[Section] = ()
     goals: Mapping[str, bool | None] = field(default_factory=dict)
-    """Whether each goal was met, or None if it could not be judged."""
+    """Whether each goal was met, or None for a goal or a case that could not be measured."""
 
     conclusion: str = ""
     """A sentence for the top of the report."""

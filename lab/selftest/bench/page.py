@@ -28,7 +28,7 @@ def as_html(
 def _summary(selected: Sequence[str], results: Mapping[str, PartResult]) -> Summary:
     def goals_that_are(outcome: bool | None) -> list[str]:
         return [
-            f"{name} ({goal})"
+            f"{goal} (in {name})"
             for name, result in results.items()
             for goal, is_met in result.goals.items()
             if is_met is outcome
@@ -38,7 +38,7 @@ def _summary(selected: Sequence[str], results: Mapping[str, PartResult]) -> Summ
     missed = goals_that_are(False)
     not_judged = goals_that_are(None)
     not_run = [name for name in selected if name not in results]
-    lists = {"Missed": missed, "Not judged": not_judged, "Not run": not_run}
+    lists = {"Missed": missed, "No result": not_judged, "Not run": not_run}
     lines = [f"{heading}: {'; '.join(names)}." for heading, names in lists.items() if names]
     lines += [f"{name}: {each.conclusion}" for name, each in results.items() if each.conclusion]
     judged = len(met) + len(missed)

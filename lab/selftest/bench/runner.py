@@ -91,13 +91,14 @@ def compare(name: str, options: Options) -> PartResult:
         )
     )
     data, table = comparison_runner.as_data(compared), comparison_table(compared, brief=True)
+    unmeasured = {label(each.case.name): None for each in compared.found if each.missing}
     if name == "marking":
         settled = marking.plateaus(compared)
         data["plateaus"] = [dataclasses.asdict(plateau) for plateau in settled]
-        return PartResult(data, [marking.table(settled), table], [marking.report_section(compared)])
-    return PartResult(
-        data, [table], [comparison_section(compared)], conclusion=conclusion(compared)
-    )
+        tables = [marking.table(settled), table]
+        return PartResult(data, tables, [marking.report_section(compared)], unmeasured)
+    sections = [comparison_section(compared)]
+    return PartResult(data, [table], sections, unmeasured, conclusion(compared))
 
 
 @interrupt_on_termination()
