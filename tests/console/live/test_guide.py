@@ -110,7 +110,7 @@ def add_storage(ui: Console, lab: ConsoleLab) -> None:
 def create_a_virtual_machine(ui: Console, lab: ConsoleLab) -> None:
     ui.menu(ui.item(SERVICES), "New virtual machine")
     ui.choose("Node", "server1")
-    expect(ui.dialog).not_to_contain_text("Generation")
+    expect(ui.dialog.get_by_role("combobox", name="Generation")).to_have_count(0)
     field = ui.dialog.locator(".q-field", has_text="Memory").first.bounding_box()
     smallest = ui.dialog.get_by_role("button", name="16MiB").bounding_box()
     assert smallest["x"] == field["x"]
