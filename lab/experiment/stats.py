@@ -63,8 +63,10 @@ def describe_extremes(
     lowest = min(medians, key=lambda name: medians[name])
     highest = max(medians, key=lambda name: medians[name])
     low, high = (f"{show(medians[name])} {unit}".rstrip() for name in (lowest, highest))
+    if len(medians) == 1:
+        return f"The {what} is {low} ({lowest})."
     if low == high:
-        return f"The {what} is {low}{' in every case' if len(medians) > 1 else ''}."
+        return f"The {what} is {low} in every case that has a result."
     return f"The {what} ranges from {low} ({lowest}) to {high} ({highest})."
 
 
