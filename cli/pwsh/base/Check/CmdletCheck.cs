@@ -1,3 +1,5 @@
+using System.Management.Automation.Language;
+
 namespace Hvlab.Check;
 
 /// <summary>Judges the text of a call of a Hyper-V or cluster cmdlet by the catalogue.</summary>
@@ -37,6 +39,22 @@ static class CmdletCheck
             if (spelling == null && CallCheck.OfPositional(cmdlet, parameter) is { } problem) yield return problem;
             if (spelling != null && !parameter.IsAbbreviatedAs(spelling)) yield return $"Windows has no {cmdlet.Name} -{spelling}.";
         }
+        foreach (var parameter in WithoutValue(cmdlet, arguments.Call))
+        {
+            if (parameter.IsIn(null)) yield return $"On Windows, {cmdlet.Name} -{parameter.Name} needs a value.";
+            else given.TryAdd(parameter.Name, CallCheck.Unknown);
+        }
         foreach (var problem in CallCheck.Problems(cmdlet, given, release: null)) yield return problem;
+    }
+
+    /// <summary>The parameters that take a value, but are written like switches. The binder leaves them out.</summary>
+    static IEnumerable<CatalogueRow> WithoutValue(CatalogueRow cmdlet, CommandAst call)
+    {
+        for (var index = 0; index < call.CommandElements.Count; index++)
+        {
+            if (call.CommandElements[index] is not CommandParameterAst { Argument: null } written) continue;
+            if (call.CommandElements.ElementAtOrDefault(index + 1) is not (null or CommandParameterAst)) continue;
+            if (cmdlet.Parameter(written.ParameterName) is { Type: not "switch" } parameter) yield return parameter;
+        }
     }
 }

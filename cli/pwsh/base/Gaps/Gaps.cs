@@ -60,7 +60,7 @@ public static class Gaps
     }
 
     /// <summary>Pester, for one, probes the registry and many commands for itself. But it also passes on calls that it does not mock.</summary>
-    static bool IsToolingAtWork() =>
+    internal static bool IsToolingAtWork() =>
         ScriptPlace.Frames.FirstOrDefault()?.Position is { } statement && ScriptPlace.IsTooling(statement)
         && !statement.File.Contains("/cli/pwsh/modules/") && Internals.RunningCommand() is not HvlabCmdlet;
 

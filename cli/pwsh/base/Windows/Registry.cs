@@ -93,7 +93,7 @@ public sealed class RegistryKey : IDisposable
         if (OwnKeys.Covers(wanted)) return Own.Find(wanted) is { } own ? new(machine, own.Path, []) : null;
         if (Keys.TryGetValue(wanted, out var read)) return read(machine) is { } found ? new(machine, wanted, found) : null;
         if (Keys.Keys.Any(key => IsBelow(key, wanted))) return new(machine, wanted, []);
-        if (!IsModelled(wanted))
+        if (!IsModelled(wanted) && !Gaps.IsToolingAtWork())
             Unmodelled.Lacks($@"{Hive}\{wanted}", $@"{Hive}\{wanted} is not modelled by hvlab, whose registry has only a node's name, version and time zone.");
         return null;
     }

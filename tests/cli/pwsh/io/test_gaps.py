@@ -242,3 +242,14 @@ def test_lenient_lab_allows_and_lists_a_second_hop_and_an_invalid_file_name(ps):
         (1, "not-on-windows", "file name"),
         (2, "not-on-windows", "second-hop node1"),
     ]
+
+
+def test_registry_probe_of_pester_is_neither_a_gap_nor_a_warning(ps, tmp_path):
+    module = tmp_path / "Pester.psm1"
+    module.write_text(r"Get-ItemProperty HKLM:\SOFTWARE\Microsoft\Probed -ErrorAction Ignore")
+
+    result = ps.run(f"Import-Module {module}; Remove-Module Pester")
+
+    assert not result.errors
+    assert not result.gaps
+    assert not result.warnings
