@@ -10,12 +10,14 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 BLOCK = re.compile(r"^((?:<!-- [^\n]* -->\n+)*)```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-DIRECTIVE = re.compile(r"<!-- (file|varies|test adds|not run): (.+) -->")
+DIRECTIVE = re.compile(r"<!-- (file|varies|test adds|test waits for|not run): (.+) -->")
 PROMPT = re.compile(r"(\$|PS[^>\n]*>) (.+)")
 EXIT_CODE = re.compile(r"#.*\bexit code (\d+)")
 OPENS_SHELL = re.compile(r"hvlab shell( --node \S+)?( +#.*)?")
 MARKER = "<output of step {}>"
+WAIT_MAX_S = 120
 TOLERATED = {
+    r"(?m)^\S+: (O(n|ff)linePending on \S+|\d+ % of \S+ copied|being copied)$": "",  # progress
     r"\b\d{4}-\d\d-\d\d|\b\d\d?/\d\d?/\d{4}": "<date>",
     r"\d\d?:\d\d:\d\d(\.\d+)?(\s[AP]M)?": "<time>",
     r"(\b\d[\d,.]* (µs|ms|s|min|h)\b ?)+": "<duration> ",
@@ -50,6 +52,9 @@ def read_steps(page: str) -> Iterator[Step]:
         line = page.count("\n", 0, block.start(3)) + 1
         if "not run" in directives:
             continue
+        if condition := directives.get("test waits for"):
+            loop = f"until ({condition}) >/dev/null; do sleep 0.1; done"
+            yield Step(f"timeout {WAIT_MAX_S} bash -c {shlex.quote(loop)}", line)
         if "file" in directives:
             name = shlex.quote(directives["file"])
             yield Step(f'mkdir -p "$(dirname {name})"; printf %s {shlex.quote(text)} >{name}', line)

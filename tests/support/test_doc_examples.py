@@ -26,6 +26,10 @@ def console(*lines):
         console("$ echo one two \\", "  three", "one ... three"),
         console("$ echo took 1 min 2.5 s.", "took 980 ms."),
         console("$ false   # exit code 1"),
+        console("$ echo web01: OnlinePending on node1; echo done", "done"),
+        console("$ (sleep 0.2; touch late) &")
+        + "<!-- test waits for: ls late -->\n"
+        + console("$ ls late", "late"),
         console("$ name=web01") + console("$ echo $name", "web01"),
         "<!-- varies: 1,024 -->\n" + console("$ echo 7 pages", "1,024 pages"),
         "<!-- file: a/b.txt -->\n```text\nit's $x\n```\n" + console("$ cat a/b.txt", "it's $x"),
