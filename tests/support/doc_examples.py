@@ -20,6 +20,7 @@ TOLERATED = {
     r"(?m)^\S+: (O(n|ff)linePending on \S+|\d+ % of \S+ copied|being copied)$": "",  # progress
     r"\b\d{4}-\d\d-\d\d|\b\d\d?/\d\d?/\d{4}": "<date>",
     r"\d\d?:\d\d:\d\d(\.\d+)?(\s[AP]M)?": "<time>",
+    r"<date> +\d\d?:\d\d(\s[AP]M)?": "<date> <time>",  # as in a list of files
     r"(\b\d[\d,.]* (µs|ms|s|min|h)\b ?)+": "<duration> ",
     r"(127\.0\.0\.1|localhost):\d+": "<address>",
     r"-{3,}": "---",

@@ -26,6 +26,7 @@ def console(*lines):
         console("$ echo one two \\", "  three", "one ... three"),
         console("$ echo took 1 min 2.5 s.", "took 980 ms."),
         console("$ false   # exit code 1"),
+        console("$ echo 1/2/2027 9:05 a.txt", "12/30/2026    11:35 a.txt"),
         console("$ echo web01: OnlinePending on node1; echo done", "done"),
         console("$ (sleep 0.2; touch late) &")
         + "<!-- test waits for: ls late -->\n"
