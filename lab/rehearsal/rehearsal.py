@@ -73,10 +73,12 @@ class Rehearsal:
         if problem := _check_clean_run(clean):
             return "; ".join(filter(None, [problem, doubt, self._describe_gaps(clean)]))
         agenda = selection.choose(clean)
-        self.note(
-            f"The clean run made {plural(len(clean.changes), 'change')}: "
-            f"{plural(len(agenda.cases), 'case')}, {min(len(homes), len(agenda.cases))} at a time"
-        )
+        if agenda.cases:
+            self.note(
+                f"The clean run made {plural(len(clean.changes), 'change')}: "
+                f"{plural(len(agenda.cases), 'case')}, "
+                f"{min(len(homes), len(agenda.cases))} at a time"
+            )
         async with asyncio.TaskGroup() as workers:
             for home in homes:
                 workers.create_task(self._work(clean, agenda, home))
