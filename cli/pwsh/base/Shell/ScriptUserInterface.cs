@@ -76,6 +76,11 @@ sealed class ScriptUserInterface(Report report) : PSHostUserInterface
 
     public override int PromptForChoice(string caption, string message, Collection<ChoiceDescription> choices, int defaultChoice)
     {
+        if (ScriptClock.IsShared && IsConfirmationWanted())
+        {
+            WriteLine($"{message?.ReplaceLineEndings(" ")} (the script passes -Confirm, and hvlab answers Yes)");
+            return 0;
+        }
         if (!HasTerminal)
             throw new PSInvalidOperationException($"there is no terminal to answer \"{message?.ReplaceLineEndings(" ")}\": pass -Force or -Confirm:$false");
         var labels = choices.Select(choice => choice.Label.Replace("&", "")).ToList();
@@ -90,6 +95,10 @@ sealed class ScriptUserInterface(Report report) : PSHostUserInterface
             if (chosen >= 0) return chosen;
         }
     }
+
+    /// <summary>A script that passes -Confirm has an operator. Any other question may be its author's oversight.</summary>
+    static bool IsConfirmationWanted() => Internals.RunningCommand() is PSCmdlet cmdlet
+        && cmdlet.MyInvocation.BoundParameters.GetValueOrDefault("Confirm") is SwitchParameter { IsPresent: true };
 
     public override PSCredential PromptForCredential(string caption, string message, string userName, string targetName)
     {
