@@ -1,5 +1,6 @@
 #nullable enable
 using System.Management.Automation.Language;
+using StartProcessCommand = Microsoft.PowerShell.Commands.StartProcessCommand;
 
 namespace Hvlab.Rehearsal;
 
@@ -101,7 +102,7 @@ sealed class Stubs
         lookup.StopSearch = true;
         if (content.Functions.Find(function => KeyOf(function.Name) == key) is { } stub)
         {
-            lookup.Command = stub;
+            lookup.Command = Internals.RunningCommand() is StartProcessCommand start ? RunFor(start, stub) : stub;
             return;
         }
         // The files have loaded once before the rehearsal. The command that they hide must not run in their place.
@@ -109,6 +110,13 @@ sealed class Stubs
         Gaps.Record(GapKind.Missing, "--stubs", message);
         var quoted = CodeGeneration.EscapeSingleQuotedStringContent(message);
         lookup.CommandScriptBlock = ScriptBlock.Create($"throw '{quoted}'");
+    }
+
+    /// <summary>Start-Process needs a program. So run the stub now, and give it one that only succeeds.</summary>
+    static CommandInfo RunFor(StartProcessCommand start, FunctionInfo stub)
+    {
+        stub.ScriptBlock.Invoke([.. start.ArgumentList ?? []]);
+        return start.InvokeCommand.GetCommand("/bin/true", CommandTypes.Application);
     }
 
     /// <summary>A stub calls the command that it replaces by its module's name.</summary>
