@@ -26,8 +26,17 @@ public static class Node
 
     public static bool MeansLocal(string name) => name is null or "" or "." or "127.0.0.1" or "::1" || Names.Same(name, "localhost");
 
-    public static string WithoutDomain(string name) =>
-        name.TrimEnd('.') is var full && full.EndsWith("." + Domain, StringComparison.OrdinalIgnoreCase) ? full[..^(Domain.Length + 1)] : name;
+    /// <summary>Scripts have their own site's domain in their text, so a node or cluster answers to its name in any domain.</summary>
+    public static string WithoutDomain(string name)
+    {
+        var full = name.TrimEnd('.');
+        if (full.EndsWith("." + Domain, StringComparison.OrdinalIgnoreCase)) return full[..^(Domain.Length + 1)];
+        if (!full.Contains('.') || Uri.CheckHostName(full) != UriHostNameType.Dns) return name;
+        var host = full.Split('.')[0];
+        var known = Api.Lab.List($"/clusters").SelectMany(row => row.Rows("nodes").Append(row)).Select(row => row.Str("name"))
+            .Concat(Installations().Select(row => row.Str("node")));
+        return known.Any(one => Names.Same(one, host)) ? host : name;
+    }
 
     /// <summary>The plain name of the node or cluster that has this full name or address. Any other text stays as it is.</summary>
     public static string PlainName(string host)

@@ -42,6 +42,7 @@ while [ $# -gt 0 ]; do
 done
 [ -n "$operation" ] || fail "pass /r to restart the node, or /s to shut it down"
 case $node in . | [lL]ocal[hH]ost | 127.0.0.1) node=$HVLAB_NODE ;; esac
+case $node in *[!0-9.]*) node=${node%%.*} ;; esac # a name in any domain, but not an address
 [ -n "$node" ] || fail "the session has no node: pass /m \\\\NODE"
 case $delay in 0 | 1) delay=2 ;; esac # a remote caller gets its reply first
 
