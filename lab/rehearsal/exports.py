@@ -49,4 +49,6 @@ def _windows_path(folder: Path) -> str:
             return str(PureWindowsPath(r"C:\ClusterStorage", *parts))
         case ("nodes", node, *parts):
             return str(PureWindowsPath(rf"\\{node}\C$", *parts))
+        case ("shared", "file-servers", host, share, *parts):
+            return str(PureWindowsPath(rf"\\{host}\{share}", *parts))
     return str(PureWindowsPath(folder))

@@ -23,7 +23,7 @@ public static partial class SystemDrive
     /// <summary>A path on the session's drive or on a share as Windows writes it. Other paths stay as they are.</summary>
     public static string ToWindows(string path)
     {
-        var windows = NetworkPath(path) ?? DrivePath(path)
+        var windows = NetworkPath(path) ?? DrivePath(path) ?? OnFileServer(path)
             ?? ((Below(Current, path) ?? Below(sharedFolder, path)) is { } rest ? $"C:/{rest}" : OnVisitedNode(path));
         return windows?.Replace('/', '\\') ?? path;
     }
@@ -51,6 +51,9 @@ public static partial class SystemDrive
         if (Below(NetworkFolder, path) is { Length: > 0 } rest) return $@"\\{rest}";
         return path?.Contains(@"/\\") == true && Below(CurrentFolder(), path) is var typed && NetworkPaths.IsNetworkPath(typed) ? typed : null;
     }
+
+    static string OnFileServer(string path) =>
+        Below(Rehearsal.FileServers.FolderName, Below(sharedFolder, path)) is { Length: > 0 } rest ? $@"\\{rest}" : null;
 
     static string OnVisitedNode(string path) =>
         RootOf(path) is { } root && Uri.UnescapeDataString(Path.GetFileName(root)) is var node && NetworkPaths.WasVisited(node)

@@ -32,11 +32,10 @@ public static class NetworkPaths
         if (!IsNetworkPath(path) || SystemDrive.Current == null) return path;
         if (path.StartsWith(LongPathPrefix, StringComparison.Ordinal) && WindowsPath.HasDrive(path[LongPathPrefix.Length..]))
             return path[LongPathPrefix.Length..];
-        var host = Split(path).Host;
+        var (host, share, _) = Split(path);
         // Wildcards are expanded folder by folder, so the host needs one.
         if (NodeOf(host) != null) FileCalls.Untranslated(() => Directory.CreateDirectory(Path.Join(SystemDrive.NetworkFolder, host)));
-        else if (IsOutsideLab(host))
-            Gaps.Record(GapKind.Missing, Prefix + host, $"{host} is no node of the lab, so hvlab treats its shares as not found.");
+        else if (IsOutsideLab(host)) Rehearsal.FileServers.Visit(host, share);
         return AliasText(path);
     }
 
@@ -56,10 +55,20 @@ public static class NetworkPaths
         return (node, WindowsPath.GetFullPath($"{DataDrives.ToMountPath(node, WindowsPath.GetFullPath(folder))}{rest}"));
     }
 
+    /// <summary>The Linux path behind a network path on a host outside the lab, or null if it has none.</summary>
+    public static string OnFileServer(string path)
+    {
+        var (host, share, rest) = Split(path);
+        if (NodeOf(host) == null && IsOutsideLab(host)) Rehearsal.FileServers.Visit(host, share);
+        return Rehearsal.FileServers.Find(host, share) is { } folder ? folder + rest : null;
+    }
+
     /// <summary>The Linux path behind a network path. Throws if there is no such share now.</summary>
     internal static string Expand(string path)
     {
-        if (Split(path) is (var host, "", _) && NodeOf(host) != null) return Path.Join(SystemDrive.NetworkFolder, host);
+        var (host, share, rest) = Split(path);
+        if (Rehearsal.FileServers.Find(host, share) is { } folder) return folder + rest;
+        if (share == "" && NodeOf(host) != null) return Path.Join(SystemDrive.NetworkFolder, host);
         if (Locate(path) is not var (node, local)) throw new OutsideDriveException($"the network path {path} was not found", driveExists: false);
         SecondHop.CheckShare(node);
         if (visited.TryAdd(node, true)) VolumeMirror.Expire();

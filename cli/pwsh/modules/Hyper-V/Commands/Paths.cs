@@ -98,6 +98,7 @@ static class Paths
     public static string OnMachine(SessionState session, string node, string path)
     {
         if (NetworkPaths.IsNetworkPath(path) && NetworkPaths.Locate(path) is var (host, local)) return OnMachine(session, host, local);
+        if (NetworkPaths.IsNetworkPath(path) && NetworkPaths.OnFileServer(path) is { } real) return PathTarget.FollowLinks(real);
         path = DataDrives.ToMountPath(node, path);
         if (path.StartsWith("C:", StringComparison.OrdinalIgnoreCase)) return PathTarget.RealPath(node, path);
         if (IsWindowsPath(path))
