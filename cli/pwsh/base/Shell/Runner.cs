@@ -70,10 +70,10 @@ sealed class Runner : IDisposable
         return Run(shell, text);
     }
 
-    /// <summary>Wait for the shells and jobs that a script has left running, and print their output as it comes.</summary>
+    /// <summary>Wait for the programs and jobs that a script has left running, and print their output as it comes.</summary>
     public void WaitForJobs()
     {
-        Rehearsal.ChildShells.Wait(report);
+        Rehearsal.ChildPrograms.Wait(report);
         Job[] jobs = [.. Internals.JobsOf(host.Local).Where(job => job.JobStateInfo.State is JobState.NotStarted or JobState.Running)];
         if (jobs.Length == 0) return;
         report.Note($"(the script has ended, and hvlab waits for its jobs: {string.Join(", ", jobs.Select(job => job.Name))})");

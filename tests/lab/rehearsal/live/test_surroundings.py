@@ -37,7 +37,10 @@ Stop-VM vm1 -ComputerName node2 -Force -Confirm
 Export-VM vm1 \\nas\backup\today -ComputerName node2
 "export=$((Get-ChildItem \\NAS\Backup\Today).FullName)"
 
-Set-Content C:\later.ps1 'Suspend-ClusterNode (Get-Content \\nas\ops\node.txt)'
+Set-Content C:\later.ps1 {
+    Suspend-ClusterNode (Get-Content \\nas\ops\node.txt)
+    Start-Process C:\WINDOWS\system32\shutdown.exe '/r /t 1 /m \\node3.corp.example'
+}
 Start-Process powershell -ArgumentList '-NoExit', '-File', 'C:\later.ps1'
 """
 
@@ -88,5 +91,6 @@ def test_file_server_takes_an_export_and_is_the_only_gap(report, lines):
     assert {gap["name"].lower() for gap in report["gaps"]} == {r"\\nas"}
 
 
-def test_shell_that_outlives_the_script_is_waited_for(report):
+def test_programs_that_outlive_the_script_are_waited_for(report):
     assert "paused node3" in report["clean"]["steps"]
+    assert "restarted node3" in report["clean"]["steps"], report["clean"]["output"]
