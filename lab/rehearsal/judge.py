@@ -28,6 +28,9 @@ def find_disturbance(run: Run) -> str:
 
     On a busy machine nodes miss heartbeats. Such a run says nothing about the script.
     """
+    for call in run.calls:
+        if call.cmdlet == "Restart-Computer" and call.error_code == "start-failed":
+            return "the process of a restarted node did not start in time"
     for event in run.set_up_events:
         node = run.before.nodes.get(event["node"])
         if event["id"] in NODE_LOST_EVENTS and node is not None and node.is_up:

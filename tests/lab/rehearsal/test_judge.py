@@ -244,6 +244,14 @@ def test_vm_is_not_said_to_run_after_the_last_node_went_off(goal, expected):
     assert [finding.consequence for finding in found] == expected
 
 
+def test_node_process_that_starts_too_slowly_is_a_disturbance_but_a_time_out_is_not():
+    def restart_failing_with(code):
+        return run(calls=[replace(RESTART, result="failed", error_code=code)])
+
+    assert "did not start" in find_disturbance(restart_failing_with("start-failed"))
+    assert find_disturbance(restart_failing_with("RestartComputerTimeout")) == ""
+
+
 def test_vm_that_was_off_need_not_move_and_should_stay_off():
     stop = call(1, "Stop-VM", "POST /vms/vm1/shut-down")
     start = call(3, "Start-VM", "POST /vms/vm1/start")
