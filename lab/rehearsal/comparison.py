@@ -149,12 +149,6 @@ class Comparison:
             vm = self.run.after.vms.get(name)
             if vm is None or name in self.excuses.vms or vm.power == expected.power:
                 continue
-            # When the last node goes off, nothing is left to report that its VMs have stopped.
-            # Windows saves them, which is all that Stop-Cluster would have done.
-            if vm.is_running and not any(node.boot for node in self.run.after.nodes.values()):
-                if expected.power != "Saved":
-                    yield f"power of {name}", f"{name} still ran when {vm.node} was shut down"
-                continue
             # A failover from the node that the fault has killed may pre-empt any VM.
             is_touched = any(is_about(call, name) for call in self.clean.changes)
             if is_touched or not self.run.killed:

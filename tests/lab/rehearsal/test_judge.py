@@ -228,22 +228,6 @@ def test_hosts_may_go_off_after_a_failed_stop_cluster_only_if_no_vm_runs():
     assert findings(clean, with_vm, CallFails(call=stop)) == [("outage", 3)]
 
 
-@pytest.mark.parametrize(
-    ("goal", "expected"),
-    [("Saved", []), ("Off", ["exit code 0, but vm1 still ran when node2 was shut down"])],
-)
-def test_vm_is_not_said_to_run_after_the_last_node_went_off(goal, expected):
-    stop = call(1, "Stop-Cluster", "POST /cluster/stop")
-    off = call(2, "Stop-Computer", "POWER /nodes/node2/off")
-    nodes = {"node1": DOWN, "node2": DOWN, "node3": DOWN}
-    clean = run(cluster(**nodes, vm1=replace(OFF, power=goal)), calls=[stop, off])
-    faulty = run(cluster(**nodes), calls=[call(1, "Stop-Cluster", **FAULT), off])
-
-    found = judge(clean, CallFails(call=stop), faulty)
-
-    assert [finding.consequence for finding in found] == expected
-
-
 def test_node_process_that_starts_too_slowly_is_a_disturbance_but_a_time_out_is_not():
     def restart_failing_with(code):
         return run(calls=[replace(RESTART, result="failed", error_code=code)])
