@@ -219,7 +219,7 @@ def _forecast(attempt: Attempt) -> Content:
         if explained is not None:
             # The prediction excludes queueing and verification, and so does this figure.
             value = predicted[key] + explained["errors"][key] * max(predicted[key], 1e-9)
-            measured = tag("span", tag("b", show(value)), " ", _difference(predicted[key], value))
+            measured = tag("b", show(value)), tag("div", _difference(predicted[key], value))
         rows.append([label, show(predicted[key]), f"{show(least)} to {show(most)}", measured])
     return (
         table(("", "Predicted", "Range", "Measured"), rows),
