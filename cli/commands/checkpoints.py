@@ -178,7 +178,7 @@ def delete(
     return command
 
 
-@checkpoint.command(epilog=examples("hvlab checkpoint export sql01 good /srv/backup"))
+@checkpoint.command(epilog=examples("hvlab checkpoint export sql01 good $PWD/backup"))
 @api_command
 def export(
     vm: Vm,

@@ -118,7 +118,7 @@ async def show(
 
 
 @csv.command(
-    epilog=examples('hvlab csv add "Cluster Disk 1"', 'hvlab csv add "Cluster Disk 2" --force')
+    epilog=examples('hvlab csv add "Cluster Disk 3"', 'hvlab csv add "Cluster Disk 2" --force')
 )
 @api_command
 async def add(
@@ -138,7 +138,7 @@ async def add(
     return EXIT_OK
 
 
-@csv.command(epilog=examples("hvlab csv remove Volume1"))
+@csv.command(epilog=examples("hvlab csv remove Volume2"))
 @api_command
 async def remove(session: Session, name: Volume) -> int:
     """Return a volume's disk to Available Storage. Refused while VMs have files on it."""
@@ -205,7 +205,7 @@ def maintenance(name: Volume, state: OnOff) -> Command:
     return set_mode(name, "maintenance", parse_on_off(state))
 
 
-@csv.command(epilog=examples("hvlab csv rename Volume1 Data"))
+@csv.command(epilog=examples("hvlab csv rename Volume2 Data"))
 @api_command
 async def rename(
     session: Session,

@@ -71,7 +71,7 @@ async def show(session: Session, name: Name) -> int:
     return EXIT_OK
 
 
-@disk.command(epilog=examples("hvlab disk add", "hvlab disk add 600140500000000000000001"))
+@disk.command(epilog=examples("hvlab disk add", "hvlab disk add 3e4bf1d063219e77"))
 @api_command
 async def add(
     session: Session,
@@ -104,7 +104,7 @@ async def rename(session: Session, name: Name, new_name: NewName) -> int:
     return EXIT_OK
 
 
-@disk.command(epilog=examples('hvlab disk remove "Cluster Disk 2"'))
+@disk.command(epilog=examples('hvlab disk remove "Cluster Disk 3"'))
 @api_command
 async def remove(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Remove a disk in Available Storage from the cluster. Its data is kept."""
@@ -117,7 +117,7 @@ async def remove(session: Session, name: Name, no_wait: NoWait = False) -> int:
 
 
 @disk.command(
-    epilog=examples('hvlab disk owner "Cluster Disk 1"', 'hvlab disk owner "Cluster Disk 1" node2')
+    epilog=examples('hvlab disk owner "Cluster Disk 1"', 'hvlab disk owner "Cluster Disk 3" node2')
 )
 @api_command
 async def owner(

@@ -66,8 +66,8 @@ def estimate(
 def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
-            "hvlab estimate sql01 --to node2",
+            "hvlab estimate sql01 --to node3",
             "hvlab estimate sql01 --policy 2008r2 --rate 118MB/s --json",
-            "hvlab estimate sql01 --window 10s --downtime 20ms",
+            "hvlab estimate sql01 --window 1s --downtime 20ms",
         )
     )(estimate)

@@ -279,11 +279,11 @@ def migrate(
 def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
-            "hvlab migrate sql01 --to node2",
-            "hvlab migrate sql01 --to node2 --storage node2:/VMs",
+            "hvlab migrate sql01 --to node3",
+            "hvlab migrate scratch --to node2 --storage node2:/VMs",
             "hvlab migrate sql01 --to node2 --verify full --json",
-            "hvlab migrate sql01 --to node2 --streams 2 --compress auto --rate 118MB/s",
-            "hvlab migrate sql01 --to node2 --delta 64MiB --downtime 20ms --priority high",
+            "hvlab migrate sql01 --streams 2 --compress auto --rate 118MB/s",
+            "hvlab migrate sql01 --delta 64MiB --downtime 20ms --priority high",
             "hvlab migrate sql01 --cancel",
         )
     )(migrate)

@@ -74,7 +74,7 @@ def request_body(
     epilog=examples(
         "hvlab network set csv --metric 900",
         "hvlab network set csv --auto-metric",
-        "hvlab network set storage --role 0",
+        "hvlab network set clients --role 1",
         "hvlab network set migration --rate 118MB/s",
     ),
 )

@@ -62,7 +62,7 @@ async def show(session: Session, name: Node) -> int:
     return EXIT_OK
 
 
-@node.command(epilog=examples("hvlab node join node5"))
+@node.command(epilog=examples("hvlab node join node3"))
 @api_command
 async def join(
     session: Session,

@@ -65,9 +65,9 @@ async def show(session: Session) -> int:
     "set",
     epilog=examples(
         "hvlab quorum set NodeMajority",
-        "hvlab quorum set NodeAndDiskMajority --witness 'Cluster Disk 2'",
-        "hvlab quorum set NodeAndDiskMajority --witness /srv/witness",
-        "hvlab quorum set NodeAndFileShareMajority --witness /srv/share --witness-name share1",
+        "hvlab quorum set NodeAndDiskMajority --witness 'Cluster Disk 3'",
+        "hvlab quorum set NodeAndDiskMajority --witness $PWD/witness",
+        "hvlab quorum set NodeAndFileShareMajority --witness $PWD/share --witness-name share1",
         "hvlab quorum set NodeAndFileShareMajority --cloud-account contoso",
     ),
 )

@@ -159,14 +159,14 @@ async def _dependent_vms(session: Session, row: "Resource") -> list[str]:
     return list((await get_after_request(session, path("volumes", row["name"])))["vms"])
 
 
-@resource.command(epilog=examples('hvlab resource start "Cluster Disk 1"'))
+@resource.command(epilog=examples('hvlab resource start "Cluster Disk 3"'))
 @api_command
 async def start(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Bring a resource online, after the resources that it depends on."""
     return await switch(session, name, "start", None if no_wait else "Online")
 
 
-@resource.command(epilog=examples('hvlab resource stop "Cluster Disk 1"'))
+@resource.command(epilog=examples('hvlab resource stop "Cluster Disk 3"'))
 @api_command
 async def stop(session: Session, name: Name, no_wait: NoWait = False) -> int:
     """Take a resource offline, after those that depend on it and the VMs that have files on it."""

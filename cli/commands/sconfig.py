@@ -27,7 +27,7 @@ def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
             "hvlab sconfig node1",
-            "printf '11\\ny\\n' | hvlab sconfig node1",
+            "printf '11\\ny\\n' | hvlab sconfig node4",
             "hvlab sconfig node1 --json",
         )
     )(sconfig)

@@ -75,7 +75,7 @@ def change(node: Node, name: Name, **settings: Given) -> Command:
     return command
 
 
-@switch.command(epilog=examples("hvlab switch rename node3 External2 external"))
+@switch.command(epilog=examples("hvlab switch rename node3 external External2"))
 @api_command
 async def rename(
     session: Session,

@@ -82,6 +82,6 @@ def add_to(app: typer.Typer) -> None:
             "hvlab validate",
             "hvlab validate node1 node2 --report validation.html",
             'hvlab validate --include Network --ignore "Validate Network Communication" --json',
-            "hvlab validate --show 3 --report again.html",
+            "hvlab validate --show 1 --report again.html",
         )
     )(validate)

@@ -34,4 +34,4 @@ def why(
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab why 7", "hvlab why sql01", "hvlab why sql01 --json"))(why)
+    app.command(epilog=examples("hvlab why 1", "hvlab why sql01", "hvlab why sql01 --json"))(why)

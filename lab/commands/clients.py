@@ -55,7 +55,7 @@ def client(
         typer.Argument(
             metavar="[-- PROGRAM ARG...]",
             help="Run this program on the clients' network instead of the built-in clients. {} "
-            "stands for the VM's address.",
+            "stands for the VM's address. On the loopback fabric, port 80 is at 8080.",
         ),
     ] = None,
     connections: Annotated[
@@ -260,8 +260,8 @@ def add_to(app: typer.Typer) -> None:
     vm_group.command(epilog=examples("hvlab vm console web01"))(console)
     app.command(
         epilog=examples(
-            "hvlab client web01 --connections 100 --seconds 30",
+            "hvlab client web01 --connections 100 --seconds 1",
             "hvlab client web01 --protocol http",
-            "hvlab client web01 -- curl http://{}/",
+            "hvlab client web01 -- curl http://{}:8080/",
         )
     )(client)

@@ -143,4 +143,4 @@ def console(
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab console", "hvlab console --port 9000 --no-browser"))(console)
+    app.command(epilog=examples("hvlab console", "hvlab console --port 0 --no-browser"))(console)

@@ -28,8 +28,8 @@ def _file_option(text: str) -> Any:
 
 @group.command(
     epilog=examples(
-        "hvlab hosts init cluster.yaml site",
-        "hvlab hosts init cluster.yaml site --etcd https://10.0.1.5:2379 --etcd-ca etcd-ca.pem",
+        "hvlab hosts init hosts.yaml site",
+        "hvlab hosts init hosts.yaml site --etcd https://10.0.1.5:2379 --etcd-ca etcd-ca.pem",
     )
 )
 def init(

@@ -197,8 +197,8 @@ def add_to(_app: typer.Typer) -> None:
     fault.callback(invoke_without_command=True)(list_faults)
     fault.command(epilog=examples("hvlab fault clock node2 --rate 0.99"))(clock)
     epilog = examples(
-        "hvlab fault inject pause-agent owner --for 3s",
-        "hvlab fault inject fast-clock minority --for 10s --seed 7",
+        "hvlab fault inject pause-agent owner --for 1s",
+        "hvlab fault inject fast-clock minority --for 2s --seed 7",
         "hvlab fault inject cancel-twice",
     )
     fault.command("inject", epilog=epilog)(inject)

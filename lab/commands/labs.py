@@ -569,7 +569,7 @@ def schema() -> None:
 
 def add_to(app: typer.Typer) -> None:
     app.command(
-        epilog=examples("hvlab up", "hvlab up my-lab.yaml --name staging", "hvlab up --json")
+        epilog=examples("hvlab up sample", "hvlab up my-lab.yaml --name staging", "hvlab up --json")
     )(up)
     app.command(epilog=examples("hvlab down", "hvlab down --keep", "hvlab down --all"))(down)
     app.command("list", epilog=examples("hvlab list", "hvlab list --json"))(list_labs)

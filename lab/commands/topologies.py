@@ -93,7 +93,7 @@ def processors(as_json: Json = False) -> None:
 @group.command(
     epilog=examples(
         "hvlab topology compose four-nodes > four.yaml",
-        "hvlab topology compose compose/topology.yaml --build .. > compose/compose.yaml",
+        "hvlab topology compose my-lab.yaml --build ../hvlab > compose.yaml",
     )
 )
 def compose(

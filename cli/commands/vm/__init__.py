@@ -138,13 +138,13 @@ async def report(watch: MemoryWatch, name: str, state: str | None, done: str) ->
 
 @vm.command(
     epilog=examples(
-        "hvlab vm create web01 --memory 512MiB",
-        "hvlab vm create sql01 --memory 1GiB --node node1 --fill files "
+        "hvlab vm create app01 --memory 512MiB",
+        "hvlab vm create db01 --memory 128MiB --node node1 --fill files "
         "--workload hotspot:rate=50MB/s,set=64MiB",
         "hvlab vm create web03 --guest linux --memory 256MiB",
         "hvlab vm create books --memory 64MiB --volume Volume1 --disk 256MiB",
-        "hvlab vm create sql02 --memory 64MiB --disk-resource 'Cluster Disk 2' --disk 64MiB",
-        "hvlab vm create scratch --memory 64MiB --local",
+        "hvlab vm create sql02 --memory 64MiB --disk-resource 'Cluster Disk 3' --disk 64MiB",
+        "hvlab vm create scratch --memory 64MiB --node node1 --local",
         "hvlab vm create web02 --memory 64MiB --no-ha",
     )
 )

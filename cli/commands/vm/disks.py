@@ -215,7 +215,7 @@ def resize(
     return _post("/vhds/resize", {"path": location, "size": size_bytes}, line)
 
 
-@vhd.command(epilog=examples("hvlab vhd compact Volume1/data.vhdx"))
+@vhd.command(epilog=examples("hvlab vhd compact Volume2/data.vhdx"))
 @api_command
 def compact(location: VhdPath) -> Command:
     """Free the blocks of a dynamic or differencing disk that hold only zeros."""
@@ -270,7 +270,7 @@ def convert(
     return _post("/vhds/convert", body, f"{subject} was copied to {to}.")
 
 
-@vhd.command(epilog=examples("hvlab vhd copy Volume1/template.vhdx Volume2/web01/system.vhdx"))
+@vhd.command(epilog=examples("hvlab vhd copy Volume1/base.vhdx Volume2/base.vhdx"))
 @api_command
 def copy(location: VhdPath, to: NewPath, force: Overwrite = False) -> Command:
     """Copy a virtual disk's file. The copy has the same kind, parent and identifier."""
@@ -278,7 +278,7 @@ def copy(location: VhdPath, to: NewPath, force: Overwrite = False) -> Command:
     return _post("/vhds/copy", body, f"{location} was copied to {to}.")
 
 
-@vhd.command(epilog=examples("hvlab vhd move Volume1/data.vhd hv1:/VMs/data.vhd"))
+@vhd.command(epilog=examples("hvlab vhd move Volume1/data.vhd node1:/VMs/data.vhd"))
 @api_command
 def move(location: VhdPath, to: NewPath, force: Overwrite = False) -> Command:
     """Move or rename a virtual disk's file. A VM that has it keeps the old path."""

@@ -50,5 +50,5 @@ async def remove_role(session: Session, name: Name) -> int:
 
 
 def add_to(vm: typer.Typer) -> None:
-    vm.command("make-ha", epilog=examples("hvlab vm make-ha web01"))(make_ha)
-    vm.command("remove-role", epilog=examples("hvlab vm remove-role web01"))(remove_role)
+    vm.command("make-ha", epilog=examples("hvlab vm make-ha web02"))(make_ha)
+    vm.command("remove-role", epilog=examples("hvlab vm remove-role web02"))(remove_role)

@@ -106,7 +106,7 @@ def move_storage(
 def add_to(vm: typer.Typer) -> None:
     lines = (
         "hvlab vm move-storage sql01 --to Volume2",
-        "hvlab vm move-storage sql01 --to node1:/VMs",
+        "hvlab vm move-storage scratch --to node1:/Moved",
         "hvlab vm move-storage sql01 --cancel",
     )
     vm.command("move-storage", epilog=examples(*lines))(move_storage)

@@ -211,6 +211,6 @@ def _check_complete(manifest: object) -> None:
 
 
 def add_to(vm: typer.Typer) -> None:
-    vm.command("export", epilog=examples("hvlab vm export sql01 /srv/backup"))(export)
-    lines = "hvlab vm import /srv/backup/sql01", "hvlab vm import /srv/backup/sql01 --node node2"
+    vm.command("export", epilog=examples("hvlab vm export sql01 $PWD/backup"))(export)
+    lines = "hvlab vm import $PWD/backup/sql01", "hvlab vm import $PWD/backup/sql01 --node node2"
     vm.command("import", epilog=examples(*lines))(import_vm)

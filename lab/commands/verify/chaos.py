@@ -272,7 +272,7 @@ def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
             "hvlab chaos --minutes 1000",
-            "hvlab chaos --minutes 5 --fabric loopback --seed 7",
+            "hvlab chaos --minutes 5 --fabric loopback",
             "hvlab chaos --minutes 5 --fabric loopback --guest linux",
             "hvlab chaos --storage --rounds 20",
             "hvlab chaos --replay chaos-loopback-7.script --fabric loopback",

@@ -172,12 +172,12 @@ def summary(finished_runs: "Sequence[ScenarioResult]") -> str:
 def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples(
-            "hvlab play tests/scenarios/the-owner-dies-and-its-guests-start-elsewhere",
+            "hvlab play my-script",
             "hvlab play slow-failover",
-            "hvlab play tests/scenarios/* --fabric loopback",
+            "hvlab play scenarios/* --fabric loopback",
             "hvlab play my-script --fabric netns --json",
             "hvlab play my-script --fabric compose",
             "hvlab play my-script --record run.jsonl",
-            "hvlab play tests/scenarios/* --junit verdicts.xml --html report.html",
+            "hvlab play scenarios/* --junit verdicts.xml --html report.html",
         )
     )(play)

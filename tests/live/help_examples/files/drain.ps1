@@ -1,0 +1,3 @@
+param($Node)
+Suspend-ClusterNode $Node -Drain -Wait -ErrorAction Stop
+Resume-ClusterNode $Node -ErrorAction Stop

@@ -1,0 +1,2 @@
+param($Node = "node2")
+Suspend-ClusterNode $Node -Drain -Wait -ErrorAction Stop

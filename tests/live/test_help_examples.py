@@ -1,0 +1,89 @@
+"""Runs every example of the commands' help through bash, as it is written.
+
+`help_examples/plans.py` explains the plans. A new example runs on the sample lab by itself. If it
+needs something else, add it to a plan.
+"""
+
+import contextlib
+import shlex
+
+import pytest
+import typer.main
+
+from cli.mistakes.calls import find_call, parse_error
+from lab.commands.program import program
+from tests.live.help_examples.plans import (
+    OTHER_EXAMPLES,
+    Bash,
+    Step,
+    all_examples,
+    read_plan,
+    serving,
+)
+from tests.support.needs import needs_linux_guest, needs_program
+from tests.support.pwsh import needs_pwsh
+
+PLANS = {
+    "vms": [needs_pwsh, needs_program("curl", "curl")],
+    "cluster": [],
+    "labs": [],
+    "tools": [needs_pwsh],
+    "linux": [needs_linux_guest, needs_program("ssh", "openssh-client")],
+}
+
+NOT_RUN = {
+    "hvlab hosts start alpha": "needs several machines",
+    "hvlab hosts start alpha --foreground": "needs several machines",
+    "hvlab hosts stop alpha": "needs several machines",
+    "hvlab play my-script --fabric compose": "needs Docker",
+    "hvlab topology form compose/topology.yaml --api http://127.0.0.1:8480": "needs Docker",
+    "hvlab play my-script --fabric netns --json": "needs root",
+    "hvlab image build --force": "downloads from a Debian mirror",
+    "hvlab image build --folder x": "downloads from a Debian mirror",
+    'eval "$(hvlab completion zsh)"': "is not for bash",
+    "hvlab completion fish | source": "is not for bash",
+    "hvlab demo --json": "is silent for half a minute",
+    "hvlab bench goals --only blackout,post-copy": "is a benchmark",
+    "hvlab bench policies qemu --rounds 5 --html report.html": "is a benchmark",
+    "hvlab sim --seeds 200": "is silent for minutes",
+    "hvlab sim --matrix --html matrix.html": "is silent for minutes",
+}
+"""Examples that are only parsed, and why."""
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with serving(tmp_path_factory.mktemp("server")) as folder:
+        yield folder
+
+
+def other_examples():
+    planned = {step.command for name in PLANS for step in read_plan(name)}
+    return [Step(line) for line in all_examples() if line not in planned and line not in NOT_RUN]
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=marks) for name, marks in PLANS.items()])
+def test_examples_work(name, server, tmp_path):
+    steps = []
+    for step in read_plan(name):
+        steps += other_examples() if step.command == OTHER_EXAMPLES else [step]
+
+    with contextlib.closing(Bash(tmp_path, server)) as bash:
+        problems = [problem for step in steps if (problem := bash.run(step))]
+
+    assert not problems, "\n\n".join(problems)
+
+
+def test_examples_that_no_plan_names_have_a_place():
+    assert [step.command for name in PLANS for step in read_plan(name)].count(OTHER_EXAMPLES) == 1
+    assert Step("hvlab status") in other_examples()
+
+
+@pytest.mark.parametrize("example", NOT_RUN)
+def test_example_that_cannot_run_parses(example):
+    _, *args = shlex.split(example.removeprefix('eval "$(').removesuffix(')"').split(" | ")[0])
+    call = find_call(typer.main.get_group(program(args[0])), args)
+
+    assert example in all_examples()
+    assert not call.is_group
+    assert parse_error(call) is None
