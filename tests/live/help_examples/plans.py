@@ -37,6 +37,8 @@ from tests.support.environment import without_settings
 FOLDER = Path(__file__).parent
 OTHER_EXAMPLES = "OTHER_EXAMPLES"
 POLL_INTERVAL_S = 0.02
+RUNS_FOR_S = 0.2
+"""How long a command goes on between printing the awaited text and getting Ctrl-C."""
 
 COMMENT = re.compile("(exit code|type|refused with|interrupt at) (.*)")
 
@@ -168,7 +170,10 @@ class Bash:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 bash.wait(POLL_INTERVAL_S)
                 return
-        self._signal_command(signal.SIGINT)
+        try:
+            bash.wait(RUNS_FOR_S)
+        except subprocess.TimeoutExpired:
+            self._signal_command(signal.SIGINT)
 
     def _signal_command(self, number):
         with contextlib.suppress(ProcessLookupError):
