@@ -33,8 +33,8 @@ def corrections(root: Command, args: Sequence[str], labs: Collection[str]) -> li
             return _lines(helps)
         calls = [each for each in calls if each.args != list(args) and not _asks_for_help(each)]
         complete = [each for each in calls if parse_error(each) is None]
-        if found := complete or [done for each in calls if (done := _with_placeholders(each))]:
-            return _lines(found)
+        if meant := complete or [done for each in calls if (done := _with_placeholders(each))]:
+            return _lines(meant)
     return []
 
 

@@ -18,8 +18,8 @@ UNITS = {"SIZE": ("bytes", "{0}MiB or {0}GiB"), "RATE": ("bytes per second", "{0
 def doubts(root: Command, args: Sequence[str]) -> list[str]:
     """Return a sentence for each such word. A line that does not parse gets corrections instead."""
     call = find_call(root, args)
-    found = [] if call.is_group else list(_doubts(call))
-    return [] if found and is_malformed(root, args) else found
+    sentences = [] if call.is_group else list(_doubts(call))
+    return [] if sentences and is_malformed(root, args) else sentences
 
 
 def _doubts(call: Call) -> Iterator[str]:

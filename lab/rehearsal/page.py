@@ -88,16 +88,16 @@ def _summary(results: Results, explanations: Sequence[Explanation]) -> Summary:
     accepted = sum(bool(each.acceptance) for each in explanations)
     warnings = len(explanations) - failures - accepted
     counts = {"finding": failures, "warning": warnings, "accepted finding": accepted}
-    found = " and ".join(plural(count, noun) for noun, count in counts.items() if count)
+    tally = " and ".join(plural(count, noun) for noun, count in counts.items() if count)
     lines = list(_summary_lines(results))
     if results.verdict is Verdict.FAIL:
-        return Summary(Tone.BAD, f"Fail: {found}", lines)
+        return Summary(Tone.BAD, f"Fail: {tally}", lines)
     if results.verdict is Verdict.INCONCLUSIVE:
         return Summary(
-            Tone.UNKNOWN, f"Inconclusive, with {found}" if found else "Inconclusive", lines
+            Tone.UNKNOWN, f"Inconclusive, with {tally}" if tally else "Inconclusive", lines
         )
-    if found:
-        return Summary(Tone.WARN, f"Pass with {found}", lines)
+    if tally:
+        return Summary(Tone.WARN, f"Pass with {tally}", lines)
     return Summary(Tone.GOOD, "Pass: no findings", [*lines, healthy_run(results)])
 
 

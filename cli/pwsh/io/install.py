@@ -143,14 +143,13 @@ def _download(channel: str, prefix: Path, environ: Mapping[str, str]) -> None:
             return
         root_cause = done.stderr.rpartition("Caused by:")[2]
         reason = " ".join(root_cause.split()) or f"exit code {done.returncode}"
-    if "certificate" in reason:  # as behind a proxy that inspects TLS
-        remedy = "name the certificates of your company's authority in SSL_CERT_FILE"
-    elif channel == CHANNEL:
+    if channel == CHANNEL:
         remedy = f"connect to the network, name a mirror of it in {MIRROR_VARIABLE}"
     else:
         remedy = f"check {MIRROR_VARIABLE}, which must name the folder that has noarch/ in it"
     raise NoPowerShell(
-        f"cannot install PowerShell from {channel} ({reason}): {remedy}, or {REMEDY}"
+        f"cannot install PowerShell from {channel} ({reason}): {remedy}, or {REMEDY}. "
+        "If your company has its own certificate authority, name its certificates in SSL_CERT_FILE"
     )
 
 

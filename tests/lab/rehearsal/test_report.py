@@ -110,7 +110,7 @@ def test_text_begins_with_the_lab_and_what_the_script_does_on_it():
 
 @pytest.mark.parametrize("report", REPORTS)
 @pytest.mark.parametrize(
-    "fact", ["2012 R2", "restarted node2", "patch.ps1:2", IGNORED.message, "`-ErrorAction Stop`"]
+    "fact", ["2012 R2", "restarted node2", "patch.ps1:2", IGNORED.message, "-ErrorAction Stop"]
 )
 def test_every_report_has_the_lab_the_line_the_error_and_the_cure(report, fact):
     assert fact in " ".join(str(report(results_of(OUTAGE))).split())

@@ -81,8 +81,7 @@ public abstract class SuspendClusterNodeBody : ScopedCmdlet
             seconds);
         return last.Str("drain_status") switch
         {
-            "Failed" => throw new HvlabException(
-                "drain-failed", $"The drain of {name} failed: {last.Str("drain_reason")}", target: name),
+            "Failed" => throw new HvlabException("drain-failed", last.Str("drain_reason"), target: name),
             "NotInitiated" => throw new HvlabException(
                 "drain-failed", $"{name} was resumed before its drain was complete.", target: name),
             _ => last,
