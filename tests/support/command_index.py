@@ -27,9 +27,10 @@ Most commands take `--json` to print data, `--name LAB` to choose among several 
 `--api URL` for a cluster elsewhere. `--cluster NAME`, before the command, chooses among a lab's
 clusters.
 
-`help` before a command, and `/?` or `-Help` after it, print the help too. If a command line is wrong in one of the
-usual ways, the error ends with the line that was probably meant, which hvlab does not run. A size
-without a unit is a number of bytes, and a small one gets a warning."""
+`help` before a command, and `/?` or `-Help` after it, print the help too.
+If a command line is wrong in one of the usual ways, the error ends with the line that was probably
+meant, which hvlab does not run. A size without a unit is a number of bytes, and a small one gets a
+warning."""
 
 
 def page():
