@@ -163,7 +163,7 @@ def test_under_wsl_the_browser_is_sent_to_an_address_that_windows_reaches(user, 
         urllib.request.HTTPCookieProcessor(), urllib.request.ProxyHandler({})
     )
     try:
-        started = user.run("hvlab up one.yaml", tmp_path, WSL_DISTRO_NAME="Ubuntu")
+        started = user.run("hvlab up one.yaml; hvlab down", tmp_path, WSL_DISTRO_NAME="Ubuntu")
         with_console = user.run("hvlab up one.yaml --console", tmp_path, WSL_DISTRO_NAME="Ubuntu")
         (login,) = re.findall(r"^Console: (\S+)", with_console, re.M)
         browser.open(login).close()
