@@ -40,6 +40,9 @@ POLL_INTERVAL_S = 0.02
 RUNS_FOR_S = 0.2
 """How long a command goes on between printing the awaited text and getting Ctrl-C."""
 
+LOST_INTERRUPT = re.compile(r"Exception ignored in.*?^KeyboardInterrupt", re.DOTALL | re.MULTILINE)
+"""Python drops a Ctrl-C that arrives during a finalizer or a fork's hook. A user presses again."""
+
 COMMENT = re.compile("(exit code|type|refused with|interrupt at) (.*)")
 
 HVLAB_FUNCTION = r"""
@@ -156,7 +159,7 @@ class Bash:
 
         text = log.read_text(errors="replace")
         assert code != EXIT_NO_API, f"$ {step.command}\n{text}"
-        has_crashed = re.search("Traceback|internal error", text)
+        has_crashed = re.search("Traceback|internal error", LOST_INTERRUPT.sub("", text))
         if code in step.exit_codes and step.printed in text and not has_crashed:
             return None
         return f"$ {step.command}\n{text}(exit code {code})"
@@ -164,20 +167,27 @@ class Bash:
     def _interrupt(self, bash, text, log):
         """Press Ctrl-C once `text` is in the log, unless the command ends first."""
         deadline = time.monotonic() + WITHIN_S
-        while text not in log.read_text(errors="replace"):
+        presses = 0
+        pause_s = POLL_INTERVAL_S
+        while not _ends_within(bash, pause_s):
             if time.monotonic() > deadline:
                 raise subprocess.TimeoutExpired(bash.args, WITHIN_S)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                bash.wait(POLL_INTERVAL_S)
-                return
-        try:
-            bash.wait(RUNS_FOR_S)
-        except subprocess.TimeoutExpired:
-            self._signal_command(signal.SIGINT)
+            printed = log.read_text(errors="replace")
+            if pause_s == RUNS_FOR_S and presses <= len(LOST_INTERRUPT.findall(printed)):
+                self._signal_command(signal.SIGINT)
+                presses += 1
+            if text in printed:
+                pause_s = RUNS_FOR_S
 
     def _signal_command(self, number):
         with contextlib.suppress(ProcessLookupError):
             os.kill(int((self._server / "pid").read_text()), number)
+
+
+def _ends_within(process, seconds):
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        process.wait(seconds)
+    return process.returncode is not None
 
 
 @contextlib.contextmanager
