@@ -52,7 +52,7 @@ def test_command_says_that_it_needs_linux(platform, name):
 
     (line,) = done.stderr.splitlines()
     assert done.returncode == 1
-    assert all(word in line for word in ("needs Linux", name, "containers"))
+    assert all(word in line for word in ("needs Linux", name, "Docker"))
 
 
 @pytest.mark.live
