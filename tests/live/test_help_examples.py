@@ -2,9 +2,13 @@
 
 `help_examples/plans.py` explains the plans. A new example runs on the sample lab by itself. If it
 needs something else, add it to a plan.
+
+The plans take many minutes, so `make help-examples` runs them. Otherwise each example is parsed.
 """
 
 import contextlib
+import itertools
+import os
 import shlex
 
 import pytest
@@ -50,6 +54,8 @@ NOT_RUN = {
 }
 """Examples that are only parsed, and why."""
 
+SHELL_OPERATORS = ("|", "&", "&&", "||", ">", "<")
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
@@ -62,6 +68,7 @@ def other_examples():
     return [Step(line) for line in all_examples() if line not in planned and line not in NOT_RUN]
 
 
+@pytest.mark.skipif(not os.environ.get("HVLAB_HELP_EXAMPLES"), reason="run by make help-examples")
 @pytest.mark.parametrize("name", [pytest.param(name, marks=marks) for name, marks in PLANS.items()])
 def test_examples_work(name, server, tmp_path):
     steps = []
@@ -79,11 +86,20 @@ def test_examples_that_no_plan_names_have_a_place():
     assert Step("hvlab status") in other_examples()
 
 
-@pytest.mark.parametrize("example", NOT_RUN)
-def test_example_that_cannot_run_parses(example):
-    _, *args = shlex.split(example.removeprefix('eval "$(').removesuffix(')"').split(" | ")[0])
-    call = find_call(typer.main.get_group(program(args[0])), args)
+def test_examples_that_are_not_run_exist():
+    assert NOT_RUN.keys() <= set(all_examples())
 
-    assert example in all_examples()
-    assert not call.is_group
-    assert parse_error(call) is None
+
+def arguments_of(example):
+    """Return the arguments of the example's first hvlab command, without the shell's syntax."""
+    command = example[example.index("hvlab ") :].removesuffix(')"' if "$(hvlab" in example else "")
+    _, *words = shlex.split(command, comments=True)
+    return list(itertools.takewhile(lambda word: word not in SHELL_OPERATORS, words))
+
+
+def test_every_example_parses():
+    root = typer.main.get_group(program())
+    calls = {example: find_call(root, arguments_of(example)) for example in all_examples()}
+
+    assert {example: error for example, call in calls.items() if (error := parse_error(call))} == {}
+    assert [example for example in NOT_RUN if calls[example].is_group] == []
