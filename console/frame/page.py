@@ -19,7 +19,7 @@ from console.model.targets import Target
 from console.server.api import Api
 from console.server.feed import Feed, Feeds
 
-MENU_WAIT_S = 2.0
+MENU_WAIT_S = 5.0
 """How long a VM's context menu waits for the details that enable its entries."""
 
 NAMES_MAX = 10

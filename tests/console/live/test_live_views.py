@@ -134,9 +134,9 @@ def test_client_keeps_its_connection_in_migrations_and_loses_it_in_a_failover(ui
     )
     ui.select("Services and applications")
     expect(ui.row("web")).to_contain_text("Online")
-    ui.menu(ui.row("sql01"), "Watch as a client")
-    expect(ui.dialog).to_contain_text("serves clients")
-    ui.finish("Close")
+    ui.menu(ui.row("sql01"))
+    expect(ui.entry("Watch as a client")).to_be_disabled()
+    ui.page.keyboard.press("Escape")
     ui.menu(ui.row("web"), "Watch as a client")
     expect(ui.centre.last).to_contain_text(re.compile(r"A reply every \d+ ms"))
 
