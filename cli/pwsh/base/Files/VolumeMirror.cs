@@ -122,7 +122,7 @@ static class VolumeMirror
 
     static void Create(string path, string real)
     {
-        Directory.CreateDirectory(Volumes.ContainsKey(path) ? real : Path.GetDirectoryName(real));
+        SystemDrive.CreateFolder(Volumes.ContainsKey(path) ? real : Path.GetDirectoryName(real));
         var length = LengthOf(real);
         if (Configurations.TryGetValue(path, out var vm))
         {

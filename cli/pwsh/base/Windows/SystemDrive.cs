@@ -37,9 +37,20 @@ public static partial class SystemDrive
 
     internal static void Share(string root, string folder)
     {
-        // The errno of a hooked mkdir has been seen to arrive as 203 instead of EEXIST, which hid all volumes for a second.
-        if (!Directory.Exists(Path.Combine(Shared, folder))) Directory.CreateDirectory(Path.Combine(Shared, folder));
+        CreateFolder(Path.Combine(Shared, folder));
         if (!Path.Exists(Path.Combine(root, folder))) Link(Path.Combine(root, folder), $"../../shared/{folder}");
+    }
+
+    /// <summary>Create a folder and its parents.</summary>
+    /// <remarks>
+    /// .NET learns from the errno of mkdir that a folder exists, or that its parent is missing. Early in a session,
+    /// the errno of a hooked call can arrive as 203, which Linux does not have, and .NET then gives up.
+    /// </remarks>
+    internal static void CreateFolder(string path)
+    {
+        const int OverwrittenErrno = 203;
+        try { Directory.CreateDirectory(path); }
+        catch (IOException error) when (error.HResult == OverwrittenErrno) { Directory.CreateDirectory(path); }
     }
 
     static void Link(string path, string target)
