@@ -89,7 +89,10 @@ class Comparison:
         yield from self._wrong_items()
         for (owner, name), value in self._wrong_settings():
             expected = self.clean.after.settings[owner, name]
-            yield f"{name} of {owner}", f"{name} of {owner} is {value!r}, not {expected!r}"
+            text = f"{name} of {owner} is {value!r}, not {expected!r}"
+            if name == "clustered":
+                text = f"{owner} is {'still' if value else 'not'} a clustered role"
+            yield f"{name} of {owner}", text
 
     def _unmoved_vms(self) -> Iterator[Goal]:
         """Where a VM has gone is no difference, and neither is which of a node's VMs has gone."""

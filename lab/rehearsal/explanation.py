@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.errors import CliError
+from hvlab.gaps import Gap
 from lab.rehearsal.acceptances import option_to_accept
 from lab.rehearsal.advice import NEEDS_THE_FAULTS_ADVICE, advise
 from lab.rehearsal.faults.case import Case
@@ -65,7 +66,10 @@ class Explanation:
             yield "also", f"{other.finding.name}, when {other.fault}: {other.finding.consequence}"
         for advice in self.advice:
             yield "mend", advice
+        first_gaps: dict[str, Gap] = {}  # a script may meet one gap on dozens of lines
         for gap in self.evidence.run.gaps:
+            first_gaps.setdefault(gap.name, gap)
+        for gap in first_gaps.values():
             yield "gap", f"this may depend on a gap of hvlab: {gap}"
         if others := self.other_cases:
             rest = len(others) - CASES_NAMED_MAX

@@ -38,6 +38,7 @@ VERBS = {
     ("resources", "start"): "brought online",
     ("resources", "stop"): "took offline",
 }
+CHANGED = "changed the settings of"
 NOUNS = {"nodes": "node", "vms": "VM", "vhds": "disk"}
 
 
@@ -66,7 +67,9 @@ def _phrase(verb: str, noun: str, steps: list[Step]) -> str:
     names = list(dict.fromkeys(step.name for step in steps))
     if len(names) > NAMED_MAX:
         return f"{verb} {plural(len(names), noun)}"
-    times = f" ({len(steps)} times)" if len(steps) > len(names) else ""
+    # Several calls of Set-VM and its like are one change to a reader.
+    is_repeated = len(steps) > len(names) and verb != CHANGED
+    times = f" ({len(steps)} times)" if is_repeated else ""
     return f"{verb} {list_names(names, noun)}".rstrip() + times
 
 
@@ -111,7 +114,7 @@ def _step(run: Run, call: Call, write: Write) -> Step | None:
     if write.effect is Effect.REMOVE:
         return _removal(call, write, name, noun)
     if write.collection in ("vms", "groups", "nodes", "resources") and name:
-        return Step(call.at, "changed", name, noun)
+        return Step(call.at, CHANGED, name, noun)
     return Step(call.at, f"ran {call.cmdlet}")
 
 

@@ -142,6 +142,15 @@ def test_prompt_puts_harm_in_doubt_unless_the_clean_run_asked_too():
     assert prompt_of(replace(DRAINED, prompts=[prompt]), waiting) is None
 
 
+def test_vm_that_has_not_become_a_clustered_role_is_a_missed_goal():
+    alone = cluster(settings={("vm1", "clustered"): False})
+    clean = run(cluster(settings={("vm1", "clustered"): True}), alone, calls=[DRAIN])
+
+    (finding,) = judge(clean, FAILS, run(alone, alone, calls=[DRAIN]))
+
+    assert "vm1 is not a clustered role" in finding.consequence
+
+
 def test_names_and_notes_with_the_time_in_them_are_no_difference():
     def backed_up(time):
         checkpoint = Item(kind="checkpoint", name=time, identity=time, vm="vm1")

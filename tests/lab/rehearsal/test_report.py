@@ -5,6 +5,7 @@ from dataclasses import replace
 import junitparser
 import pytest
 
+from hvlab.gaps import Gap
 from lab.rehearsal.acceptances import Acceptances
 from lab.rehearsal.advice import advise
 from lab.rehearsal.faults.calls import CallFails
@@ -142,6 +143,16 @@ def test_finding_has_the_advice_for_each_of_its_causes():
     assert "Get-ClusterQuorum" in finding["advice"][1]
 
 
+def test_gap_that_several_lines_meet_is_shown_once_beside_a_finding():
+    gap = Gap(kind="missing", name="nas", message="no nas", script=SCRIPT, line=1, node="node1")
+    gaps = [gap, replace(gap, line=2), replace(gap, name="Get-CauRun", message="no CAU")]
+
+    text = as_text(results_of(OUTAGE, clean=replace(PATCHED, gaps=gaps)))
+
+    assert text.count("no nas") == 1
+    assert text.count("no CAU") == 1
+
+
 def test_each_cmdlet_of_a_pipeline_has_its_own_advice():
     piped = replace(OUTAGE, ignored=replace(IGNORED, call=call(1, "Get-VMHardDiskDrive")))
     results = results_of(OUTAGE)
@@ -235,6 +246,8 @@ def test_story_joins_like_steps_and_counts_many_vms():
         call(3, "Export-VM", *export, "DELETE /vms/a/checkpoints/1"),
         call(4, "Export-VM", "POST /vms/b/export"),
         call(5, "New-VHD", "POST /vhds"),
+        call(5.1, "Set-VM", "PATCH /vms/a"),
+        call(5.2, "Set-VMMemory", "PATCH /vms/a"),
         call(6, "Stop-Cluster", "POST /cluster/stop"),
     ]
 
@@ -244,5 +257,6 @@ def test_story_joins_like_steps_and_counts_many_vms():
         "shut down 4 VMs",
         "exported a and b",
         "ran New-VHD",
+        "changed the settings of a",
         "stopped the cluster",
     ]
