@@ -12,7 +12,7 @@ from lab.rehearsal.run import NODE_STOPS, Place, Run, is_about
 from lab.rehearsal.stops import find_stops, vm_of
 from lab.rehearsal.writes import Effect, has_effect, writes_of
 from protocol.event_ids import EventId
-from protocol.naming import same_name
+from protocol.naming import resolve, same_name
 
 Goal = tuple[str, str]
 """The subject of a goal that was missed, and what holds instead."""
@@ -83,6 +83,7 @@ class Comparison:
 
     def unmet_goals(self) -> Iterator[Goal]:
         yield from self._unmoved_vms()
+        yield from self._unreturned_vms()
         yield from self._unmoved_roles()
         yield from self._wrong_nodes()
         yield from self._wrong_power_states()
@@ -115,6 +116,25 @@ class Comparison:
             substitutes = run.before.vms_on(node) & remaining - run.after.vms_on(node)
             if len(stayed) > len(substitutes):
                 yield from ((f"node of {vm}", f"{vm} is still on {node}") for vm in sorted(stayed))
+
+    def _unreturned_vms(self) -> Iterator[Goal]:
+        """A script that moves VMs away and back ends as it began, so only a failed move counts."""
+        done = [call for call in self.run.changes if call.result != "failed"]
+        last_moves = {
+            resolve(vm_of(self.run, write), self.run.after.vms): call
+            for call in sorted([*done, *self.failed], key=lambda call: call.at)
+            for write in writes_of(call)
+            if write.action == "migrate" or write.effect is Effect.MOVE
+        }
+        for name, vm in self.run.after.vms.items():
+            before = self.clean.before.vms.get(name)
+            expected = self.clean.after.vms.get(name)
+            if before is None or expected is None or before.node != expected.node:
+                continue
+            has_failed = name in last_moves and not self.case.took_effect(last_moves[name])
+            is_excused = name in self.excuses.vms or expected.node in self.excuses.nodes
+            if has_failed and not is_excused and vm.node != expected.node:
+                yield f"node of {name}", f"{name} was not moved back to {expected.node}"
 
     def _off_from_the_start(self) -> set[str]:
         """Return the VMs that the fault has stopped before the script began."""

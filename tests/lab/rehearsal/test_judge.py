@@ -102,6 +102,21 @@ def test_vm_may_return_to_a_restarted_node_but_the_restart_may_not_be_skipped():
     assert findings(PATCHED, replace(PATCHED, after=cluster(vm1="node3"))) == [("false-success", 1)]
 
 
+def test_vm_must_return_to_its_node_only_if_the_move_back_has_failed():
+    away = call(3, "Move-VM", "POST /vms/VM1/migrate")
+    back = replace(away, line=4, at=4)
+    failed = call(4, "Move-VM", result="failed", fault="call-fails")
+    clean = run(calls=[away, back])
+    stayed = run(cluster(vm1="node3"), calls=[away, failed])
+    case = CallFails(call=back)
+
+    assert findings(clean, stayed, case) == [("false-success", 4)]
+    assert findings(clean, replace(stayed, exit_code=1), case) == []
+    assert findings(clean, replace(stayed, after=cluster()), case) == []
+    assert findings(clean, replace(stayed, calls=[away, failed, replace(back, at=5)]), case) == []
+    assert findings(clean, replace(stayed, killed=frozenset({"node2"})), case) == []
+
+
 @pytest.mark.parametrize("key", [("/volumes", "Volume1"), ("/groups", "Cluster Group")])
 def test_volume_or_core_group_must_move_only_if_the_script_moves_it(key):
     def owned_by(node):
