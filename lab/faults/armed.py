@@ -24,6 +24,7 @@ from lab.faults.interface import Fault
 from lab.faults.live import LIVE_FAULTS, TargetKind, create_fault
 from lab.faults.operations import CallFault, OperationFault
 from lab.faults.roles import ROLES, resolve_targets
+from lab.faults.script_names import GENERATED, has_random_name
 from lab.home import LabRecord, read_record
 from protocol.names import Step
 from protocol.naming import same_name
@@ -75,9 +76,14 @@ class Trigger:
     def matches(self, hit: Hit) -> bool:
         if self.is_step:
             return True
-        if self.script is not None and PureWindowsPath(hit["script"]).name != self.script:
+        if not self._counts_file(hit["script"]):
             return False
         return same_name(hit["cmdlet"], self.at) and self.line in (None, hit["line"])
+
+    def _counts_file(self, script: str) -> bool:
+        if self.script == GENERATED and has_random_name(script):
+            return True
+        return self.script in (None, PureWindowsPath(script).name)
 
     def __str__(self) -> str:
         if self.is_step:

@@ -3,6 +3,7 @@
 import math
 import time
 from collections import Counter, deque
+from pathlib import Path, PureWindowsPath
 from typing import Any
 
 from cli.errors import RequestRefused
@@ -11,6 +12,7 @@ from hvlab.calls import READING_VERBS, Call, merge_entries
 from hvlab.gaps import Gap
 from hvlab.io.journal import JournalReader
 from lab.cluster import Cluster
+from lab.faults.script_names import GENERATED, has_random_name
 from lab.home import LabRecord, locked, read_record
 from lab.process.procfs import is_running, stat
 from lab.rehearsal.exports import find_exports, with_windows_paths
@@ -107,8 +109,10 @@ class ClusterObserver:
 class ScriptObserver:
     """Follows the calls and sleeps of all PowerShell processes of a lab."""
 
-    def __init__(self, lab: LabRecord) -> None:
-        self.folder = lab.state_dir / "logs"
+    def __init__(self, state_dir: Path, script: str) -> None:
+        self.folder = state_dir / "logs"
+        self._drives = state_dir / "drives"
+        self._script = script
         self.calls: list[Call] = []
         self.sleep_place, self.sleep_at = Place(), 0.0
         """Of the latest sleep that has asked for a look at the cluster."""
@@ -126,14 +130,14 @@ class ScriptObserver:
         self._repeats = Counter[tuple[Place, str]]()
 
     def read(self, *, has_slept: bool = False) -> None:
-        for entry in self._sleeps.read():
+        for entry in self._read(self._sleeps):
             self.sleep_place, self.sleep_at = Place(entry["script"], entry["line"]), entry["time"]
         if has_slept:
             self._repeats.clear()
         for entry in self._waits.read():
             self._latest_waits[entry["pid"], entry["cmdlet"]] = entry
         self.spinning, has_news = None, False
-        for entry in self._calls.read():
+        for entry in self._read(self._calls):
             if "cmdlet" in entry:
                 self._begin(entry)
             if entry["id"] in self._entries:
@@ -141,6 +145,23 @@ class ScriptObserver:
                 has_news = True
         if has_news:
             self.calls = merge_entries(entry for call in self._entries.values() for entry in call)
+
+    def _read(self, journal: JournalReader) -> list[Row]:
+        entries = journal.read()
+        for entry in entries:
+            if script := entry.get("script"):
+                entry["script"] = self._stable_path(script)
+        return entries
+
+    def _stable_path(self, script: str) -> str:
+        """Return a path that is the same in every lab, so that their findings can be matched."""
+        if script == self._script:
+            return script
+        if has_random_name(script):
+            return GENERATED
+        if Path(script).is_relative_to(self._drives):
+            return PureWindowsPath(with_windows_paths(script, self._drives)).as_posix()
+        return script
 
     def _begin(self, entry: Row) -> None:
         place = Place(entry["script"], entry["line"])
@@ -173,11 +194,11 @@ class ScriptObserver:
         return Blocked(place=Place.of(call), checked_at=entry["checked_at"], step_s=step_s)
 
     def prompts(self) -> list[Place]:
-        entries = JournalReader(self.folder, "prompts").read()
+        entries = self._read(JournalReader(self.folder, "prompts"))
         return list(dict.fromkeys(Place(entry["script"], entry["line"]) for entry in entries))
 
     def requests(self) -> list[Request]:
-        entries = JournalReader(self.folder, "requests").read()
+        entries = self._read(JournalReader(self.folder, "requests"))
         return list(
             dict.fromkeys(
                 Request(Place(entry["script"], entry["line"]), entry["request"])

@@ -106,7 +106,7 @@ class _Trial:
     ) -> None:
         self.setup, self.case = setup, case
         self.cluster = ClusterObserver(cluster, lease_s=setup.topology.clocks.grant_s)
-        self.script = ScriptObserver(cluster.lab)
+        self.script = ScriptObserver(cluster.lab.state_dir, setup.subject.path)
         self.clock = resources.enter_context(shared_clock(self.script.folder))
         self.injector = Injector(
             cluster=cluster,
