@@ -3,6 +3,7 @@
 import math
 import time
 from collections import Counter, deque
+from collections.abc import Sequence
 from pathlib import Path, PureWindowsPath
 from typing import Any
 
@@ -146,7 +147,7 @@ class ScriptObserver:
         if has_news:
             self.calls = merge_entries(entry for call in self._entries.values() for entry in call)
 
-    def _read(self, journal: JournalReader) -> list[Row]:
+    def _read(self, journal: JournalReader) -> Sequence[Row]:
         entries = journal.read()
         for entry in entries:
             if script := entry.get("script"):
