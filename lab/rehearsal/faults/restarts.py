@@ -42,6 +42,11 @@ class StaysDown(Case):
     def held_node(self) -> str:
         return self.node
 
+    def excuses(self, clean: Run, run: Run) -> Excuses:
+        """A script that restarts its own machine is no longer there to wait for it."""
+        excuses = super().excuses(clean, run)
+        return replace(excuses, nodes=excuses.nodes | ({self.node} & {run.script_node}))
+
 
 class NoRejoin(Case):
     """`Restart-Computer -Wait` returns once Windows answers, whatever the cluster service does."""

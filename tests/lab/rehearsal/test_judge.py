@@ -6,7 +6,7 @@ import pytest
 
 from lab.rehearsal.faults.calls import CallFails, Interrupted, ReplyLost
 from lab.rehearsal.faults.migrations import MigrationFails, TargetDies
-from lab.rehearsal.faults.restarts import NoRejoin
+from lab.rehearsal.faults.restarts import NoRejoin, StaysDown
 from lab.rehearsal.judge import find_disturbance, find_unanswered_prompt, judge
 from lab.rehearsal.run import Hang, Place
 from lab.rehearsal.snapshot import Item, NodeState, VmState
@@ -100,6 +100,13 @@ def test_another_vm_may_leave_a_node_in_place_of_the_first():
 def test_vm_may_return_to_a_restarted_node_but_the_restart_may_not_be_skipped():
     assert findings(PATCHED, replace(PATCHED, after=cluster(node2=RESTARTED))) == []
     assert findings(PATCHED, replace(PATCHED, after=cluster(vm1="node3"))) == [("false-success", 1)]
+
+
+@pytest.mark.parametrize(("script_node", "expected"), [("", [("false-success", 2)]), ("node2", [])])
+def test_script_need_not_notice_that_its_own_node_stays_down(script_node, expected):
+    down = replace(PATCHED, after=cluster(node2=DOWN, vm1="node3"), script_node=script_node)
+
+    assert findings(PATCHED, down, StaysDown(call=RESTART, node="node2")) == expected
 
 
 def test_vm_must_return_to_its_node_only_if_the_move_back_has_failed():
