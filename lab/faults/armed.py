@@ -76,14 +76,14 @@ class Trigger:
     def matches(self, hit: Hit) -> bool:
         if self.is_step:
             return True
-        if not self._counts_file(hit["script"]):
+        if self.script is not None and not self._is_own_file(hit["script"]):
             return False
         return same_name(hit["cmdlet"], self.at) and self.line in (None, hit["line"])
 
-    def _counts_file(self, script: str) -> bool:
+    def _is_own_file(self, script: str) -> bool:
         if self.script == GENERATED and has_random_name(script):
             return True
-        return self.script in (None, PureWindowsPath(script).name)
+        return self.script == PureWindowsPath(script).name
 
     def __str__(self) -> str:
         if self.is_step:
