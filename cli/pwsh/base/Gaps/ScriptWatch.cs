@@ -68,6 +68,8 @@ static class ScriptWatch
         if (calls.Count == 0) calls = callsByName[""].Where(IsInStatement).ToList();
         if (calls.Count == 0) return; // PowerShell looks up commands for itself too
         if (SendsCode(command)) Origins.Announce(command.Name, calls[0], script);
+        // A PowerShell that the script starts has its own host, which does not report questions as ours does.
+        if (ScriptClock.IsShared && command is CmdletInfo { Name: "Read-Host" }) Journal.Append("prompts", []);
         Gaps.Record(CommandGaps.OfProgram(command));
         foreach (var call in calls)
         {

@@ -187,13 +187,26 @@ def test_script_dies_with_the_node_that_it_runs_on(cli):
     assert report["reason"] == ""
 
 
-def test_case_in_which_the_script_asks_its_operator_is_inconclusive(cli):
-    script = "Suspend-ClusterNode node3\nif (-not $?) { Read-Host 'Pause it, and press Enter' }"
+ASKING = "Suspend-ClusterNode node3\nif (-not $?) { Read-Host 'Pause it, and press Enter' }"
 
-    code, report = rehearse(cli, script, "--case=call-fails@Suspend-ClusterNode:1")
+
+def test_case_in_which_the_script_asks_its_operator_is_inconclusive(cli):
+    code, report = rehearse(cli, ASKING, "--case=call-fails@Suspend-ClusterNode:1")
 
     assert (code, report["findings"]) == (4, [])
     assert "script.ps1:2" in report["cases"][0]["reason"]
+
+
+def test_question_in_a_powershell_that_the_script_has_started_counts_too(cli, tmp_path):
+    child = tmp_path / "child.ps1"
+    child.write_text(ASKING)
+
+    code, report = rehearse(
+        cli, f"powershell -File {child}", "--case=call-fails@Suspend-ClusterNode:child.ps1:1"
+    )
+
+    assert (code, report["findings"]) == (4, [])
+    assert "child.ps1:2" in report["cases"][0]["reason"]
 
 
 async def test_ctrl_c_leaves_no_lab_or_daemon_and_spares_a_lab_of_the_same_name(cli, tmp_path):
