@@ -36,9 +36,13 @@ def _failed_calls(clean: Run, case: Case | None, run: Run, before: float) -> Ite
         for call in clean.calls
         if call.result == "failed" and (case is not None or not call.changes)
     }
+    # A read of something that hvlab lacks would succeed on Windows, so to stop there is no cure.
+    gap_places = {Place(gap.script, gap.line) for gap in run.gaps if gap.kind == "missing"}
     succeeded_at = {_signature(call): call.at for call in calls if call.result == "ok"}
     for call in calls:
         if call.result != "failed" or (case is not None and case.took_effect(call)):
+            continue
+        if Place.of(call) in gap_places and not call.changes and not call.fault:
             continue
         was_retried = succeeded_at.get(_signature(call), -inf) > call.at
         if not was_retried and _signature(call) not in expected:

@@ -213,5 +213,5 @@ class ScriptObserver:
 
     def gaps(self) -> list[Gap]:
         """Return what hvlab has lacked, ignored or defaulted."""
-        gaps = map(Gap.from_json, JournalReader(self.folder, "gaps").read())
+        gaps = map(Gap.from_json, self._read(JournalReader(self.folder, "gaps")))
         return [gap for gap in dict.fromkeys(gaps) if gap.is_ours]

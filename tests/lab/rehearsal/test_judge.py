@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from hvlab.gaps import Gap
 from lab.rehearsal.faults.calls import CallFails, Interrupted, ReplyLost
 from lab.rehearsal.faults.migrations import MigrationFails, TargetDies
 from lab.rehearsal.faults.restarts import NoRejoin, StaysDown
@@ -18,6 +19,7 @@ from tests.lab.rehearsal.runs import (
     PAUSED,
     RESTART,
     RESTARTED,
+    SCRIPT,
     call,
     cluster,
     event,
@@ -309,6 +311,17 @@ def test_ignored_error_is_an_unusual_one_before_the_harm_that_no_retry_made_good
     faulty = replace(PATCHED, calls=[*calls, RESTART], events=[*events, SAVE])
 
     (finding,) = judge(clean, FAILS, faulty)
+
+    assert (finding.ignored and finding.ignored.message) == expected
+
+
+@pytest.mark.parametrize(("fault", "expected"), [("", None), ("call-fails", "no such class")])
+def test_read_that_met_a_gap_is_an_ignored_error_only_under_a_fault(fault, expected):
+    read = call(1, "Get-CimInstance", result="failed", error="no such class", fault=fault)
+    gap = Gap(kind="missing", name="a class", message="", script=SCRIPT, line=1, node="node1")
+    faulty = replace(PATCHED, calls=[read, RESTART], events=[SAVE], gaps=[gap])
+
+    (finding,) = judge(PATCHED, FAILS, faulty)
 
     assert (finding.ignored and finding.ignored.message) == expected
 
