@@ -134,16 +134,18 @@ async def test_an_error_of_the_core_ends_the_driver() -> None:
 
 async def test_unencodable_message_closes_only_its_link() -> None:
     async with coordinator() as bench:
-        first, second = ScriptedAgent("node1"), ScriptedAgent("node2")
-        await bench.form(first, second)
+        # With two nodes, the loss of one would end quorum, and so close the other link too.
+        agents = [ScriptedAgent(f"node{number}") for number in (1, 2, 3)]
+        await bench.form(*agents)
         outbox = next(iter(bench.driver._outboxes))
         too_long = Ping(ClusterId("x" * 10_000), Term(1), 1)
 
         with structlog.testing.capture_logs() as lines:
             bench.driver._send(outbox, too_long)
             async with asyncio.timeout(WAIT_TIMEOUT_S):
-                await first.closed.wait()
+                while not any(agent.closed.is_set() for agent in agents):
+                    await bench.get("/nodes")
 
         assert "message-not-sendable" in [line["event"] for line in lines]
-        assert not second.closed.is_set()
+        assert sum(agent.closed.is_set() for agent in agents) == 1
         assert (await bench.get("/status"))["leader"] == "here"
