@@ -36,7 +36,7 @@ def _failed_calls(clean: Run, case: Case | None, run: Run, before: float) -> Ite
         for call in clean.calls
         if call.result == "failed" and (case is not None or not call.changes)
     }
-    # A read of something that hvlab lacks would succeed on Windows, so to stop there is no cure.
+    # A read of something that hvlab lacks may succeed on Windows, so the script is not to blame.
     gap_places = {Place(gap.script, gap.line) for gap in run.gaps if gap.kind == "missing"}
     succeeded_at = {_signature(call): call.at for call in calls if call.result == "ok"}
     for call in calls:

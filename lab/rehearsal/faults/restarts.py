@@ -45,7 +45,9 @@ class StaysDown(Case):
     def excuses(self, clean: Run, run: Run) -> Excuses:
         """A script that restarts its own machine is no longer there to wait for it."""
         excuses = super().excuses(clean, run)
-        return replace(excuses, nodes=excuses.nodes | ({self.node} & {run.script_node}))
+        if self.node != run.script_node:
+            return excuses
+        return replace(excuses, nodes=excuses.nodes | {self.node})
 
 
 class NoRejoin(Case):
