@@ -9,14 +9,22 @@ import pytest
 from tests.support.virtual_time import JumpingSelector, VirtualTimeLoop
 
 
-async def test_an_hour_of_sleep_takes_no_time() -> None:
+async def test_an_hour_of_sleep_advances_the_clock_by_an_hour() -> None:
     loop = asyncio.get_running_loop()
-    virtual, real = loop.time(), time.monotonic()
+    began = loop.time()
 
     await asyncio.sleep(3600)
 
-    assert 3600 <= loop.time() - virtual < 3601
-    assert time.monotonic() - real < 1
+    assert loop.time() - began == 3600
+
+
+async def test_real_time_does_not_advance_the_clock() -> None:
+    loop = asyncio.get_running_loop()
+    began = loop.time()
+
+    await asyncio.to_thread(time.sleep, 0.001)
+
+    assert loop.time() == began
 
 
 async def test_timers_fire_in_the_order_of_their_deadlines() -> None:
@@ -39,7 +47,7 @@ async def test_timeout_fires_at_its_virtual_deadline() -> None:
         async with asyncio.timeout(1800):
             await asyncio.Event().wait()
 
-    assert loop.time() - began == pytest.approx(1800, abs=0.1)
+    assert loop.time() - began == 1800
 
 
 async def test_ready_io_is_handled_before_time_advances() -> None:
@@ -54,17 +62,7 @@ async def test_ready_io_is_handled_before_time_advances() -> None:
         await loop.sock_sendall(left, b"page")
 
         assert await asyncio.wait_for(reading, 3600) == b"page"
-        assert loop.time() - began < 1
-
-
-def test_selector_waits_for_io_briefly_before_advancing_time() -> None:
-    with JumpingSelector(timeout_s=0.001) as selector:
-        began = time.monotonic()
-
-        assert selector.select(60) == []
-
-        assert time.monotonic() - began >= 0.001
-        assert selector.skipped_s == pytest.approx(60 - 0.001)
+        assert loop.time() == began
 
 
 def test_ready_descriptor_does_not_advance_the_clock() -> None:
