@@ -1,4 +1,3 @@
-import time
 from dataclasses import replace
 
 import pytest
@@ -96,6 +95,7 @@ from tests.agent.leader import (
     start,
     welcome,
 )
+from tests.support.lines import Lines
 
 # ---- the link
 
@@ -300,18 +300,16 @@ def test_disk_loss_during_migration_pauses_guest_instead_of_destroying_it() -> N
 # ---- cost
 
 
-def test_heartbeat_is_handled_within_100_microseconds() -> None:
-    """The simulation handles 100 000 of them for a seed; the bound allows for slow machines."""
+def test_heartbeat_is_handled_within_a_budget_of_source_lines() -> None:
+    """The simulation handles 100 000 of them for a seed."""
     core = member_agent()
     event = beat("b", "a")
-    best = float("inf")
-    for _ in range(5):
-        began = time.perf_counter()
-        for _ in range(1000):
-            core.handle(event, 1.0)
-        best = min(best, (time.perf_counter() - began) / 1000)
+    core.handle(event, 1.0)
 
-    assert best < 100e-6
+    with Lines().counted() as lines:
+        core.handle(event, 1.0)
+
+    assert 0 < lines.count < 200
 
 
 # ---- Validation queries

@@ -1,6 +1,5 @@
 """Large clusters on the in-memory driver, and a count of the work that the core does in them."""
 
-import sys
 from dataclasses import replace
 
 from agent.membership.pong_delta import as_delta
@@ -15,6 +14,7 @@ from tests.coordinator.builders import MIB, spec
 from tests.coordinator.driver import formed
 from tests.coordinator.storage.clusters import V1
 from tests.coordinator.storage.san import with_san
+from tests.support.lines import Lines
 
 
 def send_deltas(agent):
@@ -60,24 +60,16 @@ def state_of(world):
 
 def work(world, operation):
     """Return the number of source lines that the core executes during `operation()`."""
-    lines, handle = 0, world.core.handle
-
-    def trace(frame, event, arg):
-        nonlocal lines
-        lines += event == "line"
-        return trace
+    lines = Lines()
+    handle = world.core.handle
 
     def traced_handle(event, now):
-        outer = sys.gettrace()
-        sys.settrace(trace)
-        try:
+        with lines.counted():
             return handle(event, now)
-        finally:
-            sys.settrace(outer)
 
     world.core.handle = traced_handle
     try:
         operation()
     finally:
         del world.core.handle
-    return lines
+    return lines.count

@@ -1,8 +1,6 @@
 """Lists are filtered, paged and built in steps, and other reads do not grow with the cluster."""
 
 import asyncio
-import contextlib
-import sys
 from dataclasses import replace
 
 import pytest
@@ -20,35 +18,13 @@ from protocol.names import VmDisk
 from protocol.vm_settings.table import StoredSettings
 from tests.coordinator.io.scripted import Stream
 from tests.coordinator.status.large import LargeClusterApi
+from tests.support.lines import Lines
 
 SMALL, LARGE = 300, 1200
 
 
 def vms(*numbers):
     return [f"vm{number:04}" for number in numbers]
-
-
-class Lines:
-    """Counts the lines of the coordinator and of difflib that are executed."""
-
-    count = 0
-
-    def _trace(self, frame, event, argument):
-        self.count += 1
-        return self._trace
-
-    def _enter(self, frame, event, argument):
-        module = frame.f_globals.get("__name__", "")
-        return self._trace if module.startswith(("coordinator.", "difflib")) else None
-
-    @contextlib.contextmanager
-    def counted(self):
-        before = sys.gettrace()
-        sys.settrace(self._enter)
-        try:
-            yield self
-        finally:
-            sys.settrace(before)
 
 
 @pytest.fixture(scope="module")
@@ -87,7 +63,7 @@ async def test_work_after_a_change_does_not_grow_with_the_cluster(
         await api.read("statusSummary")
         await api.read(operation, path, **query)
         api.harness.vm("vm0002", settings=StoredSettings(notes="changed"))
-        with Lines().counted() as lines:
+        with Lines("coordinator.", "difflib").counted() as lines:
             assert (await api.read(operation, path, **query))[0] == status
         work.append(lines.count)
 
@@ -103,7 +79,7 @@ async def test_the_longest_step_of_a_full_list_does_not_grow_with_the_cluster(op
     longest = []
     for size in (SMALL, 3 * SMALL):
         api, steps = LargeClusterApi(size), []
-        with Lines().counted() as lines:
+        with Lines("coordinator.", "difflib").counted() as lines:
             reading = asyncio.create_task(
                 scrape(api) if operation == "metrics" else api.read(operation)
             )
