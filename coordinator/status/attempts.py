@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from coordinator.migration import admission, machine, queue
+from coordinator.migration import machine, queue, with_storage
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import attempt_record
 from coordinator.requests import Declined
@@ -53,7 +53,7 @@ def _by_number(state: CoreState, active: Active, numbers: set[AttemptId]) -> tup
 
 
 def _queued(state: CoreState, queued: QueuedRow) -> Attempt:
-    checked = admission.migration_target(state, queued.vm, queued.target)
+    checked = with_storage.admit(state, queued)
     reason = checked.message if isinstance(checked, Declined) else queue.BEHIND_OTHERS
     record = attempt_record(queue.as_attempt(state, queued, reason))
     return {**record, "state": "Queued", "live": None}

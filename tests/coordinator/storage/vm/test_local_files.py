@@ -11,6 +11,7 @@ from coordinator.membership.forming import FormCluster
 from coordinator.migration.attempts import CancelAttempt
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Accepted, Declined
+from coordinator.status.attempts import attempt_data
 from coordinator.status.storage import vhds_of
 from coordinator.storage.reconciliation.listings import WAIT_MAX_S
 from coordinator.storage.vm.moves import CancelStorageMove, MoveVmStorage
@@ -175,6 +176,14 @@ def test_deletion_keeps_a_disk_that_another_location_has_in_the_folder(cluster):
 
 
 # ---- migration with storage
+
+
+def test_migration_that_waits_for_its_own_copy_says_so(cluster):
+    cluster.ask(migrate())
+
+    attempt = attempt_data(cluster.world.core.state, {}, 1)
+
+    assert attempt["reason"] == "Its files are being copied to b:/Moved."
 
 
 def test_one_commit_switches_node_and_files_once_the_disks_are_mirrored(cluster):
