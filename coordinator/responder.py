@@ -1,21 +1,42 @@
 """Answers an operator's request once its plan has committed or was declined."""
 
+from dataclasses import dataclass, replace
+
 from coordinator.events import RequestId
 from coordinator.membership.views import CommitView
+from coordinator.quorum.reconfigure import SetQuorumPlan
 from coordinator.requests import Accepted, Declined, Unknown
+from coordinator.storage.disks import quorum_disk
 from coordinator.txn.component import Component, Subscriptions
 from coordinator.txn.context import CoreContext
 from coordinator.txn.plan_errors import PlanErrors
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.vms import live_changes
+from protocol.disks import DiskId
+
+DISK_RETURN_TIMEOUT_S = 45.0
+"""How long an answer waits for a former witness disk, which is held until its grants expire.
+
+The new quorum holds without the disk, so the answer comes before the API's own timeout.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class _Deferred:
+    """A response that waits for the newest view, and then for a former witness disk."""
+
+    request: RequestId
+    body: dict[str, object]
+    disks: tuple[DiskId, ...]
+    disks_deadline: float
+    is_view_committed: bool = False
 
 
 class Responder(Component):
     def __init__(self, context: CoreContext, plan_errors: PlanErrors) -> None:
         self._context = context
         self._plan_errors = plan_errors
-        self._deferred_responses: list[tuple[RequestId, dict[str, object]]] = []
-        """Responses that are deferred until the newest view is committed."""
+        self._deferred_responses: list[_Deferred] = []
 
     def subscribe(self, to: Subscriptions) -> None:
         to.commit(CommitView, self._on_view_committed)
@@ -30,9 +51,16 @@ class Responder(Component):
                     self._context, plan.request, write_set.revised, body
                 )
             elif plan.answered_when_held and view is not None and not view.is_committed:
-                self._deferred_responses.append((plan.request, body))
+                self._defer(plan, plan.request, body)
             else:
                 self._context.answer(plan.request, Accepted(body))
+
+    def _defer(self, plan: Plan, request: RequestId, body: dict[str, object]) -> None:
+        # A script may use the former witness in its next line, as a shared volume for example.
+        state = self._context.state
+        disks = quorum_disk.former_witnesses(state) if isinstance(plan, SetQuorumPlan) else ()
+        deadline = state.now + DISK_RETURN_TIMEOUT_S
+        self._deferred_responses.append(_Deferred(request, body, disks, deadline))
 
     def _response_body(self, plan: Plan) -> dict[str, object] | None:
         try:
@@ -47,14 +75,34 @@ class Responder(Component):
             self._context.answer(plan.request, refusal)
 
     def _on_view_committed(self, plan: CommitView) -> None:
-        for request, body in self._deferred_responses:
-            self._context.answer(request, Accepted(body))
-        self._deferred_responses.clear()
+        self._deferred_responses = [
+            replace(response, is_view_committed=True) for response in self._deferred_responses
+        ]
+        self._send_due_responses()
+
+    def on_commit(self, plan: Plan, write_set: WriteSet) -> None:
+        self._send_due_responses()
+
+    def tick(self) -> None:
+        self._send_due_responses()
+
+    def _send_due_responses(self) -> None:
+        for response in list(filter(self._is_due, self._deferred_responses)):
+            self._deferred_responses.remove(response)
+            self._context.answer(response.request, Accepted(response.body))
+
+    def _is_due(self, response: _Deferred) -> bool:
+        state = self._context.state
+        if not response.is_view_committed:
+            return False
+        is_returning = any(quorum_disk.is_returning(state, disk) for disk in response.disks)
+        return not is_returning or state.now >= response.disks_deadline
 
     def on_leadership_lost(self) -> None:
-        for request, _ in self._deferred_responses:
-            message = (
-                "The change was stored, but the coordinator lost leadership before it took effect."
-            )
-            self._context.answer(request, Unknown(message))
+        message = (
+            "The change was stored, but the coordinator lost leadership before it took effect."
+        )
+        for response in self._deferred_responses:
+            answer = Accepted(response.body) if response.is_view_committed else Unknown(message)
+            self._context.answer(response.request, answer)
         self._deferred_responses.clear()

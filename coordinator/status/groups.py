@@ -209,6 +209,7 @@ class GroupStatus:
         owner, moving_to = core_groups.owner_of(state, cluster, name), None
         if name == CLUSTER_GROUP:
             resources = [*_access_point(state, cluster, owner), *self._witness(cluster, owner)]
+            resources += self._other_witness_disks(resources, owner)
         else:
             disks = core_groups.available_disks(state)
             resources = [_disk_resource(state, disk, name, owner) for disk in disks]
@@ -242,6 +243,15 @@ class GroupStatus:
             "migration": None,
             "move_pending": False,
         }
+
+    def _other_witness_disks(self, listed: list[Resource], owner: NodeName) -> list[Resource]:
+        """Return the disks with the witness role but no vote, while the quorum changes."""
+        names = {resource["name"] for resource in listed}
+        return [
+            _disk_resource(self.state, row, CLUSTER_GROUP, owner)
+            for row in queries.sorted_disks(self.state)
+            if row.role is DiskRole.WITNESS and row.name not in names
+        ]
 
     def _witness(self, cluster: ClusterRow, owner: NodeName) -> list[Resource]:
         """Return the witness's resource, if any. Its owner is the node that holds the vote."""

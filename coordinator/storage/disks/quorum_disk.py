@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.requests import Declined
-from coordinator.storage.disks import queries
+from coordinator.storage.disks import offline, queries
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
@@ -167,6 +167,22 @@ def is_released(state: CoreState) -> bool:
         return False
     statuses = [agent.witness for agent in members if agent.witness is not None]
     return not any(status.is_former or status.index < view.votes.index for status in statuses)
+
+
+def former_witnesses(state: CoreState) -> tuple[DiskId, ...]:
+    """Return the disks that still have the witness role, but no vote in the latest view."""
+    witness = None if state.cache.view is None else state.cache.view.view.votes.witness
+    current = None if witness is None else witness_disk(witness.path)
+    rows = queries.sorted_disks(state)
+    return tuple(row.id for row in rows if row.role is DiskRole.WITNESS and row.id != current)
+
+
+def is_returning(state: CoreState, disk: DiskId) -> bool:
+    """Return whether a former witness has yet to come online in Available Storage."""
+    row = state.cache.disks.get(disk)
+    if row is None or is_witness(state, disk) or offline.is_wanted_offline(state, row):
+        return False
+    return row.role is DiskRole.WITNESS or row.state is not DiskState.ONLINE
 
 
 def disks_with_stale_role(state: CoreState) -> list[DiskId]:

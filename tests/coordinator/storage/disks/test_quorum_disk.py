@@ -9,6 +9,8 @@ from coordinator.properties import SetProperty
 from coordinator.quorum.reconfigure import SetQuorum
 from coordinator.requests import Accepted, Declined
 from coordinator.resources.maintenance import MaintainDisk
+from coordinator.responder import DISK_RETURN_TIMEOUT_S
+from coordinator.status.groups import GroupStatus
 from coordinator.storage.disks.plans import (
     AddClusterDisk,
     MoveClusterDisk,
@@ -21,10 +23,12 @@ from protocol.names import NodeName, QuorumMode, Witness, WitnessKind, WitnessSt
 from tests.coordinator.agent import Register
 from tests.coordinator.builders import TIMING
 from tests.coordinator.driver import World
+from tests.coordinator.large import state_of
 from tests.coordinator.storage.clusters import clustered, disk_row, owner_of, shared
 from tests.coordinator.storage.san import San, with_san
 
 DISK = WitnessKind.DISK
+NO_WITNESS = SetQuorum(QuorumMode.NODE_MAJORITY, None)
 
 
 def chosen(path: str, kind: WitnessKind = DISK, name: str = "Witness") -> SetQuorum:
@@ -42,6 +46,15 @@ def reached(world: World) -> None:
 def used(world: World, name: str) -> set[DiskId]:
     orders = [message for message in world[name].received if isinstance(message, UseDisks)]
     return {use.disk for use in orders[-1].disks}
+
+
+def last_answer(world, within_s):
+    """Run until the latest request is answered, and no further."""
+    for _ in range(round(within_s * 10)):
+        if answer := world.answers.get(world._requests):
+            return answer
+        world.after(0.1)
+    return None
 
 
 def started() -> tuple[World, San, DiskId]:
@@ -95,8 +108,8 @@ def test_witness_disk_returns_to_available_storage_after_mode_change() -> None:
     world, san, first = started()
     before = world.row(f"disk/{first}")
 
-    assert isinstance(world.ask(SetQuorum(QuorumMode.NODE_MAJORITY, None)), Accepted)
-    world.after(10)
+    world.ask_later(NO_WITNESS)
+    assert isinstance(last_answer(world, within_s=10), Accepted)
 
     row = disk_row(world, first)
     assert (row["role"], row["state"]) == (DiskRole.AVAILABLE.value, "Online")
@@ -113,7 +126,7 @@ def test_disk_keeps_witness_role_until_holder_releases_it(
     world, _, first = started()
     index = world.row("view")["votes"]["index"] + has_heard
     holds = WitnessStatus(index, WitnessState.HELD, is_former=has_heard)
-    assert isinstance(world.ask(SetQuorum(QuorumMode.NODE_MAJORITY, None)), Accepted)
+    assert world.ask(NO_WITNESS) is None
 
     with monkeypatch.context() as patch:
         patch.setattr(world["b"], "status", lambda: holds)
@@ -122,6 +135,20 @@ def test_disk_keeps_witness_role_until_holder_releases_it(
     world.after(10)
 
     assert disk_row(world, first)["role"] == DiskRole.AVAILABLE.value
+
+
+def test_unreleased_witness_disk_is_listed_and_delays_the_answer_only_up_to_a_timeout(monkeypatch):
+    world, _, _ = started()
+    holds = WitnessStatus(world.row("view")["votes"]["index"], WitnessState.HELD)
+    world.ask(NO_WITNESS)
+    monkeypatch.setattr(world["b"], "status", lambda: holds)
+
+    assert last_answer(world, within_s=DISK_RETURN_TIMEOUT_S - 5) is None
+    assert isinstance(last_answer(world, within_s=10), Accepted)
+
+    disk = GroupStatus(state_of(world), {}, leads=True).shared_resources()["Cluster Disk 1"]
+    assert disk["group"] == "Cluster Group"
+    assert disk["state"] == "Offline"
 
 
 def test_a_disk_that_is_not_in_the_cluster_gets_a_row_when_it_is_the_witness() -> None:
