@@ -40,7 +40,8 @@ from coordinator.leadership.db_copy import DbReplicator
 from coordinator.leadership.db_restore import DbRestore
 from coordinator.leadership.forcing import QuorumForcer
 from coordinator.leadership.leading import Leadership, Phase
-from coordinator.leadership.quorum_loss import SPLIT_REFUSAL, QuorumMonitor
+from coordinator.leadership.quorum_loss import QuorumMonitor
+from coordinator.leadership.split import check_split
 from coordinator.leadership.witness_reports import WitnessReports
 from coordinator.membership import joining, removing, shutdown, views
 from coordinator.membership.announcements import Announcer
@@ -59,7 +60,6 @@ from coordinator.migration.regrouping import Regrouping
 from coordinator.migration.returning import ResumeFailback
 from coordinator.migration.scheduler import QueueScheduler
 from coordinator.networks.network_monitor import NetworkMonitor
-from coordinator.networks.network_plans import SetNetwork
 from coordinator.properties import SetPropertiesPlan
 from coordinator.quorum import force
 from coordinator.registration import Registration
@@ -449,8 +449,8 @@ class CoordinatorCore:
             self._context.answer(request, full)
         elif self._forcer.intercept(request, body):
             return
-        elif self._context.state.is_split and not isinstance(body, SetNetwork):
-            self._context.answer(request, SPLIT_REFUSAL)
+        elif split := check_split(self._context.state, body):
+            self._context.answer(request, split)
         elif not self._leadership.leads:
             self._context.answer(request, self._no_quorum_error())
         elif stopped := check_running(self._context.state, body):

@@ -16,21 +16,13 @@ from coordinator.membership.shutdown import RunState, run_state
 from coordinator.quorum import majority, service
 from coordinator.quorum.arbitration import have_quorum_with_witness, holds_witness, vote_configs
 from coordinator.quorum.assignment import leased_members, responsive_members
-from coordinator.requests import Declined
 from coordinator.store.rows import CLUSTER
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from protocol.error_codes import ErrorCode
 from protocol.names import NodeName, Timing, WitnessState
 
 NEVER = float("inf")
-
-SPLIT_MESSAGE = (
-    "There is no quorum: the nodes reach the coordinator, but too few of them reach each other. "
-    "Repair their networks, or force quorum on one side."
-)
-SPLIT_REFUSAL = Declined(ErrorCode.NO_QUORUM, SPLIT_MESSAGE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,8 @@ from typing import Any
 
 from coordinator.connectivity.agents import Agent
 from coordinator.leadership.leading import connected_nodes
-from coordinator.leadership.quorum_loss import SPLIT_MESSAGE, largest_side
+from coordinator.leadership.quorum_loss import largest_side
+from coordinator.leadership.split import split_message
 from coordinator.membership import shutdown
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holders, holds_witness, vote_configs
@@ -75,7 +76,7 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
         "may_fail": 0 if state.is_split else max(0, spare),
         "outlook": shutdown.STOPPED_MESSAGE
         if is_stopped
-        else SPLIT_MESSAGE
+        else split_message(state)
         if state.is_split
         else describe_tolerance(config, spare, witness_counts),
         "personality": cluster.personality.value,

@@ -1,0 +1,53 @@
+"""What a leader answers while no member has a lease, although enough voters reach it.
+
+Either the members do not reach each other, or some of those voters have a stopped cluster service.
+"""
+
+from coordinator.leadership.quorum_loss import largest_side
+from coordinator.membership.shutdown import StartCluster
+from coordinator.membership.stopping import StartNode
+from coordinator.networks.network_plans import SetNetwork
+from coordinator.quorum.arbitration import have_quorum_with_witness
+from coordinator.requests import Declined, Request
+from coordinator.txn.state import CoreState
+from protocol.error_codes import ErrorCode
+from protocol.names import NodeName
+
+UNREACHABLE_MESSAGE = (
+    "There is no quorum: the nodes reach the coordinator, but too few of them reach each other. "
+    "Repair their networks, or force quorum on one side."
+)
+
+
+def check_split(state: CoreState, request: Request) -> Declined | None:
+    """Decline a request during a split, unless it may restore quorum."""
+    if not state.is_split or _may_restore_quorum(state, request):
+        return None
+    return Declined(ErrorCode.NO_QUORUM, split_message(state))
+
+
+def split_message(state: CoreState) -> str:
+    side = largest_side(state)
+    stopped = {node for node in _stopped_nodes(state) if state.agents.by_node(node) is not None}
+    if have_quorum_with_witness(state, side) or not have_quorum_with_witness(state, side | stopped):
+        return UNREACHABLE_MESSAGE
+    names = ", ".join(sorted(stopped))
+    return (
+        f"There is no quorum, because the cluster service is stopped on {names}: start it "
+        "(`node start`, Start-ClusterNode), or bring back the nodes that have failed."
+    )
+
+
+def _may_restore_quorum(state: CoreState, request: Request) -> bool:
+    match request:
+        case SetNetwork():
+            return True
+        case StartNode(node):
+            return node in _stopped_nodes(state)
+        case StartCluster():
+            return bool(_stopped_nodes(state))
+    return False
+
+
+def _stopped_nodes(state: CoreState) -> set[NodeName]:
+    return {name for name, row in state.cache.nodes.items() if row.stopped}
