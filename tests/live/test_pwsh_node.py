@@ -423,6 +423,20 @@ def test_cluster_service_is_stopped_while_its_node_has_no_quorum(ps, lab):
     """)
 
 
+def test_starting_a_stopped_service_restores_quorum(ps, lab):
+    ps("Get-Service ClusSvc -ComputerName node3 | Stop-Service")
+    lab.data("fault", "pause", "node2", apart=True)
+    try:
+        ps("(Get-Service ClusSvc -ComputerName node1).WaitForStatus('Stopped', '0:01:00')")
+
+        started = ps("(Get-Service ClusSvc -ComputerName node3 | Start-Service -PassThru).Status")
+    finally:
+        lab.data("fault", "unpause", "node2", apart=True)
+    ps("while ((Get-ClusterNode).State -ne 'Up') { Start-Sleep -Milliseconds 100 }")
+
+    assert started == ["Running"]
+
+
 def test_remote_session_shuts_its_own_node_down(ps, lab):
     output = ps("""
         Invoke-Command node3 { Stop-Computer -Force; 'replied' }

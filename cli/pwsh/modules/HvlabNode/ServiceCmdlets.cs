@@ -85,6 +85,14 @@ public abstract class ChangeServiceCommand : ServiceCommand
         });
     }
 
+    /// <summary>A service whose vote restores quorum shows as stopped until the nodes have their leases again.</summary>
+    protected void StartAndWait(ServiceController service)
+    {
+        const double quorumTimeoutS = 15; // not an error, because quorum may need the node that the script starts next
+        service.Start();
+        WaitUntil(() => service.Has(ServiceControllerStatus.Running), quorumTimeoutS);
+    }
+
     protected void StopAndWait(ServiceController service)
     {
         void Stop()
@@ -104,7 +112,7 @@ public abstract class ChangeServiceCommand : ServiceCommand
 [Help("Starts the cluster service of a node, which then rejoins its cluster.", Examples = ["Start-Service ClusSvc"])]
 public sealed class StartServiceCommand : ChangeServiceCommand
 {
-    protected override void Change(ServiceController service) => service.Start();
+    protected override void Change(ServiceController service) => StartAndWait(service);
 }
 
 [Cmdlet(VerbsLifecycle.Stop, "Service", DefaultParameterSetName = "Name", SupportsShouldProcess = true)]
@@ -129,7 +137,7 @@ public sealed class RestartServiceCommand : ChangeServiceCommand
     {
         if (service.IsClusterService) StopAndWait(service);
         else WarnOfGap($"Restarting {service.Name} has no effect in hvlab: it is not a process of its own.");
-        service.Start();
+        StartAndWait(service);
     }
 }
 
@@ -148,7 +156,7 @@ public sealed class SetServiceCommand : ChangeServiceCommand
     protected override void Change(ServiceController service)
     {
         if (StartupType != service.StartType) Unmodelled.Parameters(this, nameof(StartupType));
-        if (Names.Same(Status, "Running")) service.Start();
+        if (Names.Same(Status, "Running")) StartAndWait(service);
         else if (Status != null) StopAndWait(service);
     }
 }
