@@ -237,7 +237,7 @@ def test_question_about_the_host_is_answered_from_the_lab(ps, question, answer):
 
 def test_unknown_host_of_the_lab_is_not_found(ps):
     assert ps("""
-        foreach ($name in 'node9.hvlab.test', '10.0.1.222') {
+        foreach ($name in 'node9.hvlab.test', '10.0.1.99') {
             try { [Net.Dns]::GetHostEntry($name) }
             catch [Net.Sockets.SocketException] { $_.Exception.SocketErrorCode }
         }
