@@ -108,8 +108,8 @@ def set_mode(
 ) -> Command:
     """Change the quorum mode and witness.
 
-    Nothing is taken offline. The change is refused if the cluster would lose quorum. A former
-    witness disk is back in Available Storage when the command returns.
+    Nothing is taken offline. The change is refused if the cluster would lose quorum. The command
+    waits up to 45 s for a former witness disk to return to Available Storage.
     """
     if cloud_account is None and cloud_endpoint is None:
         body = request_body(mode, witness, witness_name)

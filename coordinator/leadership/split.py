@@ -7,7 +7,7 @@ from coordinator.leadership.quorum_loss import largest_side
 from coordinator.membership.shutdown import StartCluster
 from coordinator.membership.stopping import StartNode
 from coordinator.networks.network_plans import SetNetwork
-from coordinator.quorum.arbitration import have_quorum_with_witness
+from coordinator.quorum.arbitration import have_quorum, have_quorum_with_witness
 from coordinator.requests import Declined, Request
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
@@ -27,14 +27,22 @@ def check_split(state: CoreState, request: Request) -> Declined | None:
 
 
 def split_message(state: CoreState) -> str:
-    side = largest_side(state)
     stopped = {node for node in _stopped_nodes(state) if state.agents.by_node(node) is not None}
-    if have_quorum_with_witness(state, side) or not have_quorum_with_witness(state, side | stopped):
+    if not _would_give_quorum(state, stopped):
         return UNREACHABLE_MESSAGE
     names = ", ".join(sorted(stopped))
     return (
         f"There is no quorum, because the cluster service is stopped on {names}: start it "
         "(`node start`, Start-ClusterNode), or bring back the nodes that have failed."
+    )
+
+
+def _would_give_quorum(state: CoreState, nodes: set[NodeName]) -> bool:
+    """Return whether `nodes` have the missing votes, now or after the witness is acquired."""
+    side = largest_side(state)
+    return any(
+        suffices(state, side | nodes) and not suffices(state, side)
+        for suffices in (have_quorum, have_quorum_with_witness)
     )
 
 

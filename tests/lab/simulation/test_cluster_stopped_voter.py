@@ -1,23 +1,23 @@
 """A node fails while another is stopped, so that only the stopped node's vote restores quorum."""
 
+from dataclasses import replace
+
 import pytest
 
 from coordinator.membership.shutdown import StartCluster
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.requests import Declined
 from coordinator.vms.lifecycle import StopVm
-from lab.simulation.cluster import SimConfig
+from lab.simulation.faults.catalog import LAB_FAULTS
 from protocol.error_codes import ErrorCode
-from protocol.names import Timing
-from protocol.windows.personalities import Personality
-from tests.isolation_scenarios import NODE1, NODE2, NODE3, VM, Lab
+from protocol.names import QuorumMode
+from tests.isolation_scenarios import CONFIG, NODE1, NODE2, NODE3, VM, Lab
 
 QUORUM_LOST = 1177
 
 
 def lab_without_quorum(fault):
-    config = SimConfig(timing=Timing(1.0, 3), personality=Personality.V2016)
-    lab = Lab(config, DynamicQuorum=0)
+    lab = Lab(DynamicQuorum=0)
     lab.accept(StopNode(NODE3))
     lab.until(lambda: lab.status.node(NODE3)["state"] == "Down")
     lab.inject(fault, NODE2)
@@ -49,3 +49,15 @@ def test_other_requests_are_refused_with_the_name_of_the_stopped_node(request_):
     assert refusal.code is ErrorCode.NO_QUORUM
     assert "stopped on node3" in refusal.message
     assert lab.status.quorum["outlook"] == refusal.message
+
+
+def test_stopped_node_is_named_when_the_witness_has_failed_too():
+    nodes = (NODE1, NODE2, NODE3, "node4")
+    lab = Lab(replace(CONFIG, nodes=nodes, mode=QuorumMode.NODE_AND_SHARE), DynamicQuorum=0)
+    lab.accept(StopNode(NODE3))
+    lab.until(lambda: lab.status.node(NODE3)["state"] == "Down")
+    assert LAB_FAULTS["witness-down"](lab.cluster).inject()
+    lab.inject("kill", NODE2)
+    lab.until(lambda: lab.events(QUORUM_LOST))
+
+    assert "stopped on node3" in lab.status.quorum["outlook"]

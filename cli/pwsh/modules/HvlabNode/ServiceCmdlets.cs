@@ -88,9 +88,12 @@ public abstract class ChangeServiceCommand : ServiceCommand
     /// <summary>A service whose vote restores quorum shows as stopped until the nodes have their leases again.</summary>
     protected void StartAndWait(ServiceController service)
     {
-        const double quorumTimeoutS = 15; // not an error, because quorum may need the node that the script starts next
+        const double quorumTimeoutS = 15;
         service.Start();
-        WaitUntil(() => service.Has(ServiceControllerStatus.Running), quorumTimeoutS);
+        if (WaitUntil(() => service.Has(ServiceControllerStatus.Running), quorumTimeoutS)) return;
+        // Not an error, because quorum may need the node that the script starts next.
+        WriteWarning($"{service.Name} was started on {service.MachineName}, but stays stopped until that node has quorum: "
+            + "start the other nodes, or repair their networks.");
     }
 
     protected void StopAndWait(ServiceController service)
