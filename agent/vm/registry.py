@@ -80,7 +80,10 @@ class VmRecord:
 
     def report(self, has_lease: bool) -> VmReport:
         """Return the VM's report. An unchanged report is the same object, so cheap to compare."""
-        holds = self.holds if has_lease else with_hold(self.holds, Hold.LEASE)
+        # A paused guest counts as online, which a kept one is not until its disks are open.
+        holds = Hold.NONE if self.phase is Phase.CREATING else self.holds
+        if not has_lease:
+            holds = with_hold(holds, Hold.LEASE)
         values = self.epoch, self.running, holds, self.steps, self.dirty_bytes_per_s, self.guest
         causes = self.disk_full, self.lost_volume
         if self._last_report is None or self._last_report[0] != (values, causes):

@@ -37,6 +37,9 @@ class SimVm:
     order: actions.CreateVm | actions.Reserve
     worker: SimWorker | None = None
     is_created: bool = False
+    is_resuming: bool = False
+    """A kept guest is reopening its disks. As on a real agent, it is not observed meanwhile."""
+
     is_ending: bool = False
     is_destroy_requested: bool = False
     """Destruction was requested, so only VmDestroyed may report the VM's end."""
@@ -184,8 +187,10 @@ class SimVms:
     def resume_kept(self, action: actions.ResumeKept) -> None:
         if (vm := self._vms.get(action.vm)) is None or vm.is_ending:
             return
+        vm.is_resuming = True
 
         def on_opened(error: str) -> None:
+            vm.is_resuming = False
             if not error:
                 self.set_holds(actions.SetHolds(action.vm, action.epoch, action.holds))
             self._on_booted(vm, error)
@@ -293,7 +298,7 @@ class SimVms:
             if has_lease and vm.worker and vm.worker.is_idling and vm.seen_at == vm.worker.epoch:
                 continue
             worker = self.worker(name)
-            if worker is not None and vm.is_created:
+            if worker is not None and vm.is_created and not vm.is_resuming:
                 worker.advance()
                 running, steps = worker.is_running(), vm.observe_steps(worker)
                 vm.seen_at = worker.epoch if running else None

@@ -5,18 +5,22 @@ from dataclasses import replace
 import pytest
 
 from agent.policies import DEFAULT_POLICY
+from agent.vm.registry import Phase
 from coordinator.membership.evicting import EvictNode
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.migration.migrate_request import MigrateVm
+from coordinator.requests import Declined
 from coordinator.resources.control import FailResource
 from coordinator.storage.disks.plans import AddClusterDisk
 from coordinator.vms.create_request import CreateVm
 from coordinator.vms.group_operations import MoveGroup, SetGroup
 from coordinator.vms.lifecycle import StopVm
+from coordinator.vms.power import PauseVm, ResumeVm
 from coordinator.vms.saving import SaveVm
 from coordinator.why.outages import explain_downtime
 from lab.selftest.seeds.storage_seeds import ledger_vm
 from lab.simulation.faults.catalog import LAB_FAULTS, cut_between
+from lab.simulation.faults.storage import PauseSan
 from lab.simulation.storage.volume_operators import submit_until
 from protocol.names import Step, Timing, Verify, VmName, VolumeName
 from protocol.windows.personalities import Personality
@@ -306,3 +310,41 @@ def test_2012r2_refuses_and_names_2016(request_):
     lab = Lab(replace(CONFIG, personality=Personality.R2012))
 
     assert "personality 2016" in lab.ask(request_).message
+
+
+def migrate_while_the_kept_guest_reopens_its_disk(lab):
+    """Return the response to the request. The SAN is paused meanwhile."""
+    lab.drop_out().heal()
+    machine = lab.cluster.machines[NODE1]
+    world = lab.cluster.world
+
+    def is_waiting():
+        return machine.agent.core.vms.vms[VM].phase is not Phase.CREATING
+
+    assert world.run_while(is_waiting, world.now + PERIOD_S, step_s=0.0002)
+    outage = PauseSan(lab.cluster)
+    assert outage.inject()
+    lab.cluster.run(2.5)
+    response = lab.ask(MigrateVm(VM, NODE2, DEFAULT_POLICY, Verify.OFF))
+    outage.heal()
+    lab.cluster.run(10.0)
+    return response
+
+
+@pytest.mark.parametrize("is_paused", [False, True], ids=["running", "paused"])
+def test_kept_guest_is_not_online_until_its_disk_is_open(is_paused):
+    lab = Lab(WITH_SAN)
+    if is_paused:
+        lab.accept(PauseVm(VM))
+        lab.until(lambda: lab.running() is None)
+
+    response = migrate_while_the_kept_guest_reopens_its_disk(lab)
+
+    assert lab.guest.epoch == lab.cluster.checker.vms[VM]["epoch"]
+    assert isinstance(response, Declined)
+    assert response.code == "vm-pending"
+    if is_paused:
+        assert lab.running() is None
+        lab.accept(ResumeVm(VM))
+    lab.settle()
+    assert lab.running() is lab.guest
