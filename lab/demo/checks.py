@@ -307,12 +307,15 @@ def check_heartbeats_passed(
     heartbeats: ClassTraffic,
     events: Sequence[Row],
     *,
+    network: str,
     rate_bytes_per_s: int,
     timeout_s: float,
 ) -> Check:
     """Check that a migration filled its link for longer than `timeout_s`, and harmed no node."""
     if record["outcome"] != "completed":
         return Check(False, f"the migration {record['outcome']}: {record['reason']}")
+    if record["network"] != network:
+        return Check(False, f"the migration used {record['network']}, not {network}")
     if removed := [event["node"] for event in events if event["id"] == EventId.NODE_REMOVED]:
         return Check(False, f"{removed[0]} was removed from the cluster")
     if heartbeats.dropped_packets:

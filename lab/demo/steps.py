@@ -204,6 +204,7 @@ class Demo:
             record,
             traffic["heartbeat"],
             await driver.events(last_event),
+            network=SLOW_NETWORK,
             rate_bytes_per_s=rate_bytes_per_s,
             timeout_s=timeout_s,
         )

@@ -355,10 +355,20 @@ def test_heartbeats_count_only_on_a_saturated_link(wire_bytes, seconds, dropped,
     heartbeats = ClassTraffic(dropped_packets=dropped)
 
     check = checks.check_heartbeats_passed(
-        attempt, heartbeats, events, rate_bytes_per_s=1000, timeout_s=2
+        attempt, heartbeats, events, network="migration", rate_bytes_per_s=1000, timeout_s=2
     )
 
     assert check.ok is ok
+
+
+def test_heartbeats_do_not_count_if_the_migration_took_another_network():
+    attempt = record(rounds=[{"wire_bytes": 2800, "seconds": 3}])
+
+    check = checks.check_heartbeats_passed(
+        attempt, ClassTraffic(), [], network="management", rate_bytes_per_s=1000, timeout_s=2
+    )
+
+    assert check.ok is False
 
 
 @pytest.mark.parametrize(
