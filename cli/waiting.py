@@ -47,9 +47,17 @@ class Superseded(CliError):
     code = "superseded"
 
 
+def _desired_state(row: "Vm | Group | Resource") -> str | None:
+    """Return "on" or "off", or None if the row has neither, as the groups of old releases."""
+    if "wish" not in row:
+        return None
+    return row["wish"]  # the type checker would not verify the key of `get`
+
+
 def check_desired_state(row: "Vm | Group | Resource", state: str) -> None:
     """Raise Superseded if the desired state of a VM, group or resource is no longer `state`."""
-    name, desired = row.get("name"), row.get("wish")
+    name = row.get("name")
+    desired = _desired_state(row)
     if (state, desired) == ("Online", "off"):
         cause = "another request stopped it, its guest powered off, or its node was lost"
     elif (state, desired) == ("Offline", "on"):
@@ -164,7 +172,7 @@ def is_moved(before: "Group", now: "Group", node: str) -> bool:
         )
     if before["state"] == "Online" and not is_moving:
         check_desired_state(now, "Online")
-        if now.get("wish") == "on":
+        if _desired_state(now) == "on":
             return bool(state == "Online")
     return (
         now["owner"] == node and not is_moving and state in (before["state"], "Online", "Offline")
