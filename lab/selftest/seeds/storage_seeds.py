@@ -62,6 +62,8 @@ ACTIVE_MAX = 2
 FAULT_INTERVAL_S = (1.0, 6.0)
 DURATION_RANGES_S = ((0.05, 1.0), (1.0, 6.0), (6.0, 20.0))
 VM_PAGES = 8
+SETUP_WITH_FAULTS_S = 300.0
+"""The limit for each step of the setup, during which nodes can drop out and be quarantined."""
 
 
 def ledger_vm(name: str, volume: VolumeName, seed: int) -> VmSpec:
@@ -175,13 +177,14 @@ class StorageRun(SeedRun[StorageStats]):
 
     def _make_volumes(self) -> None:
         cluster = self.cluster
-        self.volumes += make_volumes(cluster)
+        self.volumes += make_volumes(cluster, timeout_s=SETUP_WITH_FAULTS_S)
         for number in range(1, len(cluster.machines) + 2):
             volume = self.volumes[number % len(self.volumes)]
             spec = ledger_vm(f"vm{number}", volume, number)
             vm = VmName(f"vm{number}")
             create = CreateVm(vm, spec, None, start=True)
-            submit_until(cluster, partial(cluster.checker.vms.__contains__, vm), create)
+            is_created = partial(cluster.checker.vms.__contains__, vm)
+            submit_until(cluster, is_created, create, timeout_s=SETUP_WITH_FAULTS_S)
 
     # ---- operators
 

@@ -18,16 +18,17 @@ from protocol.names import NodeName, VmName, VolumeName
 SETUP_TIMEOUT_S = 60.0
 
 
-def make_volumes(cluster: SimCluster) -> list[VolumeName]:
+def make_volumes(cluster: SimCluster, timeout_s: float = SETUP_TIMEOUT_S) -> list[VolumeName]:
     """Create a shared volume on each disk, and run until every node has direct access to it."""
     assert cluster.san is not None
     disks, volumes = cluster.storage_checks.disks, list[VolumeName]()
     enable = SetProperties((("EnableSharedVolumes", 1),))
+    submit = partial(submit_until, cluster, timeout_s=timeout_s)
     for disk in cluster.san.lun_of:
-        submit_until(cluster, partial(disks.__contains__, disk), AddClusterDisk(disk))
-        submit_until(cluster, partial(_is_volume, cluster, disk), enable, AddSharedVolume(disk))
+        submit(partial(disks.__contains__, disk), AddClusterDisk(disk))
+        submit(partial(_is_volume, cluster, disk), enable, AddSharedVolume(disk))
         volumes.append(VolumeName(disks[disk]["volume"]))
-    submit_until(cluster, lambda: not volume_problems(cluster))
+    submit(lambda: not volume_problems(cluster))
     return volumes
 
 
@@ -35,14 +36,19 @@ def _is_volume(cluster: SimCluster, disk: DiskId) -> bool:
     return bool(cluster.storage_checks.disks[disk]["volume"])
 
 
-def submit_until(cluster: SimCluster, is_done: Callable[[], bool], *requests: Request) -> None:
+def submit_until(
+    cluster: SimCluster,
+    is_done: Callable[[], bool],
+    *requests: Request,
+    timeout_s: float = SETUP_TIMEOUT_S,
+) -> None:
     """Submit `requests` every simulated second until `is_done`; any of them can fail for lack of a
     leader. Raises AssertionError on timeout.
     """
-    deadline_s = cluster.world.now + SETUP_TIMEOUT_S
+    deadline_s = cluster.world.now + timeout_s
     while not is_done():
         if cluster.world.now > deadline_s:
-            raise AssertionError(f"timed out in a lab without faults: {requests}")
+            raise AssertionError(f"the setup timed out after {timeout_s:g} s: {requests}")
         for request in requests:
             cluster.submit(request)
         cluster.run(1.0)

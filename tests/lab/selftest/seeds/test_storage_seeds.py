@@ -36,6 +36,18 @@ def test_storage_seeds_cover_all_faults_and_probes():
     assert {*STORAGE_FAULTS, *PROBES} <= met
 
 
+SEEDS_THAT_FAILED = {
+    "the setup outlasts a quarantine": 3045,
+    "a kept guest is not migrated while its disk opens": 4063,
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rule", SEEDS_THAT_FAILED)
+def test_seed_that_once_failed(rule):
+    assert PROFILE.run_seed(SEEDS_THAT_FAILED[rule]).failure == ""
+
+
 def test_storage_seed_is_deterministic() -> None:
     assert PROFILE.run_seed(3).fingerprint == PROFILE.run_seed(3).fingerprint
 
