@@ -72,12 +72,25 @@ def check_disks_regained(cluster: SimCluster, node: str) -> None:
 
 
 def check_path_failover(cluster: SimCluster, vm: str) -> None:
-    """L15: after the loss of one path, I/O continues under the same keys and the same epochs."""
+    """L15: after the loss of one path, I/O continues under the same keys and the same epochs.
+
+    A node without a key may register one: it learns of an earlier preemption only at its next I/O.
+    """
     checks, san = cluster.storage_checks, cluster.san
     assert san is not None
+    units = san.units.units
+    registered = {
+        (lun, _key_prefix(key))
+        for lun, unit in units.items()
+        for key in unit.reservations.keys.values()
+    }
+
+    def keys_of(lun: int) -> list[int]:
+        keys = set(units[lun].reservations.keys.values())
+        return sorted(key for key in keys if (lun, _key_prefix(key)) in registered)
 
     def keys_and_epochs() -> list[object]:
-        keys = [sorted(set(unit.reservations.keys.values())) for unit in san.units.units.values()]
+        keys = [keys_of(lun) for lun in units]
         return [*keys, *(row["epoch"] for row in checks.disks.values())]
 
     before = keys_and_epochs()
@@ -87,6 +100,11 @@ def check_path_failover(cluster: SimCluster, vm: str) -> None:
         raise Violation("L15", f"the writes of {vm} have not continued on the other path")
     if keys_and_epochs() != before:
         raise Violation("L15", f"losing one path changed {before} to {keys_and_epochs()}")
+
+
+def _key_prefix(key: int) -> int:
+    """Return the part of a key that names the incarnation. The last byte is its generation."""
+    return key >> 8
 
 
 def _next_owner(cluster: SimCluster, vm: str, within_s: float) -> str:

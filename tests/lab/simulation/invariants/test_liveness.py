@@ -163,6 +163,17 @@ def test_storage_seeds_catch_mutant(mutant, invariant):
         assert any(f"({invariant})" in PROFILE.run_seed(seed).failure for seed in seeds)
 
 
+def test_path_failover_must_not_change_a_key():
+    """The key is that of another node, so the guest's writes continue."""
+    cluster, (_, node, other) = with_volume(0)
+    create(cluster, "vm1", node)
+    create(cluster, "vm2", other)
+    cluster.world.after(0.5, PreemptKey(cluster, other).inject)
+
+    with pytest.raises(Violation, match="losing one path changed"):
+        liveness.check_path_failover(cluster, "vm1")
+
+
 def target_is_paused_during_move():
     cluster, (_, source, target) = with_volume(0)
     create(cluster, "vm1", source)
