@@ -24,12 +24,13 @@ from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.selftest.seeds.probes import run_probe
 from lab.selftest.seeds.random_faults import NO_STEP, InjectedFault
 from lab.selftest.seeds.releases import FeatureOperators, functional_level, with_release
-from lab.selftest.seeds.runner import Profile, Report, SeedRun
+from lab.selftest.seeds.runner import NotRecovered, Profile, Report, SeedRun
 from lab.simulation.cluster import (
     SimConfig,
     random_clock_rates,
 )
 from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS
+from lab.simulation.invariants.liveness import holds_within
 from lab.simulation.net import NetworkNoise
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.storage.volume_files import FILE_BLOCKS
@@ -144,9 +145,20 @@ class StorageRun(SeedRun[StorageStats]):
     def after_recovery(self) -> None:
         balances = functional_level(self.cluster).supports(Feature.VOLUME_BALANCING)
         self.cluster.run(5.0 + balances * MOVE_INTERVAL_S)  # such a move would disturb a probe
+        if not holds_within(self.cluster, self.recovery_timeout_s, self._are_nodes_with_leader):
+            raise NotRecovered("not every node has connected to the latest leader")
         self.require_recovery()
         self.probe = run_probe(self.cluster, self.seed)
         self.require_recovery()
+
+    def _are_nodes_with_leader(self) -> bool:
+        """A deposed leader keeps its nodes until it next writes, and the cluster looks healthy."""
+        cluster = self.cluster
+        process = cluster.coordinators[cluster.leader].process
+        if process is None:
+            return False
+        connected = {agent.node for agent in process.core.state.agents if agent.welcomed}
+        return connected == cluster.machines.keys()
 
     def check_history(self) -> None:
         self.cluster.checker.moves.check()
