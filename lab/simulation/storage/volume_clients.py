@@ -69,6 +69,9 @@ class SimVolumeClient:
         self._nth = 0
         """The connection attempt, and so the network, of the current connection."""
 
+        self._unanswered = 0
+        """How many requests of any kind await the owner's reply on the current connection."""
+
         self._watched_id = 0
         self._waiting: list[GuestIo] = []
         self._redirected: dict[int, tuple[int, GuestIo]] = {}
@@ -145,6 +148,7 @@ class SimVolumeClient:
     def _disconnect(self) -> None:
         self._connection_id += 1
         self._is_attached = False
+        self._unanswered = 0
         if self._end is not None:
             end, self._end = self._end, None
             end.link_ref[0].close(end, "the client disconnected")
@@ -163,6 +167,8 @@ class SimVolumeClient:
     def _send(self, message: Any) -> None:
         if self._end is not None and self._is_attached:
             self._end.link_ref[0].send(self._end, message)
+            self._unanswered += 1
+            self._watch_for_silence()
 
     def _connect(self, connection_id: int, nth: int) -> None:
         if connection_id != self._connection_id or self._owner is None:
@@ -230,7 +236,7 @@ class SimVolumeClient:
         network = self.network
         ends, net = (self.agent.node, self._owner.node), self.agent.cluster.net
         is_cut = net.is_cut((network, ends[0], ends[1])) or net.is_cut((network, ends[1], ends[0]))
-        if not self._redirected:
+        if not self._unanswered:
             self._watched_id = 0
         elif detector.is_dead_after(was_waiting=True, has_received=not is_cut):
             self._on_connection_failed(connection_id, self._nth, "The owner sent nothing.")
@@ -253,6 +259,8 @@ class SimVolumeClient:
     def _on_message(self, connection_id: int, message: Any) -> None:
         if connection_id != self._connection_id:
             return
+        if self._is_attached:
+            self._unanswered -= 1
         epoch = self.machine.epoch
         match message:
             case ("attached",):
@@ -309,7 +317,6 @@ class SimVolumeClient:
                 self._in_flight[route_generation] += 1
                 self._redirected[number] = (route_generation, io)
                 self._send(("io", number, file, io.offset, io.length, io.data, io.stamp))
-                self._watch_for_silence()
             case client_events.Wait():
                 self._waiting.append(io)
             case client_events.PermanentFailure():
