@@ -7,6 +7,7 @@ and after a cold boot takes its count from the disk.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from agent import actions, events
@@ -52,7 +53,9 @@ class Ledger:
         self.entries = self._last_read_back = 0
         self.epoch = Epoch(0)
         self.is_ready = self.is_stopped = False
-        self._lost_reason = ""
+        self._resubmit: Callable[[], None] | None = None
+        """Repeats the request that failed. It may have reached the disk, so it stays pending."""
+
         self._handle = 0
         self._io: GuestIo | None = None
         self._client: SimVolumeClient | None = None
@@ -168,13 +171,13 @@ class Ledger:
 
     @property
     def pending_ios(self) -> int:
-        return int(self._io is not None)
+        return int(self._io is not None or self._resubmit is not None)
 
     def _tick(self) -> None:
         if self.is_stopped or not self.worker.alive or not self.agent.alive:
             return
         self.world.after(self.interval_s, self._tick)
-        if self._lost_reason:
+        if self._resubmit is not None:
             self.agent.call_soon(self._retry_lost_disk)
         elif self.worker.is_running() and self._io is None:
             self.agent.call_soon(self._issue_next)
@@ -182,19 +185,25 @@ class Ledger:
     def _retry_lost_disk(self) -> None:
         """Retry for a guest that a migration kept alive, as the real disk server does.
 
-        At a new epoch the file is reopened. If the disk is still lost, the next I/O fails again.
+        At a new epoch the file is reopened. If the disk is still lost, the request fails again.
         """
-        if self.is_stopped or not self.worker.alive or not self._lost_reason:
+        resubmit = self._resubmit
+        if self.is_stopped or not self.worker.alive or resubmit is None:
             return
         if self.worker.epoch == self.epoch:
-            self.agent.feed(events.VmDiskLost(self.vm, self._lost_reason))
+            self._report_lost()
         else:
-            self._lost_reason = ""
+            self._resubmit = None
             self.set_epoch(self.worker.epoch)
             self.agent.feed(events.VmDiskRecovered(self.vm))
+            resubmit()
+
+    def _report_lost(self) -> None:
+        reason = f"The disk of {self.vm} no longer accepts I/O from this node."
+        self.agent.feed(events.VmDiskLost(self.vm, reason))
 
     def _issue_next(self) -> None:
-        if self.is_stopped or self._io is not None or not self.worker.is_running():
+        if self.is_stopped or self.pending_ios or not self.worker.is_running():
             return
         if self.worker.epoch != self.epoch:
             self.set_epoch(self.worker.epoch)
@@ -230,13 +239,10 @@ class Ledger:
                 self._record_response(operation, answer)
                 then()
             elif not self.is_stopped and self.worker.alive:
-                reason = f"The disk of {self.vm} no longer accepts I/O from this node."
+                self._resubmit = partial(self._submit, block, data, then)
                 if self.worker.epoch == self.epoch:
-                    self._lost_reason = reason
-                    self.agent.feed(events.VmDiskLost(self.vm, reason))
-                else:
-                    self.set_epoch(self.worker.epoch)  # reopen; the entry is written again
-            if self._io is None:
+                    self._report_lost()
+            if not self.pending_ios:
                 self._report_drained()
 
         io.done = done

@@ -38,6 +38,7 @@ def test_storage_seeds_cover_all_faults_and_probes():
 
 SEEDS_THAT_FAILED = {
     "a switch to direct I/O leaves a silent network": 1045,
+    "a failed write stays pending through the pause": 1124,
     "the probe waits for a change of leader to end": 1807,
     "a node may notice an earlier preemption during a probe": 2823,
     "the setup outlasts a quarantine": 3045,
