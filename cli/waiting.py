@@ -48,7 +48,7 @@ class Superseded(CliError):
 
 
 def _desired_state(row: "Vm | Group | Resource") -> str | None:
-    """Return "on" or "off", or None if the row has neither, as the groups of old releases."""
+    """Return "on", "off" or None. Coordinators of old releases omit the field for groups."""
     if "wish" not in row:
         return None
     return row["wish"]  # the type checker would not verify the key of `get`

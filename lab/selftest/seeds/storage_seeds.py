@@ -23,7 +23,7 @@ from coordinator.vms.group_operations import MoveGroup
 from coordinator.vms.lifecycle import StartVm, StopVm
 from lab.selftest.seeds.probes import run_probe
 from lab.selftest.seeds.random_faults import NO_STEP, InjectedFault
-from lab.selftest.seeds.releases import FeatureOperators, functional_level, with_release
+from lab.selftest.seeds.releases import FIRST_SEED, FeatureOperators, functional_level, with_release
 from lab.selftest.seeds.runner import NotRecovered, Profile, Report, SeedRun
 from lab.simulation.cluster import (
     SimConfig,
@@ -35,6 +35,7 @@ from lab.simulation.net import NetworkNoise
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.storage.volume_files import FILE_BLOCKS
 from lab.simulation.storage.volume_operators import (
+    SETUP_TIMEOUT_S,
     make_volumes,
     repair_cluster,
     submit_until,
@@ -145,14 +146,17 @@ class StorageRun(SeedRun[StorageStats]):
     def after_recovery(self) -> None:
         balances = functional_level(self.cluster).supports(Feature.VOLUME_BALANCING)
         self.cluster.run(5.0 + balances * MOVE_INTERVAL_S)  # such a move would disturb a probe
-        if not holds_within(self.cluster, self.recovery_timeout_s, self._are_nodes_with_leader):
+        if not holds_within(self.cluster, self.recovery_timeout_s, self._are_all_nodes_connected):
             raise NotRecovered("not every node has connected to the latest leader")
         self.require_recovery()
         self.probe = run_probe(self.cluster, self.seed)
         self.require_recovery()
 
-    def _are_nodes_with_leader(self) -> bool:
-        """A deposed leader keeps its nodes until it next writes, and the cluster looks healthy."""
+    def _are_all_nodes_connected(self) -> bool:
+        """Return whether every node is connected to the latest leader.
+
+        A deposed leader keeps its nodes until it next writes, and the cluster looks healthy.
+        """
         cluster = self.cluster
         process = cluster.coordinators[cluster.leader].process
         if process is None:
@@ -189,14 +193,15 @@ class StorageRun(SeedRun[StorageStats]):
 
     def _make_volumes(self) -> None:
         cluster = self.cluster
-        self.volumes += make_volumes(cluster, timeout_s=SETUP_WITH_FAULTS_S)
+        timeout_s = SETUP_WITH_FAULTS_S if self.seed >= FIRST_SEED else SETUP_TIMEOUT_S
+        self.volumes += make_volumes(cluster, timeout_s=timeout_s)
         for number in range(1, len(cluster.machines) + 2):
             volume = self.volumes[number % len(self.volumes)]
             spec = ledger_vm(f"vm{number}", volume, number)
             vm = VmName(f"vm{number}")
             create = CreateVm(vm, spec, None, start=True)
             is_created = partial(cluster.checker.vms.__contains__, vm)
-            submit_until(cluster, is_created, create, timeout_s=SETUP_WITH_FAULTS_S)
+            submit_until(cluster, is_created, create, timeout_s=timeout_s)
 
     # ---- operators
 
