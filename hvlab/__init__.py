@@ -75,4 +75,4 @@ __all__ = [
     "Witness",
     "run_experiment",
 ]
-__version__ = "0.5.0"
+__version__ = "0.6.0"

@@ -71,13 +71,23 @@ def _read_commands() -> Iterator[list[str]]:
 def _run_json(program: Program, args: Sequence[str], runner: ReapingRunner) -> tuple[int, Any]:
     """Run a command with --json.
 
-    Return its exit code and output, which is a list if it has several lines.
+    Return its exit code and output, which is a list if it has several values.
     """
     out = io.StringIO()
     with contextlib.redirect_stdout(out):
         code = invoke(program, [*args, "--json"], runner, KNOWN_ERRORS)
-    answers = [json.loads(line) for line in out.getvalue().splitlines()]
+    answers = list(_json_values(out.getvalue()))
     return code, answers[0] if len(answers) == 1 else answers
+
+
+def _json_values(text: str) -> Iterator[Any]:
+    """Yield the values in a command's output. Each ends a line, and may span several."""
+    decoder = json.JSONDecoder()
+    position = 0
+    while position < len(text):
+        value, end = decoder.raw_decode(text, position)
+        position = end + len("\n")
+        yield value
 
 
 def add_to(app: typer.Typer) -> None:

@@ -18,6 +18,7 @@ from tests.compatibility.live.samples import (
     write_etcd_lab,
     write_hosts,
     write_interrupted_experiment,
+    write_measurements,
     write_vm_lab,
 )
 from tests.compatibility.live.tours import NETWORKS, TOURS, up
@@ -61,8 +62,11 @@ def copy_lab(cli, folder, files):
     """Kill every program of the lab that runs in `folder`, and copy what is left on disk."""
     for lab in (folder / "home/labs").glob("*"):
         record = json.loads((lab / "lab.json").read_text())
+        listed = cli.run("fault list")["faults"]
+        killed = [row["target"] for row in listed if row["fault"] == "kill"]
         for program in (*record["coordinators"], *record["nodes"], *record["sans"]):
-            cli.run(f"fault kill {program['name']}")
+            if program["name"] not in killed:
+                cli.run(f"fault kill {program['name']}")
         copy_lab_folder(lab, files / "labs" / lab.name)
 
 
@@ -87,6 +91,9 @@ def run_tour(name):
             (FILES / "ws2022-answers.json").write_text(json.dumps(describe_2022_lab(cli, first)))
         if name == "strict":
             (FILES / "strict-answers.json").write_text(json.dumps(describe_strict_lab(cli)))
+        if name == "faults":  # killing the programs ends some of the faults
+            (FILES / "faulty-answers.json").write_text(json.dumps(cli.run("fault list")))
+            shutil.copy(first / "home/labs/faulty/faults.json", FILES)
         copy_lab(cli, first, FILES)
     with batch(second) as cli:
         tour(cli, second)
@@ -145,6 +152,15 @@ def copy_experiment():
     shutil.copytree(folder, FILES / "experiment", ignore=shutil.ignore_patterns(*SKIPPED))
 
 
+def copy_measurements():
+    folder = WORK / "measurements"
+    folder.mkdir()
+    answers = write_measurements(folder)
+    skipped = shutil.ignore_patterns("home", *SKIPPED)
+    shutil.copytree(folder, FILES / "measurements", ignore=skipped)
+    (FILES / "measurements-answers.json").write_text(json.dumps(answers))
+
+
 def pack_files():
     shutil.copy(WORK / "2022/collected.json", FILES)
     shutil.copy(WORK / "imported/degraded.json", FILES)
@@ -155,10 +171,15 @@ def pack_files():
     shutil.copy(WORK / "without-san/backup.sqlite", FILES)
     shutil.copy(WORK / "without-lab/played.jsonl", FILES / "record.jsonl")
     with tarfile.open(RELEASES[NEWEST] / "files.tar.xz", "w:xz") as archive:
-        for path in sorted(file for file in FILES.rglob("*") if file.is_file()):
+        for path in sorted(FILES.rglob("*")):
             member = tarfile.TarInfo(str(path.relative_to(FILES)))  # no owner and no time
-            member.size, member.mode = path.stat().st_size, path.stat().st_mode & 0o777
-            archive.addfile(member, io.BytesIO(path.read_bytes()))
+            member.mode = path.stat().st_mode & 0o777
+            if path.is_dir():  # a fault can leave an empty folder in place of a file
+                member.type = tarfile.DIRTYPE
+                archive.addfile(member)
+            else:
+                member.size = path.stat().st_size
+                archive.addfile(member, io.BytesIO(path.read_bytes()))
 
 
 def pin_static():
@@ -175,7 +196,7 @@ def pin_static():
 
 if __name__ == "__main__":
     FILES.mkdir(parents=True)
-    with ThreadPoolExecutor() as pool:
+    with ThreadPoolExecutor(3) as pool:
         tours = pool.map(run_tour, TOURS)
         pin_static()
         list(tours)
@@ -185,4 +206,5 @@ if __name__ == "__main__":
     copy_hosts()
     copy_etcd_lab()
     copy_experiment()
+    copy_measurements()
     pack_files()

@@ -13,6 +13,7 @@ RELEASES = {
     "16d3948d": HERE / "16d3948d",
     "f417ab1f": HERE / "f417ab1f",
     "f40a36fa": HERE / "f40a36fa",
+    "0ae2bef6": HERE / "0ae2bef6",
 }
 """The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
 
@@ -21,6 +22,8 @@ SINCE_0_2 = tuple(RELEASES)[2:]
 """The releases that also store a lab of 2022, an etcd store, an experiment and a trace."""
 SINCE_0_3 = tuple(RELEASES)[3:]
 """The releases that also store a strict lab, and a topology with a condition."""
+SINCE_0_5 = tuple(RELEASES)[5:]
+"""The releases that also store a lab with active faults, and finished measurements."""
 
 CORRECTED = {
     "event-ids": {
@@ -102,6 +105,9 @@ def unpack_files(folder: Path, *prefixes: str, release: str = OLDEST) -> Path:
             if member.name.startswith(prefixes):
                 path = folder / member.name
                 path.parent.mkdir(parents=True, exist_ok=True)
-                write_sparse(archive.extractfile(member), path)
+                if member.isdir():
+                    path.mkdir(exist_ok=True)
+                else:
+                    write_sparse(archive.extractfile(member), path)
                 path.chmod(member.mode)
     return folder

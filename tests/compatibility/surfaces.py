@@ -43,6 +43,7 @@ from lab.chaos.live import InvariantViolated
 from lab.checker.record import KINDS
 from lab.commands.program import program
 from lab.commands.traces import BadTrace
+from lab.containers.shared_folder import ContainerStopped
 from lab.errors import (
     LabError,
     LabExists,
@@ -55,6 +56,7 @@ from lab.errors import (
     UnknownNode,
 )
 from lab.experiment import design
+from lab.experiment.conditions import Unsupported
 from lab.experiment.testbed import NotAvailable
 from lab.faults.catalog import CATALOG
 from lab.scenarios.execution import Diverged
@@ -106,6 +108,8 @@ CLI_ERRORS = (
     OperationFailed,
     Superseded,
     BadTrace,
+    ContainerStopped,
+    Unsupported,
 )
 CSV_ERRORS = (
     "BadName BadRange BatchFull Damaged Deposed DiskTooSmall FileExists FileInUse FolderNotEmpty "
@@ -372,7 +376,14 @@ def policies():
 
 
 def pytest_plugin():
-    """The plugin has no command-line options. The arguments of its marker are those of `Lab`."""
+    """The arguments of the plugin's marker are those of `Lab`."""
+    parser = pytest.Parser(_ispytest=True)
+    hvlab.plugin.pytest_addoption(parser)
+    for option in parser.getgroup("hvlab").options:
+        for flag in option.names():
+            yield f"option {flag}"
+            for choice in option.attrs().get("choices") or ():
+                yield f"option {flag} accepts {choice}"
     fixture = type(pytest.fixture(lambda: None))
     for value in vars(hvlab.plugin).values():
         if isinstance(value, fixture) and not value.name.startswith("_"):

@@ -25,6 +25,7 @@ from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
 from lab.checker.record import read_record, serialize_line
+from lab.faults.listing import Listing
 from lab.home import read_record as read_lab
 from lab.topology.importing.cluster import import_cluster
 from lab.topology.importing.collected import load_collected
@@ -47,6 +48,7 @@ from tests.compatibility.pins import (
     RELEASES,
     SINCE_0_2,
     SINCE_0_3,
+    SINCE_0_5,
     assert_kept,
     leaves,
     unpack_files,
@@ -336,3 +338,15 @@ def test_trace_is_read_whole(release, releases):
     assert (trace.memory_bytes, trace.in_use.tolist()) == (2**20, [[0, 256]])
     assert list(trace.ends_us) == [500_000, 1_000_000, 1_500_000]
     assert [ranges.tolist() for ranges in trace.writes] == [[[1, 2]], [[2, 4]], [[200, 201]]]
+
+
+@pytest.mark.parametrize("release", SINCE_0_5)
+def test_fault_list_is_read_with_each_kind_of_effect(release, releases):
+    stored = json.loads((releases[release] / "faults.json").read_text())
+    printed = json.loads((releases[release] / "faulty-answers.json").read_text())
+
+    listing = Listing.load(stored)
+
+    assert len({type(effect) for effect in listing.effects}) == 9
+    assert_kept(leaves(stored), leaves(listing.dump()))
+    assert_kept(leaves(printed["faults"]), leaves([fault.public() for fault in listing.faults]))

@@ -25,9 +25,14 @@ WITH_HELP = (
     "shell",
 )
 WITHOUT_HELP = (
+    "cli.pwsh.io.build",
     "cli.pwsh.io.install",
     "lab.command_reference",
+    "lab.containers.console_service",
+    "lab.containers.folder_owner",
+    "lab.containers.folder_service",
     "lab.containers.stores",
+    "lab.containers.supervisor",
     "lab.diagrams",
     "lab.incidents.library",
     "lab.settings_reference",

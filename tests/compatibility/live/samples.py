@@ -50,6 +50,13 @@ fixed: {memory: 4MiB, name: "{streams} streams"}
 factors: {streams: [1, 2]}
 """
 
+FINISHED_EXPERIMENT = """\
+fixed: {memory: 32MiB}
+factors: {link: [250Mbit/s, 1Gbit/s]}
+"""
+MEASUREMENTS = ("guide.json", "links")
+"""The saved results of `hvlab bench guide`, and of that experiment."""
+
 MEMO_PROGRAM = bytes.fromhex(
     "31c0 8ed8 8ec0 bf0080 fc fb"  #       xor ax,ax; mov ds,ax; mov es,ax; mov di,8000h; cld; sti
     "f4"  #                          idle: hlt
@@ -181,6 +188,23 @@ def write_interrupted_experiment(folder):
         assert any("[2/4]" in line for line in process.stdout)
         process.send_signal(signal.SIGINT)
         assert "Interrupted" in process.stdout.read()
+
+
+def report_of(folder, line):
+    """Return the JSON of a command whose exit code depends on the machine's load."""
+    argv = [sys.executable, "-m", "lab", *line.split(), "--json"]
+    done = subprocess.run(argv, cwd=folder, env=environment(folder), stdout=subprocess.PIPE)
+    report = json.loads(done.stdout)
+    assert "error" not in report, (line, report)
+    return report
+
+
+def write_measurements(folder):
+    """Save MEASUREMENTS in `folder`. Return the comparison of each with itself."""
+    (folder / "links.yaml").write_text(FINISHED_EXPERIMENT)
+    report_of(folder, "experiment links.yaml --output links")
+    report_of(folder, "bench guide --json-file guide.json")
+    return {name: report_of(folder, f"compare {name} {name}") for name in MEASUREMENTS}
 
 
 @contextlib.contextmanager

@@ -13,6 +13,7 @@ import pytest
 from tests.compatibility.live.batch import batch, environment
 from tests.compatibility.live.samples import (
     LISTS_2022,
+    MEASUREMENTS,
     NOTE,
     TWIN_FILES,
     VMS,
@@ -36,6 +37,7 @@ from tests.compatibility.pins import (
     RELEASES,
     SINCE_0_2,
     SINCE_0_3,
+    SINCE_0_5,
     assert_kept,
     key_paths,
     leaves,
@@ -335,6 +337,40 @@ def test_interrupted_experiment_does_only_its_missing_runs(release, tmp_path):
     assert [run["repeat"] for run in before["migrations"]] == [1, 1]
     assert [run["repeat"] for run in results["migrations"]] == [1, 1, 2, 2]
     assert_kept(leaves(before | {"folder": results["folder"]}), leaves(results))
+
+
+@pytest.mark.parametrize("release", SINCE_0_5)
+def test_lab_with_active_faults_resumes_without_them(release, tmp_path, failure_logs):
+    failure_logs.append(tmp_path)
+    lab = unpack_files(tmp_path / "home", "labs/faulty/", release=release) / "labs/faulty"
+    assert (lab / "nodes/node2/vms/books.json").is_dir()  # `storage-fails` has blocked it
+
+    with batch(tmp_path) as cli:
+        cli.run("up --name faulty")
+
+        assert cli.run("fault list")["faults"] == []
+        assert [path.name for path in (lab / "witness").iterdir()] == ["quorum1"]
+        cli.until("node list", lambda nodes: all(node["state"] == "Up" for node in nodes))
+        books = wait_for_steps(cli, "books")
+        assert books["steps"] >= LEDGER_ENTRIES_MIN
+        if books["node"] != "node2":
+            assert cli.run("migrate books --to node2")["outcome"] == "completed"
+
+
+@pytest.mark.parametrize("release", SINCE_0_5)
+def test_saved_measurements_are_compared_with_their_figures(release, tmp_path):
+    unpack_files(tmp_path, "measurements", release=release)
+    before = json.loads((tmp_path / "measurements-answers.json").read_text())
+
+    with batch(tmp_path / "measurements") as cli:
+        for name in MEASUREMENTS:
+            _, compared = cli.ask(f"compare {name} {name}")
+
+            assert_kept(key_paths(before[name]), key_paths(compared))
+            for old, new in zip(before[name]["rows"], compared["rows"], strict=True):
+                assert new["case"] == old["case"]
+                assert new["old_runs"] == old["old_runs"]
+                assert new["old"] == pytest.approx(old["old"])
 
 
 def rows_with_revisions(path):

@@ -56,6 +56,28 @@ strict: true
 nodes: {{node1: {{memory: 2GiB}}}}
 san: {{networks: [csv], luns: [{{name: data1, size: 48MiB, use: volume}}]}}
 """
+FAULTY = f"""\
+name: faulty
+{NETWORKS}\
+nodes: {{node1: {{clock: 1.0}}, node2: , node3: , node4: }}
+quorum: {{witness: {{share: quorum1}}}}
+san: {{networks: [csv], luns: [{{name: data1, size: 16MiB, use: volume}}]}}
+"""
+ACTIVE_FAULTS = (
+    "fast-clock node1",
+    "limit-bandwidth node1 --network management --rate 100Mbit/s",
+    "delay node2 --network management --delay 2ms",
+    "slow-san --delay 1ms",
+    "cut-san node2",
+    "storage-fails node2",
+    "starve-cpu node2",
+    "witness-down",
+    "partition node3",
+    "pause node3",
+    "kill node4",
+)
+"""Together they have each kind of effect that a fault list stores."""
+
 DEGRADED_CLUSTER = {
     "Format": "hvlab-cluster",
     "Version": 1,
@@ -567,6 +589,25 @@ def strict(cli, folder):
     )
 
 
+def faults(cli, folder):
+    """The list of faults. Leaves the lab running, with `ACTIVE_FAULTS`."""
+    up(cli, folder, FAULTY, "--relay")
+    cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
+    cli.run(f"vm create books {LEDGER_GUEST} --disk 1MiB --node node1")
+    wait_for_steps(cli, "books", LEDGER_ENTRIES_MIN)
+    added = cli.run("fault add packet-loss node2 --fraction 1% --network management")
+    cli.run(f"fault heal --id {added['id']}", "fault heal --id")
+    cli.fails("fault heal --id 99")
+    for fault in ACTIVE_FAULTS:
+        cli.run(f"fault add {fault}")
+    cli.run("fault list")
+
+
+def finish_faults(cli):
+    cli.run("fault heal --all", "fault heal --all")
+    cli.run("down")
+
+
 def finish_windows_2022(cli):
     run_all(
         cli,
@@ -602,5 +643,6 @@ TOURS = {
     "imported": (imported, lambda cli: None),
     "rehearsal": (rehearsal, lambda cli: None),
     "strict": (strict, lambda cli: cli.run("down")),
+    "faults": (faults, finish_faults),
 }
 """Each tour with its last steps. The stored files were copied between the two."""
