@@ -36,7 +36,7 @@ from lab.process.procfs import Process, is_running, stat
 from lab.process.spawn import first_line, kill, terminate
 from lab.topology.topology import load_topology
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
-from protocol.io.unix_path import short_path
+from protocol.io.unix_server import start_unix_server
 
 STOP_TIMEOUT_S = 8.0
 """Docker kills a container 10 s after it has asked it to stop."""
@@ -62,8 +62,8 @@ class Supervisor:
         folder = self._lab.state_dir
         with locked(folder / "cuts.lock"):  # a change is either in the file, or comes as a request
             run_in_thread(partial(self._interfaces.configure, records.cuts(folder)))
-            with short_path(socket_path(folder, self._name)) as path:
-                server = await asyncio.start_unix_server(self._serve, path, limit=REQUEST_BYTES_MAX)
+            path = socket_path(folder, self._name)
+            server = await start_unix_server(self._serve, path, limit=REQUEST_BYTES_MAX)
         try:
             await self._start()
             await asyncio.Event().wait()

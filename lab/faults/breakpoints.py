@@ -12,14 +12,13 @@ import asyncio
 import contextlib
 import json
 import secrets
-import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 from lab.home import LabRecord
 from protocol.io.breakpoints import FOLDER
-from protocol.io.unix_path import short_path
+from protocol.io.unix_server import start_unix_server
 
 CALL, RETURN, BOOT = "call", "return", "boot"
 
@@ -47,10 +46,7 @@ async def listening(lab: LabRecord, points: Iterable[str], handle: Handler) -> A
         task.add_done_callback(lambda _task: writer.close())
 
     path = _create_folder(lab) / f"{'+'.join(points)}.{secrets.token_hex(4)}"
-    with socket.socket(socket.AF_UNIX) as listener:
-        with short_path(path) as address:
-            listener.bind(address)
-        server = await asyncio.start_unix_server(accept, sock=listener.dup())
+    server = await start_unix_server(accept, path)
     try:
         yield
     finally:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from protocol.io.unix_path import short_path
+from protocol.io.unix_server import start_unix_server
 from san.io.target import Target
 
 JsonObject = dict[str, Any]
@@ -21,8 +21,7 @@ class AdminServer:
 
     async def listen(self, path: Path) -> None:
         _remove_stale_socket(path)
-        with short_path(path) as place:
-            self._server = await asyncio.start_unix_server(self._serve, place)
+        self._server = await start_unix_server(self._serve, path)
 
     def close(self) -> None:
         if self._server is not None:

@@ -24,6 +24,7 @@ from lab.net.relay.network import NetworkModel
 from lab.net.relay.plan import Listener
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
+from protocol.io.unix_server import start_unix_server
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -72,10 +73,7 @@ class Relay:
             await acceptor.open()
         for ports in self._vm_ports:
             await ports.open()
-        with short_path(control) as path:
-            self._server = await asyncio.start_unix_server(
-                self._serve, path, limit=REQUEST_BYTES_MAX
-            )
+        self._server = await start_unix_server(self._serve, control, limit=REQUEST_BYTES_MAX)
 
     async def close(self) -> None:
         if self._server is not None:
