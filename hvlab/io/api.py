@@ -91,6 +91,13 @@ class _Transport(Transport):
 
 
 def _tls_context() -> ssl.SSLContext:
+    context = _context_with_cas()
+    # From 3.13 on, Python would refuse a CA without a key usage, as `openssl req -x509` makes it.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
+
+
+def _context_with_cas() -> ssl.SSLContext:
     """Return a context that trusts the CAs in $HVLAB_CA_FILE, or else those of the system."""
     if not (path := os.environ.get("HVLAB_CA_FILE", "").strip()):
         return ssl.create_default_context()

@@ -36,6 +36,8 @@ def client_context(
             context = ssl.create_default_context(cadata=_read_certificates(ca_file, "CA file"))
         except ssl.SSLError:
             raise ValueError(f"the CA file {ca_file} is damaged: copy it again") from None
+    # From 3.13 on, Python would refuse a CA without a key usage, as `openssl req -x509` makes it.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert_file is not None:
         _load_identity(context, cert_file, key_file or cert_file)
     return context

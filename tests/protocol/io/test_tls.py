@@ -4,7 +4,8 @@ import contextlib
 import ssl
 
 import pytest
-from cryptography.hazmat.primitives import serialization
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 
 from hvlab.io.api import _tls_context as package_context
 from protocol.io.tls import client_context, explain_handshake, server_context
@@ -59,6 +60,27 @@ def test_a_refused_certificate_is_explained(ca, options, named):
         handshake(client_context(ca.file), server_context(*ca.issue("host", **options)))
 
     assert named in explain_handshake(error.value, "--ca")
+
+
+def test_a_ca_without_a_key_usage_is_trusted_in_every_python(ca, monkeypatch):
+    full = ca.identity.certificate
+    plain = (
+        x509.CertificateBuilder()
+        .subject_name(full.subject)
+        .issuer_name(full.issuer)
+        .public_key(full.public_key())
+        .serial_number(1)
+        .not_valid_before(full.not_valid_before_utc)
+        .not_valid_after(full.not_valid_after_utc)
+        .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        .sign(ca.identity.key, hashes.SHA256())
+    )
+    ca.file.write_bytes(plain.public_bytes(serialization.Encoding.PEM))
+    monkeypatch.setenv("HVLAB_CA_FILE", str(ca.file))
+    server = server_context(*ca.issue("host"))
+
+    assert handshake(client_context(ca.file), server) == "TLSv1.3"
+    assert handshake(package_context(), server) == "TLSv1.3"
 
 
 def test_a_new_certificate_is_accepted_by_a_clock_that_lags_by_hours(ca):
