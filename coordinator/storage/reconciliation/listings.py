@@ -9,7 +9,6 @@ Each node's local storage counts as one more volume. Most have no files, so one 
 does not name is first listed alone.
 """
 
-import itertools
 from dataclasses import dataclass, field
 
 from coordinator.storage.disks import fencing, queries
@@ -55,7 +54,7 @@ class VolumeListings:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._numbers = itertools.count(1)
+        self._listing_count = 0
         self._round: _Round | None = None
         self._mounts: dict[DiskId, RecordOwned] = {}
         """Mounts that are recorded once their volumes are reconciled."""
@@ -171,8 +170,9 @@ class VolumeListings:
     ) -> _Round:
         state, contents = self._context.state, {disk: Contents() for disk in epochs}
         survey = Survey(due, contents, {**state.cache.vms}, {**state.cache.detached_vhds})
+        self._listing_count += 1
         return _Round(
-            next(self._numbers), epochs, survey, dict.fromkeys(epochs, 0), state.now, is_narrow
+            self._listing_count, epochs, survey, dict.fromkeys(epochs, 0), state.now, is_narrow
         )
 
     def _request(self, round_: _Round, row: DiskRow) -> None:

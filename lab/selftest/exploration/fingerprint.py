@@ -49,6 +49,7 @@ IGNORED_FIELDS = {
     *("trail", "links", "requests", "connect_count", "lives", "start_count", "last_running_s"),
     # Counters, statistics and the heartbeat schedule, which is hashed as the next send time.
     *("_ping_seq", "stamp", "events", "steps", "seconds", "parts", "_base_s", "_slot"),
+    "_listing_count",
     # Configuration, history and text for people.
     *("config", "_subscriptions", "_records", "history", "by", "text", "reason"),
     *("asked_at", "joined_at", "ended_at"),
