@@ -38,3 +38,7 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
 
     def time(self) -> float:
         return START_S + self._jumping.skipped_s
+
+    async def shutdown_default_executor(self, timeout: float | None = None) -> None:
+        """Wait without the timeout of Python 3.12, which would expire before a thread can end."""
+        await super().shutdown_default_executor()

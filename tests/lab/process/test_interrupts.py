@@ -31,13 +31,17 @@ def test_second_sigterm_does_not_interrupt_cleanup() -> None:
     assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
 
 
+# Python handles a signal that comes just before a blocking call only when that call returns. So
+# these programs wait in short steps, as the commands do between two seeds or two imports.
 POOL = """
 import sys, time
 from lab.simulation.seed_pool import worker_pool
 try:
     with worker_pool(2) as pool:
         print("started", flush=True)
-        pool.map(time.sleep, [600, 600])
+        result = pool.map_async(time.sleep, [600, 600])
+        while not result.ready():
+            result.wait(0.1)
 except KeyboardInterrupt:
     sys.exit("interrupted")
 """
@@ -47,7 +51,8 @@ class Slow:
     def find_spec(self, name, *_):
         if name == sys.argv[2]:
             print("started", flush=True)
-            time.sleep(600)
+            while True:
+                time.sleep(0.1)
 sys.meta_path.insert(0, Slow())
 from hvlab._root import main
 main()

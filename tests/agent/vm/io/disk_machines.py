@@ -66,10 +66,11 @@ async def nodes(
     volume, loops = volume or ModelVolume(), (DiskLoop(), DiskLoop())
     machines = []
     for number, disks in enumerate(loops, start=1):
-        disks.start()
         folder = tmp_path / f"node{number}"
         storage = VmStorage(folder, volume, disks)
         machines.append(Machine(f"127.88.3.{number}", folder, storage, tracker))
+    for disks in loops:  # as in an agent, no thread runs before the fork server has been forked
+        disks.start()
     try:
         yield machines[0], machines[1], volume
         assert not [event for host in machines for event in host.events if type(event) is VmFailed]
