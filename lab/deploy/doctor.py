@@ -65,6 +65,11 @@ except Exception as error:
     raise SystemExit(str(error))
 """
 
+KERNEL_TRIAL = """
+from lab.net.netns.kernel_features import kernel_problem
+raise SystemExit(kernel_problem())
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class Check:
@@ -108,6 +113,23 @@ def user_namespace_problem() -> str | None:
 def check_user_namespaces() -> Check:
     cost = "--rootless does not work"
     return Check("user namespaces", user_namespace_problem(), cost, rootless.REMEDY)
+
+
+def check_netns_kernel() -> Check:
+    """Try the kernel's features for the netns fabric: without root, as --rootless would."""
+    name = "kernel options for netns"
+    script = KERNEL_TRIAL
+    if missing_capabilities():
+        if user_namespace_problem():
+            problem = "not checked, because this user cannot create a network namespace"
+            return Check(name, problem, "--fabric netns may fail", "run hvlab doctor as root")
+        script = USER_NAMESPACE_TRIAL + KERNEL_TRIAL
+    return Check(
+        name,
+        _failure_of([sys.executable, "-c", script]),
+        "--fabric netns cannot set these up",
+        "use --fabric loopback, or a kernel that has these options",
+    )
 
 
 def check_powershell() -> Check:
@@ -258,6 +280,7 @@ def check_machine() -> list[Check]:
             "run as root",
         ),
         check_user_namespaces(),
+        check_netns_kernel(),
         Check(
             "docker",
             None if engine.is_installed() else "no local engine with Compose is installed",

@@ -41,15 +41,20 @@ def enter(namespace: str) -> None:
         netns.setns(namespace, flags=0, fork=False)
 
 
+def enter_new_namespace() -> None:
+    """Move the calling thread into a namespace without a name, which ends with the thread."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+
+
 def create_namespace(namespace: str, work: Callable[[], Result]) -> Result:
     """Create a namespace and run `work` in it. Raises OSError if the name is taken."""
 
     def create_and_work() -> Result:
         from pyroute2 import netns
 
-        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
-            number = ctypes.get_errno()
-            raise OSError(number, os.strerror(number), namespace)
+        enter_new_namespace()
         netns.attach(namespace, "thread-self")
         return work()
 

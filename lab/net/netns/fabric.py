@@ -79,10 +79,7 @@ class NetnsFabric:
             except BaseException as exc:
                 self._release(home, topology.name)
                 if isinstance(exc, OSError) or "netlink" in type(exc).__module__:
-                    raise LabError(
-                        f"the kernel refused to create a network of {topology.name!r} ({exc}): "
-                        "all changes were rolled back; try --fabric loopback"
-                    ) from exc
+                    raise _refusal(topology.name, exc) from exc
                 raise
         layout = layout_of(topology, wanted, self.ports)
         if not initial.detours:
@@ -128,6 +125,17 @@ def _create(wanted: Plan, rules: tuple[Rule, ...]) -> None:
     nftables.prepare(wanted.switch)
     if rules:
         nftables.replace(wanted.switch, rules)
+
+
+def _refusal(lab: str, error: BaseException) -> LabError:
+    from lab.net.netns.kernel_features import kernel_problem  # deferred: as in `_create`
+
+    cause = error if isinstance(error, OSError) else error.args[-1]
+    problem = kernel_problem() or "the kernel refused it"
+    return LabError(
+        f"cannot create a network of {lab!r} ({cause}): {problem}. "
+        "All changes were rolled back; try --fabric loopback"
+    )
 
 
 def _in_use(home: Home, lab: str) -> bool:

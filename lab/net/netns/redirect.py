@@ -40,5 +40,5 @@ def divert(ports: tuple[str, ...], towards: str) -> None:
             raise
         raise LabError(
             "this kernel cannot redirect frames: delays on the netns fabric need Linux 5.16 with "
-            "NETFILTER_EGRESS; use --fabric loopback"
+            "NFT_FWD_NETDEV and NETFILTER_EGRESS; use --fabric loopback"
         ) from exc
