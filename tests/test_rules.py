@@ -2,7 +2,9 @@
 
 import ast
 import functools
+import importlib.metadata
 import re
+import sys
 import tomllib
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -42,6 +44,8 @@ ENTRY_POINT = (Path("hvlab/_root.py"), "lab.start.main")
 MAY_SLEEP = {"tests/support/test_virtual_time.py", "tests/support/polling.py"}
 # It runs the tests of the store's contract again, on etcd.
 MAY_IMPORT_TESTS = {"tests/coordinator/store/io/test_etcd.py"}
+# pytest loads the plugin, and a benchmark says which package it lacks.
+MAY_IMPORT_EXTRAS = ("tests", "hvlab/plugin.py", "lab/bench")
 # Debian's Python has these, but builds for an old C library, such as conda-forge's, do not.
 BUILD_DEPENDENT_NAME = re.compile(
     r"os\.(memfd_create|MFD_\w+|pidfd_open|P_PIDFD|RWF_\w+|copy_file_range)"
@@ -202,6 +206,28 @@ def sleeps_and_mocks(module: Module) -> Iterator[str]:
         yield from (f"{module.path}:{call.lineno} sleeps" for call in sleeps(module))
 
 
+@functools.cache
+def declared_modules(*extras: str) -> set[str]:
+    """Return the top-level modules of hvlab's dependencies, with those of these extras."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    optional = [line for extra in extras for line in project["optional-dependencies"][extra]]
+    declared = set(map(normalized_name, [*project["dependencies"], *optional]))
+    return {
+        module
+        for module, distributions in importlib.metadata.packages_distributions().items()
+        if declared.intersection(map(normalized_name, distributions))
+    }
+
+
+def undeclared_imports(module: Module) -> Iterator[str]:
+    """Users get what pyproject.toml declares, and not the lock file."""
+    has_extras = any(module.path.is_relative_to(path) for path in MAY_IMPORT_EXTRAS)
+    declared = declared_modules("dev", "bench") if has_extras else declared_modules()
+    known = {*declared, *sys.stdlib_module_names, *MAY_IMPORT, "tests", "_typeshed", "atheris"}
+    for name in sorted({name.partition(".")[0] for name in imports(module)} - known):
+        yield f"{module.path} imports {name}: declare it in pyproject.toml"
+
+
 def imported_tests(module: Module) -> Iterator[str]:
     """What tests share is in a module without tests, so that a test file can move or go."""
     if module.package != "tests" or module.path.as_posix() in MAY_IMPORT_TESTS:
@@ -327,6 +353,7 @@ MODULE_RULES = (
     checker_imports,
     build_dependent_names,
     sleeps_and_mocks,
+    undeclared_imports,
     imported_tests,
     missing_assertions,
     searched_messages,
@@ -361,6 +388,8 @@ def test_repository_follows_rule(rule: Rule) -> None:
 
 
 INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
+    (undeclared_imports, "console/server/app.py", "import socketio"),
+    (undeclared_imports, "lab/cluster.py", "from requests import get"),
     (forbidden_imports, "agent/membership/lease.py", "import coordinator.quorum.majority"),
     (forbidden_imports, "agent/membership/lease.py", "from coordinator import quorum"),
     (forbidden_imports, "agent/io/driver.py", "import lab"),
