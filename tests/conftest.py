@@ -17,8 +17,9 @@ import uvloop
 from hvlab._paths import PACKAGES
 from lab.process.fork_server import use_fork_server
 from lab.process.watchdog import use_watchdog
-from tests.support import costs, forked_commands, scheduling, tiers
+from tests.support import costs, forked_commands, forking, scheduling, tiers
 from tests.support.tiers import Tier
+from tests.support.time_limit import TimeLimit
 from tests.support.virtual_time import VirtualTimeLoop
 
 pytest.register_assert_rewrite(*(f"tests.support.{name}" for name in (*PACKAGES, "live")))
@@ -58,6 +59,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--tier", action="append", type=Tier, choices=list(Tier), help="Run only these tiers."
     )
+    parser.addoption(
+        "--time-limit", type=float, metavar="SECONDS", help="Each test's limit, or 0 for none."
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -72,10 +76,11 @@ def pytest_configure(config: pytest.Config) -> None:
     # A background job ignores Ctrl-C, and its children would inherit that.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
-    if not hasattr(config, "workerinput"):  # this one watches the workers too
-        keep_until_exit(config, use_watchdog())
-        if config.getoption("numprocesses", None):
-            config.pluginmanager.register(costs.CostRecorder())
+    os.fork = forking.fork
+    keep_until_exit(config, use_watchdog())
+    config.pluginmanager.register(TimeLimit(config))
+    if not hasattr(config, "workerinput") and config.getoption("numprocesses", None):
+        config.pluginmanager.register(costs.CostRecorder())
 
 
 def keep_until_exit(config: pytest.Config, context: contextlib.AbstractContextManager) -> None:
