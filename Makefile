@@ -4,15 +4,35 @@ MAKEFLAGS += --no-print-directory
 
 # The interpreter for .venv is found automatically. Override: `make PYTHON=/path/to/python setup`.
 PYTHON ?=
-INSTALLED := .venv/.installed
-RUNTIME := .venv/.installed-runtime
-PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
-LINUX_IMAGE := .venv/bin/python -m linux_image.io.cache >/dev/null
-COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
-# The last worker runs simulations, while the live tests of the others wait.
-PYTEST := PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder
 
-.PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-all test-fast check docs sim chaos chaos-storage explore fuzz bench \
+VERSIONS := $(shell sed -n 's/.*Python :: \(3\.[0-9]*\).*/\1/p' pyproject.toml)
+VERSION_oldest := $(firstword $(VERSIONS))
+VERSION_newest := $(lastword $(VERSIONS))
+VERSION_image := $(shell sed -n 's/^ARG BASE=python:\([0-9.]*\).*/\1/p' compose/Dockerfile)
+IS_TOO_OLD := sys.version_info < (3, $(VERSION_oldest:3.%=%))
+
+# `make PY=3.14 test` runs a target on that version, or on the `oldest`, the `newest` or that of the `image`.
+# Unless .venv has that version, it comes from conda-forge and gets an environment in build/.
+PY :=
+VERSION := $(or $(VERSION_$(PY)),$(PY))
+VENV := .venv
+CANDIDATES := $(if $(PYTHON),"$(PYTHON:~/%=$(HOME)/%)",/usr/bin/python3 python$(VERSION_image) $(VERSIONS:%=python%) python3)
+ifneq ($(VERSION),)
+ifeq ($(wildcard .venv/lib/python$(VERSION)),)
+VENV := build/venv-$(VERSION)
+CANDIDATES := "$$(.venv/bin/python -m tests.support.pythons $(VERSION))"
+endif
+endif
+
+INSTALLED := $(VENV)/.installed
+RUNTIME := $(VENV)/.installed-runtime
+PIP := $(VENV)/bin/python -m pip --quiet --disable-pip-version-check --no-input
+LINUX_IMAGE := $(VENV)/bin/python -m linux_image.io.cache >/dev/null
+COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
+# The last worker runs simulations, while the live tests of the others wait.
+PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
+
+.PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check docs sim chaos chaos-storage explore fuzz bench \
 	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands help-examples install-test links model rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
@@ -23,22 +43,22 @@ help: ## show this list
 		/^[a-z-]+:.*## / {printf "  %-18s%s\n", $$1, $$2}' Makefile
 
 demo: $(RUNTIME) ## migrate running VMs, kill nodes and cut networks in a temporary lab, checking each step
-	@.venv/bin/hvlab demo
+	@$(VENV)/bin/hvlab demo
 
 demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; needs QEMU
-	@.venv/bin/hvlab demo --linux
+	@$(VENV)/bin/hvlab demo --linux
 
 ##@ Set up
 
 setup: $(INSTALLED) bytecode ## create .venv, get PowerShell, compile its modules and build the Linux guest image; as root, install system-packages.txt
 	$(call install_system_packages,system-packages.txt)
 	@$(LINUX_IMAGE) || echo "setup: the tests of Linux guests will be skipped"
-	@.venv/bin/python -m cli.pwsh.io.build || echo "setup: the PowerShell tests will be skipped"
+	@$(VENV)/bin/python -m cli.pwsh.io.build || echo "setup: the PowerShell tests will be skipped"
 
 setup-extended: setup ## also get the newest Python and the oldest PowerShell; as root, install system-packages-extended.txt
 	$(call install_system_packages,system-packages-extended.txt)
-	@.venv/bin/python -m tests.support.other_versions || echo "setup: the tests with other versions will be skipped"
-	@.venv/bin/python -m tests.lint.linters --install || echo "setup: the tests of the linters will be skipped"
+	@$(VENV)/bin/python -m tests.support.other_versions || echo "setup: the tests with other versions will be skipped"
+	@$(VENV)/bin/python -m tests.lint.linters --install || echo "setup: the tests of the linters will be skipped"
 
 # Where PYTHONDONTWRITEBYTECODE is set, every process of every lab would compile its modules again.
 bytecode: $(INSTALLED)
@@ -60,108 +80,115 @@ test-extended: setup-extended ## run the other live tests, the slow tests and th
 test-all: setup-extended ## run every test, with the variants that CI leaves out; run it before a release
 	@$(PYTEST) -n 4 tests
 
+test-pythons: ## run `make test` on every supported version of Python; run it before a release
+	@failed=; for version in $(VERSIONS); do \
+		echo "test-pythons: Python $$version"; \
+		$(MAKE) PY=$$version test || failed="$$failed $$version"; \
+	done; \
+	[ -z "$$failed" ] || { echo "test-pythons: failed on$$failed" >&2; exit 1; }
+
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
-	@.venv/bin/python -m pytest -q -n 2 --dist loadfile --tier=basic -m "not live" \
+	@$(VENV)/bin/python -m pytest -q -n 2 --dist loadfile --tier=basic -m "not live" \
 		--ignore=tests/live --ignore-glob="tests/*/io/*" tests
 
 check: $(INSTALLED) ## check lint, formatting, types and the repository rules
-	.venv/bin/ruff check .
-	.venv/bin/ruff format --check .
-	.venv/bin/python -m tests.lint.linters
-	.venv/bin/mypy --num-workers 2
-	.venv/bin/mypy docs/examples/failures
-	.venv/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
+	$(VENV)/bin/ruff check .
+	$(VENV)/bin/ruff format --check .
+	$(VENV)/bin/python -m tests.lint.linters
+	$(VENV)/bin/mypy --num-workers 2
+	$(VENV)/bin/mypy docs/examples/failures
+	$(VENV)/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
 
 docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams, the layers, the guide's claims and the cmdlet tables
-	.venv/bin/python -m tests.support.setting_types
-	.venv/bin/python -m tests.support.option_types
-	.venv/bin/python -m tests.support.command_index
-	.venv/bin/python -m lab.settings_reference docs/reference/vm-settings.md
-	.venv/bin/python -m lab.incidents.library docs/reference/incidents.md
-	.venv/bin/python -m lab.diagrams docs/internals/state-machines.md
-	.venv/bin/python -m tests.support.layer_table
-	.venv/bin/python -m tests.guide
-	.venv/bin/python -m tests.support.catalogue
+	$(VENV)/bin/python -m tests.support.setting_types
+	$(VENV)/bin/python -m tests.support.option_types
+	$(VENV)/bin/python -m tests.support.command_index
+	$(VENV)/bin/python -m lab.settings_reference docs/reference/vm-settings.md
+	$(VENV)/bin/python -m lab.incidents.library docs/reference/incidents.md
+	$(VENV)/bin/python -m lab.diagrams docs/internals/state-machines.md
+	$(VENV)/bin/python -m tests.support.layer_table
+	$(VENV)/bin/python -m tests.guide
+	$(VENV)/bin/python -m tests.support.catalogue
 
 ##@ Long test runs
 
 sim: $(INSTALLED) ## simulate the partition and step tables, 10,000 seeds, 5,000 storage, 2,000 lasting and 5,000 quorum seeds
-	@.venv/bin/hvlab sim --tables --seeds 10000
-	@.venv/bin/hvlab sim --storage --seeds 5000
-	@.venv/bin/hvlab sim --lasting --seeds 2000
-	@.venv/bin/hvlab sim --quorum --seeds 5000
+	@$(VENV)/bin/hvlab sim --tables --seeds 10000
+	@$(VENV)/bin/hvlab sim --storage --seeds 5000
+	@$(VENV)/bin/hvlab sim --lasting --seeds 2000
+	@$(VENV)/bin/hvlab sim --quorum --seeds 5000
 
 # `make SEED=7 chaos` repeats the faults of that seed.
 SEED ?=
 
 chaos: $(INSTALLED) ## inject random faults: 30 minutes on real processes, 100,000 simulated minutes
 	@mkdir -p build
-	@.venv/bin/hvlab chaos --fabric loopback --minutes 30 --save build $(SEED:%=--seed %)
-	@.venv/bin/hvlab chaos --minutes 100000 --save build $(SEED:%=--seed %)
+	@$(VENV)/bin/hvlab chaos --fabric loopback --minutes 30 --save build $(SEED:%=--seed %)
+	@$(VENV)/bin/hvlab chaos --minutes 100000 --save build $(SEED:%=--seed %)
 
 chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check disks against guest writes
-	@.venv/bin/python -m lab.chaos_storage
+	@$(VENV)/bin/python -m lab.chaos_storage
 
 console-commands: $(INSTALLED) bytecode ## run the PowerShell and hvlab commands that the console shows for each action
-	@.venv/bin/python -m pytest -v tests/console/live/test_shown_commands.py
+	@$(VENV)/bin/python -m pytest -v tests/console/live/test_shown_commands.py
 
 install-test: $(INSTALLED) ## install hvlab with pip, pipx and uv, and rehearse with each; needs a package index
-	@HVLAB_ALL_INSTALLERS=1 .venv/bin/python -m pytest -v tests/live/installation/test_ways_in.py
+	@HVLAB_ALL_INSTALLERS=1 $(VENV)/bin/python -m pytest -v tests/live/installation/test_ways_in.py
 
 help-examples: $(INSTALLED) bytecode ## run the examples of every command's help through bash
-	@.venv/bin/python -m pytest -v -n 2 tests/live/manual/test_help_examples.py
+	@$(VENV)/bin/python -m pytest -v -n 2 tests/live/manual/test_help_examples.py
 
 links: $(INSTALLED) bytecode ## measure links against arithmetic, and drain over saturated ones; CASE is a pattern; netns needs root
-	@.venv/bin/python -m tests.live.links "$(CASE)"
+	@$(VENV)/bin/python -m tests.live.links "$(CASE)"
 
 model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life of VMs and disks, in three labs at a time
-	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) .venv/bin/python -m pytest -v -rA -n 3 \
+	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) $(VENV)/bin/python -m pytest -v -rA -n 3 \
 		--dist load --maxschedchunk 1 tests/live/model/test_random_steps.py
 
 rehearsal-runs: setup ## record the runs again that the judge's tests read
-	@HVLAB_RECORD_RUNS=1 .venv/bin/python -m pytest -v -n 2 tests/lab/rehearsal/live/test_pairs.py
+	@HVLAB_RECORD_RUNS=1 $(VENV)/bin/python -m pytest -v -n 2 tests/lab/rehearsal/live/test_pairs.py
 
 rehearse-mutants: $(INSTALLED) bytecode ## rehearse six careful scripts and their mutants, and count the misses; RESUME=1 goes on after a stop
-	@.venv/bin/python -m tests.lab.rehearsal.mutation $(if $(RESUME),--resume)
+	@$(VENV)/bin/python -m tests.lab.rehearsal.mutation $(if $(RESUME),--resume)
 
 MINUTES ?= 60
 
 soak: $(INSTALLED) ## migrate for MINUTES (60) in a lab with a SAN; check that no process or file keeps growing
 	@mkdir -p build
-	@.venv/bin/python -m tests.soak --minutes $(MINUTES) --samples build/soak.csv
+	@$(VENV)/bin/python -m tests.soak --minutes $(MINUTES) --samples build/soak.csv
 
 explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 15 minutes each
-	@.venv/bin/python -m lab.exploration --minutes 15
+	@$(VENV)/bin/python -m lab.exploration --minutes 15
 
 fuzz: $(INSTALLED) ## fuzz the page receiver, the VHD reader and Windows paths, for five minutes each
 	@$(PIP) install --require-hashes -r requirements-fuzz.lock
-	@.venv/bin/python -m tests.fuzz -max_total_time=300 -max_len=4096
-	@.venv/bin/python -m tests.fuzz vhds -max_total_time=300 -max_len=64
-	@.venv/bin/python -m tests.fuzz.paths 300
+	@$(VENV)/bin/python -m tests.fuzz -max_total_time=300 -max_len=4096
+	@$(VENV)/bin/python -m tests.fuzz vhds -max_total_time=300 -max_len=64
+	@$(VENV)/bin/python -m tests.fuzz.paths 300
 
 ##@ Linux guests
 
 linux-faults: $(INSTALLED) ## kill and freeze every party of a Linux guest's migration: 30 cases
-	@.venv/bin/hvlab image build
-	@HVLAB_ALL_FAULTS=1 .venv/bin/pytest tests/live/linux/test_linux_driver.py -k "fault or checker"
+	@$(VENV)/bin/hvlab image build
+	@HVLAB_ALL_FAULTS=1 $(VENV)/bin/pytest tests/live/linux/test_linux_driver.py -k "fault or checker"
 
 linux-migrations: $(INSTALLED) ## 50 verified migrations of a loaded Linux guest for each dirty tracker, with 1 and 2 processors
-	@.venv/bin/hvlab image build
-	@HVLAB_MIGRATIONS=$(or $(MIGRATIONS),50) .venv/bin/pytest -sv -o faulthandler_timeout=0 tests/live/linux/test_linux_migrations.py -k "$(CASE)"
+	@$(VENV)/bin/hvlab image build
+	@HVLAB_MIGRATIONS=$(or $(MIGRATIONS),50) $(VENV)/bin/pytest -sv --time-limit=0 tests/live/linux/test_linux_migrations.py -k "$(CASE)"
 
 traces: $(INSTALLED) ## record the built-in traces of the Linux guest again
-	@.venv/bin/hvlab image build
-	@.venv/bin/python -m tests.support.builtin_traces record
+	@$(VENV)/bin/hvlab image build
+	@$(VENV)/bin/python -m tests.support.builtin_traces record
 
 trace-accuracy: $(INSTALLED) ## compare the bytes that migrations of a Redis guest and of its trace send
-	@.venv/bin/hvlab image build
-	@.venv/bin/python -m tests.support.builtin_traces compare
+	@$(VENV)/bin/hvlab image build
+	@$(VENV)/bin/python -m tests.support.builtin_traces compare
 
 ##@ Benchmarks
 
 bench: $(INSTALLED) ## benchmark migration, failover, storage and idle load; write build/bench.html
 	@mkdir -p build
-	@.venv/bin/hvlab bench --html build/bench.html --json-file build/bench.json
+	@$(VENV)/bin/hvlab bench --html build/bench.html --json-file build/bench.json
 
 # Before version 8, QEMU loses pages under TCG, so prefer Debian's backports if apt has them.
 bench-setup: $(INSTALLED) ## install QEMU and the tools that build its guests, for comparison benchmarks
@@ -182,17 +209,17 @@ bench-setup: $(INSTALLED) ## install QEMU and the tools that build its guests, f
 PROFILES ?=
 
 compose-up: $(INSTALLED) ## start the container lab of compose/ and form its cluster
-	@PATH="$$PATH:/usr/sbin:/sbin" .venv/bin/python -m lab.containers build
-	@.venv/bin/python -m lab.containers up $(PROFILES)
+	@PATH="$$PATH:/usr/sbin:/sbin" $(VENV)/bin/python -m lab.containers build
+	@$(VENV)/bin/python -m lab.containers up $(PROFILES)
 
 compose-demo: $(INSTALLED) ## in the container lab: migrate a VM, cut a network, kill a node
-	@.venv/bin/python -m lab.containers demo
+	@$(VENV)/bin/python -m lab.containers demo
 
 compose-test: $(INSTALLED) ## rehearse in a container, run docker compose up, test the lab, remove it; installs Docker as root on Debian
-	@PATH="$$PATH:/usr/sbin:/sbin" .venv/bin/python -m lab.containers test --as-shipped --examples test $(PROFILES)
+	@PATH="$$PATH:/usr/sbin:/sbin" $(VENV)/bin/python -m lab.containers test --as-shipped --examples test $(PROFILES)
 
 compose-down: $(INSTALLED) ## stop the containers and remove their networks and volumes
-	@.venv/bin/python -m lab.containers down
+	@$(VENV)/bin/python -m lab.containers down
 
 $(INSTALLED): requirements.lock pyproject.toml
 	$(call install,requirements.lock)
@@ -218,31 +245,32 @@ define install_system_packages
 	else echo "setup: some tests need these system packages; please install them:$$missing"; fi
 endef
 
-# Create .venv if needed, and install the lock file $(1) and hvlab into it.
+# Create the environment if needed, and install the lock file $(1) and hvlab into it.
 # pip would compile every file on one core. Most of them are Ansible's, and are never imported.
 # Run each candidate interpreter, because version managers leave stubs on PATH that do not work.
 # Prefer the system Python: distributions build it with profile-guided optimisation.
 define install
-	@if ! .venv/bin/python -c 'import pip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then \
+	@[ $(VENV) = .venv ] || $(MAKE) --silent PY= .venv/.installed-runtime
+	@if ! $(VENV)/bin/python -c 'import pip, sys; sys.exit($(IS_TOO_OLD))' 2>/dev/null; then \
 		old=; bare=; \
-		for python in $(or $(PYTHON),/usr/bin/python3 python3.13 python3.12 python3.11 python3); do \
-			"$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
+		for python in $(CANDIDATES); do \
+			"$$python" -c 'import sys; sys.exit($(IS_TOO_OLD))' 2>/dev/null \
 				|| { old="$$old $$python"; continue; }; \
 			"$$python" -c 'import ensurepip, venv' 2>/dev/null && break; \
 			bare=$$("$$python" -c 'import sys; print("python%d.%d" % sys.version_info[:2])'); python=; \
 		done; \
-		if ! "$$python" -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then \
+		if ! "$$python" -c 'import sys, ensurepip; sys.exit($(IS_TOO_OLD))' 2>/dev/null; then \
 			if [ -n "$$bare" ]; then \
 				echo "setup: $$bare cannot create virtual environments; on Debian: apt-get install $$bare-venv" >&2; \
 			else \
-				echo "setup: hvlab needs Python 3.11 or newer, but these are missing or too old:$$old" >&2; \
+				echo "setup: hvlab needs Python $(VERSION_oldest) or newer, but these are missing or too old:$$old" >&2; \
 			fi; exit 1; \
 		fi; \
-		echo "setup: creating .venv with $$("$$python" -V)"; \
-		"$$python" -m venv --clear .venv; \
+		echo "setup: creating $(VENV) with $$("$$python" -V)"; \
+		"$$python" -m venv --clear $(VENV); \
 	fi
-	@echo "setup: installing the packages of $(1) into .venv (once, up to a minute)"
+	@echo "setup: installing the packages of $(1) into $(VENV) (once, up to a minute)"
 	@$(PIP) install --no-compile --require-hashes -r $(1)
-	@$(COMPILE) -x '/(ansible_collections|ansible_test|mypyc?|pip|tests)/' .venv/lib || true
+	@$(COMPILE) -x '/(ansible_collections|ansible_test|mypyc?|pip|tests)/' $(VENV)/lib || true
 	@$(PIP) install --no-deps --no-build-isolation --editable .
 endef

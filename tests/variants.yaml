@@ -70,9 +70,12 @@ tests/agent/migration/io/test_reconnect.py:
   - test_interrupted_round_resumes_from_received_pages[*-two networks]
   - "!test_interrupted_round_resumes_from_received_pages[sent-two networks]"
 
-# CI runs the README and the live migration guide. Each subject of another page has tests of its own.
+# CI runs the README, the live migration guide and these pages. Each subject of another page has tests of its own.
 tests/live/manual/test_doc_commands.py:
   - test_examples_print_what_the_page_shows_and_leave_no_lab[docs/*]
+  - "!*[docs/tutorial/first-cluster.md]"
+  - "!*[docs/how-to/break-a-cluster.md]"
+  - "!*[docs/how-to/measure-and-compare.md]"
 
 # A second fabric for Linux guests, whose access over netns has its own tests.
 tests/live/networks/test_adapters.py:

@@ -21,7 +21,8 @@ from protocol.naming import file_key
 from tests.live.winrm_clients import invoke, runspace_pool
 from tests.support import other_versions
 from tests.support.needs import needs_program
-from tests.support.other_versions import NEWEST_PYTHON, OLDEST_POWERSHELL
+from tests.support.other_versions import OLDEST_POWERSHELL
+from tests.support.pythons import NEWEST_PYTHON
 from tests.support.unprivileged import NOBODY
 from tests.support.wheels import TIMEOUT_S, run
 
