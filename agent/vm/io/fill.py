@@ -1,34 +1,32 @@
 """Fills a new VM's memory before its guest starts."""
 
 import itertools
-import os
-import random
-import sysconfig
-from collections.abc import Iterator
-from pathlib import Path
+from collections.abc import Iterator, Sequence
 
 from agent.guests import Pages, advance_state, splitmix64
+from agent.memory.content import MACHINE_CODE, SOURCE_CODE, Language, generate_blocks
 from agent.memory.io.guest_memory import VmMemory
 from protocol.names import Fill
 
 _CHUNK_BYTES = 8 << 20
 _RANDOM_BATCH_WORDS = 1 << 15
-_FILE_SUFFIXES = (".py", ".so")
+_PERIOD_BYTES = _CHUNK_BYTES + 1
+"""Longer than a batch of compressed pages. It is odd, so that the repeats fill different pages."""
 
 
 def fill_memory(memory: VmMemory, fill: Fill, seed: int, pages: int | None = None) -> Iterator[int]:
     """Fill the first `pages` pages, or all, in chunks, yielding the number of bytes filled so far.
 
-    The result depends only on `fill`, `seed` and the size and, for file content, on the machine.
+    The result depends only on `fill`, `seed` and the size.
     """
     part = memory.array[:pages]
     match fill:
         case Fill.RANDOM:
             return _fill_random(part, seed)
         case Fill.FILES:
-            return _fill_from_files(part, seed, python_files())
+            return _fill_generated(part, seed, (SOURCE_CODE, MACHINE_CODE))
         case Fill.TEXT:
-            return _fill_from_files(part, seed, python_sources())
+            return _fill_generated(part, seed, (SOURCE_CODE,))
         case Fill.ZERO:
             return iter(())
 
@@ -45,37 +43,14 @@ def _fill_random(memory: Pages, seed: int) -> Iterator[int]:
             yield done * 8
 
 
-def python_files() -> list[str]:
-    """List the Python installation's files, which are realistic content available everywhere."""
-    roots = {sysconfig.get_path(name) for name in ("stdlib", "platlib", "purelib")}
-    names = {
-        os.path.join(folder, name)  # noqa: PTH118 - ten thousands of names: plain text is faster
-        for root in roots
-        for folder, _, names in os.walk(root or "")
-        for name in names
-        if name.endswith(_FILE_SUFFIXES)
-    }
-    return sorted(names)
-
-
-def python_sources() -> list[str]:
-    """List the Python installation's source files."""
-    return [path for path in python_files() if path.endswith(".py")]
-
-
-def _fill_from_files(memory: Pages, seed: int, paths: list[str]) -> Iterator[int]:
-    """Copy the files into memory in a cycle, starting at one chosen by the seed."""
-    start = random.Random(seed).randrange(len(paths))
-    view, position, reported = memory.data.cast("B"), 0, 0
-    for path in itertools.cycle(paths[start:] + paths[:start]):
-        with Path(path).open("rb", buffering=0) as file:
-            while position < len(view):
-                count = file.readinto(view[position : position + _CHUNK_BYTES])
-                if not count:
-                    break
-                position += count
-        if position - reported >= _CHUNK_BYTES or position == len(view):
-            reported = position
-            yield position
-        if position == len(view):
-            return
+def _fill_generated(memory: Pages, seed: int, languages: Sequence[Language]) -> Iterator[int]:
+    """Generate one period of blocks in alternating languages, and repeat it."""
+    view = memory.data.cast("B")
+    sources = itertools.cycle([generate_blocks(language, seed) for language in languages])
+    content = bytearray()
+    while len(content) < min(len(view), _PERIOD_BYTES):
+        content += next(next(sources))
+    for start in range(0, len(view), _PERIOD_BYTES):
+        end = min(start + _PERIOD_BYTES, len(view))
+        view[start:end] = memoryview(content)[: end - start]
+        yield end
