@@ -70,7 +70,11 @@ def stat(pid: int) -> Stat | None:
         return None
     # The command name is in parentheses and may itself contain parentheses.
     fields = text.rpartition(")")[2].split()
-    return Stat(Process(pid, int(fields[19])), fields[0], int(fields[1]), int(fields[3]))
+    state = fields[0]
+    thread_count = int(fields[17])
+    if state == "Z" and thread_count > 1:
+        state = "R"  # only the main thread has exited, and the others keep its sockets open
+    return Stat(Process(pid, int(fields[19])), state, int(fields[1]), int(fields[3]))
 
 
 def command_name(pid: int) -> str:

@@ -174,8 +174,7 @@ async def kill(leaders: Iterable[Process]) -> tuple[Process, ...]:
 async def _until_exited(processes: Iterable[Process]) -> None:
     """Poll until the processes have exited and our own children are reaped.
 
-    A multithreaded process can appear dead before its last thread exits. Processes that are not our
-    children cannot be waited for, hence the polling.
+    Processes that are not our children cannot be waited for, hence the polling.
     """
     left = list(processes)
     while True:

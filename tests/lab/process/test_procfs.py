@@ -1,6 +1,7 @@
 import os
 import signal
 import subprocess
+import sys
 from dataclasses import replace
 
 import psutil
@@ -17,6 +18,7 @@ from lab.process.procfs import (
     send_signal,
     stat,
 )
+from tests.support.polling import attempts
 
 
 def me() -> Process:
@@ -71,6 +73,23 @@ def test_zombie_and_reaped_processes_are_not_running() -> None:
     os.waitpid(pid, 0)
     assert stat(pid) is None
     assert not send_signal(zombie.process, signal.SIGTERM)
+
+
+@pytest.mark.live
+def test_process_runs_until_its_last_thread_has_exited():
+    program = """
+import ctypes, signal, threading
+threading.Thread(target=signal.pause).start()
+ctypes.CDLL(None).pthread_exit(0)
+"""
+    with subprocess.Popen([sys.executable, "-c", program]) as child:
+        try:
+            main_thread = psutil.Process(child.pid)
+            assert any(main_thread.status() == psutil.STATUS_ZOMBIE for _ in attempts(60))
+
+            assert is_running(stat(child.pid).process)
+        finally:
+            child.kill()
 
 
 @pytest.mark.live
