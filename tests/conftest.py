@@ -112,6 +112,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    scheduling.restore_priority_for_live_test(item)
     tiers.basic_test = item.nodeid if tiers.tier_of(item) is Tier.BASIC else None
     if item.get_closest_marker("live"):
         share_fork_server(item.config)

@@ -1,6 +1,6 @@
 """Compare what hvlab offers now with the lines that are pinned for each release."""
 
-import os
+import functools
 import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -86,28 +86,43 @@ def leaves(data: object, path: str = "") -> Iterator[str]:
         yield f"{path} = {data!r}"
 
 
-def write_sparse(source, path: Path) -> None:
-    """Copy a file without writing its zeros, which are nearly all of a LUN."""
-    zeros = bytes(1 << 18)
+def nonzero_blocks(file) -> dict[int, bytes]:
+    """Return a file's blocks by their offsets, without the zeros that are nearly all of a LUN."""
+    zeros = bytes(1 << 16)
+    blocks = {}
+    while block := file.read(len(zeros)):
+        if block != zeros:
+            blocks[file.tell() - len(block)] = block
+    return blocks
+
+
+@functools.cache
+def read_archive(release: str) -> dict[tarfile.TarInfo, dict[int, bytes]]:
+    """Decompress a commit's files once, because that takes about a second."""
+    with tarfile.open(RELEASES.get(release, HERE / release) / "files.tar.xz") as archive:
+        return {
+            member: {} if member.isdir() else nonzero_blocks(archive.extractfile(member))
+            for member in archive
+        }
+
+
+def write_sparse(path: Path, blocks: dict[int, bytes], size_bytes: int) -> None:
     with path.open("wb") as file:
-        while block := source.read(len(zeros)):
-            if block == zeros:
-                file.seek(len(block), os.SEEK_CUR)
-            else:
-                file.write(block)
-        file.truncate()
+        file.truncate(size_bytes)
+        for offset, block in blocks.items():
+            file.seek(offset)
+            file.write(block)
 
 
 def unpack_files(folder: Path, *prefixes: str, release: str = OLDEST) -> Path:
     """Extract the files of a commit whose paths start with one of `prefixes` into `folder`."""
-    with tarfile.open(RELEASES.get(release, HERE / release) / "files.tar.xz") as archive:
-        for member in archive:
-            if member.name.startswith(prefixes):
-                path = folder / member.name
-                path.parent.mkdir(parents=True, exist_ok=True)
-                if member.isdir():
-                    path.mkdir(exist_ok=True)
-                else:
-                    write_sparse(archive.extractfile(member), path)
-                path.chmod(member.mode)
+    for member, blocks in read_archive(release).items():
+        if member.name.startswith(prefixes):
+            path = folder / member.name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            if member.isdir():
+                path.mkdir(exist_ok=True)
+            else:
+                write_sparse(path, blocks, member.size)
+            path.chmod(member.mode)
     return folder

@@ -1,7 +1,7 @@
 """Measures what each test file costs in a parallel run, and prints the costliest.
 
 Each run adds its tests to `build/test-costs.jsonl`. `python -m tests.support.costs` copies their
-latest durations to `tests/costs.csv`, by which the next runs are scheduled.
+latest costs to `tests/costs.csv`, by which the next runs are scheduled.
 """
 
 import csv
@@ -43,9 +43,9 @@ def totals(costs, key):
 
 
 @functools.cache
-def stored_wall_s():
+def stored_seconds(column):
     with TABLE.open(newline="") as file:
-        return {row["file"]: int(row["wall_s"]) for row in csv.DictReader(file)}
+        return {row["file"]: int(row[column]) for row in csv.DictReader(file)}
 
 
 class CostRecorder:
@@ -109,16 +109,18 @@ class CostRecorder:
 
 
 def main():
-    wall_s = dict(stored_wall_s())
+    wall_s = dict(stored_seconds("wall_s"))
+    cpu_s = dict(stored_seconds("cpu_s"))
     latest = dict(map(json.loads, MEASURED.read_text().splitlines()))
     for name, cost in totals(latest, file_of).items():
         wall_s[name] = round(cost["wall_s"])
+        cpu_s[name] = round(cost["cpu_s"])
     with TABLE.open("w", newline="") as file:
         writer = csv.writer(file, lineterminator="\n")
-        writer.writerow(("file", "wall_s"))
+        writer.writerow(("file", "wall_s", "cpu_s"))
         for name, seconds in sorted(wall_s.items()):
             if (ROOT / name).is_file() and seconds >= LISTED_S_MIN:
-                writer.writerow((name, seconds))
+                writer.writerow((name, seconds, cpu_s[name]))
 
 
 if __name__ == "__main__":

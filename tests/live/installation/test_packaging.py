@@ -8,7 +8,6 @@ its modules once.
 import contextlib
 import functools
 import json
-import os
 import sys
 import sysconfig
 import tarfile
@@ -20,6 +19,7 @@ from pathlib import Path
 import pytest
 
 from hvlab._paths import PACKAGES, ROOT, package_files
+from tests.support.environment import without_settings
 from tests.support.wheels import build, copy_source, run
 
 GENERIC_NAMES = [name for name in PACKAGES if name != "hvlab"]
@@ -98,7 +98,7 @@ class Environment:
         (self.site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
         self.import_log = folder / "imports.log"
         self.import_log.touch()
-        self.env = {k: v for k, v in os.environ.items() if not k.startswith(("HVLAB_", "PYT"))}
+        self.env = {k: v for k, v in without_settings().items() if not k.startswith("PYT")}
         self.env |= {"HVLAB_HOME": str(folder / "home"), "USER_IMPORT_LOG": str(self.import_log)}
 
     def run(self, program, *args):

@@ -20,6 +20,7 @@ import yaml
 
 from hvlab._paths import ROOT
 from tests.support.doc_examples import fits, tolerant
+from tests.support.environment import without_settings
 from tests.support.needs import needs_program
 from tests.support.pwsh import needs_pwsh
 from tests.support.wheels import copy_source, run
@@ -49,8 +50,8 @@ class User:
         self.home = home
         self.env = {
             name: value
-            for name, value in os.environ.items()
-            if name == "HVLAB_PWSH" or not name.startswith(("HVLAB_", "PYTHON", "VIRTUAL_ENV"))
+            for name, value in without_settings("HVLAB_PWSH").items()
+            if not name.startswith(("PYTHON", "VIRTUAL_ENV"))
         }
         self.env |= {
             "PATH": f"{home}/bin:{home}/venv/bin:/usr/local/bin:/usr/bin:/bin",
