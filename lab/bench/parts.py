@@ -135,7 +135,10 @@ BENCHMARKS = {
         minutes=3,
     ),
     Part.PAGE_PATH: Benchmark(
-        page_path.run_benchmark, "Page throughput against a bare socket loop", minutes=3
+        page_path.run_benchmark,
+        "Page throughput against a bare socket loop",
+        minutes=3,
+        needs="userfaultfd",
     ),
     Part.CODECS: Benchmark(codecs.run_benchmark, "The gain from compression and deltas", minutes=8),
     Part.MIGRATIONS: Benchmark(

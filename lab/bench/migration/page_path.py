@@ -33,6 +33,7 @@ from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import STRIPE_PAGES, PageSender
 from agent.vm.io.fill import fill_memory
 from lab.bench.benchmark import Options, PartResult
+from lab.bench.migration.tracking import require_kernel_tracking
 from lab.experiment.stats import Spread, interleaved, ratios, spread_text
 from lab.process.interrupts import shielding_children
 from lab.report.page import Table
@@ -210,8 +211,9 @@ def measure(method: TransferMethod, ends: Ends, runs: Runs) -> tuple[float, floa
         source.populate()
         guest = VmMemory(source.fd, source.memory_bytes)
         guest.map_populated(lambda _: True)
-        track_writes(guest.address, guest.memory_bytes)
-        PagemapScan(os.getpid(), guest.address, guest.pages).scan(protect=True)
+        if method.send is send_checked_pages:  # no other needs the kernel's tracking
+            track_writes(guest.address, guest.memory_bytes)
+            PagemapScan(os.getpid(), guest.address, guest.pages).scan(protect=True)
         return socks, lambda: method.send(socks, source, runs, guest)
 
     def receive() -> tuple[Socks, Callable[[], None]]:
@@ -327,6 +329,7 @@ def measure_verified(method: TransferMethod, ends: Ends) -> tuple[float, float]:
 
 def measure_page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
     """Compare a full round and a round of scattered pages with the bare loop."""
+    require_kernel_tracking()
     results = [Result(method) for method in PAGE_PATH]
     with memory_pair(memory_bytes) as ends:
         for _, result in interleaved(results, rounds, note, "page path"):

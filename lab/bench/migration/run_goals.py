@@ -32,6 +32,10 @@ PATHS = (
 )
 """Page transfer methods and the minimum throughput of each, relative to the bare loop."""
 
+PATH_GOALS = {
+    name: Goal(f"{name}, beside the bare loop", limit, at_least=True) for name, limit in PATHS
+}
+
 
 @dataclass(slots=True)
 class GoalReport:
@@ -99,9 +103,9 @@ def _standalone(
     name: str, memory_bytes: int, rounds: int, folder: Path, note: Note
 ) -> list[GoalResult]:
     """Measure a goal that is not based on a comparison."""
-    if name == "page-path":
-        return path_rows(memory_bytes, rounds, note)
     try:
+        if name == "page-path":
+            return path_rows(memory_bytes, rounds, note)
         if name == "tracking":
             return [GoalResult(TRACKED, tracking.tracked_to_untracked(rounds, note))]
         if name == "clients":
@@ -110,7 +114,8 @@ def _standalone(
         series = uvloop.run(growth.measure_interleaved(case, memory_bytes, rounds, folder, note))
         return (growth.goodput_rows if name == "large" else growth.lag_rows)(*series)
     except (LabError, CliError, OSError) as error:
-        return [GoalResult(goal, missing=str(error)) for goal in STANDALONE[name]]
+        goals = PATH_GOALS.values() if name == "page-path" else STANDALONE[name]
+        return [GoalResult(goal, missing=str(error)) for goal in goals]
 
 
 def path_rows(memory_bytes: int, rounds: int, note: Note) -> list[GoalResult]:
@@ -124,8 +129,7 @@ def path_rows(memory_bytes: int, rounds: int, note: Note) -> list[GoalResult]:
     except LabError as error:
         wire = str(error)
     rows = []
-    for name, limit in PATHS:
-        goal = Goal(f"{name}, beside the bare loop", limit, at_least=True)
+    for name, goal in PATH_GOALS.items():
         rate = Spread.of(results[name].bytes_per_s).scaled(1e-9)
         rows.append(GoalResult(goal, results[name].ratios, beside=f"{rate} GB/s; {wire}"))
     return rows

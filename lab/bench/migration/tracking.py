@@ -8,10 +8,11 @@ from collections.abc import Callable
 from contextlib import closing
 
 from agent.guests import Writer
-from agent.memory.io.dirty_tracker import KernelTracker
+from agent.memory.io.dirty_tracker import KernelTracker, probe_kernel
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.io.uffd_write_protect import track_writes
+from lab.experiment.conditions import Unsupported
 from lab.experiment.stats import interleaved, ratios
 from lab.process.interrupts import shielding_children
 from protocol.names import PAGE_BYTES, Workload
@@ -24,8 +25,14 @@ STEP_PAGES = 256
 End = multiprocessing.connection.Connection
 
 
+def require_kernel_tracking() -> None:
+    if problem := probe_kernel():
+        raise Unsupported(f"it needs kernel dirty page tracking ({problem}): see hvlab doctor")
+
+
 def tracked_to_untracked(rounds: int, note: Callable[[str], None]) -> list[float]:
     """Return, per round, the step rate with a dirty scan every 100 ms relative to that without."""
+    require_kernel_tracking()
     steps: dict[bool, list[float]] = {False: [], True: []}
     for _, tracked in interleaved(list(steps), rounds, note, "tracking"):
         steps[tracked].append(_steps(tracked))
