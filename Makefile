@@ -32,7 +32,7 @@ COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 # The last worker runs simulations, while the live tests of the others wait.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
-.PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
 	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands help-examples install-test links model rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
@@ -95,9 +95,13 @@ check: $(INSTALLED) ## check lint, formatting, types and the repository rules
 	$(VENV)/bin/ruff check .
 	$(VENV)/bin/ruff format --check .
 	$(VENV)/bin/python -m tests.lint.linters
+	@$(MAKE) PY=oldest check-types
+	$(VENV)/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
+
+# mypy checks for the oldest Python, and newer ones get a numpy whose stubs do not support that.
+check-types: $(INSTALLED)
 	$(VENV)/bin/mypy --num-workers 2
 	$(VENV)/bin/mypy docs/examples/failures
-	$(VENV)/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
 
 docs: $(INSTALLED) ## regenerate the types of settings and options, the command reference, the state diagrams, the layers, the guide's claims and the cmdlet tables
 	$(VENV)/bin/python -m tests.support.setting_types
