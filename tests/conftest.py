@@ -128,6 +128,7 @@ def share_fork_server(config: pytest.Config) -> None:
 
 
 def pytest_collection() -> None:
+    start_hypothesis()
     gc.disable()  # collecting tests creates millions of objects, and almost no garbage
 
 
@@ -137,6 +138,14 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
         return None
     file = collection_path.relative_to(config.rootpath).as_posix()
     return tiers.tier_of_file(file) is not Tier.BASIC or None
+
+
+@hypothesis.settings(
+    derandomize=True, deadline=None, suppress_health_check=list(hypothesis.HealthCheck)
+)
+@hypothesis.given(hypothesis.strategies.none())
+def start_hypothesis(_value: None) -> None:
+    """Its first run asks the collector who refers to its generator, which misses frozen objects."""
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
