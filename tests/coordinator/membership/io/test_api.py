@@ -5,7 +5,19 @@ from typing import Any
 import pytest
 
 from coordinator.membership.io.schemas import Property
+from lab.polling import until
 from tests.coordinator.io.scripted import ScriptedAgent, check_shape, coordinator, form_three_nodes
+
+
+async def until_routes_are_known(bench):
+    """A node reports its routes a moment after it has joined."""
+
+    async def are_known():
+        nodes = await bench.get("/nodes")
+        return all(len(node["routes"]) == len(nodes) - 1 for node in nodes) or None
+
+    await until("the nodes did not report their routes", are_known)
+
 
 # ---- properties
 
@@ -133,6 +145,7 @@ async def test_invalid_node_or_network_request_is_refused_and_changes_nothing(
 ) -> None:
     async with coordinator() as bench:
         await form_three_nodes(bench)
+        await until_routes_are_known(bench)
         before = [await bench.get(at) for at in ("/nodes", "/networks", "/migration-networks")]
 
         got, reply = await bench.call(method, path, json=body)
