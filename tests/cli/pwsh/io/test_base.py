@@ -4,6 +4,7 @@ import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from tests.cli.fake_api import FakeApi, error, serving
+from tests.support.polling import wait_for
 from tests.support.pwsh import PowerShell, needs_pwsh
 
 pytestmark = needs_pwsh
@@ -233,9 +234,11 @@ def test_session_breaks_when_its_node_goes_away(ps, server):
     ps("$global:session = New-PSSession node1")
     server.respond("GET /installations", (200, []))
 
-    result = ps.run("Invoke-Command $session { Start-Sleep 200 }; $session.State")
+    result = ps.run("Invoke-Command $session { Start-Sleep 200 }")
 
-    assert result.output == ["Broken"]
+    # PowerShell sets the state on the transport's thread, which may be behind the failed command.
+    state = wait_for(lambda: ps.one("$session.State"), lambda state: state != "Opened")
+    assert state == "Broken"
     assert "node1" in result.errors[0]["message"]
     ps("$session | Remove-PSSession")
 
