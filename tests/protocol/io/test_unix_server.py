@@ -9,6 +9,12 @@ from protocol.io.unix_path import short_path
 from protocol.io.unix_server import start_unix_server
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _libuv_is_initialised():
+    """The first loop of a process opens a pipe for good, which would count as this test's leak."""
+    uvloop.new_event_loop().close()
+
+
 @pytest.mark.parametrize("new_loop", [asyncio.SelectorEventLoop, uvloop.new_event_loop])
 def test_server_on_a_long_path_closes_quietly_after_its_descriptor_is_reused(
     new_loop, tmp_path, caplog
