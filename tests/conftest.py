@@ -145,7 +145,10 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 )
 @hypothesis.given(hypothesis.strategies.none())
 def start_hypothesis(_value: None) -> None:
-    """Its first run asks the collector who refers to its generator, which misses frozen objects."""
+    """Make Hypothesis register its random generator before `gc.freeze`.
+
+    It checks the generator with `gc.get_referrers`, which skips frozen objects, and would warn.
+    """
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:

@@ -14,7 +14,7 @@ Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]
 async def start_unix_server(handle: Handler, path: Path, **options: Any) -> asyncio.Server:
     """As asyncio's function, for a path of any length. Closing the server leaves its file."""
     if sys.version_info >= (3, 13):
-        # Or the server would look its address up when it closes, long after that was valid.
+        # On close, asyncio would unlink the socket by its short path, which is invalid by then.
         options["cleanup_socket"] = False
     with short_path(path) as address:
         return await asyncio.start_unix_server(handle, address, **options)
