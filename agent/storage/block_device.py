@@ -25,5 +25,12 @@ class BlockDevice(Protocol):
     ) -> None:
         """Write `buffers` consecutively. With `fua` they are on stable storage on return."""
 
+    @property
+    def offloads_zeroing(self) -> bool:
+        """Whether `write_zeros` is believed to send no data."""
+
+    async def write_zeros(self, lba: int, blocks: int) -> None:
+        """Zero the blocks. They are on stable storage after the next `flush`."""
+
     async def flush(self) -> None:
         """Wait until all earlier writes are on stable storage."""

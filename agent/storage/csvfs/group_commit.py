@@ -1,4 +1,6 @@
-"""Group commit: many in-memory changes become one journal record and one flush."""
+"""Group commit: many in-memory changes become one journal record."""
+
+from dataclasses import replace
 
 from agent.storage.csvfs import checkpoint, journal_records
 from agent.storage.csvfs.allocation import FreeSpace
@@ -123,6 +125,23 @@ class Committer:
         if self.read_only_reason is not None:
             raise VolumeReadOnly(self.read_only_reason)
         self.superblock = with_epoch(self.superblock, epoch)
+        return self._write_superblocks(first)
+
+    def unmount(self) -> Transaction:
+        """Checkpoint all changes, and mark the volume as clean. No change may follow."""
+        if self.read_only_reason is not None:
+            return Transaction()
+        transaction = self.commit()
+        if self.journal.blocks_since_checkpoint:
+            transaction += Transaction(((self.checkpoint(),),))
+        self.superblock = replace(
+            self.superblock,
+            generation=self.superblock.generation + 1,
+            clean_at=self.journal.sequence,
+        )
+        return transaction + self._write_superblocks(first=0)
+
+    def _write_superblocks(self, first: int) -> Transaction:
         content = self.superblock.to_bytes()
         locations = (SUPERBLOCK_LOCATIONS[first], SUPERBLOCK_LOCATIONS[1 - first])
         return Transaction(tuple((Write(block, content),) for block in locations))

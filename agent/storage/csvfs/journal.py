@@ -24,6 +24,8 @@ _HEADER = struct.Struct(">4sI16sQQIII")
 HEADER_BYTES = _HEADER.size
 _CHECKSUM_AT = HEADER_BYTES - 4
 
+Blocks = bytes | bytearray
+
 
 @dataclass(frozen=True, slots=True)
 class Frame:
@@ -62,13 +64,24 @@ def encode_frame(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
     return content.ljust(frame.blocks * BLOCK_BYTES, b"\0")
 
 
-def declared_blocks(first_block: bytes) -> int:
+def checkpoint_interval(superblock: Superblock) -> int:
+    """Return after how many blocks of the ring a checkpoint is due."""
+    return max(1, superblock.journal_blocks // 4)
+
+
+def declared_sequence(uuid: bytes, first_block: Blocks) -> int:
+    """Return the number of the record that this block claims to begin, or 0 for another block."""
+    kind, _, frame_uuid, sequence, *_ = _HEADER.unpack_from(first_block)
+    return int(sequence) if (kind, frame_uuid) == (RECORD, uuid) else 0
+
+
+def declared_blocks(first_block: Blocks) -> int:
     """Return how many blocks a frame has by its header, which may be damaged or no header."""
     _, length, *_ = _HEADER.unpack_from(first_block)
     return blocks_for(HEADER_BYTES + length)
 
 
-def decode_frame(kind: bytes, uuid: bytes, area: bytes, at: int, wraps: bool) -> Frame | None:
+def decode_frame(kind: bytes, uuid: bytes, area: Blocks, at: int, wraps: bool) -> Frame | None:
     """Decode the frame at block `at` of `area`, or return None if there is no intact frame."""
     start = at * BLOCK_BYTES
     fields = area[start : start + HEADER_BYTES]
@@ -124,7 +137,7 @@ class Journal:
 
         The threshold ensures that the records since the older checkpoint always fit in the ring.
         """
-        return self.blocks_since_checkpoint >= max(1, self.ring_blocks // 4)
+        return self.blocks_since_checkpoint >= checkpoint_interval(self._superblock)
 
     def record(self, payload: bytes, epoch: int) -> tuple[Write, ...]:
         """Append a record and return its writes to both mirrors."""

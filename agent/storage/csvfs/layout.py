@@ -19,7 +19,7 @@ MIB_BLOCKS = (1 << 20) // BLOCK_BYTES
 DISK_BLOCKS_MIN = 16 * MIB_BLOCKS
 JOURNAL_BLOCKS_MIN = 4
 
-_FIELDS = struct.Struct(">8sII16s64sQIIQQ")
+_FIELDS = struct.Struct(">8sII16s64sQIIQQ?Q")
 _CHECKSUM = struct.Struct(">I")
 
 
@@ -39,6 +39,9 @@ class Superblock:
     epoch: int = 0
     generation: int = 0
     """Incremented on every superblock write. The copy with the higher generation wins."""
+
+    clean_at: int | None = None
+    """After a clean unmount, the sequence number of the last journal record."""
 
     @property
     def journals(self) -> tuple[int, int]:
@@ -70,6 +73,8 @@ class Superblock:
             self.slot_blocks,
             self.epoch,
             self.generation,
+            self.clean_at is not None,
+            self.clean_at or 0,
         )
         body = fields.ljust(BLOCK_BYTES - _CHECKSUM.size, b"\0")
         return body + _CHECKSUM.pack(crc32c(body))
@@ -110,7 +115,7 @@ def parse_superblock(block: bytes) -> Superblock | None:
             f"the volume has format version {version} with {block_bytes}-byte blocks; this "
             f"program supports version {VERSION} with {BLOCK_BYTES}-byte blocks"
         )
-    blocks, journal_blocks, slot_blocks, epoch, generation = numbers
+    blocks, journal_blocks, slot_blocks, epoch, generation, is_clean, clean_at = numbers
     return Superblock(
         uuid=uuid,
         label=label.rstrip(b"\0").decode(errors="replace"),
@@ -119,6 +124,7 @@ def parse_superblock(block: bytes) -> Superblock | None:
         slot_blocks=slot_blocks,
         epoch=epoch,
         generation=generation,
+        clean_at=clean_at if is_clean else None,
     )
 
 
@@ -172,4 +178,4 @@ def refuse_if_deposed(superblock: Superblock, epoch: int) -> None:
 
 
 def with_epoch(superblock: Superblock, epoch: int) -> Superblock:
-    return replace(superblock, epoch=epoch, generation=superblock.generation + 1)
+    return replace(superblock, epoch=epoch, generation=superblock.generation + 1, clean_at=None)

@@ -5,20 +5,24 @@ follows it, the owner crashed while writing it and never acknowledged it. If an 
 follows, acknowledged changes are lost and the volume becomes read-only.
 """
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from agent.storage.csvfs import checkpoint, journal_records, layout
 from agent.storage.csvfs.consistency import check_metadata
 from agent.storage.csvfs.directory import Metadata
-from agent.storage.csvfs.extents import BLOCK_BYTES
+from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.group_commit import Committer
 from agent.storage.csvfs.journal import (
     RECORD,
     SLOT,
+    Blocks,
     Frame,
     Journal,
+    checkpoint_interval,
     declared_blocks,
+    declared_sequence,
     decode_frame,
     encode_frame,
 )
@@ -52,11 +56,11 @@ class Replay:
     damage: str | None = None
 
 
-def mount(head: bytes, area: bytes, epoch: int, blocks: int) -> MountResult:
+def mount(head: bytes, area: Blocks, epoch: int, blocks: int) -> MountResult:
     """Mount a volume at `epoch`.
 
     `head` is the disk's first `HEAD_BLOCKS` blocks, and `area` is the content of the
-    `superblock.metadata` extent. Of each slot, only its `checkpoint_blocks` matter.
+    `superblock.metadata` extent. Only what `metadata_reads` names matters.
     """
     superblock = read_superblock(head, blocks)
     refuse_if_deposed(superblock, epoch)
@@ -109,7 +113,7 @@ def _build_repairs(
     return transaction, tuple(repairs)
 
 
-def replay_journal(superblock: Superblock, area: bytes) -> Replay:
+def replay_journal(superblock: Superblock, area: Blocks) -> Replay:
     """Load the newest checkpoint and replay the journal. Raises `Damaged` if none is intact."""
     expected = superblock.metadata.blocks * BLOCK_BYTES
     if len(area) < expected:
@@ -130,25 +134,73 @@ def replay_journal(superblock: Superblock, area: bytes) -> Replay:
     return replay
 
 
-def checkpoint_blocks(superblock: Superblock, first_block: bytes) -> int:
-    """Return how many blocks of the slot that begins with `first_block` a mount looks at."""
-    return min(declared_blocks(first_block), superblock.slot_blocks)
+def metadata_reads(superblock: Superblock, area: Blocks) -> Iterator[list[Extent]]:
+    """Yield what a mount must read. The caller puts each list's blocks into `area` at once.
+
+    See rules 7 and 8 of crash consistency in `docs/internals/csv.md`.
+    """
+    yield [Extent(slot, 1) for slot in superblock.slots]
+    yield [
+        Extent(slot + 1, _checkpoint_blocks(superblock, area, slot) - 1)
+        for slot in superblock.slots
+    ]
+    first, second = (_read_checkpoint(superblock, area, index) for index in (0, 1))
+    if first is None or second is None:
+        yield _ring_extents(superblock, 0, superblock.journal_blocks)
+        return
+    newest = max(first, second, key=lambda frame: frame.sequence)
+    blocks = 1 if superblock.clean_at == newest.sequence else checkpoint_interval(superblock)
+    yield _ring_extents(superblock, newest.position, blocks)
+    if _may_continue(superblock, area, newest, blocks):
+        rest = superblock.journal_blocks - blocks
+        yield _ring_extents(superblock, newest.position + blocks, rest)
 
 
-def _read_checkpoint(superblock: Superblock, area: bytes, index: int) -> Frame | None:
+def _ring_extents(superblock: Superblock, position: int, blocks: int) -> list[Extent]:
+    """Return a part of the ring in both mirrors. Some extents may be empty."""
+    position %= superblock.journal_blocks
+    before_end = min(blocks, superblock.journal_blocks - position)
+    extents = []
+    for start in superblock.journals:
+        extents += [Extent(start + position, before_end), Extent(start, blocks - before_end)]
+    return extents
+
+
+def _may_continue(superblock: Superblock, area: Blocks, newest: Frame, blocks: int) -> bool:
+    """Return whether a record after the checkpoint `newest` reaches the end of the next blocks."""
+    for start in superblock.journals:
+        for distance in range(blocks):
+            block = _block(area, start + (newest.position + distance) % superblock.journal_blocks)
+            is_newer = declared_sequence(superblock.uuid, block) > newest.sequence
+            if is_newer and distance + declared_blocks(block) >= blocks:
+                return True
+    return False
+
+
+def _block(area: Blocks, disk_block: int) -> Blocks:
+    start = (disk_block - HEAD_BLOCKS) * BLOCK_BYTES
+    return area[start : start + BLOCK_BYTES]
+
+
+def _checkpoint_blocks(superblock: Superblock, area: Blocks, slot: int) -> int:
+    """Return how many blocks of the slot that begins at the disk's block `slot` are in use."""
+    return min(declared_blocks(_block(area, slot)), superblock.slot_blocks)
+
+
+def _read_checkpoint(superblock: Superblock, area: Blocks, index: int) -> Frame | None:
     start = (superblock.slots[index] - HEAD_BLOCKS) * BLOCK_BYTES
-    blocks = checkpoint_blocks(superblock, area[start : start + BLOCK_BYTES])
+    blocks = _checkpoint_blocks(superblock, area, superblock.slots[index])
     slot = area[start : start + blocks * BLOCK_BYTES]
     return decode_frame(SLOT, superblock.uuid, slot, 0, wraps=False)
 
 
-def _journal_mirrors(superblock: Superblock, area: bytes) -> list[bytes]:
+def _journal_mirrors(superblock: Superblock, area: Blocks) -> list[Blocks]:
     size = superblock.journal_blocks * BLOCK_BYTES
     starts = [(start - HEAD_BLOCKS) * BLOCK_BYTES for start in superblock.journals]
     return [area[start : start + size] for start in starts]
 
 
-def _apply_records(replay: Replay, mirrors: list[bytes]) -> None:
+def _apply_records(replay: Replay, mirrors: list[Blocks]) -> None:
     """Apply records in order until the chain ends."""
     journal, uuid = replay.journal, replay.superblock.uuid
     last: tuple[Write, ...] = ()
@@ -190,7 +242,7 @@ def _apply_records(replay: Replay, mirrors: list[bytes]) -> None:
         )
 
 
-def _highest_sequence(replay: Replay, mirrors: list[bytes]) -> int | None:
+def _highest_sequence(replay: Replay, mirrors: list[Blocks]) -> int | None:
     """Return the highest sequence number of any intact record in the ring."""
     out = None
     for ring in mirrors:

@@ -332,7 +332,7 @@ class StorageDriver:
         owner_driver, reason = self._owned_disks.get(disk), "This node does not own the disk."
         if owner_driver is not None and await owner_driver.wait_owned():
             try:
-                await format_disk(owner_driver.lun, label, epoch, action.force)
+                await format_disk(owner_driver.device, label, epoch, action.force)
                 reason = ""
             except VolumeError as error:
                 reason = error.message

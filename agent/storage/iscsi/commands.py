@@ -14,6 +14,7 @@ from protocol.scsi.commands import (
     ReportLuns,
     SynchronizeCache,
     TestUnitReady,
+    WriteSame,
 )
 from protocol.scsi.errors import BadResponse
 from protocol.scsi.inquiry import DESIGNATORS, LIMITS, BlockLimits, Designators, StandardInquiry
@@ -46,6 +47,11 @@ def read_cdb(lba: int, blocks: int) -> bytes:
 def write_cdb(lba: int, blocks: int, fua: bool) -> bytes:
     """Build a WRITE (16) CDB."""
     return _TRANSFER.pack(_WRITE16, _FUA if fua else 0, lba, blocks, 0, 0)
+
+
+def write_same_cdb(lba: int, blocks: int) -> bytes:
+    """Build a WRITE SAME (16) CDB. Without UNMAP, a thin LUN allocates the blocks."""
+    return cdb(WriteSame(lba, blocks))
 
 
 def register(present: int, key: int, persists: bool) -> tuple[bytes, bytes]:
@@ -101,6 +107,8 @@ class Unit:
     transfer_blocks_max: int = 0
     """The maximum transfer length in blocks; 0 means no limit."""
 
+    write_same_blocks_max: int = 0
+
 
 def is_disk(inquiry: bytes) -> bool:
     """Return whether the INQUIRY data describes a disk. LUN 0 is often a controller."""
@@ -112,9 +120,13 @@ def parse_unit(inquiry: bytes, ids: bytes, limits: bytes, capacity: bytes) -> Un
     try:
         identity = StandardInquiry.read(inquiry)
         naa = Designators.read(ids).naa
-        transfer_max = BlockLimits.read(limits).transfer_max if limits else 0
+        block_limits = BlockLimits.read(limits) if limits else BlockLimits()
         return Unit(
-            naa, f"{identity.vendor} {identity.product}", Capacity.read16(capacity), transfer_max
+            naa=naa,
+            product=f"{identity.vendor} {identity.product}",
+            capacity=Capacity.read16(capacity),
+            transfer_blocks_max=block_limits.transfer_max,
+            write_same_blocks_max=block_limits.write_same_max,
         )
     except BadResponse as error:
         raise MediumError(error.message) from None

@@ -133,7 +133,7 @@ class Paths:
         return paths[self._round_robin % len(paths)]
 
     def for_write(self, eligible: Container[int]) -> int | None:
-        """Pick the first eligible path. Using one path keeps a stream of writes in order."""
+        """Pick the first eligible path. The failure of another then leaves no write in doubt."""
         for path, state in enumerate(self.states):
             if isinstance(state, Up) and path in eligible:
                 return path

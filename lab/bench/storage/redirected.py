@@ -18,8 +18,8 @@ import uvloop
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client import Phase
+from agent.storage.csv.io.blocks import capacity_blocks, read_blocks, write_transaction
 from agent.storage.csv.io.client import ClientDriver
-from agent.storage.csv.io.mount import capacity_blocks, read_blocks, write_transaction
 from agent.storage.csv.io.owner_link import RemoteLink
 from agent.storage.csv.io.ownership import OwnerDriver
 from agent.storage.csv.io.server import VolumeServer

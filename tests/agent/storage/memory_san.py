@@ -37,6 +37,7 @@ class MemoryLun:
         self.there = there
         self.product = "MEMORY"
         self.block_bytes = BLOCK_BYTES
+        self.offloads_zeroing = True
         self.paths = 1
         self.paths_up = 1
         self.registrations = 0
@@ -129,6 +130,9 @@ class MemoryLun:
         first = self._byte(lba, len(content))
         self.there.content[first : first + len(content)] = content
         self.there.accepted.append((key, lba, len(content)))
+
+    async def write_zeros(self, lba: int, blocks: int) -> None:
+        await self.write(lba, [bytes(blocks * BLOCK_BYTES)])
 
     def _byte(self, lba: int, length: int) -> int:
         if length % BLOCK_BYTES or lba * BLOCK_BYTES + length > len(self.there.content):

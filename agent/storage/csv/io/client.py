@@ -15,9 +15,10 @@ from typing import Any
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
 from agent.storage.csv.client_events import ClientAction, ClientEvent, Placement
+from agent.storage.csv.io.blocks import read_runs, write_runs
 from agent.storage.csv.io.framing import Buffers
 from agent.storage.csv.io.in_flight import InFlightTracker
-from agent.storage.csv.io.mount import NO_SPACE_RETRY_S, read_runs, write_runs
+from agent.storage.csv.io.mount import NO_SPACE_RETRY_S
 from agent.storage.csv.io.owner_link import NO_DATA, OwnerLink
 from agent.storage.csv.io.service import extents_from_reply
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED

@@ -7,115 +7,39 @@ for a guest's I/O fail with `NoSpace`, so that it is paused, and the others wait
 """
 
 import asyncio
+import contextlib
 from collections import Counter
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine
+from itertools import takewhile
 from typing import Any, TypeVar
 
 from agent.storage.block_device import BlockDevice
+from agent.storage.csv.io.blocks import (
+    Buffers,
+    capacity_blocks,
+    read_blocks,
+    read_metadata,
+    read_runs,
+    write_runs,
+    write_transaction,
+)
+from agent.storage.csv.preallocation import Preallocator
 from agent.storage.csvfs.extents import BLOCK_BYTES, Run, blocks_for, map_range
 from agent.storage.csvfs.filesystem import FileInfo, Filesystem
-from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock, read_superblock
-from agent.storage.csvfs.recovery import checkpoint_blocks, mount
-from agent.storage.csvfs.transaction import Transaction, Write
-from agent.storage.errors import BadRange, Conflict, DiskError, NoSpace, PathLost
+from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
+from agent.storage.csvfs.recovery import mount
+from agent.storage.errors import Conflict, DiskError, NoSpace, PathLost
 from protocol.names import Epoch
 
 T = TypeVar("T")
-Buffers = Sequence[bytes | memoryview]
 
-ZERO_BYTES = 1024 * 1024
-ZEROS = bytes(ZERO_BYTES)
-ZERO_CONCURRENCY = 4
 NO_SPACE_RETRY_S = 0.2
 
 
-async def read_blocks(device: BlockDevice, block: int, blocks: int) -> bytes:
-    """Read file system blocks, which may be larger than the disk's blocks."""
-    content = bytearray(blocks * BLOCK_BYTES)
-    view, done = memoryview(content), 0
-    first = block * BLOCK_BYTES // device.block_bytes
-    while done < len(content):
-        piece = view[done : done + ZERO_BYTES]
-        await device.read_into(first + done // device.block_bytes, piece)
-        done += len(piece)
-    return bytes(content)
-
-
-async def _read_metadata(device: BlockDevice, superblock: Superblock) -> bytes:
-    """Read the metadata area. The unused rest of each slot, often most of it, is left as zeros."""
-    parts = [await read_blocks(device, superblock.journals[0], 2 * superblock.journal_blocks)]
-    for start in superblock.slots:
-        first = await read_blocks(device, start, 1)
-        used = checkpoint_blocks(superblock, first)
-        rest = await read_blocks(device, start + 1, used - 1)
-        parts += [first, rest, bytes((superblock.slot_blocks - used) * BLOCK_BYTES)]
-    return b"".join(parts)
-
-
-def capacity_blocks(device: BlockDevice) -> int:
-    return device.blocks * device.block_bytes // BLOCK_BYTES
-
-
-async def write_transaction(device: BlockDevice, transaction: Transaction) -> None:
-    """Write a transaction stage by stage, flushing after each."""
-    for stage in transaction.stages:
-        for part in stage:
-            if isinstance(part, Write):
-                await device.write(_lba(device, part.block * BLOCK_BYTES), [part.content])
-            else:
-                await _zero(device, part.extent.start, part.extent.blocks)
-        await device.flush()
-
-
-async def _zero(device: BlockDevice, block: int, blocks: int) -> None:
-    pieces = iter(range(block * BLOCK_BYTES, (block + blocks) * BLOCK_BYTES, ZERO_BYTES))
-    end = (block + blocks) * BLOCK_BYTES
-
-    async def work() -> None:
-        for at in pieces:
-            zeros = memoryview(ZEROS)[: min(ZERO_BYTES, end - at)]
-            await device.write(_lba(device, at), [zeros])
-
-    # Wait for all writes to end before returning or raising.
-    for error in await asyncio.gather(
-        *(work() for _ in range(ZERO_CONCURRENCY)), return_exceptions=True
-    ):
-        if error is not None:
-            raise error
-
-
-def _lba(device: BlockDevice, disk_offset: int) -> int:
-    lba, rest = divmod(disk_offset, device.block_bytes)
-    if rest:
-        raise BadRange(
-            f"offset {disk_offset} is not aligned to the disk's {device.block_bytes}-byte blocks"
-        )
-    return lba
-
-
-async def read_runs(device: BlockDevice, disk_runs: Sequence[Run], target: memoryview) -> None:
-    """Read the runs into `target`. Unwritten runs read as zeros, whatever is on the disk."""
-    at = 0
-    for run in disk_runs:
-        piece = target[at : at + run.length_bytes]
-        if run.written:
-            await device.read_into(_lba(device, run.disk_offset), piece)
-        else:
-            piece[:] = bytes(len(piece))
-        at += run.length_bytes
-
-
-async def write_runs(
-    device: BlockDevice, disk_runs: Sequence[Run], buffers: Buffers, durable: bool
-) -> None:
-    if len(disk_runs) == 1:
-        await device.write(_lba(device, disk_runs[0].disk_offset), buffers, fua=durable)
-        return
-    joined, at = memoryview(b"".join(buffers)), 0
-    for run in disk_runs:
-        piece = joined[at : at + run.length_bytes]
-        await device.write(_lba(device, run.disk_offset), [piece], fua=durable)
-        at += run.length_bytes
+def _through_first_unwritten(file: FileInfo, offset: int, length: int) -> int:
+    """Return the length of the range up to and including its first unwritten byte."""
+    written = takewhile(lambda run: run.written, map_range(file.extents, offset, length))
+    return min(length, sum(run.length_bytes for run in written) + 1)
 
 
 def _convert(filesystem: Filesystem, grant: int, offset: int, length: int) -> FileInfo:
@@ -137,6 +61,7 @@ class Mount:
         self._converting = Counter[int]()
         """Pending conversions per file: blocks marked written whose zeros are not yet durable."""
 
+        self._preallocators: dict[int, Preallocator] = {}
         self._next_commit: asyncio.Future[None] | None = None
         self._writer: asyncio.Task[None] | None = None
         self._no_space: asyncio.Future[str] = asyncio.get_running_loop().create_future()
@@ -149,8 +74,10 @@ class Mount:
         """Replay the journal and write the epoch. Return the mount and the repairs made."""
         blocks = capacity_blocks(device)
         head = await read_blocks(device, 0, HEAD_BLOCKS)
-        area = await _read_metadata(device, read_superblock(head, blocks))
+        area = await read_metadata(device, read_superblock(head, blocks))
         mounted = mount(head, area, int(epoch), blocks)
+        if mounted.transaction:
+            await device.flush()  # the checkpoint may have been read from the disk's cache
         await write_transaction(device, mounted.transaction)
         return cls(device, mounted.filesystem, on_fault), mounted.repairs
 
@@ -221,6 +148,7 @@ class Mount:
         self._is_abandoned = True
 
     def _fail(self, reason: str, *waiting: asyncio.Future[None]) -> None:
+        self.abandon()
         has_ended, self._end_reason = bool(self._end_reason), self._end_reason or reason
         for future in (*waiting, *([self._next_commit] if self._next_commit else [])):
             future.set_exception(PathLost(f"The volume is no longer mounted: {reason}"))
@@ -233,8 +161,12 @@ class Mount:
         """Convert unwritten blocks, and return the file's committed state.
 
         The result omits later conversions by other clients, whose zeros may still be in flight.
+        If the zeros must cross the link, only the first MiB is converted: ask again for the rest.
         """
-        file = int(self.filesystem.file_info(grant).file)
+        info = self.filesystem.file_info(grant)
+        if not self.device.offloads_zeroing:
+            length = _through_first_unwritten(info, offset, length)
+        file = int(info.file)
         self._converting[file] += 1
         try:
             return await self.change(lambda fs: _convert(fs, grant, offset, length), True)
@@ -276,12 +208,23 @@ class Mount:
         length = sum(len(buffer) for buffer in buffers)
         await self._wait_for_conversions(grant)
         disk_runs = self._runs(grant, offset, length)
-        if not all(run.written for run in disk_runs):
-            inside = min(length, self.filesystem.file_info(grant).size_bytes - offset)
-            disk_runs = map_range(
-                (await self.convert(grant, offset, inside)).extents, offset, length
-            )
+        while not all(run.written for run in disk_runs):
+            converted = await self._convert_ahead(grant, offset, length)
+            disk_runs = map_range(converted.extents, offset, length)
         await self._io(write_runs(self.device, disk_runs, buffers, durable))
+
+    async def _convert_ahead(self, grant: int, offset: int, length: int) -> FileInfo:
+        """Convert for a redirected write as much as a direct writer would ask for."""
+        if grant not in self._preallocators:
+            for closed in self._preallocators.keys() - self.filesystem.metadata.grants.keys():
+                del self._preallocators[closed]
+            self._preallocators[grant] = Preallocator()
+        preallocator = self._preallocators[grant]
+        low, high = preallocator.start(offset, length, self.filesystem.file_info(grant).size_bytes)
+        try:
+            return await self.convert(grant, low, high - low)
+        finally:
+            preallocator.finish((low, high))
 
     async def flush(self) -> None:
         self._check_mounted()
@@ -302,3 +245,9 @@ class Mount:
         if self._writer is not None and not self._writer.done():
             await asyncio.wait({self._writer})
         self._end_reason = self._end_reason or "it was unmounted"
+
+    async def mark_clean(self) -> None:
+        """After `close`, spare the next owner the journal. Raises `DiskError`."""
+        if not self._is_abandoned:
+            with contextlib.suppress(NoSpace):  # the next owner then reads the journal
+                await write_transaction(self.device, self.filesystem.committer.unmount())

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from agent.storage.csv import owner_events
 from agent.storage.csv.io.mount import Mount
+from agent.storage.csv.io.owned_device import OwnedDevice
 from agent.storage.csv.io.service import Reply, VolumeService
 from agent.storage.csv.owner import NOT_OWNER, OwnerPhase, VolumeOwner, keys_to_fence
 from agent.storage.csv.owner_events import OwnerAction, OwnerEvent
@@ -19,7 +20,7 @@ from protocol.messages import VolumeRequest
 from protocol.names import ClusterId, Incarnation, VolumeName
 
 QUIESCE_TIMEOUT_S = 10.0
-"""A planned release that takes longer than this becomes an unclean one."""
+"""A planned release in which no request ends for this long becomes an unclean one."""
 
 FENCE_ROUNDS = 2
 """A key may be registered again while the first ones are being removed."""
@@ -50,6 +51,7 @@ class OwnerDriver:
         self.owner = owner
         self.me = owner.me
         self.lun = lun
+        self.device = OwnedDevice(lun, owner)
         self.service: VolumeService | None = None
         self._has_lease = has_lease
         self._on_report = on_report
@@ -147,7 +149,7 @@ class OwnerDriver:
         self.feed(event)
 
     async def _mount(self) -> OwnerEvent:
-        mount, _ = await Mount.open(self.lun, self.owner.epoch, self._on_mount_fault)
+        mount, _ = await Mount.open(self.device, self.owner.epoch, self._on_mount_fault)
         self.service = VolumeService(self.owner, mount, self._has_lease, self._on_usage_changed)
         return owner_events.Mounted(tuple(str(holder) for holder in mount.filesystem.holders()))
 
@@ -158,12 +160,16 @@ class OwnerDriver:
         service = self.service
         if service is None:
             return
-        async with asyncio.timeout(QUIESCE_TIMEOUT_S):
-            while service.in_flight:
-                service.idle.clear()
-                await service.idle.wait()
-            await service.mount.flush()
-            await service.mount.close()
+        while waiting := service.in_flight:
+            service.idle.clear()
+            try:
+                await asyncio.wait_for(service.idle.wait(), QUIESCE_TIMEOUT_S)
+            except TimeoutError:
+                if service.in_flight >= waiting:
+                    raise
+        await asyncio.wait_for(service.mount.flush(), QUIESCE_TIMEOUT_S)
+        await asyncio.wait_for(service.mount.close(), QUIESCE_TIMEOUT_S)
+        await service.mount.mark_clean()
         self.service = None
 
     async def _revoke_grants(self, mount: Mount, holder: str) -> None:

@@ -3,10 +3,11 @@
 import uuid
 
 from agent.storage.block_device import BlockDevice
-from agent.storage.csv.io.mount import capacity_blocks, read_blocks, write_transaction
+from agent.storage.csv.io.blocks import capacity_blocks, read_blocks, write_transaction
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.csvfs.mkfs import format_volume
 from agent.storage.errors import DiskError, ForeignContent, NotMountable
+from agent.storage.io.concurrency import complete_all
 from agent.storage.iscsi.content import Content, check_geometry, classify_content
 from protocol.disks import DiskContent, is_later_label
 from protocol.names import Epoch
@@ -18,8 +19,9 @@ async def probe_content(device: BlockDevice) -> Content:
     if geometry_error := check_geometry(device.block_bytes, blocks):
         return Content(DiskContent.FOREIGN, reason=geometry_error)
     try:
-        head = await read_blocks(device, 0, HEAD_BLOCKS)
-        tail = await read_blocks(device, blocks - 1, 1)
+        head, tail = await complete_all(
+            [read_blocks(device, 0, HEAD_BLOCKS), read_blocks(device, blocks - 1, 1)]
+        )
     except DiskError as error:
         return Content(reason=error.message)
     return classify_content(head, tail, blocks)

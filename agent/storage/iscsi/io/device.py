@@ -4,7 +4,8 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from agent.storage.errors import Conflict, DiskError, MediumError, OutOfRange, PathLost
+from agent.storage.errors import Conflict, DiskError, MediumError, NoSpace, OutOfRange, PathLost
+from agent.storage.io.concurrency import complete_all
 from agent.storage.iscsi import commands
 from agent.storage.iscsi.io.connection import Connection
 from agent.storage.iscsi.registration import PathRegistration, Registration, Step
@@ -31,6 +32,9 @@ BUSY_BACKOFF_FIRST_S, BUSY_BACKOFF_MAX_S = 0.01, 0.5
 TRANSFER_BYTES_MAX = 4 << 20
 """Longer transfers are split into several commands. The commands of a read run concurrently."""
 
+ZERO_PIECE_BYTES = 256 << 10
+"""The zeros in flight to a target without WRITE SAME. Guests' requests wait behind them."""
+
 
 class Unanswered(Exception):
     """The session ended before the command completed."""
@@ -53,6 +57,12 @@ class IscsiLun:
         self._transfer_blocks_max = TRANSFER_BYTES_MAX // self.block_bytes
         if unit.transfer_blocks_max:
             self._transfer_blocks_max = min(self._transfer_blocks_max, unit.transfer_blocks_max)
+        self._write_same_blocks_max = TRANSFER_BYTES_MAX // self.block_bytes
+        if unit.write_same_blocks_max:
+            self._write_same_blocks_max = min(
+                self._write_same_blocks_max, unit.write_same_blocks_max
+            )
+        self.offloads_zeroing = True
         self._lun_fields: dict[int, int] = {}
         """The encoded LUN field for each path on which the disk was discovered."""
 
@@ -121,13 +131,10 @@ class IscsiLun:
             await self._read(lba, blocks, view)
             return
         size = self.block_bytes
-        parts = [
+        await complete_all(
             self._read(lba + at, count, view[at * size : (at + count) * size])
-            for at, count in self._split_transfer(blocks)
-        ]
-        for result in await asyncio.gather(*parts, return_exceptions=True):
-            if result is not None:  # all parts have ended, so nothing writes to the buffer now
-                raise result
+            for at, count in _split(blocks, self._transfer_blocks_max)
+        )
 
     async def write(
         self, lba: int, buffers: Sequence[bytes | memoryview], fua: bool = False
@@ -139,9 +146,33 @@ class IscsiLun:
             return
         size = self.block_bytes
         whole = Task(0, b"", EMPTY_BUFFER, write_buffers)
-        for at, count in self._split_transfer(blocks):
+        for at, count in _split(blocks, self._transfer_blocks_max):
             segments = whole.segments(at * size, count * size, count * size)
             await self._write(lba + at, count, tuple(piece for _, piece in segments), fua)
+
+    async def write_zeros(self, lba: int, blocks: int) -> None:
+        self._check_range(lba, blocks * self.block_bytes)
+        stop_count = self._stop_count
+
+        async def write_same(at: int, count: int) -> None:
+            self._check_same_key(stop_count)
+            zeros = memoryview(bytes(self.block_bytes))
+            cdb = commands.write_same_cdb(lba + at, count)
+            await self._transfer(cdb, EMPTY_BUFFER, (zeros,), writes=True)
+
+        if self.offloads_zeroing:
+            try:
+                parts = _split(blocks, self._write_same_blocks_max)
+                await complete_all(write_same(at, count) for at, count in parts)
+                return
+            except NoSpace:
+                raise
+            except MediumError:
+                pass  # targets refuse it with various codes; a bad disk fails the writes too
+        for at, count in _split(blocks, ZERO_PIECE_BYTES // self.block_bytes):
+            self._check_same_key(stop_count)
+            await self.write(lba + at, [bytes(count * self.block_bytes)])
+        self.offloads_zeroing = False
 
     async def flush(self) -> None:
         await self._transfer(commands.SYNCHRONIZE, EMPTY_BUFFER, (), writes=True)
@@ -165,18 +196,13 @@ class IscsiLun:
             )
         return blocks
 
-    def _split_transfer(self, blocks: int) -> list[tuple[int, int]]:
-        limit = self._transfer_blocks_max
-        return [(at, min(limit, blocks - at)) for at in range(0, blocks, limit)]
-
     async def _transfer(
         self, cdb: bytes, target: memoryview, write_buffers: tuple[memoryview, ...], writes: bool
     ) -> None:
         """Run a data command, retrying on any usable path until its outcome is known."""
         stop_count = self._stop_count
         for attempt in range(ATTEMPTS_MAX):
-            if stop_count != self._stop_count:
-                raise PathLost("the key was given up while the command was in flight")
+            self._check_same_key(stop_count)
             path = self._choose_path(writes)
             if path is None:
                 path = await self._pool.wait_for_path(
@@ -206,6 +232,10 @@ class IscsiLun:
                     min(BUSY_BACKOFF_MAX_S, BUSY_BACKOFF_FIRST_S * 2 ** min(attempt, 8))
                 )
         raise PathLost(f"a command did not succeed in {ATTEMPTS_MAX} attempts")
+
+    def _check_same_key(self, stop_count: int) -> None:
+        if stop_count != self._stop_count:
+            raise PathLost("the key was given up while the command was in flight")
 
     def _raise_unless_retryable(self, result: Completion) -> None:
         if result.verdict is Verdict.PREEMPTED:
@@ -420,6 +450,11 @@ class IscsiLun:
         if registration.lose(reason):
             self.reason = reason
             self._pool.notify_conflict(self.disk, key, reason)
+
+
+def _split(blocks: int, limit: int) -> list[tuple[int, int]]:
+    """Return the offsets and lengths of parts with at most `limit` blocks."""
+    return [(at, min(limit, blocks - at)) for at in range(0, blocks, limit)]
 
 
 def _key_from_int(number: int) -> RegistrationKey:

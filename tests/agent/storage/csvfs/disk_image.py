@@ -9,7 +9,7 @@ from agent.storage.csvfs import fsck, mkfs
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock, read_superblock
-from agent.storage.csvfs.recovery import MountResult, mount
+from agent.storage.csvfs.recovery import MountResult, metadata_reads, mount
 from agent.storage.csvfs.transaction import Transaction, Write, Zero
 
 BLOCKS = 140
@@ -51,8 +51,14 @@ def parts(image: Image) -> tuple[bytes, bytes, int]:
 
 
 def mounted(image: Image, epoch: int) -> MountResult:
-    """Mount without applying the mount's transaction."""
-    head, area, blocks = parts(image)
+    """Mount from what an owner reads, without applying the mount's transaction."""
+    head, whole, blocks = parts(image)
+    area = bytearray(len(whole))
+    for extents in metadata_reads(read_superblock(head, blocks), area):
+        for extent in extents:
+            start = (extent.start - HEAD_BLOCKS) * BLOCK_BYTES
+            part = slice(start, start + extent.blocks * BLOCK_BYTES)
+            area[part] = whole[part]
     return mount(head, area, epoch, blocks)
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.storage.csv.io.mount import Mount, capacity_blocks, write_transaction
+from agent.storage.csv.io.blocks import capacity_blocks, write_transaction
+from agent.storage.csv.io.mount import Mount
 from agent.storage.csv.io.service import VolumeService, extents_from_reply
 from agent.storage.csv.owner import VolumeOwner
 from agent.storage.csvfs.extents import BLOCK_BYTES, map_range

@@ -2,7 +2,8 @@
 
 import pytest
 
-from agent.storage.csv.io.mount import Mount, capacity_blocks, write_transaction
+from agent.storage.csv.io.blocks import capacity_blocks, write_transaction
+from agent.storage.csv.io.mount import Mount
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.csvfs.mkfs import format_volume
