@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client_events import Address, ClientEvent, Placement
+from agent.storage.csv.failback import PROBE_INTERVAL_S, Failback
 from agent.storage.csv.io.framing import Buffers, FrameProtocol
 from agent.storage.csv.io.ownership import OwnerDriver
 from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SILENCE_TIMEOUT_S, SilenceDetector
@@ -21,6 +22,11 @@ from protocol.names import ClusterId, Incarnation
 
 CONNECT_TIMEOUT_S = 1.0
 RETRY_INTERVAL_S = 0.2
+RETRY_FIRST_S = 0.01
+"""A new owner refuses connections while it mounts, which often takes little longer than this."""
+
+NO_DISK = DiskId("")
+"""A probe attaches to this. The refusal shows that the network works, and ends no connection."""
 
 OWNER = "the volume's owner"
 NO_DATA = memoryview(b"")
@@ -42,6 +48,10 @@ class OwnerLink(Protocol):
         """Drop the connection because the owner denied a request, and reconnect."""
 
 
+class _AttachRefused(PeerUnreachable):
+    """The node has answered, but does not serve the disk."""
+
+
 @dataclass(slots=True)
 class _PendingRequest:
     reply: asyncio.Future[VolumeAnswer]
@@ -61,7 +71,8 @@ class RemoteLink:
     """A link to an owner on another node.
 
     When a connection fails or goes silent, the next network is tried at once. The owner is
-    reported lost only after all networks have failed.
+    reported lost only after all networks have failed. The link returns to a better network once
+    that works again.
     """
 
     def __init__(
@@ -82,26 +93,27 @@ class RemoteLink:
         self._is_connected = False
         self._reason = "this node shares no network with the owner"
         self._should_back_off = False
+        self._failback = Failback()
         self.address: Address | None = None
         """The addresses of the current connection."""
 
     async def run(self) -> None:
         first = 0
+        retry_s = RETRY_FIRST_S
         try:
             while True:
                 connected = await self._connect(first)
                 if connected is None:
                     self._report_lost(self._reason)
-                    await asyncio.sleep(RETRY_INTERVAL_S)
+                    await asyncio.sleep(retry_s)
+                    retry_s = min(retry_s + RETRY_FIRST_S, RETRY_INTERVAL_S)
                     continue
-                first, connection = connected
-                await self._run_connection(connection)
-                first += 1  # this network has just failed, so start with the next
+                first = await self._run_connection(*connected)
                 if self._should_back_off:
                     self._should_back_off = False
                     await asyncio.sleep(RETRY_INTERVAL_S)
         finally:
-            self._up.clear()
+            self._up.set()  # waiting requests fail at once, and their callers use the next link
             if self._connection is not None:
                 self._connection.protocol.abort("the link is no longer needed")
 
@@ -109,10 +121,10 @@ class RemoteLink:
         addresses = self._placement.addresses
         for step in range(len(addresses)):
             number = (first + step) % len(addresses)
-            local, host, port = addresses[number]
+            _, host, port = addresses[number]
             try:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
-                    connection = await self._attach(local, host, port, timeout)
+                    connection = await self._attach(addresses[number], self._hello, timeout)
             except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
                 self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
                 continue
@@ -121,22 +133,29 @@ class RemoteLink:
         return None
 
     async def _attach(
-        self, local: str, host: str, port: int, timeout: asyncio.Timeout
+        self, address: Address, hello: messages.Attach, timeout: asyncio.Timeout
     ) -> _Connection:
+        local, host, port = address
         loop = asyncio.get_running_loop()
         lost: asyncio.Future[str] = loop.create_future()
-        attached: asyncio.Future[str] = loop.create_future()
+        attached: asyncio.Future[PeerUnreachable | None] = loop.create_future()
         pending: dict[int, _PendingRequest] = {}
+
+        def restart_timeout() -> None:
+            if not timeout.expired():
+                timeout.reschedule(loop.time() + CONNECT_TIMEOUT_S)
 
         def on_message(message: VolumeMessage, payload: memoryview | None) -> None:
             match message:
                 case messages.Attached() if not attached.done():
-                    attached.set_result("")
+                    attached.set_result(None)
+                case messages.Done() if not attached.done():
+                    restart_timeout()  # the owner is finishing the last connection's requests
                 case messages.Failed(0, _, reason):
                     if attached.done():
                         frames.abort(reason)
                     else:
-                        attached.set_result(reason)
+                        attached.set_result(_AttachRefused(reason))
                 case (
                     messages.FileOpened()
                     | messages.FolderListed()
@@ -159,7 +178,7 @@ class RemoteLink:
             if not lost.done():
                 lost.set_result(reason)
             if not attached.done():
-                attached.set_result(reason)
+                attached.set_result(PeerUnreachable(reason))
             for entry in pending.values():
                 if not entry.reply.done():
                     entry.reply.set_exception(
@@ -179,30 +198,64 @@ class RemoteLink:
         )
         await loop.create_connection(lambda: frames, host, port, local_addr=(local, 0))
         try:
+            restart_timeout()
             if has_secret:
                 channel = await frames.channel()
                 frames.start(await self._auth.initiate(Service.VOLUME, channel, OWNER))
-                # The network works, so the additional round trip must not count against it.
-                timeout.reschedule(loop.time() + CONNECT_TIMEOUT_S)
-            frames.write(self._hello)
+                restart_timeout()
+            frames.write(hello)
             refusal = await attached
-            if refusal:
-                raise PeerUnreachable(refusal)
+            if refusal is not None:
+                raise refusal
         except BaseException:
             frames.abort("attach failed")
             raise
         return _Connection(frames, lost, pending)
 
-    async def _run_connection(self, connection: _Connection) -> None:
+    async def _run_connection(self, network: int, connection: _Connection) -> int:
+        """Use the connection until it ends, and return the network to try first after it."""
         self._connection = connection
         self._up.set()
         if not self._is_connected:
             self._is_connected = True
             self._feed(client_events.OwnerConnected(self._placement.epoch))
-        await _watch_for_silence(connection)
+        loop = asyncio.get_running_loop()
+        leaving = loop.create_task(self._leave_fallback(network, connection))
+        try:
+            await _watch_for_silence(connection)
+        finally:
+            leaving.cancel()
         self._reason = connection.lost.result()
         self._connection = None
         self._up.clear()
+        if leaving.done() and (better := leaving.result()) is not None:
+            self._failback.on_returned(loop.time())
+            return better
+        self._failback.on_failed(loop.time())
+        return network + 1
+
+    async def _leave_fallback(self, network: int, connection: _Connection) -> int | None:
+        """End the connection, with no request on it, once a better network works. Return that."""
+        if not network:
+            return None
+        while True:
+            await asyncio.sleep(PROBE_INTERVAL_S)
+            answers = await asyncio.gather(*map(self._probe, self._placement.addresses[:network]))
+            better = answers.index(True) if any(answers) else None
+            if self._failback.on_probe(better):
+                self._up.clear()
+                if await _drain(connection):
+                    connection.protocol.abort("a better network works again")
+                    return better
+                self._up.set()
+
+    async def _probe(self, address: Address) -> bool:
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
+                await self._attach(address, replace(self._hello, disk=NO_DISK), timeout)
+        except (OSError, PeerUnreachable, ProtocolError) as error:
+            return isinstance(error, _AttachRefused)
+        raise AssertionError("an owner accepted a connection for no disk")
 
     def _report_lost(self, reason: str) -> None:
         self._is_connected = False
@@ -215,15 +268,14 @@ class RemoteLink:
     async def send_request(
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
     ) -> VolumeAnswer:
-        connection = self._connection
-        if connection is None:
+        if not self._up.is_set():
             if not self._is_connected:
                 raise PeerUnreachable(self._reason)
             async with asyncio.timeout(len(self._placement.addresses) * CONNECT_TIMEOUT_S + 1):
                 await self._up.wait()
-            connection = self._connection
-            if connection is None:
-                raise PeerUnreachable(self._reason)
+        connection = self._connection
+        if connection is None:
+            raise PeerUnreachable(self._reason)
         return await run_to_completion(_round_trip(connection, request, data, target))
 
     def reconnect(self, reason: str) -> None:
@@ -242,6 +294,17 @@ async def _watch_for_silence(connection: _Connection) -> None:
         await asyncio.wait([connection.lost], timeout=PROGRESS_INTERVAL_S)
         if detector.is_dead_after(was_waiting, frames.received_bytes != received_bytes):
             frames.abort(f"the owner sent nothing for {SILENCE_TIMEOUT_S:g} s")
+
+
+async def _drain(connection: _Connection) -> bool:
+    """Wait for all replies. Return False if they stop, as they do while a thin LUN is full."""
+    await asyncio.sleep(0)  # for requests that have chosen the connection, and are about to be sent
+    waiting = {entry.reply for entry in connection.pending.values()}
+    while waiting:
+        done, waiting = await asyncio.wait(waiting, timeout=SILENCE_TIMEOUT_S)
+        if not done:
+            return False
+    return True
 
 
 async def _round_trip(

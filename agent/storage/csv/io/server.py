@@ -94,18 +94,22 @@ class Connection:
             self.frames.close()
             return
         self._client = hello.incarnation
+        self._schedule_progress()
         # Requests from this client's earlier connection may still write, so wait for them.
         await driver.admit(hello.incarnation, self)
         self._driver = driver
         self._send(messages.Attached(hello.disk, hello.epoch, driver.me))
-        self._report_progress(self.frames.received_bytes)
 
     def _report_progress(self, received_bytes: int) -> None:
         """Show a client whose requests are slow to arrive or to execute that the path works."""
         if not self.frames.is_open:
             return
-        if self._tasks or self.frames.received_bytes != received_bytes:
+        is_attaching = self._driver is None
+        if is_attaching or self._tasks or self.frames.received_bytes != received_bytes:
             self._send(messages.Done(0))  # no request has this number
+        self._schedule_progress()
+
+    def _schedule_progress(self) -> None:
         self._progress_timer = asyncio.get_running_loop().call_later(
             PROGRESS_INTERVAL_S, self._report_progress, self.frames.received_bytes
         )
