@@ -76,6 +76,9 @@ class Session:
         self._exp_stat_sn = 0
         self._last_received_at = 0.0
         self._request_sent_at = 0.0
+        self._unsent_bytes = 0
+        self._oldest_tag: int | None = None
+        self._oldest_ended_at = 0.0
         self._handlers: dict[type, Callable[[Any], None]] = {
             DataIn: self._on_data_in,
             ScsiResponse: self._on_scsi_response,
@@ -186,8 +189,19 @@ class Session:
         except IscsiError as error:
             self.end(f"protocol violation by the target: {error.message}")
 
-    def tick(self, now: float) -> None:
-        """Send pings and check timeouts. Call this a few times per second."""
+    def on_bytes(self, now: float) -> None:
+        """Note that part of a PDU has arrived. On a slow link, a whole one takes seconds."""
+        self._last_received_at = now
+
+    def tick(self, now: float, unsent_bytes: int = 0) -> None:
+        """Send pings and check timeouts. Call this a few times per second.
+
+        `unsent_bytes` is what TCP has yet to deliver. A ping waits behind that, so a backlog that
+        shrinks counts as a reply. One that is gone does not: a proxy may have taken it.
+        """
+        if 0 < unsent_bytes < self._unsent_bytes:
+            self._last_received_at = now
+        self._unsent_bytes = unsent_bytes
         timeouts = self._timeouts
         if self.phase is Phase.LOGIN:
             if now - self._request_sent_at > timeouts.login_s:
@@ -201,7 +215,11 @@ class Session:
     def _tick_full(self, now: float) -> None:
         timeouts = self._timeouts
         oldest = next(iter(self._tasks.values()), None)
-        if oldest is not None and now - oldest.sent_at > timeouts.command_s:
+        if self._oldest_tag is not None and self._oldest_tag not in self._tasks:
+            self._oldest_ended_at = now  # until now, the next may only have been queued behind it
+        self._oldest_tag = None if oldest is None else oldest.tag
+        waited_s = 0.0 if oldest is None else now - max(oldest.sent_at, self._oldest_ended_at)
+        if waited_s > timeouts.command_s:
             self.end(f"a command timed out after {timeouts.command_s:g} s")
         elif self._ping is not None:
             # Any PDU after the ping counts as a reply: the NOP-In may be queued behind data.

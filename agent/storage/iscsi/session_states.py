@@ -28,7 +28,7 @@ class SessionTimeouts:
     """Time to wait for a reply to a ping before the connection is considered dead."""
 
     command_s: float = 60.0
-    """Time that a command may take while the target still answers pings."""
+    """Time that a command may be the oldest one while the target still answers pings."""
 
 
 @dataclass(slots=True, eq=False)

@@ -5,8 +5,10 @@ together with its headers, without copying.
 """
 
 import asyncio
+import fcntl
 import socket
 import struct
+import termios
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import cast
@@ -135,6 +137,7 @@ class Connection(asyncio.BufferedProtocol):
         parser, session = self._parser, self.session
         parser.filled(nbytes)
         now = boottime()
+        session.on_bytes(now)
         try:
             while (pdu := parser.next_pdu()) is not None:
                 session.on_pdu(pdu, now)
@@ -208,10 +211,18 @@ class Connection(asyncio.BufferedProtocol):
         transport.writelines(buffers)
 
     def _tick(self) -> None:
-        self.session.tick(boottime())
+        self.session.tick(boottime(), self._unsent_bytes())
         self._process_output()
         if not self._has_ended:
             self._timer = self._loop.call_later(TICK_S, self._tick)
+
+    def _unsent_bytes(self) -> int:
+        transport = self._transport
+        if transport is None or transport.is_closing() or not self.session.unanswered:
+            return 0
+        fd = transport.get_extra_info("socket").fileno()
+        (in_kernel,) = struct.unpack("i", fcntl.ioctl(fd, termios.TIOCOUTQ, bytes(4)))
+        return transport.get_write_buffer_size() + int(in_kernel)
 
     def _end(self) -> None:
         self._has_ended = True
