@@ -26,6 +26,10 @@ def table_bytes(entries: int) -> int:
     return round_up(entries * _ENTRY.size)
 
 
+def overlaps(span: range, other: range) -> bool:
+    return span.start < other.stop and other.start < span.stop
+
+
 def merge_ranges(ranges: Iterable[range]) -> list[range]:
     """Return the union, sorted, with no two ranges touching."""
     merged: list[range] = []

@@ -24,7 +24,7 @@ from agent.vm.configuration import Identities, format_configuration
 from agent.vm.io.job_breakpoint import pass_job_breakpoint
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
-from agent.vm.io.vm_disks import OpenDisks, VmDisks, update_configuration
+from agent.vm.io.vm_disks import OpenDisks, PreparedDisks, VmDisks, update_configuration
 from protocol.checkpoints.files import tree_path
 from protocol.checkpoints.tree import NO_TREE, Tree
 from protocol.errors import Refused
@@ -47,6 +47,7 @@ class VmStorage:
         self._folder = folder
         self._volumes = volumes
         self._local = LocalFolder(folder)
+        self._prepared: dict[VmName, PreparedDisks] = {}
 
     @property
     def volumes(self) -> VhdFolder:
@@ -98,7 +99,18 @@ class VmStorage:
         if spec.saved is not None:
             return await self.thread.run(files.resume())
         # The guest has had the files open all along, and a migration's blackout must be short.
-        return await self.thread.run(files.open())
+        return await self.thread.run(files.open(self._prepared.get(vm)))
+
+    async def prepare(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
+        """Do what an incoming VM's `open` can do before the pause. Call `end_preparation` later."""
+        if spec.disks and self._volumes is not None:
+            prepared = self._prepared[vm] = PreparedDisks()
+            await self.run(VmDisks(self._volumes, vm, epoch, spec).prepare(prepared))
+
+    async def end_preparation(self, vm: VmName) -> None:
+        """Close what `open` has not taken. The files may change once the migration has ended."""
+        if (prepared := self._prepared.pop(vm, None)) is not None:
+            await self.run(prepared.parents.close())
 
     async def open_added(self, vm: VmName, epoch: Epoch, spec: VmSpec, disk: VmDisk) -> VirtualDisk:
         """Open a disk of `spec` that is new to a running VM, and create its file if need be.

@@ -145,6 +145,8 @@ class VmManager:
         if boot or is_saved:
             await self.open_disk(name, vm, epoch, boot=boot)
             await self._image_cache.drop(name)
+        else:
+            await self._storage.prepare(name, epoch, vm.spec)
         memory = vm.memory = await self._allocate_memory(name, vm)
         starts_early = vm.spec.has_device_state and not (boot or is_saved)
         early = await self._spawn_worker(name, vm, epoch, boot=boot) if starts_early else None
@@ -210,6 +212,7 @@ class VmManager:
             return
         disk = vm.disk = DiskAttachment(name, vm.spec, self._storage, self._feed)
         await disk.open(epoch, boot=boot)
+        await self._storage.end_preparation(name)
         if vm.worker is not None:
             await disk.serve(vm.worker)
 
@@ -292,6 +295,8 @@ class VmManager:
             vm.worker.destroy()
         if vm.disk is not None:  # before the ring is closed and the stop is reported
             await vm.disk.close()
+        if self._vms.get(name) is vm:
+            await self._storage.end_preparation(name)
         if vm.worker is not None:
             await vm.worker.wait_destroyed()
         if vm.memory is not None and vm.is_moved:

@@ -6,6 +6,7 @@ from typing import Any
 
 from agent.actions import MirrorStorage
 from agent.events import Event, MirrorFailed, MirrorProgressed, MirrorSynced
+from agent.storage.io.progress import ProgressWatch, stall_timeout
 from agent.storage.vdisk.io.interface import VirtualDisk
 from agent.storage.vdisk.io.mirror import MirroredDisk
 from agent.vm.io.files import VmStorage
@@ -57,16 +58,17 @@ class StorageMover:
         order = self.order
         try:
             storage, tree = self._storage, NO_TREE
-            await asyncio.wait_for(storage.check_paths_free(order.vm, order.spec), OPEN_TIMEOUT_S)
+            async with stall_timeout(OPEN_TIMEOUT_S):
+                await storage.check_paths_free(order.vm, order.spec)
             self._emit(MirrorProgressed(order.vm, order.move, 0, self._total_bytes))
             if self._source is not None:
                 tree = await storage.copy_frozen(order.vm, order.epoch, self._source, order.spec)
             work = storage.create_and_open(order.vm, order.epoch, order.spec, tree)
-            self._opening = asyncio.create_task(work)
-            while not self._opening.done():
-                done, _ = await asyncio.wait({self._opening}, timeout=OPEN_TIMEOUT_S)
-                if not done:
-                    self._report_error(_not_opened_reason())
+            progress = ProgressWatch()
+            with progress.watching():
+                self._opening = asyncio.create_task(work)
+            while not await progress.wait({self._opening}, OPEN_TIMEOUT_S):
+                self._report_error(_not_opened_reason())
             new_disks = self._opening.result()
             self._is_mirrored = True
             await self._storage.run(self._copy(new_disks))

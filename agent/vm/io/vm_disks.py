@@ -10,8 +10,11 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from agent.storage.errors import FileExists, NoSuchFile, VolumeFull
+from agent.storage.io.concurrency import complete_all
+from agent.storage.io.progress import stall_timeout
 from agent.storage.vdisk.io.interface import VhdFolder, VirtualDisk
 from agent.storage.vhd.io.chain import Chain
+from agent.storage.vhd.io.parents import OpenParents
 from agent.storage.vhd.io.whole_files import when_closed
 from agent.vm.checkpoints.io.files import DAMAGE, CheckpointFiles, with_remedy
 from agent.vm.configuration import (
@@ -25,10 +28,23 @@ from agent.vm.io.disk_identity import check_base, check_identities, identities_o
 from agent.vm.io.disk_image import copy_image
 from agent.vm.io.disk_jobs import create_disk, path_of
 from protocol.checkpoints.tree import Tree
-from protocol.errors import Refused
+from protocol.errors import ClusterError, Refused
 from protocol.names import Epoch, VmDisk, VmName, VmSpec
 from protocol.naming import file_key
 from protocol.vm_files import VhdPath, configuration_path
+
+PREPARE_TIMEOUT_S = 5.0
+
+Chains = Sequence[Sequence[VhdPath]]
+"""For each disk, the file to open, and then its expected parents."""
+
+
+@dataclass(slots=True)
+class PreparedDisks:
+    """What a migration's target has read before the pause. Its holder closes `parents`."""
+
+    chains: Chains = ()
+    parents: OpenParents = field(default_factory=OpenParents)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,26 +78,41 @@ class VmDisks:
 
     async def boot(self) -> OpenDisks:
         """Create the disks that are new, and bring the configuration up to date."""
-        tops = await self._tops()
+        chains = await self._chains()
         text = await _read_configuration(self.volumes, self.vm, self.spec)
         new_disks = disks_to_create(text, self.spec)
         for disk in new_disks:
             await create_disk(self.volumes, disk)
         if text is None:
             await self._copy_image(new_disks)
-        async with self._open_checked(tops, text) as opened:
+        async with self._open_checked(chains, text) as opened:
             await _write_configuration(self.volumes, self.vm, self.spec, text, opened.identities)
         return opened
 
     async def resume(self) -> OpenDisks:
         """Open the disks of a saved VM."""
         text = await _read_configuration(self.volumes, self.vm, self.spec)
-        async with self._open_checked(await self._tops(), text) as opened:
+        async with self._open_checked(await self._chains(), text) as opened:
             return opened
 
-    async def open(self) -> OpenDisks:
+    async def prepare(self, prepared: PreparedDisks) -> None:
+        """Read what cannot change during a migration, while the guest runs on another node.
+
+        If that fails, `open` does all the work and reports the error.
+        """
+        if not all(map(self.volumes.is_served, self.spec.volumes)):
+            return  # a dedicated disk, for one, comes to this node only after the pause
+        with contextlib.suppress(ClusterError, OSError):  # OSError: also the timeout
+            async with stall_timeout(PREPARE_TIMEOUT_S):
+                chains = await self._chains()
+                await self._open_parents(chains, prepared.parents)
+                prepared.chains = chains
+
+    async def open(self, prepared: PreparedDisks | None = None) -> OpenDisks:
         """Open disks that the guest has open already, here or on another node."""
-        return await self._open(await self._tops())
+        if prepared is not None and prepared.chains:
+            return await self._open_tops(prepared.chains, prepared.parents)
+        return await self._open(await self._chains())
 
     async def create(self, copied: Tree) -> OpenDisks:
         """Create the disks of a copy of the VM, other than the bases that came with `copied`."""
@@ -103,7 +134,7 @@ class VmDisks:
                 if not await volumes.exists(disk.volume, disk.path):
                     rollback.push_async_callback(volumes.remove_file, disk.volume, disk.path)
                 await create_disk(volumes, disk)
-            async with alone._open_checked(await alone._tops(), text) as opened:
+            async with alone._open_checked(await alone._chains(), text) as opened:
                 await _write_configuration(volumes, self.vm, self.spec, text, opened.identities)
             rollback.pop_all()
         return opened.disks[0]
@@ -122,20 +153,20 @@ class VmDisks:
         finally:
             await disk.close()
 
-    async def _tops(self) -> Sequence[VhdPath]:
+    async def _chains(self) -> Chains:
         checkpoints = CheckpointFiles(self.volumes, self.spec.home, self._folder)
-        return self.frozen or await checkpoints.tops(self.spec)
+        return [[top] for top in self.frozen] or await checkpoints.chains(self.spec)
 
     @contextlib.asynccontextmanager
     async def _open_checked(
-        self, tops: Sequence[VhdPath], configuration: str | None
+        self, chains: Chains, configuration: str | None
     ) -> AsyncIterator[OpenDisks]:
         """Open the disks and check their identities. They are closed again after an error."""
         if not (self.frozen or self.keeps_content):
             nodes = self.spec.nodes_without_children
-            for top in tops:  # the file of a child that was just deleted may still be there
+            for top, *_ in chains:  # the file of a child that was just deleted may still be there
                 await when_closed(partial(self.volumes.check_no_children, top, None, nodes))
-        opened = await self._open(tops)
+        opened = await self._open(chains)
         try:
             recorded = read_identities(configuration)
             check_identities(self.vm, self.spec.disks, recorded, opened.identities)
@@ -147,20 +178,39 @@ class VmDisks:
             await opened.close()
             raise
 
-    async def _open(self, tops: Sequence[VhdPath]) -> OpenDisks:
-        opened: list[VirtualDisk] = []
+    async def _open(self, chains: Chains) -> OpenDisks:
+        parents = OpenParents()
         try:
-            for disk, top in zip(self.spec.disks, tops, strict=True):
-                opened.append(await self._open_one(disk, top))
-                self._check_fit(disk, top, opened[-1])
+            await self._open_parents(chains, parents)
+            return await self._open_tops(chains, parents)
+        finally:
+            await parents.close()
+
+    async def _open_parents(self, chains: Chains, parents: OpenParents) -> None:
+        expected = [where for chain in chains for where in chain[1:]]
+        served = [where for where in expected if self.volumes.is_served(where.volume)]
+        await parents.open(self.volumes, served)
+
+    async def _open_tops(self, chains: Chains, parents: OpenParents) -> OpenDisks:
+        to_close: list[VirtualDisk] = []
+
+        async def open_disk(disk: VmDisk, top: VhdPath) -> VirtualDisk:
+            chain = await self._open_one(disk, top, parents)
+            to_close.append(chain)
+            self._check_fit(disk, top, chain)
+            return chain
+
+        try:
+            pairs = zip(self.spec.disks, chains, strict=True)
+            opened = await complete_all(open_disk(disk, chain[0]) for disk, chain in pairs)
         except BaseException as error:
-            await OpenDisks(self.epoch, tuple(opened)).close()
+            await OpenDisks(self.epoch, tuple(to_close)).close()
             if self.spec.has_layers and isinstance(error, DAMAGE):
                 raise type(error)(with_remedy(error)) from error
             raise
         return OpenDisks(self.epoch, tuple(opened), identities_of(self.spec.disks, opened))
 
-    async def _open_one(self, disk: VmDisk, top: VhdPath) -> VirtualDisk:
+    async def _open_one(self, disk: VmDisk, top: VhdPath, parents: OpenParents) -> VirtualDisk:
         is_own_file = top == path_of(disk)
         try:
             return await self.volumes.open_vhd(
@@ -170,6 +220,7 @@ class VmDisks:
                 self.epoch,
                 writable=not self.frozen,
                 keeps_content=self.keeps_content,
+                parents=parents,
             )
         except NoSuchFile:
             if not is_own_file:

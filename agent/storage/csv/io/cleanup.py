@@ -14,6 +14,7 @@ from agent.storage.csv.io.volumes import TEXT_BYTES_MAX
 from agent.storage.csvfs.removal import KeptFiles
 from agent.storage.errors import BadParent, DiskError, NoSuchFile, VolumeError, WrongKind
 from agent.storage.events import FolderRemoved, RemoveFolder
+from agent.storage.io.progress import stall_timeout
 from agent.storage.vhd.io import children
 from agent.storage.vhd.locators import resolve_locator
 from protocol.messages.storage import OTHER_FILES_MAX, RecordedChild
@@ -119,7 +120,7 @@ class Cleanup:
             return True  # the child's header names a volume, and this one's name is not known yet
         if child.volume not in self._unreachable:
             try:
-                async with asyncio.timeout(children.REQUEST_TIMEOUT_S):
+                async with stall_timeout(children.REQUEST_TIMEOUT_S):
                     where = VhdPath(self._volume, parent)
                     return await children.is_child_of(self._store, child, where)
             except children.UNREACHABLE:

@@ -16,6 +16,7 @@ from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
 from agent.storage.csv.client_events import ClientAction, ClientEvent, Placement
 from agent.storage.csv.io.blocks import read_runs, write_runs
+from agent.storage.csv.io.bulk import BulkQueue
 from agent.storage.csv.io.framing import Buffers
 from agent.storage.csv.io.in_flight import InFlightTracker
 from agent.storage.csv.io.mount import NO_SPACE_RETRY_S
@@ -33,6 +34,7 @@ from agent.storage.errors import (
     error_from_code,
 )
 from agent.storage.io.disk_loop import run_to_completion
+from agent.storage.io.progress import long_request, note_progress
 from agent.storage.iscsi.io.lun import Lun
 from protocol import messages
 from protocol.disks import VolumeAccess
@@ -65,6 +67,8 @@ class ClientDriver:
         self._link: OwnerLink | None = None
         self._link_task: asyncio.Task[None] | None = None
         self._in_flight = InFlightTracker()
+        self.bulk_reads = BulkQueue()
+        self.bulk_writes = BulkQueue()
         self._waiters: deque[asyncio.Future[None]] = deque()
         self._inbox: deque[ClientEvent] = deque()
         self._handles = itertools.count(1)
@@ -282,6 +286,7 @@ class ClientDriver:
             await asyncio.sleep(0)  # let the link notice the failure before the caller retries
             raise
         if not isinstance(reply, messages.Failed):
+            note_progress()
             return reply
         if reply.code in TRANSIENT_CODES:
             if link is self._link:
@@ -437,6 +442,7 @@ class ClientDriver:
         if lun is None:
             raise PathLost("The disk is not visible on any path.")
         await work(lun)
+        note_progress()
         return True
 
     async def _redirected_io(
@@ -457,6 +463,12 @@ class ClientDriver:
                 return False
         return True
 
+    async def prepare_write(self, handle: int, offset: int, length: int) -> None:
+        """Have a range converted with one request, before it is written in pieces."""
+        route = self.client.route(handle, offset, length, writes=True)
+        if isinstance(route, client_events.ConvertFirst):
+            await self._convert(handle, route.mode_seq, route.grant, offset, length)
+
     async def _convert(
         self, handle: int, mode_seq: int, grant: int, offset: int, length: int
     ) -> None:
@@ -469,6 +481,7 @@ class ClientDriver:
         try:
             with (
                 self._in_flight.track(mode_seq),
+                long_request(),
                 contextlib.suppress(PeerUnreachable, TimeoutError),
             ):
                 request_id = next(self._request_ids)

@@ -11,6 +11,7 @@ from agent.storage.csv.io.volumes import TEXT_BYTES_MAX
 from agent.storage.csvfs.extents import written_ranges
 from agent.storage.csvfs.filesystem import Entry, Filesystem
 from agent.storage.errors import BadParent, Damaged, MediumError, NoSuchFile, VolumeError, WrongKind
+from agent.storage.io.concurrency import complete_all
 from agent.storage.vhd.footer import FOOTER_BYTES, VhdFooter, parse_footer
 from agent.storage.vhd.io.files import read_bytes
 from agent.storage.vhd.io.layer import find_footer, read_sparse_headers
@@ -35,7 +36,8 @@ async def list_volume(mount: Mount) -> tuple[tuple[ListedFolder, ...], tuple[Lis
     files = await mount.change(lambda filesystem: dict(_walk(filesystem, "")))
     keys = set(map(file_key, files))
     epochs: dict[str, int] = {}
-    folders, vhds = [], []
+    folders: list[VmName] = []
+    vhds: list[tuple[_File, ListedVhd]] = []
     for entry in files.values():
         for vm, epoch in entry.epochs.items():
             epochs[file_key(vm)] = max(epoch, epochs.get(file_key(vm), 0))
@@ -43,17 +45,23 @@ async def list_volume(mount: Mount) -> tuple[tuple[ListedFolder, ...], tuple[Lis
         folder = VmName(path.split("/")[1])
         if same_file(path, configuration_path(folder)):
             if entry.size_bytes:  # an empty file was never written completely
-                epoch = Epoch(epochs.get(file_key(folder), 0))
-                is_saved = file_key(metadata_path(folder)) in keys
-                described = await _describe_folder(mount, folder, epoch, is_saved)
-                if not described.checkpoints and file_key(tree_path(folder)) in keys:
-                    described = replace(described, checkpoints=UNREADABLE_REVISION)
-                folders.append(described)
+                folders.append(folder)
         elif _is_vhd(path, entry):
             opened = tuple((VmName(vm), Epoch(epoch)) for vm, epoch in entry.epochs.items())
             listed = ListedVhd(path[1:], entry.size_bytes - FOOTER_BYTES, opened)
-            vhds.append(await _describe_vhd(_File(mount, path, entry.size_bytes), listed))
-    return tuple(folders), tuple(vhds)
+            vhds.append((_File(mount, path, entry.size_bytes), listed))
+
+    async def describe(folder: VmName) -> ListedFolder:
+        epoch = Epoch(epochs.get(file_key(folder), 0))
+        is_saved = file_key(metadata_path(folder)) in keys
+        described = await _describe_folder(mount, folder, epoch, is_saved)
+        if not described.checkpoints and file_key(tree_path(folder)) in keys:
+            return replace(described, checkpoints=UNREADABLE_REVISION)
+        return described
+
+    described_folders = await complete_all(describe(folder) for folder in folders)
+    described_vhds = await complete_all(_describe_vhd(file, listed) for file, listed in vhds)
+    return tuple(described_folders), tuple(described_vhds)
 
 
 async def describe_file(mount: Mount, path: str) -> ListedVhd | None:

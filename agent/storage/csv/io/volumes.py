@@ -8,10 +8,11 @@ import asyncio
 import contextlib
 import uuid
 import weakref
-from collections.abc import Callable, Collection, Coroutine, Iterable, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from functools import partial
 from typing import Any
 
+from agent.storage.csv.io.bulk import UNPACED_BYTES_MAX
 from agent.storage.csv.io.client import ClientDriver
 from agent.storage.errors import (
     BadRange,
@@ -23,15 +24,14 @@ from agent.storage.errors import (
     WrongKind,
 )
 from agent.storage.vhd.io import children
-from agent.storage.vhd.io.files import NO_EPOCH, NO_VM, run_all
+from agent.storage.vhd.io.files import NO_EPOCH, NO_VM
 from agent.storage.vhd.io.store import VhdStore
 from protocol import messages
 from protocol.errors import NotReady
-from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, NodeName, VmName, VolumeName
 from protocol.naming import file_key, same_file
 from protocol.own_files import is_state_file
-from protocol.vm_files import VhdPath
+from protocol.vm_files import VhdPath, node_of
 
 SECTOR_BYTES = 512
 TEXT_BYTES_MAX = 1024 * 1024
@@ -53,33 +53,36 @@ class VolumeFile:
         self._handle = handle
         self._in_flight = 0
         self._idle = asyncio.Event()
+        self._bulk_order = asyncio.Lock()
 
     async def read_into(self, offset: int, into: memoryview) -> None:
-        await self._run_all(
-            self._driver.read(self._handle, offset + at, into[at : at + PAYLOAD_BYTES_MAX])
-            for at in range(0, len(into), PAYLOAD_BYTES_MAX)
-        )
+        if len(into) > UNPACED_BYTES_MAX:
+            read = partial(self._driver.read, self._handle)
+            await self._run(self._driver.bulk_reads.run(read, offset, into, self._bulk_order))
+        elif len(into):
+            await self._run(self._driver.read(self._handle, offset, into))
 
     async def write(
         self, offset: int, buffers: Sequence[bytes | memoryview], fua: bool = False
     ) -> None:
-        length = sum(len(buffer) for buffer in buffers)
-        if length <= PAYLOAD_BYTES_MAX:
-            await self._run_all([self._driver.write(self._handle, offset, buffers, fua)])
-            return
-        joined = memoryview(buffers[0] if len(buffers) == 1 else b"".join(buffers))
-        await self._run_all(
-            self._driver.write(
-                self._handle, offset + at, [joined[at : at + PAYLOAD_BYTES_MAX]], fua
-            )
-            for at in range(0, length, PAYLOAD_BYTES_MAX)
-        )
+        if sum(len(buffer) for buffer in buffers) > UNPACED_BYTES_MAX:
+            joined = memoryview(buffers[0] if len(buffers) == 1 else b"".join(buffers))
+            await self._run(self._write_bulk(offset, joined, fua))
+        else:
+            await self._run(self._driver.write(self._handle, offset, buffers, fua))
+
+    async def _write_bulk(self, offset: int, data: memoryview, fua: bool) -> None:
+        async def write(at: int, piece: memoryview) -> None:
+            await self._driver.write(self._handle, at, [piece], fua)
+
+        await self._driver.prepare_write(self._handle, offset, len(data))
+        await self._driver.bulk_writes.run(write, offset, data, self._bulk_order)
 
     async def flush(self) -> None:
-        await self._run_all([self._driver.flush(self._handle)])
+        await self._run(self._driver.flush(self._handle))
 
     async def grow(self, size_bytes: int) -> None:
-        await self._run_all([self._driver.grow(self._handle, size_bytes)])
+        await self._run(self._driver.grow(self._handle, size_bytes))
         self.size_bytes = self._driver.size_bytes(self._handle)
 
     async def allocated(self) -> list[range]:
@@ -100,18 +103,16 @@ class VolumeFile:
             self._idle.clear()
             await self._idle.wait()
 
-    async def _run_all(self, operations: Iterable[Coroutine[Any, Any, None]]) -> None:
-        requests = list(operations)
+    async def _run(self, request: Coroutine[Any, Any, None]) -> None:
         if self._superseded_by is not None:
-            for work in requests:
-                work.close()
+            request.close()
             raise StaleEpoch(
                 f"stale epoch {self.epoch}: the file was reopened at epoch {self._superseded_by}; "
                 "this handle can only be closed"
             )
         self._in_flight += 1
         try:
-            await run_all(requests)
+            await request
         finally:
             self._in_flight -= 1
             self._idle.set()
@@ -129,6 +130,11 @@ class Volumes(VhdStore):
         if driver is None:
             raise NotReady(f"{volume} is not a shared volume known to this node.")
         return driver
+
+    def is_served(self, volume: VolumeName) -> bool:
+        driver = self._find(volume)
+        is_local = bool(node_of(volume))  # its client connects at its first use
+        return driver is not None and (is_local or driver.client.is_connected)
 
     # ---- raw files
 
@@ -154,8 +160,11 @@ class Volumes(VhdStore):
 
     async def create_file(self, volume: VolumeName, path: str, size_bytes: int) -> None:
         driver, path = self._driver(volume), absolute_path(path)
-        await self._make_parents(driver, path)
-        await self._create_if_missing(driver, path, size_bytes)
+        try:
+            await self._create_if_missing(driver, path, size_bytes)
+        except NoSuchFile:
+            await self._make_parents(driver, path)
+            await self._create_if_missing(driver, path, size_bytes)
 
     async def remove_file(self, volume: VolumeName, path: str) -> None:
         await self._delete_if_present(self._driver(volume), absolute_path(path))
@@ -224,8 +233,7 @@ class Volumes(VhdStore):
                 f"{path} would have {len(content)} bytes; the limit is {TEXT_BYTES_MAX}."
             )
         temp_path = f"{path}.{uuid.uuid4().hex[:8]}.new"
-        await self._make_parents(driver, path)
-        await self._create_if_missing(driver, temp_path, len(content))
+        await self.create_file(volume, temp_path, len(content))
         if content:
             padded = content.ljust(-(-len(content) // SECTOR_BYTES) * SECTOR_BYTES, b"\0")
             handle = await driver.open(temp_path, True, NO_VM, NO_EPOCH)

@@ -5,6 +5,7 @@ from collections.abc import Coroutine
 from typing import Any, Protocol, TypeVar
 
 from agent.storage.vhd.io.files import FileStore, VirtualDisk
+from agent.storage.vhd.io.parents import OpenParents
 from protocol.names import Epoch, VhdKind, VmName, VolumeName
 from protocol.vm_files import VhdPath
 
@@ -19,6 +20,10 @@ class VhdFolder(FileStore, Protocol):
     Paths are relative to the volume's root; a leading slash is optional.
     """
 
+    def is_served(self, volume: VolumeName) -> bool:
+        """Return whether a request would be sent now, and not wait for an owner."""
+        ...
+
     async def open_vhd(
         self,
         volume: VolumeName,
@@ -28,6 +33,7 @@ class VhdFolder(FileStore, Protocol):
         writable: bool = True,
         *,
         keeps_content: bool = False,
+        parents: OpenParents | None = None,
     ) -> VirtualDisk: ...
 
     async def make_vhd(

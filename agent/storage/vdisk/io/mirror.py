@@ -9,15 +9,16 @@ import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
+from agent.storage.io.progress import ProgressWatch
 from agent.storage.vdisk.io.interface import VirtualDisk
-from agent.storage.vhd.blocks import merge_ranges, split_range
+from agent.storage.vhd.blocks import merge_ranges, overlaps, split_range
 from agent.storage.vhd.io.operations import differing_part
 from agent.storage.vhd.io.pipeline import copy_chunks
 from protocol.errors import ClusterError
 
 CHUNK_BYTES = 1 << 20
 STALL_TIMEOUT_S = 5.0
-"""A destination that has not responded for this long is reported as failing."""
+"""A destination that has made no progress for this long is reported as failing."""
 
 STALL_MESSAGE = f"the destination has not responded for {STALL_TIMEOUT_S:g} s"
 RETRY_INTERVAL_S = 0.5
@@ -25,10 +26,6 @@ ZERO_CHUNK = bytes(CHUNK_BYTES)
 
 Work = Coroutine[Any, Any, None]
 ErrorCallback = Callable[[str], None]
-
-
-def _overlaps(span: range, other: range) -> bool:
-    return span.start < other.stop and other.start < span.stop
 
 
 async def _cancel_and_wait(tasks: Sequence[asyncio.Task[None]]) -> None:
@@ -45,6 +42,7 @@ class _Replica:
 
     def __init__(self, disk: VirtualDisk) -> None:
         self.disk = disk
+        self.progress = ProgressWatch()
         self.is_retired = False
         self.unmirrored_requests = 0
         """Number of in-flight requests that started while the disk was not mirrored."""
@@ -52,7 +50,8 @@ class _Replica:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def spawn(self, work: Work) -> asyncio.Task[None]:
-        task = asyncio.create_task(work)
+        with self.progress.watching():
+            task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._on_task_done)
         return task
@@ -115,7 +114,7 @@ class MirroredDisk:
         Overlapping writes are serialised, or the replicas could diverge.
         """
         byte_range = range(offset, offset + sum(memoryview(buffer).nbytes for buffer in buffers))
-        while any(_overlaps(byte_range, other) for other in self._copying + self._writing):
+        while any(overlaps(byte_range, other) for other in self._copying + self._writing):
             await self._wait_for_change()
         self._writing.append(byte_range)
         try:
@@ -213,7 +212,7 @@ class MirroredDisk:
         chunk = memoryview(bytearray(len(part)))
         self._copying.append(part)
         try:
-            while any(_overlaps(part, other) for other in self._writing):
+            while any(overlaps(part, other) for other in self._writing):
                 await self._wait_for_change()
             try:
                 await self._main.disk.read_into(offset, chunk)
@@ -237,21 +236,16 @@ class MirroredDisk:
         if replica is None:
             return False
         task = replica.spawn(operation(replica.disk))
-        await self._wait_reporting_stalls(task)
+        try:
+            while not await replica.progress.wait({task}, STALL_TIMEOUT_S):
+                self._report_error(STALL_MESSAGE)
+        finally:
+            await _cancel_and_wait([task])
         if task.cancelled():
             return False
         if error := task.exception():
             self._report_error(str(error))
         return error is None
-
-    async def _wait_reporting_stalls(self, task: asyncio.Task[None]) -> None:
-        try:
-            while not task.done():
-                done, _ = await asyncio.wait({task}, timeout=STALL_TIMEOUT_S)
-                if not done:
-                    self._report_error(STALL_MESSAGE)
-        finally:
-            await _cancel_and_wait([task])
 
     # ---- running a request on each replica
 
@@ -267,6 +261,7 @@ class MirroredDisk:
     async def _run_on_replicas(self, operation: Callable[[VirtualDisk], Work]) -> None:
         if self._mirror is None:
             return await self._run_unmirrored(self._main, operation(self._main.disk))
+        progress = self._mirror.progress
         tasks = {
             replica: replica.spawn(operation(replica.disk))
             for replica in (self._main, self._mirror)
@@ -280,11 +275,7 @@ class MirroredDisk:
                 ]
                 waiter = self._add_waiter()
                 try:
-                    completed, _ = await asyncio.wait(
-                        {*waiting, waiter},
-                        timeout=STALL_TIMEOUT_S,
-                        return_when=asyncio.FIRST_COMPLETED,
-                    )
+                    completed = await progress.wait({*waiting, waiter}, STALL_TIMEOUT_S)
                 finally:
                     self._waiters.discard(waiter)
                 if not completed and waiting and tasks[self._main].done():

@@ -17,7 +17,8 @@ from agent.storage.errors import (
     VolumeFull,
     VolumeReadOnly,
 )
-from agent.storage.vhd.blocks import merge_ranges, split_range
+from agent.storage.io.concurrency import complete_all
+from agent.storage.vhd.blocks import merge_ranges, overlaps, split_range
 from agent.storage.vhd.footer import SECTOR_BYTES
 from agent.storage.vhd.io.creation import REMEDY, create_layer
 from agent.storage.vhd.io.files import (
@@ -30,6 +31,8 @@ from agent.storage.vhd.io.files import (
     run_all,
 )
 from agent.storage.vhd.io.layer import Layer, Part, SparseLayer, link_to, open_layer
+from agent.storage.vhd.io.parents import OpenParents
+from agent.storage.vhd.io.pipeline import copy_chunks
 from agent.storage.vhd.locators import same_file
 from protocol.errors import NotReady
 from protocol.names import Epoch, VhdKind, VmName
@@ -56,6 +59,7 @@ class Chain:
         self._merge_target: Layer | None = None
         """The parent of the top layer while that is merged. It gets every write too."""
 
+        self._range_locks: dict[asyncio.Event, range] = {}
         self._requests = 0
         self._is_held = False
         self._is_closed = False
@@ -68,8 +72,10 @@ class Chain:
 
     async def record_parents(self) -> None:
         """Add the records of children that earlier releases did not write, if there is room."""
-        for child, parent in pairwise(self.layers):
-            await _record_if_possible(self._store, parent.where, child.where)
+        await complete_all(
+            _record_if_possible(self._store, parent.where, child.where)
+            for child, parent in pairwise(self.layers)
+        )
 
     # ---- guest I/O
 
@@ -96,14 +102,18 @@ class Chain:
             self._leave()
 
     async def write(self, offset: int, buffers: Sequence[memoryview], fua: bool = False) -> None:
-        self._check_range(offset, sum(map(len, buffers)))
+        length = sum(map(len, buffers))
+        self._check_range(offset, length)
         await self._enter()
         try:
             if self._keeps_content or not self.layers[0].is_writable:
                 raise FileInUse(f"{self.layers[0].where} was opened read-only.")
-            await self.layers[0].write(offset, buffers, fua)
-            if self._merge_target is not None:
-                await self._merge_target.write(offset, buffers, fua)
+            if self._merge_target is None:
+                return await self.layers[0].write(offset, buffers, fua)
+            async with self._locked(range(offset, offset + length)):
+                await self.layers[0].write(offset, buffers, fua)
+                if self._merge_target is not None:  # unless the merge has failed meanwhile
+                    await self._merge_target.write(offset, buffers, fua)
         finally:
             self._leave()
 
@@ -119,7 +129,8 @@ class Chain:
     async def allocated(self) -> list[range]:
         await self._enter()
         try:
-            return merge_ranges([span for layer in self.layers for span in await layer.allocated()])
+            ranges = await complete_all(layer.allocated() for layer in self.layers)
+            return merge_ranges([span for of_layer in ranges for span in of_layer])
         finally:
             self._leave()
 
@@ -177,6 +188,20 @@ class Chain:
             self._is_held = False
             self._changed.set()
 
+    @contextlib.asynccontextmanager
+    async def _locked(self, span: range) -> AsyncIterator[None]:
+        """Order a merge's copies and the guest's writes where they overlap."""
+        earlier = [lock for lock, other in self._range_locks.items() if overlaps(span, other)]
+        released = asyncio.Event()
+        self._range_locks[released] = span
+        try:
+            for lock in earlier:
+                await lock.wait()
+            yield
+        finally:
+            del self._range_locks[released]
+            released.set()
+
     async def resize(self, size_bytes: int) -> None:
         """Change the size of a disk without a parent. Requests wait meanwhile."""
         async with self._restructuring, self._held():
@@ -190,6 +215,13 @@ class Chain:
         """Whether a merge of the top layer has failed, and must be repeated before `add_layer`."""
         return self._merge_target is not None
 
+    async def create_child(self, where: VhdPath) -> None:
+        """Create an empty differencing disk of this one. Nothing may be written meanwhile."""
+        top = self.layers[0]
+        check_depth(where, len(self.layers) + 1)
+        top.is_stamped = False  # if it is not added, further writes must invalidate the new file
+        await create_layer(self._store, where, VhdKind.DIFFERENCING, top.size_bytes, top)
+
     async def add_layer(self, where: VhdPath) -> None:
         """Create a differencing disk on top, which gets all later writes. Idempotent."""
         async with self._restructuring, self._held():
@@ -198,9 +230,7 @@ class Chain:
                 return
             if self._merge_target is not None:
                 raise FileInUse(f"The merge of {top.where} was interrupted: repeat it first.")
-            check_depth(where, len(self.layers) + 1)
-            top.is_stamped = False  # if this fails, further writes must invalidate the new file
-            await create_layer(self._store, where, VhdKind.DIFFERENCING, top.size_bytes, top)
+            await self.create_child(where)
             layer = await self._open_writable(where)
             try:
                 if await layer.allocated():
@@ -264,14 +294,21 @@ class Chain:
                     self._merge_target = parent
             ranges, done = await child.allocated(), 0
             total = sum(map(len, ranges))
-            for part in (part for span in ranges for part in split_range(span, CHUNK_BYTES)):
-                async with self._held() if is_top else contextlib.nullcontext():
+
+            async def copy_chunk(part: range) -> None:
+                async with self._locked(part):
                     content = memoryview(bytearray(len(part)))
                     await child.read_present(part.start, content)
                     await parent.write(part.start, [content])
+
+            def on_copied(part: range) -> None:
+                nonlocal done
                 done += len(part)
                 if on_progress is not None:
                     on_progress(done, total)
+
+            parts = (part for span in ranges for part in split_range(span, CHUNK_BYTES))
+            await copy_chunks(parts, copy_chunk, on_copied)
         except BaseException:
             if is_top:
                 self._merge_target = None
@@ -356,6 +393,7 @@ async def open_chain(
     writable: bool = True,
     *,
     keeps_content: bool = False,
+    parents: OpenParents | None = None,
 ) -> Chain:
     """Open a disk and, read-only, its parents. Merged files are skipped. No disk is changed.
 
@@ -374,8 +412,9 @@ async def open_chain(
             store.check_parent(parent)
             is_top = all(layer.info.is_merged for layer in opened)
             access = (writable, vm, epoch) if is_top else (False, NO_VM, NO_EPOCH)
+            ready = None if is_top or parents is None else parents.take(parent)
             try:
-                opened.append(await open_layer(store, parent, *access))
+                opened.append(ready or await open_layer(store, parent, *access))
             except NoSuchFile:
                 raise BadParent(
                     f"The parent of {child.where}, {parent}, is missing: put it back."

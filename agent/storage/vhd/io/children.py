@@ -5,7 +5,6 @@ names it. The child's own header decides: a record whose child is gone, or has a
 removed. A child that cannot be read counts, unless the coordinator says that it is gone.
 """
 
-import asyncio
 import contextlib
 import posixpath
 import random
@@ -13,8 +12,10 @@ from collections.abc import Collection
 from typing import Protocol
 
 from agent.storage.errors import BadParent, Damaged, DiskError, HasChildren, NoSuchFile, WrongKind
+from agent.storage.io.progress import stall_timeout
 from agent.storage.vhd.io.files import NO_EPOCH, NO_VM, FileStore, RawFile
 from agent.storage.vhd.io.layer import describe, load_layer, read_sparse_headers
+from agent.storage.vhd.io.read_ahead import ReadAhead
 from agent.storage.vhd.locators import locator_of, resolve_locator, same_file
 from protocol.checkpoints.files import TREE_FILE, DamagedTree, is_checkpoint_file, parse_tree
 from protocol.errors import ClusterError, NotReady
@@ -67,7 +68,7 @@ async def forget_child(store: RecordStore, parent: VhdPath, child: VhdPath) -> N
 async def _remove_record(store: RecordStore, parent: VhdPath, record: str) -> None:
     """Remove a record if that can be done now. One that stays is removed by the next check."""
     with contextlib.suppress(ClusterError, TimeoutError):
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+        async with stall_timeout(REQUEST_TIMEOUT_S):
             await store.remove_file(parent.volume, record)
 
 
@@ -86,7 +87,7 @@ async def check_no_children(
         if child is None or (other_than is not None and same_file(child, other_than)):
             continue
         try:
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            async with stall_timeout(REQUEST_TIMEOUT_S):
                 is_child = await is_child_of(store, child, parent)
                 if is_child and await _is_unused_layer(store, child):
                     continue  # its job may still commit, so the record stays
@@ -165,7 +166,7 @@ async def is_child_of(store: RecordStore, child: VhdPath, parent: VhdPath) -> bo
 async def _read_parent(file: RawFile, where: VhdPath) -> VhdPath | None:
     """Return the parent on which a file depends. A guest may be writing it. Raises `Damaged`."""
     try:
-        footer, header, _ = await read_sparse_headers(file)
+        footer, header, _ = await read_sparse_headers(await ReadAhead.of(file))
     except Damaged:
         await load_layer(file, where)  # succeeds only for a fixed disk, which has no such headers
         return None

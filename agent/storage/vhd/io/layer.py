@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from agent.storage.errors import BadRange, Damaged, VolumeFull
+from agent.storage.io.concurrency import complete_all
 from agent.storage.vhd import blocks
 from agent.storage.vhd.blocks import BlockTable, merge_ranges, split_range
 from agent.storage.vhd.footer import FOOTER_BYTES, SECTOR_BYTES, VhdFooter, parse_footer, round_up
@@ -31,6 +32,7 @@ from agent.storage.vhd.io.files import (
     is_blank,
     read_bytes,
 )
+from agent.storage.vhd.io.read_ahead import ReadAhead
 from agent.storage.vhd.locators import locator_of, resolve_locator
 from protocol.names import Epoch, VhdKind, VmName
 from protocol.vm_files import VhdPath
@@ -93,8 +95,7 @@ class Layer:
     async def read_present(self, offset: int, into: memoryview) -> list[Part]:
         """Read what this file has, and return the rest."""
         present, gaps = await self.locate(offset, into)
-        for part in present:
-            await self.file.read_into(*part)
+        await complete_all(self.file.read_into(*part) for part in present)
         return gaps
 
     async def allocated(self) -> list[range]:
@@ -175,6 +176,7 @@ class SparseLayer(Layer):
         self._table = table
         self._bitmaps: dict[int, int] = {}
         self._bitmap_locks = weakref.WeakValueDictionary[int, asyncio.Lock]()
+        self._waiting_bits: list[tuple[int, int]] = []
         self._free_at = self._reserved_to = file.size_bytes
         """Unused space in the file, which this handle has added. A later one does not use it."""
 
@@ -209,6 +211,9 @@ class SparseLayer(Layer):
 
     async def allocated(self) -> list[range]:
         table, ranges = self._table, []
+        if self.link is not None:
+            unread = [block for block in table.blocks() if block not in self._bitmaps]
+            await complete_all(self._bitmap(block, table.find(block) or 0) for block in unread)
         for block in list(table.blocks()):
             start, at = block * table.block_bytes, table.find(block)
             whole = range(start, min(start + table.block_bytes, self.size_bytes))
@@ -237,7 +242,7 @@ class SparseLayer(Layer):
             view = data[part.start - offset : part.stop - offset]
             await self.file.write(self._data_at(at, part), [view], fua or is_new)
             if is_new:
-                await self._set_bits(block, at, mask)
+                await self._set_bits(block, at, mask, fua)
 
     async def flush(self) -> None:
         updates = self._updates
@@ -272,12 +277,23 @@ class SparseLayer(Layer):
         full = self._table.full_bitmap
         self._bitmaps[block] = full if bitmap == full else bitmap  # full blocks share one object
 
-    async def _set_bits(self, block: int, at: int, mask: int) -> None:
-        async with self._bitmap_locks.setdefault(block, asyncio.Lock()):
-            bitmap = self._bitmaps[block] | mask
-            await self._put(at, bitmap.to_bytes(self._table.bitmap_bytes), fua=False)
-            self._updates += 1
-            self._remember(block, bitmap)
+    async def _set_bits(self, block: int, at: int, mask: int, fua: bool) -> None:
+        """Set the bits of durable sectors. Those that wait for one bitmap share its next write."""
+        self._waiting_bits.append((block, mask))
+        try:
+            async with self._bitmap_locks.setdefault(block, asyncio.Lock()):
+                bitmap = self._bitmaps[block]
+                if bitmap & mask == mask:
+                    return
+                for waiting_block, waiting_mask in self._waiting_bits:
+                    if waiting_block == block:
+                        bitmap |= waiting_mask
+                await self._put(at, bitmap.to_bytes(self._table.bitmap_bytes), fua)
+                if not fua:
+                    self._updates += 1
+                self._remember(block, bitmap)
+        finally:
+            self._waiting_bits.remove((block, mask))
 
     async def _allocate(self, block: int) -> int:
         table = self._table
@@ -334,7 +350,7 @@ class SparseLayer(Layer):
         return table.block_bytes + round_up(table.bitmap_bytes + FOOTER_BYTES, DATA_ALIGNMENT)
 
     async def _reserve(self, end: int) -> None:
-        """Grow up to `end`, and further for a busy writer, because growing costs three flushes."""
+        """Grow up to `end`, and further for a busy writer, because growing costs two commits."""
         table = self._table
         ahead = min(
             max(0, self._allocations - 1), GROWTH_BLOCKS_MAX, table.entries - table.count() - 1
@@ -457,14 +473,15 @@ async def open_layer(
 async def load_layer(file: RawFile, where: VhdPath) -> Layer:
     """Raises `Damaged`, naming the file."""
     try:
-        footer, header, metadata = await read_headers(file)
+        ends = await ReadAhead.of(file)
+        footer, header, metadata = await read_headers(ends)
         if header is None:
             return Layer(file, where, footer)
         entries = -(-footer.size_bytes // header.block_bytes)
         if not entries <= min(header.entries, blocks.ENTRIES_MAX):
             raise Damaged(f"its block table has {header.entries} entries, but {entries} are needed")
         table_range = range(header.table_at, header.table_at + blocks.table_bytes(entries))
-        table = BlockTable(entries, header.block_bytes, await _read_part(file, table_range))
+        table = BlockTable(entries, header.block_bytes, await _read_part(ends, table_range))
         table.check([*metadata[1:], table_range], metadata[0].start)
         return SparseLayer(file, where, footer, header, table)
     except Damaged as error:

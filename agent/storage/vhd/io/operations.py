@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator, Sequence
 
 from agent.storage.errors import BadParent, Damaged, FileExists, MediumError, NoSuchFile
+from agent.storage.io.concurrency import complete_all
 from agent.storage.vhd.blocks import merge_ranges, split_range
 from agent.storage.vhd.footer import FOOTER_BYTES, check_size
 from agent.storage.vhd.io.chain import Chain, check_depth, check_identity, open_chain, relink
@@ -117,7 +118,8 @@ def differing_part(disk: VirtualDisk, other: VirtualDisk) -> VirtualDisk | Layer
 
 async def _ranges_to_copy(source: VirtualDisk, destination: VirtualDisk) -> list[range]:
     ours, theirs = differing_part(source, destination), differing_part(destination, source)
-    return merge_ranges(await ours.allocated() + await theirs.allocated())
+    in_source, in_destination = await complete_all([ours.allocated(), theirs.allocated()])
+    return merge_ranges(in_source + in_destination)
 
 
 def _is_copy(layer: Layer, other: Layer) -> bool:

@@ -4,12 +4,15 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 
+IN_FLIGHT_CHUNKS_MIN = 2
+"""One is read while the other is written."""
+
 IN_FLIGHT_CHUNKS_MAX = 4
 
 SLOW_CHUNK_S = 0.5
 """After a slower chunk, fewer are kept in flight.
 
-On a slow link they would only queue, ahead of the guests' requests, until one of those times out.
+On a slow link they would only queue, and a guest's writes to them would wait that much longer.
 """
 
 
@@ -44,7 +47,7 @@ async def copy_chunks(
             while len(in_flight) >= limit:
                 took_s = await finish_oldest()
                 if took_s > SLOW_CHUNK_S:
-                    limit = max(1, limit - 1)
+                    limit = max(IN_FLIGHT_CHUNKS_MIN, limit - 1)
                 else:
                     limit = min(IN_FLIGHT_CHUNKS_MAX, limit + 1)
         while in_flight:

@@ -7,12 +7,16 @@ from agent.storage.vhd.header import BLOCK_BYTES
 from agent.storage.vhd.io.chain import Chain, check_depth, open_chain
 from agent.storage.vhd.io.creation import create_layer
 from agent.storage.vhd.io.files import FileStore
+from agent.storage.vhd.io.parents import OpenParents
 from protocol.names import Epoch, NodeName, VhdKind, VmName, VolumeName
 from protocol.vm_files import VhdPath
 
 
 class VhdStore(FileStore):
     """The base class of the stores. A subclass implements the methods of `FileStore`."""
+
+    def is_served(self, volume: VolumeName) -> bool:
+        return True
 
     def check_parent(self, parent: VhdPath) -> None:
         """Accept every path. A store with links or other ways out overrides this."""
@@ -40,10 +44,13 @@ class VhdStore(FileStore):
         writable: bool = True,
         *,
         keeps_content: bool = False,
+        parents: OpenParents | None = None,
     ) -> Chain:
         """Open a disk of any kind. See `open_chain`."""
         where = VhdPath(volume, path)
-        return await open_chain(self, where, vm, epoch, writable, keeps_content=keeps_content)
+        return await open_chain(
+            self, where, vm, epoch, writable, keeps_content=keeps_content, parents=parents
+        )
 
     async def make_vhd(
         self,

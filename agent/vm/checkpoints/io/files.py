@@ -61,8 +61,13 @@ class CheckpointFiles:
         name = tree.layer_of(disk.path, among)
         return self.layer(name) if name else VhdPath(disk.volume, disk.path)
 
-    async def tops(self, spec: VmSpec) -> list[VhdPath]:
-        """Return the file that the guest writes for each disk, whatever the database says."""
+    def chain(self, tree: Tree, disk: VmDisk) -> list[VhdPath]:
+        """Return the file that the guest writes, and those that are expected below it."""
+        bases = [VhdPath(base.volume, base.path) for base in disk.chain]
+        return [*map(self.layer, tree.chain(disk.path)), *bases]
+
+    async def chains(self, spec: VmSpec) -> list[list[VhdPath]]:
+        """Return the `chain` of each disk, whatever the database says of its checkpoints."""
         try:
             tree = await self.read_tree() if spec.home and spec.disks else NO_TREE
         except DamagedTree as error:
@@ -74,7 +79,7 @@ class CheckpointFiles:
                 f"The saved state of {self.folder} is from before a checkpoint was applied: "
                 "discard it, or apply the checkpoint again."
             )
-        return [self.top(tree, disk, tree.active) for disk in spec.disks]
+        return [self.chain(tree, disk) for disk in spec.disks]
 
     def missing_tree(self) -> Refused:
         return Refused(

@@ -11,8 +11,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
 from agent.storage.errors import VolumeFull
+from agent.storage.io.concurrency import complete_all
 from agent.storage.vhd.io.chain import Chain
 from agent.storage.vhd.io.operations import inspect_vhd, merge_vhd, remove_vhd
+from agent.storage.vhd.locators import same_file
 from agent.vm.checkpoints.events import CheckpointsChanged
 from agent.vm.checkpoints.io.files import DAMAGE, CheckpointFiles, with_remedy
 from agent.vm.checkpoints.io.merge_check import MergeCheck
@@ -24,7 +26,7 @@ from protocol.messages.checkpoints import RunCheckpointJob
 from protocol.names import VhdKind
 from protocol.own_files import RESERVATION_FILE
 from protocol.units import format_size
-from protocol.vm_files import configuration_path, state_folder
+from protocol.vm_files import VhdPath, configuration_path, state_folder
 
 RETRY_INTERVAL_S = 0.5
 ERRORS = (ClusterError, OSError)
@@ -191,25 +193,36 @@ class CheckpointJob:
         return f"/{self._order.spec.seed}-{self._job.number}-{RESERVATION_FILE}"
 
     async def _create_files(self, old: Tree, new: Tree) -> None:
-        job, files, guest = self._job, self._files, self._guest
-        if job.kind not in (JobKind.CREATE, JobKind.APPLY):
-            return
-        for chain in () if guest is None else guest.chains:
-            await chain.flush()
+        if self._job.kind is JobKind.CREATE:
+            await complete_all([self._create_layers(old, new), self._keep_memory(new)])
+        elif self._job.kind is JobKind.APPLY:
+            await self._create_layers(old, new)
+            await self._stage_apply(new)
+
+    async def _create_layers(self, old: Tree, new: Tree) -> None:
+        files = self._files
         frozen = new.find(new.current)
         assert frozen is not None, new.current
-        for disk in self._order.spec.disks:
-            if (name := new.layer_of(disk.path, new.active)) and name not in old.active:
-                layer, parent = files.layer(name), files.top(new, disk, frozen.layers)
-                await files.store.make_vhd(
-                    layer.volume, layer.path, 0, VhdKind.DIFFERENCING, parent
-                )
-        if job.kind is JobKind.APPLY:
-            await self._stage_apply(new)
-        elif frozen.spec.saved is not None and guest is not None:
-            await guest.write_memory(self._staging)
+        await complete_all(
+            self._create_layer(files.layer(name), parent=files.top(new, disk, frozen.layers))
+            for disk in self._order.spec.disks
+            if (name := new.layer_of(disk.path, new.active)) and name not in old.active
+        )
+
+    async def _create_layer(self, layer: VhdPath, parent: VhdPath) -> None:
+        """Create an empty layer. This flushes its parent."""
+        for chain in () if self._guest is None else self._guest.chains:
+            if same_file(chain.layers[0].where, parent):
+                return await chain.create_child(layer)  # a paused guest must not wait for opens
+        await self._files.store.make_vhd(layer.volume, layer.path, 0, VhdKind.DIFFERENCING, parent)
+
+    async def _keep_memory(self, new: Tree) -> None:
+        frozen = new.find(new.current)
+        assert frozen is not None, new.current
+        if frozen.spec.saved is not None and self._guest is not None:
+            await self._guest.write_memory(self._staging)
         elif frozen.spec.saved is not None:
-            await self._stage_memory(state_folder(files.folder))
+            await self._stage_memory(state_folder(self._files.folder))
 
     async def _stage_memory(self, source: str) -> None:
         files = self._files
@@ -264,14 +277,17 @@ class CheckpointJob:
 
     async def _switch_layers(self, guest: Guest, tree: Tree) -> None:
         """Put the new layers on the open disks. The checkpoint has committed, so never give up."""
-        pending = list(zip(guest.chains, self._order.spec.disks, strict=True))
-        while pending and guest.is_wanted():
-            chain, disk = pending[0]
-            try:
-                await chain.add_layer(self._files.top(tree, disk, tree.active))
-                del pending[0]
-            except ERRORS:
+
+        async def switch(chain: Chain, top: VhdPath) -> None:
+            while guest.is_wanted():
+                with contextlib.suppress(*ERRORS):
+                    return await chain.add_layer(top)
                 await asyncio.sleep(RETRY_INTERVAL_S)
+
+        await complete_all(
+            switch(chain, self._files.top(tree, disk, tree.active))
+            for chain, disk in zip(guest.chains, self._order.spec.disks, strict=True)
+        )
 
     async def _finish_apply(self, tree: Tree) -> Tree:
         """Replace the saved state from before an apply. If a guest may have run, remove it."""

@@ -33,6 +33,9 @@ class ModelVolume:
         """While it is clear nobody serves the volume, and who opens a disk waits."""
         self.serves.set()
 
+    def is_served(self, volume: VolumeName) -> bool:
+        return self.serves.is_set()
+
     async def open_vhd(
         self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch, writable=True, **_
     ) -> "ModelVhd":

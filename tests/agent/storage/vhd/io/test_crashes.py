@@ -324,7 +324,7 @@ def bit_before_data(write):
         block = offset // BLOCK
         at = layer._table.find(block) or await layer._allocate(block)
         await layer._bitmap(block, at)
-        await layer._set_bits(block, at, layer._table.mask(range(offset, offset + SECTOR)))
+        await layer._set_bits(block, at, layer._table.mask(range(offset, offset + SECTOR)), False)
         await write(layer, offset, buffers, fua)
 
     return mutated

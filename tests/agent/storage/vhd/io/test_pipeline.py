@@ -43,8 +43,8 @@ class Copier:
             runner.run(copy_all())
 
 
-@pytest.mark.parametrize(("chunk_s", "in_flight"), [(0.05, IN_FLIGHT_CHUNKS_MAX), (2.0, 1)])
-def test_chunks_overlap_unless_they_are_slow_and_are_reported_in_order(chunk_s, in_flight):
+@pytest.mark.parametrize(("chunk_s", "in_flight"), [(0.05, IN_FLIGHT_CHUNKS_MAX), (2.0, 2)])
+def test_fewer_chunks_overlap_if_they_are_slow_and_all_are_reported_in_order(chunk_s, in_flight):
     copier = Copier(chunk_s)
     copier.run()
 

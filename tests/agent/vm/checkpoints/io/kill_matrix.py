@@ -79,10 +79,14 @@ async def resumable_state(files):
     """Return the saved state, unless a node would refuse to open the disks for it."""
     epoch = await files.memory_epoch("/a/saved")
     try:
-        await files.tops(replace(SPEC, saved=SavedState(epoch or 0)))
+        await files.chains(replace(SPEC, saved=SavedState(epoch or 0)))
     except Refused:
         return None
     return await read_state(files.store, "/a/saved")
+
+
+async def tops_of(files, spec):
+    return [chain[0] for chain in await files.chains(spec)]
 
 
 async def read_disks(store, tops):
@@ -111,7 +115,7 @@ class Machine:
 
     async def start(self):
         self.epoch += 1
-        tops = await self.files.tops(SPEC)
+        tops = await tops_of(self.files, SPEC)
         self.chains = [await self.store.open_vhd(VOLUME, top.path, VM, self.epoch) for top in tops]
         await self.store.remove_state(VOLUME, "/a/saved")
 
@@ -194,7 +198,7 @@ class Machine:
 
     async def check(self, store, now, in_flight=None):
         files = CheckpointFiles(store, VOLUME, VM)
-        contents = await read_disks(store, await files.tops(SPEC))
+        contents = await read_disks(store, await tops_of(files, SPEC))
         for index, value in (in_flight or {}).items():
             contents[index] = now[index] if contents[index] == value else contents[index]
         assert contents == now, "the guest has lost a write"

@@ -10,10 +10,10 @@ from tests.mutants import instead
 
 
 def open_the_disks_that_the_database_names():
-    async def tops(self, spec):
-        return [self.top(NO_TREE, disk, ()) for disk in spec.disks]
+    async def chains(self, spec):
+        return [self.chain(NO_TREE, disk) for disk in spec.disks]
 
-    return instead(CheckpointFiles, "tops", lambda _: tops)
+    return instead(CheckpointFiles, "chains", lambda _: chains)
 
 
 def commit_before_the_files_exist():

@@ -8,7 +8,7 @@ from agent.vm.checkpoints.io.files import CheckpointFiles
 from protocol.checkpoints.jobs import JobKind
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
-from tests.agent.vm.checkpoints.io.kill_matrix import SPEC, VM, VOLUME, Machine, Store
+from tests.agent.vm.checkpoints.io.kill_matrix import SPEC, VM, VOLUME, Machine, Store, tops_of
 
 
 async def with_two_checkpoints():
@@ -54,7 +54,7 @@ async def test_live_move_copies_only_the_top_layer_after_the_frozen_ones():
     await copy_frozen(tree, vm.files, SPEC, target, SPEC, vm.epoch)
 
     await vm.check(target.store, vm.frozen["two"])
-    for chain, top in zip(vm.chains, await target.tops(SPEC), strict=True):
+    for chain, top in zip(vm.chains, await tops_of(target, SPEC), strict=True):
         async with await target.store.open_vhd(VOLUME, top.path, VM, vm.epoch) as copy:
             await copy_disk(chain, copy)
             assert await copy.layers[0].allocated() == await chain.layers[0].allocated()
@@ -80,7 +80,7 @@ async def test_live_move_away_from_a_parent_takes_in_its_data():
     await copy_frozen(await vm.files.read_tree(), vm.files, SPEC, target, moved, vm.epoch)
 
     await vm.check(target.store, vm.now)
-    top, _ = await target.tops(moved)
+    top, _ = await tops_of(target, moved)
     async with await target.store.open_vhd(VOLUME, top.path, VM, vm.epoch) as copy:
         await copy_disk(vm.chains[0], copy)
         assert await copy.layers[0].allocated() == []

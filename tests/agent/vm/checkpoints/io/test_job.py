@@ -123,4 +123,4 @@ async def test_missing_tree_refuses_the_start_instead_of_opening_the_base():
     vm.store.texts.clear()
 
     with pytest.raises(Refused, match=r"Volume1/a/checkpoints/tree\.json"):
-        await vm.files.tops(replace(SPEC, has_layers=True))
+        await vm.files.chains(replace(SPEC, has_layers=True))

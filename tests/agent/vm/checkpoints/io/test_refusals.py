@@ -18,6 +18,7 @@ from tests.agent.vm.checkpoints.io.kill_matrix import (
     Store,
     check_no_leftovers,
     read_state,
+    tops_of,
     write_state,
 )
 
@@ -105,7 +106,7 @@ async def test_deletion_without_space_for_its_merge_keeps_the_checkpoint(vm):
 
 
 async def test_lost_layer_refuses_the_deletion_but_not_the_apply(vm):
-    lost, _ = await vm.files.tops(SPEC)
+    lost, _ = await tops_of(vm.files, SPEC)
     del vm.store.files[lost]
     before = contents(vm)
 
