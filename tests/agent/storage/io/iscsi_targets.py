@@ -80,6 +80,9 @@ class Relay:
         """Commands are carried out, and nobody hears of it."""
 
         self.held = 0
+        self.sent_bytes = 0
+        self.rewrite: Callable[[bytes], bytes] = lambda data: data
+        """Changes what the initiator sends."""
 
     async def listen(self, port: int) -> int:
         self._port = port
@@ -112,6 +115,9 @@ class Relay:
             if answers and self.holds_answers:
                 self.held += 1
                 continue
+            if not answers:
+                self.sent_bytes += len(data)
+                data = self.rewrite(data)
             writer.write(data)
             await writer.drain()
         raise ConnectionResetError

@@ -363,3 +363,26 @@ def test_session_ends_if_target_declines_required_digests() -> None:
     session.on_pdu(answer(1, data=write_text([("HeaderDigest", "None")])), 0.0)
 
     assert session.phase is Phase.ENDED
+
+
+@pytest.mark.parametrize(("drained_bytes_per_s", "phase"), [(1000, Phase.FULL), (0, Phase.ENDED)])
+def test_session_lasts_while_its_backlog_drains(drained_bytes_per_s, phase):
+    session = logged_in()
+
+    for second in range(20):
+        session.tick(second, unsent_bytes=100_000 - second * drained_bytes_per_s)
+
+    assert session.phase is phase
+
+
+def test_command_that_was_queued_behind_another_gets_its_own_time():
+    session = logged_in()
+    first = reading(session)
+    reading(session)
+
+    for second in range(115):
+        session.on_bytes(second)
+        if second == 50:
+            session.on_pdu(DataIn(first.tag, 0, 0, 2, 5, True, 2, 0, data=bytes(4096)), second)
+        session.tick(second)
+        assert (session.phase is Phase.FULL) == (second <= 110)

@@ -8,6 +8,7 @@ from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanag
 import pytest
 
 from agent.storage.errors import Conflict, OutOfRange, PathLost
+from agent.storage.iscsi.commands import write_same_cdb
 from agent.storage.iscsi.io.connection import Portal, connect
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.iscsi.login import Identity
@@ -336,3 +337,38 @@ async def test_second_login_with_same_isid_ends_first_session(begun: Begun) -> N
         await until(lambda: bool(first.session.end_reason), "the first session is over")
 
         await second.logout()
+
+
+@pytest.mark.parametrize("has_write_same", [True, False])
+async def test_exactly_the_range_is_zeroed_with_or_without_write_same(begun, has_write_same):
+    relay = Relay()
+    blocks = 9000  # more than one command takes
+    if not has_write_same:  # the target gets an operation code that it does not implement
+        start = write_same_cdb(0, 1)[:8]
+        relay.rewrite = lambda data: data.replace(start, b"\xd3" + start[1:])
+    async with begun(through=relay) as (luns,):
+        lun = only(luns)
+        await lun.write(0, [b"o" * 512 * (blocks + 2)])
+        relay.sent_bytes = 0
+
+        await lun.write_zeros(1, blocks)
+
+        assert lun.offloads_zeroing is has_write_same
+        assert relay.sent_bytes - (0 if has_write_same else blocks * 512) < 32 << 10
+        assert await read(lun, 0, blocks + 2) == b"o" * 512 + bytes(blocks * 512) + b"o" * 512
+
+
+async def test_writes_return_to_the_first_path(begun):
+    relay = Relay()
+    async with begun(portals=2, through=relay) as (luns,):
+        lun = only(luns)
+        relay.cut()
+        await lun.write(0, [b"x" * 8192])
+        relay.is_cut = False
+        await until(lambda: lun.paths_up == 2, "the path is back")
+        relay.sent_bytes = 0
+
+        for _ in range(4):
+            await lun.write(0, [b"y" * 8192])
+
+        assert relay.sent_bytes >= 4 * 8192
