@@ -25,6 +25,7 @@ class Part(enum.Enum):
     STORAGE = "storage"
     REDIRECTED = "redirected"
     VHDS = "vhds"
+    DISK_LINKS = "disk-links"
     SIZES = "sizes"
     DRAIN = "drain"
     INTERFERENCE = "interference"

@@ -34,7 +34,7 @@ from lab.bench.migration import (
     run_goals,
     sizes,
 )
-from lab.bench.storage import guest_io, initiators, redirected, vhds
+from lab.bench.storage import disk_links, guest_io, initiators, redirected, vhds
 from lab.bench.tgtd import find_executable
 from lab.experiment.conditions import Unsupported
 from lab.experiment.host_load import missing_processors
@@ -205,6 +205,13 @@ BENCHMARKS = {
         _paired("Kinds of virtual disk vs. a fixed one", vhds.compare_vhds),
         "Dynamic and differencing disks against a fixed one",
         minutes=4,
+    ),
+    Part.DISK_LINKS: Benchmark(
+        disk_links.run_benchmark,
+        "Saves, first writes and migrations of VMs with disks, over links with a rate",
+        minutes=6,
+        needs="in part, a git clone",
+        rounds_max=5,
     ),
     Part.SIZES: Benchmark(
         sizes.run_benchmark,

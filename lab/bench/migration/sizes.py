@@ -4,10 +4,9 @@ import asyncio
 import contextlib
 import statistics
 import tempfile
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import uvloop
 
@@ -16,18 +15,15 @@ from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
 from lab.bench.migration.goals import Goal, GoalResult, outcomes
 from lab.bench.migration.run_goals import GoalReport
+from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.errors import LabError
-from lab.experiment.probe import resident
-from lab.experiment.stats import Note, Spread, interleaved, ratios
+from lab.experiment.stats import Note
 from lab.experiment.testbed import blackout_s, migrate, total_s
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants
 from protocol.units import exact_size
-
-T = TypeVar("T")
-Figures = tuple[float, ...]
 
 RELEASES = ("c04dfc88", "16d3948d", "f40a36fa")
 MIB, GIB = 1 << 20, 1 << 30
@@ -64,9 +60,9 @@ async def _sparse_against_full(
     async with release.cluster_of(ROOT, TWO_NODES % {"memory": 2 * size}, folder) as cluster:
         sparse = await _migrator(cluster, "sparse", used, memory=size, memory_in_use=used)
         full = await _migrator(cluster, "full", used, memory=used)
-        samples = await _interleave(sparse, full, rounds, "sparse and full VM", note)
+        samples = await interleave_pair(sparse, full, rounds, "sparse and full VM", note)
     name = f"{exact_size(size)} with {exact_size(used)} in use against a full {exact_size(used)}"
-    return _rows(name, ("total time", "blackout"), 1.5, "ms", *samples)
+    return ratio_rows(name, ("total time", "blackout"), 1.5, "ms", *samples)
 
 
 async def _against_release(
@@ -86,18 +82,12 @@ async def _against_release(
             await _migrator(cluster, "full", memory_bytes, memory=memory_bytes)
             for cluster in (ours, theirs)
         ]
-        samples = await _interleave(new, old, rounds, f"this commit and {commit}", note)
-        memory = [_agent_memory_mib(cluster.lab) for cluster in (ours, theirs)]
+        samples = await interleave_pair(new, old, rounds, f"this commit and {commit}", note)
+        memory = [agent_memory_mib(cluster.lab) for cluster in (ours, theirs)]
     return [
-        *_rows(name, ("total time", "blackout"), 1.1, "ms", *samples),
-        *_rows(name, ("agent's memory",), 1.1, "MiB", *memory),
+        *ratio_rows(name, ("total time", "blackout"), 1.1, "ms", *samples),
+        *ratio_rows(name, ("agent's memory",), 1.1, "MiB", *memory),
     ]
-
-
-def _agent_memory_mib(lab: LabRecord) -> list[Figures]:
-    """Return each agent's resident size, without the memory that it shares with VMs."""
-    sizes = (resident(lab.node(name).process) for name in ("node1", "node2"))
-    return [((size["RssAnon"] + size["RssFile"]) / MIB,) for size in sizes]
 
 
 async def _migrator(
@@ -120,7 +110,7 @@ async def _migrator(
 
 
 async def _large_against_small(vms: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
-    samples = await _interleave(
+    samples = await interleave_pair(
         lambda: _idle_lab(LARGE_VM, vms, folder),
         lambda: _idle_lab(SMALL_VM, vms, folder),
         rounds,
@@ -128,7 +118,7 @@ async def _large_against_small(vms: int, rounds: int, folder: Path, note: Note) 
         note,
     )
     name = f"{vms} idle VMs of 16GiB with dynamic disks of 127GiB against 1MiB each"
-    return _rows(name, ("host memory", "host disk", "both together"), 2, "MiB", *samples)
+    return ratio_rows(name, ("host memory", "host disk", "both together"), 2, "MiB", *samples)
 
 
 async def _idle_lab(vm: Data, vms: int, folder: Path) -> Figures:
@@ -170,38 +160,6 @@ def _host_memory_bytes(lab: LabRecord) -> int:
 
 def _disk_bytes(folder: Path) -> int:
     return sum(path.lstat().st_blocks * 512 for path in folder.rglob("*"))
-
-
-async def _interleave(
-    ours: Callable[[], Awaitable[T]],
-    baseline: Callable[[], Awaitable[T]],
-    rounds: int,
-    name: str,
-    note: Note,
-) -> tuple[list[T], list[T]]:
-    samples: tuple[list[T], list[T]] = [], []
-    for _, side in interleaved((0, 1), rounds, note, name):
-        samples[side].append(await (ours, baseline)[side]())
-    return samples
-
-
-def _rows(
-    name: str,
-    figures: Sequence[str],
-    limit: float,
-    unit: str,
-    ours: Sequence[Figures],
-    baseline: Sequence[Figures],
-) -> list[GoalResult]:
-    columns = zip(figures, zip(*ours, strict=True), zip(*baseline, strict=True), strict=True)
-    return [
-        GoalResult(
-            Goal(f"{name}: {figure}", limit),
-            ratios(mine, theirs),
-            beside=f"{Spread.of(mine)} {unit} vs. {Spread.of(theirs)}",
-        )
-        for figure, mine, theirs in columns
-    ]
 
 
 def run_benchmark(options: Options) -> PartResult:

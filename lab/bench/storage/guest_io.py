@@ -112,13 +112,13 @@ async def measure_guest_io(rounds: int, folder: Path, note: Callable[[str], None
         await cluster.api.post(f"/vms/{FAST}/stop", {})
         await create_guest(cluster, SLOW, guest_node)
         for number in range(1, rounds + 1):
-            moves.append(await _measure_pause(cluster, partial(_move, cluster, guest_node)))
+            moves.append(await measure_pause(cluster, partial(move_volume, cluster, guest_node)))
             note(f"move {number} of {rounds}: {moves[-1]:.3f} s")
         for number in range(1, min(rounds, DEATHS_MAX) + 1):
             if await volume_owner(cluster) == guest_node:
-                await _move(cluster, guest_node)
+                await move_volume(cluster, guest_node)
             victim = await volume_owner(cluster)
-            deaths.append(await _measure_pause(cluster, partial(kill_node, cluster.lab, victim)))
+            deaths.append(await measure_pause(cluster, partial(kill_node, cluster.lab, victim)))
             note(f"owner failure {number}: {deaths[-1]:.3f} s")
             cluster.lab = await restart_node(cluster.lab, victim)
             await cluster.wait_for_node(victim, "Up", TIMEOUT_S)
@@ -183,7 +183,7 @@ async def _measure_throughput(cluster: Cluster, on: bool) -> float:
         return (guest.steps - began) * ENTRY_BYTES / (boottime() - began_s)
 
 
-async def _move(cluster: Cluster, guest_node: str) -> None:
+async def move_volume(cluster: Cluster, guest_node: str) -> None:
     """Move the volume to a node that is neither its owner nor the guest's node."""
     before = await volume_owner(cluster)
     to = next(node for node in NODES if node not in (before, guest_node))
@@ -196,7 +196,7 @@ async def _move(cluster: Cluster, guest_node: str) -> None:
     await _until_direct(cluster)
 
 
-async def _measure_pause(cluster: Cluster, action: Callable[[], Any]) -> float:
+async def measure_pause(cluster: Cluster, action: Callable[[], Any]) -> float:
     """Run `action` and return the guest's longest I/O stall until it has recovered."""
     with probe_guest(cluster, SLOW) as guest:
         task = asyncio.ensure_future(action())
