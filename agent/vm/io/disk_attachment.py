@@ -16,6 +16,7 @@ from agent.events import (
     VmDiskStalled,
 )
 from agent.storage.errors import NoSpace, VolumeFull
+from agent.storage.io.meter import IoMeter
 from agent.storage.vdisk.io.mirror import MirroredDisk
 from agent.storage.vdisk.io.ring import RingRequest
 from agent.storage.vdisk.io.server import (
@@ -40,6 +41,7 @@ class DiskAttachment:
     def __init__(
         self, vm: VmName, spec: VmSpec, storage: VmStorage, feed: Callable[[Event], None]
     ) -> None:
+        self.meter = IoMeter()
         self._vm = vm
         self._spec = spec
         self._storage = storage
@@ -83,6 +85,7 @@ class DiskAttachment:
             worker.command_fd,
             on_error=self._forward_status,
             on_refused=self._forward_refusal,
+            meter=self.meter,
         )
         await self._storage.run(self._server.serve(*self._opened.disks))
 

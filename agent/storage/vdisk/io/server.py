@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
+import contextvars
 import os
 from collections.abc import Callable
 
 from agent.guests.disk_queue import SLOTS, DiskOp
 from agent.io.log import Logger
 from agent.storage.errors import Conflict, StaleEpoch
+from agent.storage.io.meter import GUEST_METER, IoMeter, Operation
 from agent.storage.vdisk.io.interface import VirtualDisk
 from agent.storage.vdisk.io.ring import Ring, RingRequest, SlotState
 from protocol.errors import ClusterError
@@ -18,6 +20,13 @@ DRAIN_TIMEOUT_S = 5.0
 
 FATAL_ERRORS = (Conflict, StaleEpoch)
 """Errors that no retry can fix: this incarnation, or this epoch of the VM, has lost the disk."""
+
+COUNTED_AS: dict[DiskOp, Operation] = {
+    DiskOp.READ: "read",
+    DiskOp.WRITE: "write",
+    DiskOp.WRITE_THROUGH: "write",
+    DiskOp.FLUSH: "flush",
+}
 
 ErrorCallback = Callable[[Exception | None, bool], None]
 """Called after each failed attempt with the error and whether it is fatal, and with None
@@ -42,7 +51,11 @@ class DiskServer:
         worker_fd: int,
         on_error: ErrorCallback,
         on_refused: RefusalCallback,
+        meter: IoMeter | None = None,
     ) -> None:
+        self._meter = meter or IoMeter()
+        self._context = contextvars.copy_context()
+        self._context.run(GUEST_METER.set, self._meter)
         self._is_blocked = False
         self._has_refused = False
         self._ring = ring
@@ -116,18 +129,23 @@ class DiskServer:
                     self._has_refused = True
                     self._on_refused(request)
                 continue
-            self._serving[slot] = asyncio.create_task(self._execute(request))
+            self._serving[slot] = asyncio.create_task(self._execute(request), context=self._context)
 
     async def _execute(self, request: RingRequest) -> None:
+        size_bytes = 0 if request.operation is DiskOp.FLUSH else len(request.data)
+        completed = None
+        began_at = self._meter.begin()
         try:
             while not self._is_stopping:
                 self._retry.clear()
                 if await self._attempt(request):
                     self._ring.complete(request.slot)
                     os.eventfd_write(self._worker_fd, 1)
+                    completed = COUNTED_AS[request.operation]
                     return
                 await self._wait_before_retry()
         finally:
+            self._meter.end(began_at, completed, size_bytes)
             with contextlib.suppress(BufferError):  # a lower layer still holds a view
                 request.data.release()
             del self._serving[request.slot]
