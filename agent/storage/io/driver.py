@@ -21,6 +21,7 @@ from agent.storage.csv.owner import VolumeOwner
 from agent.storage.csvfs.fsck import check_mounted
 from agent.storage.errors import DiskError, VolumeError
 from agent.storage.events import DiskAction, DiskEvent, SeenDisk
+from agent.storage.io.meter import IoMeter
 from agent.storage.iscsi.content import Content
 from agent.storage.iscsi.io.content import format_disk, probe_content
 from agent.storage.iscsi.io.lun import Lun, Luns
@@ -32,6 +33,7 @@ from protocol.disks import (
     VolumeAccess,
     VolumeStatus,
 )
+from protocol.messages.disk_io import VolumeIo
 from protocol.names import NO_VOLUME, ClusterId, Epoch, Incarnation, NetworkName, VolumeName
 
 FINDINGS_MAX = 100
@@ -80,6 +82,9 @@ class StorageDriver:
         self._contents: dict[DiskId, Content] = {}
         self._owned_disks: dict[DiskId, OwnerDriver] = {}
         self._volumes: dict[DiskId, AttachedVolume] = {}
+        self._meters: dict[DiskId, IoMeter] = {}
+        """Kept when a volume is detached, so that the node's totals never fall."""
+
         self._members: frozenset[Incarnation] = frozenset()
         self._tasks: set[asyncio.Task[None]] = set()
         self._listings: set[events.ListContents] = set()
@@ -389,6 +394,15 @@ class StorageDriver:
                 return attached.driver
         return None
 
+    def sample_io(self) -> list[VolumeIo]:
+        """Return this node's I/O to each volume. Any one thread may call this."""
+        samples = []
+        for disk, meter in self._meters.copy().items():
+            attached = self._volumes.get(disk)
+            network = None if attached is None else attached.driver.network
+            samples.append(VolumeIo(disk=disk, io=meter.sample(), network=network))
+        return samples
+
     def _attach(self, attachment: events.AttachVolume) -> None:
         self._folders.set_root(attachment.root)
         disk = attachment.disk
@@ -400,6 +414,8 @@ class StorageDriver:
                 partial(self._make_link, attachment.cluster, disk),
                 partial(self._give_up_key, disk),
                 partial(self._report_status, disk),
+                meter=self._meters.setdefault(disk, IoMeter()),
+                networks={address: network for network, address in self._addresses.items()},
             )
             attached = self._volumes[disk] = AttachedVolume(attachment, driver)
         elif attached.attachment.volume != attachment.volume:

@@ -43,6 +43,7 @@ from agent.vm.save_events import StateNotWritten, StateWritten
 from agent.vm.spec_events import ApplySpec, SpecApplied
 from protocol.errors import ClusterError
 from protocol.io.machine_memory import machine_memory
+from protocol.messages.disk_io import DiskIo
 from protocol.names import Epoch, Hold, VmDisk, VmName, VmSpec
 from protocol.workload import DISK_WORKLOADS, disk_bytes, expected_memory_bytes
 
@@ -556,6 +557,9 @@ class VmManager:
         for vm in self._vms.values():
             if vm.worker is not None:
                 vm.worker.wake()
+
+    def sample_disk_io(self) -> dict[VmName, DiskIo]:
+        return {name: vm.disk.meter.sample() for name, vm in self._vms.items() if vm.disk}
 
     def observe(self, *, skip_unchanged: bool = False) -> Iterator[GuestObserved]:
         """Yield the status of every guest, with its write rate since the previous call.

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import itertools
 from collections import deque
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
 from typing import Any
 
@@ -20,7 +20,7 @@ from agent.storage.csv.io.bulk import BulkQueue
 from agent.storage.csv.io.framing import Buffers
 from agent.storage.csv.io.in_flight import InFlightTracker
 from agent.storage.csv.io.mount import NO_SPACE_RETRY_S
-from agent.storage.csv.io.owner_link import NO_DATA, OwnerLink
+from agent.storage.csv.io.owner_link import NO_DATA, OwnerLink, RemoteLink
 from agent.storage.csv.io.service import extents_from_reply
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
 from agent.storage.csv.preallocation import Preallocator
@@ -34,13 +34,14 @@ from agent.storage.errors import (
     error_from_code,
 )
 from agent.storage.io.disk_loop import run_to_completion
+from agent.storage.io.meter import GUEST_METER, IoMeter, Operation
 from agent.storage.io.progress import long_request, note_progress
 from agent.storage.iscsi.io.lun import Lun
 from protocol import messages
 from protocol.disks import VolumeAccess
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.messages import VolumeAnswer, VolumeRequest
-from protocol.names import Epoch, Incarnation, VmName
+from protocol.names import Epoch, Incarnation, NetworkName, VmName
 
 TRANSIENT_CODES = {NOT_OWNER, NO_LEASE, NOT_REDIRECTED, FENCED}
 """Denials that are not about the request itself: the owner changed, or the client must reattach."""
@@ -58,7 +59,13 @@ class ClientDriver:
         link: Callable[[Placement, Callable[[ClientEvent], None]], OwnerLink],
         on_give_up_key: Callable[[int], None],
         on_access_change: Callable[[VolumeAccess, str], None],
+        *,
+        meter: IoMeter | None = None,
+        networks: Mapping[str, NetworkName] | None = None,
     ) -> None:
+        """`networks` names this node's addresses. I/O over them counts as redirected."""
+        self._meter = meter or IoMeter()
+        self._networks = networks or {}
         self.client = VolumeClient(me)
         self._lun = lun
         self._make_link = link
@@ -78,6 +85,13 @@ class ClientDriver:
         self._returning = 0
         self._unreturned: list[int] = []
         """The grants of files that were closed while the volume was out of service."""
+
+    @property
+    def network(self) -> NetworkName | None:
+        """The network of the connection to an owner on another node. Any thread may read this."""
+        link = self._link
+        address = link.address if isinstance(link, RemoteLink) else None
+        return self._networks.get(address[0]) if address and self.client.is_connected else None
 
     # ---- entry point
 
@@ -355,55 +369,84 @@ class ClientDriver:
         self.feed(client_events.FileClosed(handle))
 
     async def read(self, handle: int, offset: int, target: memoryview) -> None:
-        while True:
-            route = self.client.route(handle, offset, len(target), writes=False)
-            match route:
-                case client_events.DirectIo(mode_seq, runs):
-                    if await self._direct_io(mode_seq, lambda lun: read_runs(lun, runs, target)):
-                        return
-                case client_events.RedirectedIo(mode_seq, grant):
-                    request_id = next(self._request_ids)
-                    request = messages.ReadFile(request_id, grant, offset, len(target))
-                    if await self._redirected_io(mode_seq, request, (), target):
-                        return
-                case _:
-                    await self._wait_or_raise(route)
+        completed: Operation | None = None
+        began_at = self._meter.begin()
+        try:
+            while True:
+                route = self.client.route(handle, offset, len(target), writes=False)
+                match route:
+                    case client_events.DirectIo(mode_seq, runs):
+                        if await self._direct_io(
+                            mode_seq, lambda lun: read_runs(lun, runs, target)
+                        ):
+                            break
+                    case client_events.RedirectedIo(mode_seq, grant):
+                        request_id = next(self._request_ids)
+                        request = messages.ReadFile(request_id, grant, offset, len(target))
+                        if await self._redirected_io(mode_seq, request, (), target):
+                            self._count_redirected(len(target))
+                            break
+                    case _:
+                        await self._wait_or_raise(route)
+            completed = "read"
+        finally:
+            self._meter.end(began_at, completed, len(target))
 
     async def write(self, handle: int, offset: int, buffers: Buffers, durable: bool) -> None:
         length = sum(len(buffer) for buffer in buffers)
-        while True:
-            route = self.client.route(handle, offset, length, writes=True)
-            match route:
-                case client_events.DirectIo(mode_seq, runs):
-                    if await self._direct_io(
-                        mode_seq, lambda lun: write_runs(lun, runs, buffers, durable)
-                    ):
-                        return
-                case client_events.ConvertFirst(mode_seq, grant):
-                    await self._convert(handle, mode_seq, grant, offset, length)
-                case client_events.RedirectedIo(mode_seq, grant):
-                    request_id = next(self._request_ids)
-                    request = messages.WriteFile(request_id, grant, offset, durable, length)
-                    if await self._redirected_io(mode_seq, request, buffers):
-                        return
-                case _:
-                    await self._wait_or_raise(route)
+        completed: Operation | None = None
+        began_at = self._meter.begin()
+        try:
+            while True:
+                route = self.client.route(handle, offset, length, writes=True)
+                match route:
+                    case client_events.DirectIo(mode_seq, runs):
+                        if await self._direct_io(
+                            mode_seq, lambda lun: write_runs(lun, runs, buffers, durable)
+                        ):
+                            break
+                    case client_events.ConvertFirst(mode_seq, grant):
+                        await self._convert(handle, mode_seq, grant, offset, length)
+                    case client_events.RedirectedIo(mode_seq, grant):
+                        request_id = next(self._request_ids)
+                        request = messages.WriteFile(request_id, grant, offset, durable, length)
+                        if await self._redirected_io(mode_seq, request, buffers):
+                            self._count_redirected(length)
+                            break
+                    case _:
+                        await self._wait_or_raise(route)
+            completed = "write"
+        finally:
+            self._meter.end(began_at, completed, length)
 
     async def flush(self, handle: int) -> None:
         """Flush the disk's cache. All writers share it, so either route will do."""
-        while True:
-            route = self.client.route(handle, 0, 0, writes=False)
-            match route:
-                case client_events.DirectIo(mode_seq, _):
-                    if await self._direct_io(mode_seq, lambda lun: lun.flush()):
-                        return
-                case client_events.RedirectedIo(mode_seq, _):
-                    if await self._redirected_io(
-                        mode_seq, messages.FlushVolume(next(self._request_ids))
-                    ):
-                        return
-                case _:
-                    await self._wait_or_raise(route)
+        completed: Operation | None = None
+        began_at = self._meter.begin()
+        try:
+            while True:
+                route = self.client.route(handle, 0, 0, writes=False)
+                match route:
+                    case client_events.DirectIo(mode_seq, _):
+                        if await self._direct_io(mode_seq, lambda lun: lun.flush()):
+                            break
+                    case client_events.RedirectedIo(mode_seq, _):
+                        if await self._redirected_io(
+                            mode_seq, messages.FlushVolume(next(self._request_ids))
+                        ):
+                            break
+                    case _:
+                        await self._wait_or_raise(route)
+            completed = "flush"
+        finally:
+            self._meter.end(began_at, completed, 0)
+
+    def _count_redirected(self, size_bytes: int) -> None:
+        if (network := self.network) is None:
+            return
+        self._meter.add_redirected(network, size_bytes)
+        if (guest_meter := GUEST_METER.get()) is not None:
+            guest_meter.add_redirected(network, size_bytes)
 
     async def _wait_or_raise(self, route: client_events.IoRoute) -> None:
         if isinstance(route, client_events.PermanentFailure):

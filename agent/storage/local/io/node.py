@@ -19,6 +19,7 @@ from agent.storage.csv.io.owner_link import OwnerLink, RemoteLink
 from agent.storage.csv.io.volumes import TEXT_BYTES_MAX, Volumes
 from agent.storage.errors import DiskError, NoSuchFile, VolumeError
 from agent.storage.events import DiskAction, DiskEvent
+from agent.storage.io.meter import IoMeter
 from agent.storage.local.io.drive import Drive
 from agent.storage.local.io.host import HostLink, LocationHost
 from agent.storage.local.io.mount import LocalMount
@@ -51,6 +52,7 @@ class LocalStorage:
         self._node, self._me, self._addresses = node, me, addresses
         self._feed, self._auth = feed, auth
         self._drive, self._states = Drive(state / DRIVE_FOLDER), Drive(state / STATES_FOLDER)
+        self.meter = IoMeter()
         self._changing = asyncio.Lock()
         self._members: frozenset[Incarnation] = frozenset()
         self._hosts: dict[str, LocationHost] = {}
@@ -164,7 +166,14 @@ class LocalStorage:
         """Return the client of a location on this node, or of one whose host it knows."""
         if volume not in self._clients and (self.host(volume) or volume in self._remotes):
             link = partial(self._link, DiskId(volume))
-            client = ClientDriver(self._me, lambda: None, link, lambda _: None, lambda *_: None)
+            client = ClientDriver(
+                self._me,
+                lun=lambda: None,
+                link=link,
+                on_give_up_key=lambda _: None,
+                on_access_change=lambda *_: None,
+                meter=self.meter,
+            )
             self._clients[volume] = client
             client.feed(client_events.PlacementChanged(PLACEMENT))
         return self._clients.get(volume)
