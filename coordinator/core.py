@@ -84,6 +84,7 @@ from coordinator.vms.metering import Metering
 from coordinator.vms.reconciler import VmReconciler
 from protocol.error_codes import ErrorCode
 from protocol.messages import (
+    DiskIoReported,
     FromAgent,
     Hello,
     Pong,
@@ -530,6 +531,9 @@ class CoordinatorCore:
         if isinstance(message, RoutesReported):
             agent.early_routes = message.routes
             agent.early_routes_at = self._context.state.now
+            return
+        if isinstance(message, DiskIoReported):  # never dropped, because the next builds on it
+            agent.disk_entries += agent.disk_io.apply(agent.node, message, self._context.state.now)
             return
         for handler in self._subscriptions.node_messages.get(type(message), ()):
             handler(agent, message)

@@ -126,9 +126,15 @@ class Registration(Component):
             witness_failed = state.witness_resource is ResourceState.FAILED and agent.supports(
                 Capability.WITNESS_RESTART_POLICY
             )
-            context.send(
-                agent, Ping(context.cluster, state.term, seq | flags, keep_s, witness_failed)
+            ping = Ping(
+                cluster=context.cluster,
+                term=state.term,
+                seq=seq | flags,
+                keep_s=keep_s,
+                witness_failed=witness_failed,
+                wants_disk_io=agent.supports(Capability.DISK_IO),
             )
+            context.send(agent, ping)
             if row is not None and agent.acked < row.view.number:
                 self._announcer.propose_to(agent)
 

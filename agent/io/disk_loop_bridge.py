@@ -18,6 +18,7 @@ from agent.witness.io.lun import WitnessDisks
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.disks import DiskId
 from protocol.errors import Refused
+from protocol.messages.disk_io import DiskIo, VolumeIo
 from protocol.names import Incarnation, NetworkName, NodeName, VolumeName
 from protocol.vm_files import node_of
 
@@ -100,6 +101,14 @@ class DiskLoopBridge:
 
     def execute(self, action: DiskAction) -> None:
         self.thread.call_soon(lambda: self._execute(action))
+
+    def sample_local_io(self) -> DiskIo:
+        local = self._local
+        return DiskIo() if local is None else local.meter.sample()
+
+    def sample_volume_io(self) -> list[VolumeIo]:
+        node_disks = self._node_disks
+        return [] if node_disks is None else node_disks.sample_io()
 
     async def end_incarnation(self) -> None:
         """End the incarnation. Afterwards it issues no disk I/O and delivers no events."""

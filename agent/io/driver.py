@@ -16,7 +16,7 @@ from agent import actions
 from agent.actions import Action
 from agent.config import AgentConfig
 from agent.core import AgentCore
-from agent.events import CarrierChanged, Event, HeartbeatReceived, Tick
+from agent.events import CarrierChanged, Event, HeartbeatReceived, LinkUp, MessageReceived, Tick
 from agent.forecast.io.recorder import Recorder
 from agent.forecast.io.sampler import Sampler
 from agent.io import malloc
@@ -39,6 +39,7 @@ from agent.network.io.carrier import read_no_carrier
 from agent.network.io.proxy_adapter import TunnelConfig
 from agent.network.io.switch_link import VmSwitchConfig
 from agent.storage.events import DiskAction
+from agent.storage.io_reports import IoReports
 from agent.validation.actions import RunMeasurement
 from agent.validation.io.runner import MeasurementRunner
 from agent.vm.checkpoints.events import CheckpointAction
@@ -58,7 +59,7 @@ from agent.witness.io.locator import WitnessLocator
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
-from protocol.messages import ProbeIsos, ReadRecording, RecordWrites, RouteReport
+from protocol.messages import Ping, ProbeIsos, ReadRecording, RecordWrites, RouteReport
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
@@ -132,7 +133,8 @@ class Driver:
         self._sampler = Sampler(self._vms, self._feed, self._spawn)
         self._recorder = Recorder(self._vms, self._feed, self._spawn, self._in_blackout)
         self._heartbeats = HeartbeatSockets(self._on_heartbeats, beat_log, auth)
-        self._link = ControlLink(coordinators, self._feed, auth, self._routes)
+        self._link = ControlLink(coordinators, self._on_link_event, auth, self._routes)
+        self._io_reports = IoReports()
         loop = asyncio.get_running_loop()
         self._breakpoints = StepBreakpoints(
             state.path, lambda lost: loop.call_soon(self._feed, lost)
@@ -255,6 +257,28 @@ class Driver:
             self._arm_timer()
         except Exception as fault:
             self._fail(fault)
+
+    def _on_link_event(self, event: Event) -> None:
+        self._feed(event)
+        match event:
+            case LinkUp():
+                self._io_reports = IoReports()
+            case MessageReceived(Ping(wants_disk_io=True)) if boottime() >= self._io_reports.due_at:
+                self._report_disk_io()
+
+    def _report_disk_io(self) -> None:
+        """Send the figures past the core, which disk requests bypass too."""
+        if self._core is None or self._disks is None:
+            return
+        report = self._io_reports.next_report(
+            self._core.incarnation,
+            now=boottime(),
+            local=self._disks.sample_local_io(),
+            volumes=self._disks.sample_volume_io(),
+            vms=self._vms.sample_disk_io(),
+        )
+        if report is not None:
+            self._link.send(report)
 
     def _on_heartbeats(self, batch: list[HeartbeatReceived]) -> None:
         self._feed_batch(batch)

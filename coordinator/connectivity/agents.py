@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from coordinator.connectivity.capabilities import IS_ANNOUNCED, Capability
+from coordinator.connectivity.disk_io import ReportedIo
 from coordinator.connectivity.join_probe import JoinProbe
 from coordinator.eventlog import disk_pauses
 from coordinator.eventlog.entries import LogEntry
@@ -119,6 +120,7 @@ class Agent:
     storage: DiskReport | None = None
     """The agent's latest report on disks and volumes."""
 
+    disk_io: ReportedIo = field(default_factory=ReportedIo)
     vm_changes: ChangeLog[VmName] = field(default_factory=ChangeLog)
     """The log that all agents share, `Agents.vm_changes`."""
 
@@ -126,7 +128,7 @@ class Agent:
     """The VMs whose reports are new or were not found to match their rows."""
 
     disk_entries: list[LogEntry] = field(default_factory=list)
-    """Events, not yet logged, of VMs that their storage has paused or resumed."""
+    """Events, not yet logged, of VMs that their storage has stalled, paused or resumed."""
 
     pong_seq: int | None = None
     """The last Pong that was applied, on which a delta builds. None if a full one is needed."""
@@ -210,6 +212,7 @@ class Agent:
         report = self.vms.get(vm)
         if report is not None and report.epoch <= epoch:
             self._stopped_reports[vm] = self.vms.pop(vm)
+            self.disk_io.forget(vm)
 
     def can_apply(self, pong: Pong) -> bool:
         """Return False for a delta to a Pong that was lost or ignored, and request a full one."""

@@ -20,6 +20,7 @@ class Capability(Enum):
     CLOUD_WITNESS = auto()
     COMPACT_DISKS = auto()
     DISK_CHECKS = auto()
+    DISK_IO = auto()
     DISK_JOBS = auto()
     DVD_DRIVES = auto()
     DYNAMIC_MEMORY = auto()
@@ -59,6 +60,10 @@ def _since_0_5_0(hello: Hello) -> bool:
     return hello.revision >= 3
 
 
+def _since_0_6_0(hello: Hello) -> bool:
+    return hello.revision >= 4
+
+
 IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.ADAPTERS: _since_0_2_0,
     Capability.ANY_VM_NAME: _since_0_3_0,
@@ -69,6 +74,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.CLOUD_WITNESS: _since_0_2_0,
     Capability.COMPACT_DISKS: _since_0_3_0,
     Capability.DISK_CHECKS: _since_0_4_0,
+    Capability.DISK_IO: _since_0_6_0,
     Capability.DISK_JOBS: lambda hello: hello.runs_disk_jobs,
     Capability.DVD_DRIVES: _since_0_2_0,
     Capability.DYNAMIC_MEMORY: _since_0_2_0,

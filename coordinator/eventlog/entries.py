@@ -983,6 +983,32 @@ def maintenance_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
 # ---- Reports from nodes
 
 
+def disk_stalled(vm: VmName, node: NodeName, wait_s: float) -> LogEntry:
+    text = (
+        f"The disk I/O of VM {vm} on node {node} has stalled: a request has waited for "
+        f"{format_duration(wait_s)}."
+    )
+    return LogEntry(EventId.DISK_STALLED, "warning", text, node, vm)
+
+
+def disk_stall_ended(vm: VmName, node: NodeName, longest_s: float) -> LogEntry:
+    text = (
+        f"The disk I/O of VM {vm} on node {node} is no longer stalled. The longest wait was "
+        f"{format_duration(longest_s)}."
+    )
+    return LogEntry(EventId.DISK_STALL_ENDED, "info", text, node, vm)
+
+
+def san_path_lost(node: NodeName, paths_up: int, paths: int) -> LogEntry:
+    text = f"Node {node} has lost a path to the SAN, and continues with {paths_up} of {paths}."
+    return LogEntry(EventId.SAN_PATH_LOST, "warning", text, node)
+
+
+def san_path_restored(node: NodeName, paths_up: int, paths: int) -> LogEntry:
+    text = f"Node {node} has regained a path to the SAN, and now has {paths_up} of {paths}."
+    return LogEntry(EventId.SAN_PATH_RESTORED, "info", text, node)
+
+
 def disk_missing(disk: str, node: NodeName) -> LogEntry:
     text = f"Node {node} cannot find {disk}: check its storage paths."
     return LogEntry(EventId.DISK_MISSING, "error", text, node)

@@ -10,7 +10,7 @@ from coordinator.membership import joining, shutdown
 from coordinator.membership.shutdown import RunState, run_state
 from coordinator.networks.mac_addresses import mac_range
 from coordinator.quorum import service
-from coordinator.status import flags
+from coordinator.status import disk_io, flags
 from coordinator.store import ids
 from coordinator.store.rows import NodeRow
 from coordinator.txn.state import CoreState
@@ -131,6 +131,7 @@ def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
         "memory_kept_bytes": 0 if agent is None else sum(agent.cached_images.values()),
         "lease_s": None if agent is None else agent.lease_s,
         "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
+        "disk_io": disk_io.of_node(state, agent),
         "tracker": None if agent is None else agent.hello.tracker,
         "processor": None if agent is None else processor_data(agent.hello.processor),
         "linux_guests": None if agent is None else agent.hello.linux_problem == "",

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from coordinator.quorum.arbitration import holders
+from coordinator.status import disk_io
 from coordinator.storage.disks import fencing, offline, queries
 from coordinator.storage.vm import delete_cleanup, usage, vhds
 from coordinator.storage.vm.moves import waits_for_slot
@@ -161,8 +162,9 @@ def volume_state(state: CoreState, row: DiskRow) -> str:
 def _volume(state: CoreState, row: DiskRow) -> Data:
     owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
     at_owner = queries.volume_status_of(owner, row.id)
-    nodes = []
-    for agent in queries.members(state):
+    members = queries.members(state)
+    nodes: list[Data] = []
+    for agent in members:
         access = queries.volume_status_of(agent, row.id)
         current = access is not None and access.epoch == row.epoch
         nodes.append(
@@ -170,6 +172,8 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
                 "node": agent.node,
                 "access": access.access.value if access and current else _access_before_report(row),
                 "reason": access.reason if access and current else "",
+                "network": disk_io.network_to_owner(state, agent, row.id),
+                "disk_io": disk_io.of_volume(state, [agent], row.id),
             }
         )
     return {
@@ -187,6 +191,7 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
         "resource_state": disk_resource_state(state, row).value,
         "fault_state": _fault_state(state, row),
         "nodes": [{**node, **_windows_access(row, node["access"])} for node in nodes],
+        "disk_io": disk_io.of_volume(state, members, row.id),
         "moving_to": _moving_to(state, row),
         "reason": row.reason,
     }

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from coordinator.drives import firmware, slots
 from coordinator.groups import dynamic_memory, releases
-from coordinator.status import checkpoints
+from coordinator.status import checkpoints, disk_io
 from coordinator.status.adapters import adapters_data
 from coordinator.status.checkpoint_files import checkpoint_files
 from coordinator.status.nodes import processor_data
@@ -91,6 +91,7 @@ def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
         "running": now.running,
         "busy_processors": load.busy_processors(state, row),
         "sent_bytes_per_s": load.sent_bytes_per_s(state, row),
+        "disk_io": disk_io.of_vm(state, row),
         "holds": [hold.name for hold in now.holds if hold.name],
         "storage_move": storage_move(state, row),
         "transfer": transfer(state, row),

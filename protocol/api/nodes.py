@@ -2,6 +2,7 @@
 
 from typing import Annotated, TypedDict
 
+from protocol.api.disk_io import DiskIo
 from protocol.api.settings import HostSettings
 from protocol.names import NodeState
 from protocol.processors import Maker
@@ -85,6 +86,7 @@ class NodeFacts(NodeLine, HostSettings):
     silent_s: Annotated[
         float | None, "time since the node last reported; null if it is not connected"
     ]
+    disk_io: Annotated[DiskIo | None, "to all volumes and local storage; null if not known"]
     tracker: str | None
     processor: Processor | None
     linux_guests: Annotated[bool | None, "it can run Linux guests; null if it is not connected"]

@@ -2,6 +2,7 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
+from protocol.api.disk_io import DiskIo
 from protocol.api.fields import Default
 from protocol.api.nodes import Processor
 from protocol.api.settings import AdapterSettings, VmSettings
@@ -169,6 +170,10 @@ class Vm(StoredVm):
     dirty_bytes_per_s: float
     busy_processors: Annotated[float | None, "its modelled load; null if not known"]
     sent_bytes_per_s: Annotated[int | None, "its modelled traffic; null if not known"]
+    disk_io: Annotated[
+        DiskIo | None,
+        "its guest's requests on this node; null if it is off or has no disk, or if not known",
+    ]
     running: bool
     holds: list[str]
     guest_contact: Annotated[

@@ -15,6 +15,7 @@ through `wire_tag`.
 
 from protocol.messages.auth import AuthChallenge, AuthHello, AuthProof, AuthRefused
 from protocol.messages.checkpoints import CheckpointJobEnded, DropCheckpoints, RunCheckpointJob
+from protocol.messages.disk_io import DiskIoReported
 from protocol.messages.disk_jobs import DiskJobEnded, RunDiskJob
 from protocol.messages.forecasts import (
     Figure,
@@ -230,6 +231,7 @@ FromAgent = (
     | Ended
     | PeersRejected
     | RoutesReported
+    | DiskIoReported
     | WitnessChanged
     | WitnessRetired
     | WitnessCopyWritten

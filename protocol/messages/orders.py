@@ -69,6 +69,9 @@ class Ping:
     witness_failed: bool = field(default=False, metadata={"optional": True})
     """The witness's resource is Failed and waits for its retry, so no node may use the witness."""
 
+    wants_disk_io: bool = field(default=False, metadata={"optional": True})
+    """The leader understands `DiskIoReported`, on which one of 0.5.0 would close the link."""
+
 
 @dataclass(frozen=True, slots=True)
 class Arbitrate(Header):

@@ -25,8 +25,8 @@ from protocol.names import (
 )
 from protocol.processors import DEFAULT_PROCESSOR, Processor
 
-PROTOCOL_REVISION = 3
-"""Raised once in each release whose agents gain a capability. 0.3.0 has 1, and 0.5.0 has 3."""
+PROTOCOL_REVISION = 4
+"""Raised once in each release whose agents gain a capability. 0.3.0 has 1, and 0.6.0 has 4."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,9 +31,12 @@ VOLATILE = {
     *("address", "addresses", "mac", "seed", "incarnation", "registered", "epoch", "index"),
     *("lease_s", "silent_s", "uptime_s", "seconds", "created_at", "begun_at", "ended_at"),
     *("report", "steps", "dirty_bytes_per_s", "free_bytes", "memory_kept_bytes", "routes"),
-    *("copied_bytes", "total_bytes", "MigrationProgress", "busy_processors"),
+    *("copied_bytes", "total_bytes", "MigrationProgress", "busy_processors", "disk_io"),
 }
 """Identifiers, times and measurements, which differ between equal labs."""
+
+OWNER_NETWORK = re.compile(r"/volumes\[\d+\]\.nodes\[\d+\]\.network$")
+"""Depends on which attempt to connect to a volume's new owner succeeded."""
 
 
 def _flat(value, at=""):
@@ -71,7 +74,7 @@ class Observer:
             replies[vm["name"]] = self.get(path("vms", vm["name"]))
             replies[f"{vm['name']} tree"] = self.get(path("vms", vm["name"], "checkpoints"))
             replies[f"{vm['name']} group"] = self.get(path("groups", vm["name"]))
-        return dict(_flat(replies))
+        return {key: value for key, value in _flat(replies) if not OWNER_NETWORK.search(key)}
 
 
 class Mirror:

@@ -209,9 +209,9 @@ def test_an_int_is_taken_for_a_float() -> None:
     assert type(height) is float
 
 
-@pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4.0, True, 5)])
+@pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4.0, True, True, 5)])
 def test_missing_and_extra_fields_are_refused(fields: tuple[Any, ...]) -> None:
-    with pytest.raises(BadFrame, match="5 fields of Ping"):
+    with pytest.raises(BadFrame, match="6 fields of Ping"):
         decode(wire(*fields, name="Ping"))
 
 

@@ -5,7 +5,8 @@ They include the records that retention has deleted.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import accumulate, takewhile
 from operator import attrgetter
 from typing import NamedTuple
@@ -15,11 +16,13 @@ from prometheus_client.metrics_core import Metric
 
 from coordinator.eventlog.io.log_query import LEVELS
 from coordinator.history.summary import Histogram, Summary, Totals
+from coordinator.status import disk_io
 from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.summary import vm_counts
 from coordinator.status.vms import vm_activity
 from coordinator.store.rows import VmRow
 from protocol.api.attempts import Attempt
+from protocol.api.disk_io import DiskIo
 from protocol.api.nodes import NodeFacts
 from protocol.names import PAGE_BYTES, NodeState, Outcome
 
@@ -34,6 +37,73 @@ class VmSample(NamedTuple):
     """None for a Linux guest, which reports no rate."""
 
     running: bool
+    disk_io: DiskIo | None
+
+
+class DiskMetric(NamedTuple):
+    """A figure of disk I/O, which VMs, volumes and nodes all have."""
+
+    name: str
+    help_text: str
+    samples: Callable[[DiskIo], Samples]
+    labels: tuple[str, ...] = ()
+    is_counter: bool = True
+
+    def build(
+        self,
+        subject: str,
+        labels: Sequence[str],
+        rows: Iterable[tuple[Sequence[str], DiskIo | None]],
+    ) -> Metric:
+        """Build the metric of a kind of `subject`. Each row starts with the values of `labels`."""
+        samples = (
+            ((*names, *more_names), value)
+            for names, io in rows
+            if io is not None
+            for more_names, value in self.samples(io)
+        )
+        make = _counter if self.is_counter else _gauges
+        name = f"hvlab_{subject}_disk_{self.name}"
+        return make(name, self.help_text, (*labels, *self.labels), samples)
+
+
+DISK_METRICS = (
+    DiskMetric(
+        "operations",
+        "Completed disk requests.",
+        lambda io: [(["read"], io["reads"]), (["write"], io["writes"]), (["flush"], io["flushes"])],
+        labels=("operation",),
+    ),
+    DiskMetric(
+        "bytes",
+        "Bytes read and written.",
+        lambda io: [(["read"], io["read_bytes"]), (["write"], io["written_bytes"])],
+        labels=("operation",),
+    ),
+    DiskMetric(
+        "latency_seconds",
+        "Sum of the times that completed disk requests took.",
+        lambda io: [((), io["total_latency_s"])],
+    ),
+    DiskMetric(
+        "redirected_bytes",
+        "Bytes read or written through a volume's owner.",
+        lambda io: [([network], size) for network, size in io["redirected_bytes"].items()],
+        labels=("network",),
+    ),
+    DiskMetric(
+        "stall_seconds",
+        "Time for which the oldest unfinished disk request has waited.",
+        lambda io: [((), io["stall_s"])],
+        is_counter=False,
+    ),
+    DiskMetric(
+        "longest_stall_seconds",
+        "Longest wait of a disk request.",
+        lambda io: [((), io["longest_stall_s"])],
+        is_counter=False,
+    ),
+)
 
 
 def collect_metrics(
@@ -54,6 +124,7 @@ def collect_metrics(
     yield _route_metric(snapshot)
     yield _vm_counts(snapshot)
     yield from _volume_metrics(snapshot.volumes)
+    yield from _disk_metrics(snapshot)
     yield from _migration_metrics(_migration_totals(snapshot, summary or Summary()))
     yield from _active_migration_metrics(snapshot.open_attempts)
     yield _counter(
@@ -139,7 +210,14 @@ def _vm_counts(snapshot: StatusSnapshot) -> Metric:
 def vm_sample(snapshot: StatusSnapshot, row: VmRow) -> VmSample:
     now = vm_activity(snapshot.state, row)
     rate = now.dirty_bytes_per_s if row.spec.guest is None else None
-    return VmSample(row.name, row.owner, now.steps, rate, now.running)
+    return VmSample(
+        name=row.name,
+        node=row.owner,
+        steps=now.steps,
+        dirty_bytes_per_s=rate,
+        running=now.running,
+        disk_io=disk_io.of_vm(snapshot.state, row),
+    )
 
 
 def _vm_dirty_rates(vms: Sequence[VmSample]) -> Metric:
@@ -170,7 +248,16 @@ def _vm_steps(vms: Sequence[VmSample]) -> Metric:
     )
 
 
-VM_METRICS = (_vm_dirty_rates, _vms_running, _vm_steps)
+def _vm_disk_metric(metric: DiskMetric, vms: Sequence[VmSample]) -> Metric:
+    return metric.build("vm", ("vm",), (([vm.name], vm.disk_io) for vm in vms))
+
+
+VM_METRICS: tuple[Callable[[Sequence[VmSample]], Metric], ...] = (
+    _vm_dirty_rates,
+    _vms_running,
+    _vm_steps,
+    *(partial(_vm_disk_metric, metric) for metric in DISK_METRICS),
+)
 """The metrics with a sample for each VM, which can be built for a few VMs at a time."""
 
 
@@ -191,6 +278,19 @@ def _volume_metrics(volumes: Sequence[Data]) -> Iterator[Metric]:
     ):
         samples = (([volume["name"]], volume[key]) for volume in volumes if volume[key] is not None)
         yield _gauges(name, help_text, ("volume",), samples)
+
+
+def _disk_metrics(snapshot: StatusSnapshot) -> Iterator[Metric]:
+    nodes = [([node["name"]], node["disk_io"]) for node in snapshot.node_facts]
+    # By node, because a volume's sum falls when a node leaves, which would look like a reset.
+    volumes = [
+        ([volume["name"], node["node"]], node["disk_io"])
+        for volume in snapshot.volumes
+        for node in volume["nodes"]
+    ]
+    for metric in DISK_METRICS:
+        yield metric.build("node", ("node",), nodes)
+        yield metric.build("volume", ("volume", "node"), volumes)
 
 
 def _migration_totals(snapshot: StatusSnapshot, summary: Summary) -> Totals:

@@ -4,7 +4,9 @@ from typing import Annotated
 
 from pydantic import Field
 
+from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import PATH_CHARS_MAX, Answered, Body, Name
+from protocol.api.disk_io import DiskIo
 from protocol.names import ResourceState
 
 
@@ -59,6 +61,10 @@ class VolumeOnNode(Answered):
     file_system_reason: str = Field(description="NotFileSystemRedirected or UserRequest")
     block_reason: str = Field(description="NotBlockRedirected or NoDiskConnectivity")
     reason: str
+    network: str | None = Field(
+        description="on which it reaches the owner; null for the owner itself, or if not known"
+    )
+    disk_io: Annotated[DiskIo | None, DERIVED] = Field(description="null if not known")
 
 
 class Volume(VolumeInStatus):
@@ -75,6 +81,9 @@ class Volume(VolumeInStatus):
     vms: list[str] = Field(description="VMs that have files on the volume")
     being_removed: list[str] = Field(description="deleted VMs whose files are not removed yet")
     nodes: list[VolumeOnNode]
+    disk_io: Annotated[DiskIo | None, DERIVED] = Field(
+        description="the sum over `nodes`; null unless all are known"
+    )
     moving_to: str | None
     reason: str = Field(description="why it is or was not online")
 

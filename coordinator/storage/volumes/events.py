@@ -20,12 +20,15 @@ from protocol.disks import (
     VolumeMode,
     VolumeStatus,
 )
-from protocol.messages import RequestRefused
+from protocol.messages import DiskReport, RequestRefused
 from protocol.names import Epoch, Incarnation, VolumeName
 
 ENTRIES_PER_TXN_MAX = 50
 MISSING_AFTER_S = 3.0
 """Debounce time before a disk is logged as missing; covers newly added disks and flapping paths."""
+
+PATH_CHANGE_AFTER_S = 2.0
+"""Debounce time of a lost or restored path. Paths that fail together are noticed one by one."""
 
 PLANNED_PAUSE_S = 10.0
 """For how long a node may lack a volume after its planned release before that is logged."""
@@ -55,6 +58,8 @@ class VolumeEvents:
         self._missing: dict[tuple[Incarnation, DiskId], float] = {}
         self._logged: set[tuple[Incarnation, str, str]] = set()
         self._releases: dict[DiskId, _Release] = {}
+        self._paths_down: dict[Incarnation, int] = {}
+        self._paths_changed_at: dict[Incarnation, float] = {}
 
     def on_releasing(self, row: DiskRow) -> None:
         """Note that the owner hands the disk over as planned, which interrupts I/O briefly."""
@@ -85,6 +90,7 @@ class VolumeEvents:
             if agent.storage is None:
                 continue
             log_entries += self._root_folder_entries(state, agent)
+            log_entries += self._path_entries(agent, agent.storage)
             for row in queries.sorted_disks(state):
                 log_entries += self._disk_entries(agent, row)
                 if queries.is_csv(row):
@@ -110,6 +116,27 @@ class VolumeEvents:
         failed = report.root_problem is RootFolderProblem.FAILED
         make_entry = entries.root_failed if failed else entries.root_renamed
         yield make_entry(root, agent.node, report.root_problem_text)
+
+    def _path_entries(self, agent: Agent, report: DiskReport) -> Iterator[LogEntry]:
+        """Yield one event for all disks when a path is lost or back, because they share the paths.
+
+        The loss of the last path has the events of the volumes.
+        """
+        reachable = [status for status in report.disks if status.paths_up]
+        worst = max(reachable, key=lambda status: status.paths - status.paths_up, default=None)
+        logged_down = self._paths_down.get(agent.incarnation, 0)
+        if worst is None or worst.paths - worst.paths_up == logged_down:
+            self._paths_changed_at.pop(agent.incarnation, None)
+            return
+        now = self._context.state.now
+        changed_at = self._paths_changed_at.setdefault(agent.incarnation, now)
+        if now - changed_at < PATH_CHANGE_AFTER_S:
+            return
+        del self._paths_changed_at[agent.incarnation]
+        self._paths_down[agent.incarnation] = worst.paths - worst.paths_up
+        is_loss = self._paths_down[agent.incarnation] > logged_down
+        make_entry = entries.san_path_lost if is_loss else entries.san_path_restored
+        yield make_entry(agent.node, paths_up=worst.paths_up, paths=worst.paths)
 
     def _disk_entries(self, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
         """Yield event 1034 for a disk missing for `MISSING_AFTER_S`, or 1035 for damaged

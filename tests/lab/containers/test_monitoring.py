@@ -17,6 +17,7 @@ from coordinator.status.io.metrics import VM_METRICS, VmSample, collect_metrics
 from lab.containers.compose_file import API
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns.naming import OPERATORS
+from protocol.messages.disk_io import DiskIo
 from tests.coordinator.plan_harness import PlanHarness
 from tests.coordinator.status.snapshots import build_snapshot
 
@@ -35,10 +36,13 @@ def labels_told() -> dict[str, set[str]]:
     """Return each metric's labels in a cluster with one object of every kind."""
     harness = PlanHarness()
     harness.vm()
+    harness.agent("a").disk_io.local = DiskIo(redirected_bytes=(("csv", 1),))
     migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
     seen = build_snapshot(harness.state, Phase.LEADING, {harness.attempt().id: migration})
-    volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1}
-    per_vm = [build([VmSample("sql01", "a", 1, 0.0, True)]) for build in VM_METRICS]
+    io = seen.node("a")["disk_io"]
+    nodes = [{"node": "a", "disk_io": io}]
+    volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1, "nodes": nodes}
+    per_vm = [build([VmSample("sql01", "a", 1, 0.0, True, io)]) for build in VM_METRICS]
     families = [*collect_metrics(seen.with_parts(volumes=(volume,)), {}), *per_vm]
     return {sample.name: set(sample.labels) for family in families for sample in family.samples}
 

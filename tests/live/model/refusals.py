@@ -26,6 +26,7 @@ VM_MEASUREMENTS = {
     "attempt",
     "checkpoint_job",
     "dirty_bytes_per_s",
+    "disk_io",
     "busy_processors",
     "epoch",
     "guest_addresses",

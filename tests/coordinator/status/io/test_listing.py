@@ -7,6 +7,7 @@ import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse_open
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
+from coordinator.status.io.metrics import DISK_METRICS
 from coordinator.status.io.metrics_page import MetricsPage
 from coordinator.status.io.schemas import Status, StatusSummary
 from coordinator.store.cache import StoreCache
@@ -223,7 +224,9 @@ async def test_long_answers_arrive_whole_over_http():
                 families = [
                     family for family in parse(await answer.text()) if "_vm_" in family.name
                 ]
-            assert [len(family.samples) for family in families] == [700] * 3
+            assert [len(family.samples) for family in families] == [700] * 3 + [0] * len(
+                DISK_METRICS
+            )
 
 
 async def test_each_subscriber_gets_the_status_in_the_form_it_asked_for():
