@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import rich.table
 
-from cli.render import links
+from cli.render import disk_io, links
 from cli.render.tables import (
     ROLES,
     Row,
@@ -122,6 +122,7 @@ def node(row: "Node") -> Renderables:
         *((name, has) for name, has in processor(row)),
         ("VMs", text(row.get("vms"))),
         ("migrations", format_rate_limit(row)),
+        *disk_io.facts(row.get("disk_io")),
         *((f"address on {name}", at) for name, at in (row.get("addresses") or {}).items()),
     ]
     parts: list[Any] = [field_table(str(row["name"]), facts)]

@@ -5,6 +5,7 @@ from typing import Any
 
 import rich.table
 
+from cli.render import disk_io
 from cli.render.cluster import field_table
 from cli.render.tables import Row, table, text
 from cli.session import Renderables
@@ -89,10 +90,17 @@ def volume(row: Row) -> Renderables:
         ("moving to", text(row["moving_to"])),
         ("reason", text(row["reason"])),
     ]
-    cells = [[node["node"], node["access"], text(node["reason"])] for node in row["nodes"]]
+    cells = [
+        [node["node"], node["access"], text(node.get("network")), text(node["reason"])]
+        for node in row["nodes"]
+    ]
+    io_facts = disk_io.facts(row.get("disk_io"))
+    io_cells = [[node["node"], *disk_io.cells(node.get("disk_io"))] for node in row["nodes"]]
     return [
         field_table(str(row["name"]), facts),
-        table("Nodes", ("node", "access", "reason"), cells),
+        table("Nodes", ("node", "access", "network to owner", "reason"), cells),
+        *([field_table("Disk I/O", io_facts)] if io_facts else []),
+        table("Disk I/O by node", ("node", *disk_io.COLUMNS), io_cells),
     ]
 
 

@@ -7,6 +7,7 @@ import rich.box
 import rich.table
 import rich.text
 
+from cli.render import disk_io
 from cli.render.long_table import LongTable
 from cli.session import Renderables
 from protocol import migration_times
@@ -260,6 +261,7 @@ def vm(row: "Vm") -> rich.table.Table:
         *_integration(row),
         ["guest steps", format_count(row.get("steps"))],
         ["dirty rate", _dirty_rate(row)],
+        *([label, value] for label, value in disk_io.facts(row.get("disk_io"))),
         ["migration", text(row.get("attempt"))],
     ]
     return table(str(row["name"]), ("field", "value"), rows)

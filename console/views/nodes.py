@@ -20,7 +20,7 @@ from console.model.panes import Facts, Note, Pane, Row, Section, Table
 from console.model.state import ClusterState, Data
 from console.model.targets import SERVICES, Target
 from console.model.tree import label_of
-from console.views.common import PENDING, empty_text, gone
+from console.views.common import PENDING, disk_io_facts, empty_text, gone
 from console.views.networks import describe_address
 from console.views.vms import NOT_CLUSTERED, vm_table
 from protocol.api.nodes import Node, NodeInStatus
@@ -109,6 +109,8 @@ def node(state: ClusterState, target: Target) -> Pane:
     ]
     columns, empty = ("Network", "Status", "Address"), empty_text(state, NETWORKS, "None.")
     sections.append(Table("Network connections", columns, adapters, _adapter_row, empty))
+    if details:
+        sections += disk_io_facts(details.get("disk_io"))
     return Pane(name, "Node", sections, (path("nodes", name), NETWORKS))
 
 

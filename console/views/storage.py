@@ -1,5 +1,6 @@
 """Cluster Shared Volumes and clustered disks."""
 
+from cli.render import disk_io
 from console.model.cells import (
     BAD,
     GOOD,
@@ -18,7 +19,7 @@ from console.model.menus import DISKS, VOLUMES
 from console.model.panes import Facts, Note, Pane, Row, Section, Table
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
-from console.views.common import PENDING, by_name, empty_text, gone
+from console.views.common import PENDING, by_name, disk_io_facts, empty_text, gone
 from console.views.vms import vm_table
 from protocol.vm_files import on_drive_c
 
@@ -71,19 +72,30 @@ def volume(state: ClusterState, target: Target) -> Pane:
         Facts(f"Summary of {name}", facts),
         Table(
             "Access by node",
-            ("Node", "Access", "Reason"),
+            ("Node", "Access", "Network to Owner", "Reason"),
             details["nodes"] if details else (),
-            lambda access: Row(
-                access["node"],
-                (link("node", access["node"]), state_cell(access["access"]), access["reason"]),
-            ),
+            _access_row,
             empty,
         ),
         vm_table(state, "Virtual machines", details["vms"] if details else (), empty),
     ]
+    if details:
+        sections += disk_io_facts(details.get("disk_io"))
+        columns = ("Node", *(column.title() for column in disk_io.COLUMNS))
+        sections.append(Table("Disk I/O by node", columns, details["nodes"], _io_row, empty))
     if details and details["reason"] and row["state"] != "direct":
         sections.insert(0, Note(WARN, details["reason"]))
     return Pane(name, "Cluster Shared Volume", sections, (VOLUMES,))
+
+
+def _access_row(row: Data) -> Row:
+    network = link("network", row["network"]) if row.get("network") else ""
+    cells = (link("node", row["node"]), state_cell(row["access"]), network, row["reason"])
+    return Row(row["node"], cells)
+
+
+def _io_row(row: Data) -> Row:
+    return Row(row["node"], (link("node", row["node"]), *disk_io.cells(row.get("disk_io"))))
 
 
 def _disk_status(row: Data) -> Cell:

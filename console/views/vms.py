@@ -23,7 +23,7 @@ from console.model.panes import Facts, Note, Pane, Row, Section, Table
 from console.model.state import ClusterState
 from console.model.targets import Target
 from console.model.tree import label_of
-from console.views.common import PENDING, empty_text, gone
+from console.views.common import PENDING, disk_io_facts, empty_text, gone
 from console.views.events import event_table
 from protocol.api.groups import Resource
 from protocol.api.vms import Vm, VmDisk
@@ -96,6 +96,7 @@ def vm(state: ClusterState, target: Target) -> Pane:
     if details and details["disks"]:
         columns = ("File", "Volume", "Size", "Type")
         sections.append(Table("Virtual hard disks", columns, details["disks"], _disk_row))
+        sections += disk_io_facts(details.get("disk_io"))
     tree_path = path("vms", name, "checkpoints")
     if (tree := state.details.get(tree_path)) is not None:
         sections += checkpoints.sections(tree)

@@ -25,4 +25,5 @@ def test_vm_moves_to_a_local_folder_and_with_its_storage_to_another_node(browser
         ui.menu(ui.row("web"), "More Actions", "Move with storage to another node")
         ui.finish("Move")
         expect(ui.centre).to_contain_text(r"C:\VMs on node2")
+        expect(ui.centre).to_contain_text("0 IOPS")
         assert lab.data("vm", "show", "web")["node"] == "node2"
