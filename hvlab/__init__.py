@@ -29,6 +29,7 @@ from hvlab.remoting import (
 )
 from hvlab.state import (
     ClusterState,
+    DiskIo,
     Drain,
     Event,
     Migration,
@@ -48,6 +49,7 @@ __all__ = [
     "ClusterState",
     "CommandFailed",
     "CommandResult",
+    "DiskIo",
     "Drain",
     "ErrorRecord",
     "Event",

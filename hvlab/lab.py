@@ -668,7 +668,10 @@ class Lab:
         nodes = []
         with contextlib.suppress(Refused):  # there is no cluster; any other refusal recurs below
             nodes = await self._api.get("/nodes")
-        return cluster_state(await self._api.get("/status"), await self._api.get("/vms"), nodes)
+        status = await self._api.get("/status")
+        vms = await self._api.get("/vms")
+        volumes = await self._api.get("/volumes") if status.get("volumes") else []
+        return cluster_state(status, vms, nodes, volumes)
 
     async def expect(
         self, holds: Callable[[ClusterState], object], within_s: float = WITHIN_S

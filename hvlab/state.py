@@ -1,13 +1,38 @@
 """Immutable snapshots of a cluster. The field names match the CLI's `--json` output."""
 
-from collections.abc import Iterable, Mapping
-from dataclasses import MISSING, dataclass, field, fields
+from collections.abc import Mapping, Sequence
+from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
 Value = TypeVar("Value", bound="DataclassInstance")
+
+
+@dataclass(frozen=True, slots=True)
+class DiskIo:
+    """The disk requests of a VM, a volume or a node, as of about a second ago."""
+
+    reads: int
+    writes: int
+    flushes: int
+    read_bytes: int
+    written_bytes: int
+    total_latency_s: float
+    """The sum of the times that these requests took."""
+
+    operations_per_s: float
+    bytes_per_s: float
+    latency_s: float | None
+    """The mean of the last second or so, like the rates; None if no request completed in it."""
+
+    stall_s: float
+    """How long the oldest unfinished request has waited."""
+
+    longest_stall_s: float
+    redirected_bytes: Mapping[str, int] = field(hash=False)
+    """What was read or written through a volume's owner, by network."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +43,8 @@ class Node:
     state: Literal["Up", "Paused", "Joining", "Down"]
     vms: tuple[str, ...]
     votes: int = field(default=0, compare=False)
+    disk_io: DiskIo | None = field(default=None, compare=False, repr=False)
+    """To all volumes and local storage; None if it is not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +71,9 @@ class Vm:
     guest: Literal["synthetic", "linux"] = "synthetic"
     ports: Mapping[str, str] = field(default_factory=dict, hash=False)
     """Where clients reach a Linux guest's `ssh`, `http` and `redis` servers, as ADDRESS:PORT."""
+
+    disk_io: DiskIo | None = field(default=None, compare=False, repr=False)
+    """Since it started on or moved to its node; None if it is off, has no disk or is not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +131,16 @@ class Volume:
     state: Literal["direct", "redirected", "maintenance", "offline"]
     owner: str | None
     path: str
+    access: Mapping[str, Literal["direct", "redirected", "queued", "maintenance", "offline"]] = (
+        field(default_factory=dict, compare=False)
+    )
+    """By node. One without a path to the SAN is `redirected`, although `state` is `direct`."""
+
+    networks: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """The network on which each other node reaches the owner."""
+
+    disk_io: DiskIo | None = field(default=None, compare=False, repr=False)
+    """Of all nodes together; None unless all are known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,6 +230,10 @@ class ClusterState:
         for volume in self.volumes.values():
             if volume.state != "direct":
                 summary += f"; {volume.name} {volume.state}"
+                continue
+            for node, access in volume.access.items():
+                if access != "direct":
+                    summary += f"; {volume.name} {access} on {node}"
         for network in self.networks.values():
             if network.state != "Up":
                 summary += f"; network {network.name} {network.state}"
@@ -205,17 +249,35 @@ def read(kind: type[Value], data: Mapping[str, Any]) -> Value:
         for field in fields(kind)
         if data.get(field.name) is not None or field.default is field.default_factory is MISSING
     }
+    if "disk_io" in known:
+        known["disk_io"] = read(DiskIo, known["disk_io"])
     return kind(**{key: tuple(x) if isinstance(x, list) else x for key, x in known.items()})
 
 
+def _volume(row: Mapping[str, Any]) -> Volume:
+    nodes = row.get("nodes", ())
+    return replace(
+        read(Volume, row),
+        access={node["node"]: node["access"] for node in nodes},
+        networks={node["node"]: node["network"] for node in nodes if node.get("network")},
+    )
+
+
 def cluster_state(
-    status: Mapping[str, Any], vms: list[Mapping[str, Any]], nodes: Iterable[Mapping[str, Any]] = ()
+    status: Mapping[str, Any],
+    vms: list[Mapping[str, Any]],
+    nodes: Sequence[Mapping[str, Any]] = (),
+    volumes: Sequence[Mapping[str, Any]] = (),
 ) -> ClusterState:
     quorum = status["quorum"]
+    node_io = {row["name"]: row.get("disk_io") for row in nodes}
     return ClusterState(
         leader=status["leader"],
         has_quorum=quorum["has_quorum"],
-        nodes={row["name"]: read(Node, row) for row in status["nodes"]},
+        nodes={
+            row["name"]: read(Node, {**row, "disk_io": node_io.get(row["name"])})
+            for row in status["nodes"]
+        },
         vms={row["name"]: read(Vm, row) for row in vms},
         isolation_waits=tuple(wait["sentence"] for wait in status.get("isolation_waits", ())),
         migrations={row["vm"]: read(OpenMigration, row) for row in status.get("migrations", ())},
@@ -226,7 +288,7 @@ def cluster_state(
             for row in nodes
             if "drain_status" in row  # a coordinator of 0.1.0 does not report it
         },
-        volumes={row["name"]: read(Volume, row) for row in status.get("volumes", ())},
+        volumes={row["name"]: _volume(row) for row in volumes or status.get("volumes", ())},
         networks={row["name"]: read(Network, row) for row in status.get("networks", ())},
         votes=Votes(*(quorum.get(key) or 0 for key in ("votes", "present", "needed"))),
         witness=read(Witness, quorum["witness"]) if quorum.get("witness") else None,

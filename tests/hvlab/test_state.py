@@ -31,3 +31,13 @@ def test_state_of_a_failed_expect_says_which_vms_wait_for_an_isolated_node() -> 
 
     assert str(cluster_state(status, [VM])).endswith("\nVM sql01 waits: 9 s left.")
     assert cluster_state(status, [VM]) == cluster_state(STATUS, [VM])
+
+
+def test_state_names_the_node_whose_io_is_redirected() -> None:
+    nodes = [{"node": "node1", "access": "direct"}, {"node": "node2", "access": "redirected"}]
+    volume = {"name": "Volume1", "state": "direct", "owner": "node1", "path": "", "nodes": nodes}
+
+    state = cluster_state(STATUS, [], volumes=[volume])
+
+    assert str(state).endswith("VMs: none; Volume1 redirected on node2")
+    assert state.volumes["Volume1"].disk_io is None

@@ -6,8 +6,9 @@ import pytest
 
 from hvlab import state
 from protocol.api.attempts import Attempt, MigrationInStatus
+from protocol.api.disk_io import DiskIo
 from protocol.api.fields import typed_settings
-from protocol.api.nodes import NodeInStatus
+from protocol.api.nodes import Node
 from protocol.api.settings import HostSettings
 from protocol.api.vms import Vm
 from tests.support import setting_types
@@ -25,7 +26,8 @@ def test_settings_that_differ_from_their_type_are_refused():
 @pytest.mark.parametrize(
     ("public", "response"),
     [
-        (state.Node, NodeInStatus),
+        (state.Node, Node),
+        (state.DiskIo, DiskIo),
         (state.Vm, Vm),
         (state.Migration, Attempt),
         (state.OpenMigration, MigrationInStatus),

@@ -132,6 +132,15 @@ async def test_migrations_and_a_failover_lose_no_connection_and_no_synced_write(
         assert await checker.wait() == 0, report
 
 
+async def test_writes_of_the_guest_are_counted(lab):
+    before = (await lab.expect(lambda now: now.vms[VM].disk_io, WITHIN_S)).vms[VM].disk_io
+    rewrite = "dd if=/dev/vda of=/dev/vda bs=1M count=1 skip=63 seek=63 conv=notrunc,fsync"
+
+    await lab.ssh(VM, rewrite, within_s=WITHIN_S)
+
+    await lab.expect(lambda now: now.vms[VM].disk_io.written_bytes >= before.written_bytes + 2**20)
+
+
 async def test_failed_command_raises_with_its_output(lab):
     with pytest.raises(CommandFailed) as failed:
         await lab.ssh(VM, "echo out; echo err >&2; exit 3", within_s=WITHIN_S)
