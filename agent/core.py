@@ -283,8 +283,8 @@ class AgentCore:
             ):
                 # An isolated node is fenced from its disks, which must not end the guests it keeps.
                 is_kept = self._keep_s > 0 and now >= self.heartbeats.lease_end_s
-                is_migrating = self.attempts.is_migrating(event.vm)
-                return self.vms.on_disk_event(event, is_kept or is_migrating)
+                will_reopen = is_kept or self.attempts.has_attempt(event.vm)
+                return self.vms.on_disk_event(event, will_reopen)
             case events.MirrorProgressed() | events.MirrorSynced() | events.MirrorFailed():
                 return storage_move_dispatch.on_event(self.vms, event)
             case events.GuestResumed(vm):

@@ -692,3 +692,8 @@ def force_quorum_without_starting_the_service():
         return mutated
 
     return instead(ForceQuorumPlan, "prepare", mutate)
+
+
+def end_a_guest_that_awaits_its_abort():
+    """A source that has given up takes the refusal of its stale epoch for the loss of the disk."""
+    return instead(Attempts, "has_attempt", lambda _: Attempts.is_migrating)

@@ -226,6 +226,14 @@ class Attempts:
         """Return whether the VM belongs to an attempt that has not been aborted locally."""
         return any(side.order.vm == vm and _is_active(side) for side in self.sides.values())
 
+    def has_attempt(self, vm: VmName) -> bool:
+        """Return whether the VM belongs to an attempt, even one that was aborted locally.
+
+        The target may have opened the disks at the next epoch. They then refuse the source until
+        the coordinator's abort gives it that epoch, which takes as long as there is no leader.
+        """
+        return any(side.order.vm == vm for side in self.sides.values())
+
     def is_receiving(self, vm: VmName) -> bool:
         """Return whether the VM is migrating to this node, and so may lack pages."""
         sides = (side for side in self.sides.values() if isinstance(side, TargetSide))

@@ -374,20 +374,20 @@ class VmRegistry:
         if record := self.vms.get(event.vm):
             record.running = True
 
-    def on_disk_event(self, event: VmDiskEvent, moves: bool = False) -> Outcome:
+    def on_disk_event(self, event: VmDiskEvent, will_reopen: bool = False) -> Outcome:
         """Pause the guest while its disk is unresponsive, so that it sees a delay but no error.
 
-        If the disk is lost for good, the VM fails, but not while it `is_migrating`.
+        If the disk is lost for good, the VM fails, unless it `will_reopen` it at a new epoch.
         """
         record, stuck = self.vms.get(event.vm), not isinstance(event, VmDiskRecovered)
         if isinstance(event, VmDiskRequestRejected):
             text = f"Refused a disk request ({event.operation}): the guest is paused for migration."
             report = reports.request_refused(event.vm, event.epoch, event.operation)
             return [Log("error", text, event.vm), report]
-        if isinstance(event, VmDiskLost) and record and record.phase is Phase.HERE and not moves:
-            return self._on_disk_lost(record, event.reason)
         if record is None or record.phase is not Phase.HERE:
             return []
+        if isinstance(event, VmDiskLost) and not will_reopen:
+            return self._on_disk_lost(record, event.reason)
         if isinstance(event, VmDiskRecovered):
             record.disk_full = ""
         elif isinstance(event, VmDiskStalled) and event.is_full:

@@ -358,6 +358,10 @@ class SimAgent:
     # ---- VMs
 
     def _destroy(self, action: actions.DestroyVm) -> None:
+        worker = self.vms.worker(action.vm)
+        # A node that has left the view has failed itself, and its VM may already run elsewhere.
+        if worker is not None and self.cluster.checker.is_member(self.incarnation):
+            self.cluster.checker.aborts.on_destroy(worker)
         self.vms.destroy(action.vm)
 
     def _observe(self, _: actions.ObserveGuests) -> None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from agent.actions import NodeRecord
 from coordinator.store.interface import Applied, Result, Row, Txn
 from lab.simulation.guest import SimWorker, is_wave_consistent
+from lab.simulation.invariants.aborts import AbortChecker
 from lab.simulation.invariants.continuity import check_continuity
 from lab.simulation.invariants.limits import SlotChecker, check_assigned, check_throttle
 from lab.simulation.invariants.moves import MoveChecker
@@ -23,8 +24,11 @@ from protocol.messages import (
     CommitRequest,
     Decided,
     Ended,
+    FailVm,
     FromAgent,
     HelloRejected,
+    SaveVm,
+    StopVm,
     ToAgent,
     ViewAcked,
     VmStopped,
@@ -69,6 +73,7 @@ class Checker:
 
         self.votes = VoteChecker()
         self.moves = MoveChecker(store)
+        self.aborts = AbortChecker(self.attempts)
         self.on_attempt_opened: Callable[[AttemptId], None] = _ignore
         """Called when an attempt's row is created."""
 
@@ -196,6 +201,7 @@ class Checker:
             self._check_commit(number, new)
         if (old is None) and new["ended_at"] is None:
             self._slots.on_opened(number, new["source"], new["target"])
+            self.aborts.on_attempt_opened(number, self._copies.get(VmName(new["vm"]), []))
             self.on_attempt_opened(AttemptId(number))
         elif new["ended_at"] is not None:
             check_throttle(number, self._copies.get(VmName(new["vm"]), []), self.vms)
@@ -259,6 +265,7 @@ class Checker:
 
     def on_guest_ended(self, worker: SimWorker) -> None:
         self._copies[worker.vm].remove(worker)
+        self.aborts.forget(worker)
         self.on_worker_exit(worker)
 
     def check_memory(self, worker: SimWorker) -> None:
@@ -359,6 +366,10 @@ class Checker:
             )
         if isinstance(message, Decided):
             self._check_decision(message.attempt, message.decision, name)
+        elif isinstance(message, StopVm | SaveVm | FailVm):
+            for worker in self._copies.get(message.vm, ()):
+                if worker.incarnation == message.incarnation:
+                    self.aborts.excuse(worker)
 
     def _check_decision(self, attempt: AttemptId, decision: Decision, sender: str) -> None:
         row = self.attempts.get(attempt)

@@ -25,6 +25,9 @@ HEAD_BLOCK, FIRST_BLOCK = 0, 1
 READ_BACK_EVERY = 5
 """The header is read back after this many entries."""
 
+ALLOCATION_BLOCKS = 3
+"""The file grows by this much. The writes in between reach the disk without asking its owner."""
+
 
 def entry_block(vm: str, number: int) -> bytes:
     return f"{vm}/{number}".encode().ljust(BLOCK_BYTES, b"\0")
@@ -200,6 +203,8 @@ class Ledger:
 
     def _report_lost(self) -> None:
         reason = f"The disk of {self.vm} no longer accepts I/O from this node."
+        if self._client is not None and self._client.has_lost_key(self._handle):
+            self.agent.cluster.checker.aborts.excuse(self.worker)
         self.agent.feed(events.VmDiskLost(self.vm, reason))
 
     def _issue_next(self) -> None:
@@ -232,6 +237,7 @@ class Ledger:
         stamp = ("file", self.vm, self.epoch, self.agent.incarnation)
         operation = self.history.begin(self.vm, self.copy, block, data)
         io = GuestIo(self._handle, block * BLOCK_BYTES, BLOCK_BYTES, data, stamp, lambda _: None)
+        io.allocates = data is not None and block % ALLOCATION_BLOCKS == FIRST_BLOCK
 
         def done(answer: bytes | None) -> None:
             self._io = None

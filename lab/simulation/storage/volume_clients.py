@@ -40,6 +40,8 @@ class GuestIo:
     done: Callable[[bytes | None], None]
     was_sent: bool = False
     is_cancelled: bool = False
+    allocates: bool = False
+    """The write needs new space, which the owner refuses to a stale epoch of the VM."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,6 +309,8 @@ class SimVolumeClient:
         if io.is_cancelled and not (io.was_sent and isinstance(route, client_events.Wait)):
             return io.done(None)
         match route:
+            case client_events.DirectIo() if io.allocates and self._is_epoch_stale(io.handle):
+                io.done(None)
             case client_events.DirectIo(route_generation, runs):
                 self._submit_direct(io, route_generation, runs[0].disk_offset // BLOCK_BYTES)
             case client_events.RedirectedIo(route_generation):
@@ -323,6 +327,23 @@ class SimVolumeClient:
                 io.done(None)
             case client_events.ConvertFirst():
                 raise AssertionError("simulated files have no unwritten blocks")
+
+    def has_lost_key(self, handle: int) -> bool:
+        """Return whether the handle fails because this node's key was preempted."""
+        file = self.machine.files.get(handle)
+        return file is not None and file.lost_reason is not None
+
+    def _is_epoch_stale(self, handle: int) -> bool:
+        """Ask the owner's metadata, as an allocation does. The round trip is not modelled."""
+        assert self._owner is not None, "direct I/O needs an owner"
+        agent = self.agent.cluster.machines[self._owner.node].agent
+        if agent is None or agent.disks is None:
+            return False
+        owner = agent.disks.owners.get(self.path.disk)
+        if owner is None or owner.files is None:
+            return False
+        file = self.files[handle]
+        return bool(owner.files.check_epoch(file.path, file.vm, file.vm_epoch))
 
     def _submit_direct(self, io: GuestIo, route_generation: int, lba: int) -> None:
         io.was_sent = True

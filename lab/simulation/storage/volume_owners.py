@@ -272,7 +272,7 @@ class SimVolumeOwner:
         if denied is not None or self.files is None or path not in self.files.files:
             return send(("undone", number))
         if self.files.check_epoch(path, vm, vm_epoch):
-            return send(("undone", number))
+            return send(("done", number, None))
         lba = self.files.files[path].extents[0].start + offset // BLOCK_BYTES
         self.in_flight[incarnation] += 1
 

@@ -498,7 +498,7 @@ def test_lost_disk_only_pauses_guest_during_migration() -> None:
     vms.start(VM, E, SPEC)
     vms.on_created(VM)
 
-    _, holds = vms.on_disk_event(VmDiskLost(VM, "Epoch 3 is over."), moves=True)
+    _, holds = vms.on_disk_event(VmDiskLost(VM, "Epoch 3 is over."), will_reopen=True)
     assert holds == SetHolds(VM, E, Hold.FAULT)
     assert vms.on_disk_event(VmDiskLost(VM, "Epoch 3 is over."))[-1] == DestroyVm(VM)
 
