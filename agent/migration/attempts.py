@@ -164,6 +164,7 @@ class Attempts:
 
         One for an unknown or finished attempt is acknowledged.
         """
+        self._vms.carry_end_forward(decided.vm, decided.epoch)
         if decided.attempt in self.sides:
             return self.feed(decided.attempt, decided, now)
         known = self._ended.get(decided.attempt)
@@ -363,7 +364,7 @@ class Attempts:
         out: Outcome = []
         for action in actions:
             if isinstance(action, LoseVm):
-                out += self._vms.on_memory_lost(action.vm, action.epoch, action.reason)
+                out += self._vms.fail(action.vm, action.epoch, action.reason)
                 continue
             out.append(action)
             if isinstance(action, SetHolds | DestroyVm):

@@ -4,7 +4,7 @@ Orders that name a stale epoch are rejected here.
 """
 
 import enum
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from agent.actions import Action, CreateVm, DestroyVm, KeptGuest, Log, ResumeKept, SetHolds
 from agent.events import (
@@ -24,6 +24,7 @@ from agent.storage.reports import Report
 from agent.vm import storage_move
 from agent.vm.holds import with_hold, without_hold
 from agent.vm.save_events import RemoveState, SavePhase
+from protocol.failure_causes import FAILED_EARLIER
 from protocol.messages import CachedImage, VmReport
 from protocol.messages.power import GuestReport
 from protocol.names import POWERED_OFF, Epoch, Hold, VmName, VmSpec
@@ -149,8 +150,8 @@ class VmRegistry:
         self._saved_epochs: dict[VmName, Epoch] = {}
         """The epoch at which each VM was last saved here, for repeating the report."""
 
-        self._powered_off_epochs: dict[VmName, Epoch] = {}
-        """The epoch at which each guest last powered itself off here, for the same purpose."""
+        self._guest_ends: dict[VmName, Stopped] = {}
+        """How each guest last failed or powered itself off here, for the same purpose."""
 
     def is_stale(self, vm: VmName, epoch: Epoch) -> bool:
         return epoch < self.highest_epochs.get(vm, Epoch(0))
@@ -199,11 +200,10 @@ class VmRegistry:
             return []
         if isinstance(deferred, Stopped) and deferred.epoch == epoch:
             return []  # the guest may still be running; the stop is reported once it is gone
-        return [
-            self._stop_report(
-                vm, epoch, f"{vm} already ran on this node at epoch {epoch} and has stopped."
-            )
-        ]
+        reason = f"{vm} already ran on this node at epoch {epoch} and has stopped."
+        if (end := self._guest_ends.get(vm)) is not None and end.epoch == epoch:
+            reason = FAILED_EARLIER + end.reason
+        return [self._stop_report(vm, epoch, reason)]
 
     def resume_kept(self, vm: VmName, epoch: Epoch, kept_epoch: Epoch) -> Outcome:
         """Resume a kept guest that the coordinator has found current. Empty if there is none."""
@@ -238,7 +238,7 @@ class VmRegistry:
 
     def _stop_report(self, vm: VmName, epoch: Epoch, reason: str) -> Stopped:
         """Build the stop report. A saved VM is never reported as failed, even on a repeat."""
-        if self._powered_off_epochs.get(vm) == epoch:
+        if self._guest_ends.get(vm) == Stopped(vm, epoch, POWERED_OFF):
             return Stopped(vm, epoch, POWERED_OFF)
         is_saved = self._saved_epochs.get(vm) == epoch
         return Stopped(vm, epoch, "" if is_saved else reason, is_saved)
@@ -256,6 +256,8 @@ class VmRegistry:
         self.note_epoch(vm, epoch)
         if record is None or is_superseded:
             return [self._stop_report(vm, epoch, reason)]
+        if reason and record.phase is Phase.HERE:
+            self._guest_ends[vm] = Stopped(vm, epoch, reason)
         self._deferred[vm] = self._stop_report(vm, epoch, reason)
         return [] if record.phase is Phase.LEAVING else self._destroy(record)
 
@@ -291,9 +293,24 @@ class VmRegistry:
     def reserve(self, vm: VmName, epoch: Epoch, spec: VmSpec, is_paused: bool = False) -> None:
         """Register an incoming VM. This node does not own it until the commit."""
         assert vm not in self.vms, f"{vm} is already on this node"
+        self._guest_ends.pop(vm, None)
         self.note_epoch(vm, epoch)
         holds = Hold.ATTEMPT | Hold.SUSPEND if is_paused else Hold.ATTEMPT
         self.vms[vm] = VmRecord(vm, epoch, spec, Phase.RESERVED, holds)
+
+    def carry_end_forward(self, vm: VmName, epoch: Epoch) -> None:
+        """If the guest ended before its migration was decided, it has ended at the new `epoch` too.
+
+        The coordinator ignores a stop at the old epoch. It would order a start at the new one, and
+        so boot the guest again without having seen a failure.
+        """
+        end = self._guest_ends.get(vm)
+        if end is None or end.epoch + 1 != epoch or self.is_stale(vm, end.epoch):
+            return
+        self.note_epoch(vm, epoch)
+        self._guest_ends[vm] = replace(end, epoch=epoch)
+        if isinstance(deferred := self._deferred.get(vm), Stopped):
+            self._deferred[vm] = replace(deferred, epoch=epoch)
 
     def apply_migration_action(self, action: SetHolds | DestroyVm) -> Outcome:
         """Record a migration's action on its VM, and return any follow-up actions.
@@ -337,8 +354,8 @@ class VmRegistry:
         if record is None or record.phase is Phase.LEAVING:
             return []
         del self.vms[vm]
-        if reason == POWERED_OFF:
-            self._powered_off_epochs[vm] = record.epoch
+        if reason == POWERED_OFF or record.phase is not Phase.CREATING:
+            self._guest_ends[vm] = Stopped(vm, record.epoch, reason)
         if (outcome := self._run_deferred(vm)) is not None:
             return outcome
         # The failure of an incoming VM is reported by its migration.
@@ -387,7 +404,9 @@ class VmRegistry:
         if record is None or record.phase is not Phase.HERE:
             return []
         if isinstance(event, VmDiskLost) and not will_reopen:
-            return self._on_disk_lost(record, event.reason)
+            return self.fail(
+                event.vm, record.epoch, f"this node lost access to its disk: {event.reason}"
+            )
         if isinstance(event, VmDiskRecovered):
             record.disk_full = ""
         elif isinstance(event, VmDiskStalled) and event.is_full:
@@ -401,14 +420,8 @@ class VmRegistry:
         log = Log("warning" if stuck else "info", text, event.vm)
         return [log, *changes]
 
-    def _on_disk_lost(self, record: VmRecord, reason: str) -> Outcome:
-        """Fail the VM, so that its group restarts it here or on another node."""
-        reason = f"this node lost access to its disk: {reason}"
-        self._deferred.setdefault(record.vm, Stopped(record.vm, record.epoch, reason))
-        return [Log("error", f"The guest was stopped: {reason}", record.vm), *self._destroy(record)]
-
-    def on_memory_lost(self, vm: VmName, epoch: Epoch, reason: str) -> Outcome:
-        """Fail a VM whose memory is lost, so that its group restarts it here or on another node.
+    def fail(self, vm: VmName, epoch: Epoch, reason: str) -> Outcome:
+        """Fail a VM whose memory or disk is lost, so that its group restarts it.
 
         This node may own it at `epoch` even though it never ran here.
         """
@@ -418,7 +431,8 @@ class VmRegistry:
         if record.phase is Phase.HERE and record.epoch != epoch:
             return []
         self.note_epoch(vm, epoch)
-        self._deferred.setdefault(vm, Stopped(vm, epoch, reason))
+        self._guest_ends[vm] = Stopped(vm, epoch, reason)
+        self._deferred.setdefault(vm, self._guest_ends[vm])
         return [Log("error", f"The guest was stopped: {reason}", vm), *self._destroy(record)]
 
     def on_observed(self, event: GuestObserved | ImageCacheChanged) -> Outcome:

@@ -583,6 +583,8 @@ def resource_failed(
 ) -> LogEntry:
     resource = resource or default_name(vm, MACHINE)
     text = f"Resource {resource} in group {vm} failed on node {node}: {reason.rstrip('.')}."
+    if memory is not None:
+        text += f" Its memory was {memory.value}."
     return LogEntry(EventId.RESOURCE_FAILED, "error", text, node, vm, epoch, memory=memory)
 
 

@@ -25,7 +25,7 @@ from coordinator.groups.capacity import free_bytes
 from coordinator.groups.placement import Candidates, Rejection, advice, describe
 from coordinator.groups.placement_rules import Arrival, nodes_cleaning_up
 from coordinator.groups.rules import affinity, preemption, start_order
-from coordinator.groups.starts import was_starting
+from coordinator.groups.starts import has_run
 from coordinator.networks import mac_addresses
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import moves, requirements
@@ -389,8 +389,8 @@ class FailOver(InternalPlan):
         reason = f"node {vm.owner}, the source, was removed from the cluster"
         row, puts, log_entries = release_vm(core_state, vm, reason)
         heard_at = core_state.last_heard(vm.owner, self.incarnation)
-        has_run = not was_starting(core_state, vm)
-        memory_outcome = memory_fate(vm, core_state.cache.group(vm.name), has_run, has_failed=True)
+        group = core_state.cache.group(vm.name)
+        memory_outcome = memory_fate(vm, group, has_run(core_state, vm), has_failed=True)
         log_entries.insert(
             0, entries.owner_lost(vm.name, vm.owner, vm.epoch, heard_at, memory_outcome)
         )
@@ -466,7 +466,15 @@ class RaiseEpoch(InternalPlan):
         if attempt is not None and attempt.decision is Decision.OPEN:
             return None
         row = replace(vm, epoch=Epoch(self.reported + 1))
-        return WriteSet(puts=((vm_key(vm.name), row.data()),))
+        # No guest has the new epoch, so the reported one is stopped or booted again.
+        log_entry = entries.resource_failed(
+            vm.name,
+            vm.owner,
+            self.reported,
+            reason="its guest is newer than the cluster database, and is turned off",
+            memory=entries.MemoryFate.LOST,
+        )
+        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
         vms.reconcile_vm(self.vm)

@@ -27,6 +27,23 @@ def was_starting(state: CoreState, row: VmRow) -> bool:
     return agent is not None and is_starting(agent, row)
 
 
+def has_run(state: CoreState, row: VmRow) -> bool:
+    """Return whether a live VM has, or had, a guest with memory to lose.
+
+    A guest that got its epoch from a migration, or was kept by an isolated node, only looks as if
+    it were starting until its node reports it at that epoch.
+    """
+    agent = state.agents.last_known(row.owner, row.owner_incarnation)
+    if agent is None or row.kept_epoch or not is_starting(agent, row):
+        return True
+    if row.name not in agent.start_requests:
+        return True  # it was started over an earlier link, and a Hello's report may be old
+    return any(
+        attempt.source_incarnation is not None and attempt.epoch + 1 == row.epoch
+        for attempt in state.cache.attempts.of_vm(row.name)
+    )
+
+
 class StartLimiter:
     """Tracks starts in flight: recounted on each full reconciliation, updated in between."""
 

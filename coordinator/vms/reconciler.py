@@ -9,7 +9,7 @@ from coordinator.groups.balancer import BalanceMemory
 from coordinator.groups.capabilities import may_use_released_agent
 from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
-from coordinator.groups.starts import StartLimiter, is_starting
+from coordinator.groups.starts import StartLimiter, has_run
 from coordinator.networks.switches import spec_for_node
 from coordinator.storage.vm import expectations, group_disks
 from coordinator.storage.vm.memory import saves_on_stop, shutdown_timeout_s
@@ -25,6 +25,7 @@ from coordinator.vms.power import PowerReconciler
 from coordinator.vms.saving import ConsumeSavedState, RecordSaveFailure
 from coordinator.vms.stops import Deadlocked, RecordStopped, Retry
 from coordinator.vms.worklist import Worklist
+from protocol.failure_causes import has_failed_earlier
 from protocol.messages import (
     DropState,
     FailVm,
@@ -367,7 +368,10 @@ class VmReconciler(Component):
 
     def on_stopped(self, agent: Agent, message: VmStopped) -> None:
         row = self._context.state.cache.vms.get(message.vm)
-        has_run = row is not None and not is_starting(agent, row)
+        # A leader that missed the first report of a failure takes the VM to be starting.
+        had_guest = has_failed_earlier(message.reason) or (
+            row is not None and has_run(self._context.state, row)
+        )
         agent.on_vm_stopped(message.vm, message.epoch)
         part, reason = MACHINE, message.reason
         failure = self._monitor.stop_cause(message.vm, agent.incarnation, message.epoch)
@@ -381,7 +385,7 @@ class VmReconciler(Component):
             reason=reason,
             part=part,
             saved=message.saved,
-            has_run=has_run,
+            has_run=had_guest,
             was_asked=was_asked,
         )
         if message.saved:  # the save was ordered before any hot plug that is still open

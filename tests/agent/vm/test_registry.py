@@ -124,7 +124,7 @@ def test_memory_loss_before_resume_is_reported_as_failure() -> None:
     vms = VmRegistry()
     vms.reserve(VM, E1, SPEC)
 
-    _, ends = vms.on_memory_lost(VM, E2, "The source was lost.")
+    _, ends = vms.fail(VM, E2, "The source was lost.")
 
     assert ends == DestroyVm(VM)
     assert vms.on_destroyed(VM) == [Stopped(VM, E2, "The source was lost.")]

@@ -81,3 +81,29 @@ def test_simulation_catches_a_source_that_ends_its_guest_for_a_stale_epoch():
 
     with mutants.end_a_guest_that_awaits_its_abort(), pytest.raises(Violation, match="I38"):
         lab.cluster.run(60.0)
+
+
+@pytest.mark.parametrize(
+    ("step", "role"),
+    [
+        (None, "source"),
+        (Step.RESERVE, "source"),
+        (Step.FIRST_ROUND, "source"),
+        (Step.COMMIT, "target"),
+    ],
+)
+def test_guest_that_crashes_without_a_leader_gets_an_event_for_its_memory(step, role):
+    lab = Lab()
+    if step is not None:
+        lab.migrate_until(step)
+    lab.leader_outage.inject()
+    getattr(lab, role).agent.vms.crash_worker("books")
+    lab.cluster.run(3.0)
+
+    lab.recover()
+
+    events = [row.value for row in lab.cluster.store.range("event/")]
+    (loss,) = (event for event in events if event.get("memory") == "lost")
+    assert "its worker died" in loss["text"]
+    assert "memory was lost" in loss["text"]
+    assert lab.cluster.checker.boots["books"] == 2
