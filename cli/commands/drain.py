@@ -79,7 +79,7 @@ async def _drain(
         session.stderr.print(*forecasts.drain(forecast), sep="\n")
     before = await session.api.vms(node=node)
     node = resolve(node, (vm["node"] for vm in before if vm.get("node")))
-    initial = vms_on(before, node)
+    hosted = vms_on(before, node)
     watch.vms = concerned = {vm["name"] for vm in before}  # one may also be lost on its target
     known = {row["attempt"] for row in await session.api.attempts()}
     await session.api.post(path("nodes", node, "pause"), {"drain": True, **(options or {})})
@@ -106,6 +106,9 @@ async def _drain(
                 bars.update(row for row in drain_attempts if row["outcome"] != "refused")
                 concerned.update(vm["name"] for vm in vms)
                 left = vms_on(vms, node)
+                # A VM may arrive after the drain has begun, and even leave between two polls.
+                migrated = [row["vm"] for row in drain_attempts if row["outcome"] == "completed"]
+                hosted = list(dict.fromkeys([*hosted, *left, *migrated]))
                 if drain_is_over(left, rows, node):
                     break
             await session.sleep()
@@ -115,12 +118,12 @@ async def _drain(
     running = [vm for vm in vms if vm["state"] not in STOPPED_STATES]
     ignored = [vm["name"] for vm in running if not vm.get("clustered", True)]
     stopped = vms
-    if set(initial) - {vm["name"] for vm in vms}:  # one that has left may be offline too
+    if set(hosted) - {vm["name"] for vm in vms}:  # one that has left may be offline too
         stopped = await get_after_request(session, "/vms", state="Offline")
-    offline = [vm["name"] for vm in stopped if vm["name"] in initial and vm["state"] == "Offline"]
+    offline = [vm["name"] for vm in stopped if vm["name"] in hosted and vm["state"] == "Offline"]
     data: Data = {
         "node": node,
-        "moved": [vm for vm in initial if vm not in left and vm not in offline],
+        "moved": [vm for vm in hosted if vm not in left and vm not in offline],
         "left": left,
         "attempts": drain_attempts,
         **({"taken_offline": offline} if offline else {}),

@@ -294,6 +294,16 @@ def test_drain_waits_until_the_node_is_empty(api: FakeApi) -> None:
     assert "sql01 node1 -> node2: completed" in result.err
 
 
+def test_drain_counts_a_vm_that_arrived_after_it_began(api: FakeApi) -> None:
+    late = attempt(attempt=8, vm="late", outcome="completed", ended_at=2.0)
+    api.respond("GET /vms", (200, [VM]), (200, []))
+    api.respond("GET /nodes", (200, [node(False)]))
+    api.respond("GET /attempts", (200, []), (200, [late]))
+    api.respond("POST /nodes/node1/pause", (202, {}))
+
+    assert call(api.url, "drain", "node1", "--json").data["moved"] == ["sql01", "late"]
+
+
 def test_drain_that_leaves_a_vm_on_the_node_is_exit_code_1(api: FakeApi) -> None:
     api.respond("GET /vms", (200, [VM]))
     api.respond("GET /nodes", (200, [node(True)]), (200, [node(False)]))
