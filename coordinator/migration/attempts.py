@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.migration_slots import NO_RESERVED_SLOTS
-from coordinator.groups.ownership import abort_attempt, group_puts, mark_placed
+from coordinator.groups.ownership import Puts, abort_attempt, group_puts, mark_placed
 from coordinator.migration import admission, options, queue, with_storage
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.preferred_network import preferred_network
@@ -15,7 +15,7 @@ from coordinator.storage.vm import group_disks, moves
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.queue_rows import QueuedRow, queued_key
-from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
+from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, node_key, vm_key
 from coordinator.txn.operation import Operation
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
@@ -353,6 +353,7 @@ class Abort(RequestPlan):
             epoch = Epoch(vm.epoch + 1)
             puts.append((vm_key(vm.name), replace(vm, epoch=epoch).data()))
         if self.cancelled:
+            puts += _exclude_from_drains(core_state, row)
             log_entry = entries.migration_cancelled(row.vm, row.id, row.source, epoch, reason)
         else:
             log_entry = entries.migration_failed(
@@ -385,6 +386,20 @@ class Abort(RequestPlan):
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"attempt": self.attempt}
+
+
+def _exclude_from_drains(state: CoreState, row: AttemptRow) -> Puts:
+    """Keep the source's drain and the target's failback from repeating a cancelled migration."""
+    puts: Puts = []
+    for node in state.cache.nodes.values():
+        if node.drain is None or row.vm in node.drain.cancelled:
+            continue
+        is_draining = node.name == row.source and node.draining
+        is_failing_back = node.name == row.target and node.drain.failback
+        if is_draining or is_failing_back:
+            drain = replace(node.drain, cancelled=(*node.drain.cancelled, row.vm))
+            puts.append((node_key(node.name), replace(node, drain=drain).data()))
+    return puts
 
 
 def already_decided(row: AttemptRow) -> Declined:

@@ -16,7 +16,7 @@ from coordinator.membership.pauses import (
 from coordinator.membership.stopping import ShutDownNodePlan, StopAfterDrain
 from coordinator.migration import admission
 from coordinator.migration.admission import migration_target
-from coordinator.migration.attempts import Close, MigrateVmPlan
+from coordinator.migration.attempts import Abort, Close, MigrateVmPlan
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.migration.move_types import MoveOffline, is_any_under_way
 from coordinator.requests import Declined
@@ -44,6 +44,7 @@ class DrainController(Component):
         to.commit(ResumeNodePlan, self._on_node_changed)
         to.commit(ShutDownNodePlan, self._on_node_changed)
         to.commit(MoveOffline, self._on_moved_offline)
+        to.commit(Abort, self._on_aborted)
         to.commit(Close, self._on_attempt_closed)
 
     def _on_node_changed(self, plan: PauseNodePlan | ResumeNodePlan | ShutDownNodePlan) -> None:
@@ -52,6 +53,14 @@ class DrainController(Component):
 
     def _on_moved_offline(self, plan: MoveOffline) -> None:
         self.tried_offline.add(plan.vm)
+
+    def _on_aborted(self, plan: Abort) -> None:
+        """Let a cancel use up the tries on a quarantined node, which has no `Drain` to store it."""
+        state = self._context.state
+        attempt = state.cache.attempts[plan.attempt]
+        source = state.cache.nodes.get(attempt.source)
+        if plan.cancelled and source is not None and source.is_quarantined:
+            self._tries[attempt.vm] = state.config.drain_tries
 
     def _on_attempt_closed(self, plan: Close) -> None:
         self.tick()
@@ -158,10 +167,12 @@ def next_to_move(
         return None
     if blocking_attempt(state, row.name) is not None:
         return None
+    cancelled = () if row.drain is None else row.drain.cancelled
     candidates = [
         vm
         for vm in remaining_vms(state, row.name)
         if tries.get(vm, 0) < state.config.drain_tries
+        and vm not in cancelled
         and requirements.pinned_node(state, state.cache.vms[vm]) is None
     ]
     if not candidates:

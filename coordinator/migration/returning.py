@@ -115,6 +115,8 @@ class ResumeFailback(Component):
         known = self._drained.get((row.name, drain.groups), {})
         drained = self._drained[row.name, drain.groups] = _drained_vms(state, drain, known)
         for vm in groups_to_return(state, row.name, drain, drained):
+            if vm.name in drain.cancelled:
+                continue
             if not _is_due(state, vm, drain) or self._try(vm, row.name):
                 is_waiting = True
         if not is_waiting and not any(a.target == row.name for a in state.cache.unclosed.values()):

@@ -168,6 +168,9 @@ class Drain(Record):
     was_paused: bool = False
     """With `stops`: the node was paused before, and stays so."""
 
+    cancelled: tuple[VmName, ...] = ()
+    """The VMs whose migration an operator has cancelled during this drain or failback."""
+
 
 @dataclass(frozen=True, slots=True)
 class NodeRow(Record):

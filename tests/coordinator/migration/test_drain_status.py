@@ -4,6 +4,7 @@ import pytest
 
 from coordinator.membership.pauses import FailbackMode, PauseNode, ResumeNode
 from coordinator.membership.stopping import StopNode
+from coordinator.migration.attempts import CancelAttempt
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.resources.control import SetResource
 from coordinator.vms.group_operations import StartGroup
@@ -285,3 +286,39 @@ def test_move_is_pending_from_the_request_until_the_vm_has_arrived():
     world.after(5)
     assert pending() == [("Online", False)] * 2
     assert world.running()["a"] == ["first", "second"]
+
+
+@pytest.mark.parametrize("has_new_leader", [False, True])
+def test_drain_leaves_a_vm_whose_migration_was_cancelled_until_it_is_repeated(has_new_leader):
+    world = formed()
+    add_vm(world, "first")
+    add_vm(world, "second")
+    world["a"].requests_commit = False
+    accepted(world, PauseNode("a", True))
+
+    accepted(world, CancelAttempt(1))
+    if has_new_leader:
+        world = another(world)
+        world.begin()
+        world.connect()
+    world["a"].requests_commit = True
+    world["a"].request_commit(world["a"].sources[2])
+    world.after(DETECTED_S)
+
+    assert world.running()["a"] == ["first"]
+    assert status(world) == "Failed"
+    assert "cancelled" in world.node("a")["drain_reason"]
+    accepted(world, PauseNode("a", True))
+    assert status(world) == "Completed"
+
+
+def test_failback_leaves_a_vm_whose_migration_was_cancelled():
+    world = formed()
+    add_vm(world, "runs")
+    accepted(world, PauseNode("a", True, "b"))
+    world["b"].requests_commit = False
+    accepted(world, ResumeNode("a", FailbackMode.IMMEDIATE))
+
+    accepted(world, CancelAttempt(2), 5)
+
+    assert status(world, "failback") == "Failed"
