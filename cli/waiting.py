@@ -1,6 +1,6 @@
 """Polls the API until a VM, group, node or operation reaches a state."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -102,7 +102,9 @@ async def wait_for_vm(
             raise VmFailed(
                 f"{vm} is Failed instead of {state}{reason_suffix(now)}: see hvlab events"
             )
-        if session.now() >= deadline:
+        if session.now() >= deadline and await _transfers_memory(session, now):
+            deadline = session.now() + timeout_s
+        elif session.now() >= deadline:
             raise Inconclusive(
                 f"{vm} is still {now['state']} after {timeout_s:g} s{reason_suffix(now)}: "
                 "check again later"
@@ -186,7 +188,33 @@ async def wait_for_move(session: Session, before: "Group", node: str) -> "Group"
         return f"{now['name']} is still {now['state']} on {now['owner']}"
 
     url_path = path("groups", before["name"])
-    return await wait_for_row(session, url_path, lambda now: is_moved(before, now, node), describe)
+    return await wait_for_row(
+        session,
+        url_path,
+        lambda now: is_moved(before, now, node),
+        describe,
+        is_working=lambda now: _group_transfers_memory(session, now),
+    )
+
+
+async def _transfers_memory(session: Session, vm: "Vm") -> bool:
+    """Return whether the VM is being saved or restored, and its volume still serves I/O."""
+    power_state = vm.get("power_state")
+    is_restoring = power_state == "Starting" and vm.get("saved")
+    if power_state != "Saving" and not is_restoring:
+        return False
+    volumes = await get_after_request(session, "/volumes")
+    stalled = [
+        row["name"] for row in volumes if row["fault_state"] in ("NoAccess", "InMaintenance")
+    ]
+    return vm["home"] not in stalled
+
+
+async def _group_transfers_memory(session: Session, group: "Group") -> bool:
+    if group.get("core") or group["state"] != "Pending":
+        return False
+    vm: Vm = await get_after_request(session, path("vms", group["name"]))
+    return await _transfers_memory(session, vm)
 
 
 async def wait_for_row(
@@ -195,17 +223,21 @@ async def wait_for_row(
     is_done: Callable[[_Row], bool],
     describe: Callable[[_Row], str],
     timeout_s: float = WAIT_TIMEOUT_S,
+    is_working: Callable[[_Row], Awaitable[bool]] | None = None,
 ) -> _Row:
     """Poll `url_path` until `is_done` accepts the row, and return the row.
 
-    On timeout, raises Inconclusive with the text from `describe`.
+    On timeout, raises Inconclusive with the text from `describe`, unless `is_working` then
+    says that the cluster is still busy with the request.
     """
     deadline = session.now() + timeout_s
     while True:
         now: _Row = await get_after_request(session, url_path)
         if is_done(now):
             return now
-        if session.now() >= deadline:
+        if session.now() >= deadline and is_working is not None and await is_working(now):
+            deadline = session.now() + timeout_s
+        elif session.now() >= deadline:
             raise Inconclusive(
                 f"{describe(now)} after {timeout_s:g} s{reason_suffix(now)}: check again later"
             )

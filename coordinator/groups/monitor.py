@@ -7,7 +7,7 @@ from coordinator.eventlog import disk_pauses
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import health
 from coordinator.groups.health import History, Limits, Phase, Sample, StopTimedOut, Unhealthy
-from coordinator.storage.vm import critical_error
+from coordinator.storage.vm import critical_error, requirements
 from coordinator.store.group_rows import MACHINE, ResourceRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
@@ -107,6 +107,11 @@ class HealthMonitor:
             health.is_stall_expected(report, row.spec.workload, has_lease)
             or critical_error.awaits_storage(state, row),
         )
+        is_restoring = phase is Phase.STARTING and report is not None and row.spec.saved is not None
+        if is_restoring and row.spec.home and requirements.has_access(state, row.owner, row.spec):
+            # Reading the memory takes as long as the link needs. If reads stop being answered, the
+            # node loses its access, and PendingTimeout counts from then.
+            self._histories.pop(row.name, None)
         history, finding = health.evaluate(self._histories.get(row.name), sample, limits, state.now)
         self._histories[row.name] = history
         if failure := self._check_storage(row, sample):
