@@ -28,12 +28,12 @@ class Limits:
     """
 
     switch_max_s: float = 30.0
-    """Timeout from the pause to the commit request, after which the source aborts and resumes the
-    guest. It must allow for a full verification of the largest VM.
+    """How long a switchover may go without sending a page or ending a step. The source then aborts
+    and resumes the guest. It must allow for a full verification of the largest VM.
     """
 
     drain_max_s: float = 5.0
-    """Timeout for disk requests that are still in flight when the guest is paused (S8)."""
+    """How long the source waits for the next of the paused guest's disk requests to end (S8)."""
 
     listen_max_s: float = 60.0
     """How long a target that has reserved memory waits for the source to connect."""

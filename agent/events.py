@@ -138,7 +138,8 @@ class VmFailed:
 class GuestPaused:
     """The guest paused at an instruction boundary after `steps` steps, `pause_s` after the request.
 
-    If `unanswered` disk requests are still in flight, `GuestIoDrained` follows.
+    If `unanswered` disk requests are still in flight, `GuestIoDrained` follows. Until then this
+    event is repeated for as long as requests complete.
     """
 
     vm: VmName
@@ -269,10 +270,10 @@ class Connected:
 
 @dataclass(frozen=True, slots=True)
 class RoundProgressed:
-    """`pages` pages of the current round have been sent so far."""
+    """`record` has what the current round has sent so far, but no count of dirty pages."""
 
     attempt: AttemptId
-    pages: int
+    record: RoundRecord
 
 
 @dataclass(frozen=True, slots=True)
@@ -335,6 +336,13 @@ class ReserveFailed:
 
     attempt: AttemptId
     reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class HashesProgressed:
+    """The connecting source has been sent more of the cached image's hashes."""
+
+    attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
@@ -416,6 +424,7 @@ SourceEvent = (
 TargetEvent = (
     ReserveDone
     | ReserveFailed
+    | HashesProgressed
     | SourceConnected
     | RoundArrived
     | MemoryDigested

@@ -15,7 +15,7 @@ from agent.migration import source
 from agent.migration.attempts import Attempts
 from agent.migration.context import LeaderConnected
 from agent.migration.io.source import OutgoingMigration
-from agent.migration.source_states import AwaitingDecision
+from agent.migration.source_states import AwaitingDecision, ReadyToCommit
 from agent.storage.csvfs import removal
 from agent.storage.events import AttachVolume
 from agent.vm import registry
@@ -409,7 +409,8 @@ def guess_what_was_decided() -> contextlib.AbstractContextManager[None]:
     def mutate(step: Any) -> Any:
         def mutated(state: Any, event: Any, order: Any, here: Any, now: float) -> Any:
             if isinstance(state, AwaitingDecision) and isinstance(event, LeaderConnected):
-                return source._abort(state, "No decision arrived.", order, here)  # type: ignore[arg-type]
+                undecided = ReadyToCommit(state.switchover)
+                return source._abort(undecided, "No decision arrived.", order, here, now)
             return step(state, event, order, here, now)
 
         return mutated

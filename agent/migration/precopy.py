@@ -136,7 +136,9 @@ def _on_connection_broken(
     updated = replace(precopy, throttle=0.0)
     match state:
         case AwaitingRoundAck():
-            updated = replace(updated, rounds=precopy.rounds[:-1])
+            updated = replace(
+                updated, rounds=precopy.rounds[:-1], latest_progress=precopy.rounds[-1]
+            )
         case ReadyToPause(since_s=since_s):
             updated = replace(updated, waited_s=precopy.waited_s + now - since_s)
     message = f"The connection of attempt {order.attempt} over {precopy.network} broke: {reason}"

@@ -98,11 +98,11 @@ from agent.migration.source_states import (
     current_step,
     progress_report,
 )
+from agent.migration.statistics import with_abort_statistics, with_statistics
 from agent.policies import Another, Failed, PostCopy, Stop
 from agent.vm.holds import with_hold, without_hold
 from protocol.messages import (
     Abandoned,
-    BlackoutPart,
     CommitRequest,
     Decided,
     DeviceState,
@@ -159,11 +159,12 @@ def step(
     match state, event:
         case Connecting(), Connected(_, network, in_use_pages):
             return _on_connected(
-                PrecopyProgress(network, in_use_pages=in_use_pages), order, context
+                PrecopyProgress(network, in_use_pages=in_use_pages), order, context, now
             )
-        case Copying(precopy), RoundProgressed(_, pages):
+        case Copying(precopy), RoundProgressed(_, record):
             at = Step.ROUND if precopy.rounds else Step.FIRST_ROUND
-            return state, (progress_report(order, context, at, precopy, moved_pages=pages),)
+            report = progress_report(order, context, at, precopy, moved_pages=record.pages)
+            return replace(state, precopy=replace(precopy, latest_progress=record)), (report,)
         case Copying(precopy, is_acked), RoundSent(_, record):
             precopy = replace(
                 precopy, rounds=(*precopy.rounds, with_reconnect_stats(record, precopy))
@@ -189,7 +190,12 @@ def step(
             return _on_guest_paused(switchover, event, order, context, now)
         case Draining(switchover), GuestIoDrained():
             return send_last_pages(switchover, order, context, now)
-        case SendingLastPages(), LastPagesSent():
+        case Draining(switchover), GuestPaused(unanswered=unanswered):
+            return Draining(replace(switchover, progress_s=now), unanswered), ()
+        case SendingLastPages(switchover), RoundProgressed(_, record):
+            return replace(state, switchover=_with_progress(switchover, record, now)), ()
+        case SendingLastPages(switchover), LastPagesSent():
+            state = replace(state, switchover=replace(switchover, progress_s=now))
             return on_last_pages_sent(state, event, order, context)
         case Digesting(), MemoryDigested():
             return on_digested(state, event, order)
@@ -202,7 +208,7 @@ def step(
         ):
             # Falling back to a pre-copy switchover would send all of the memory during the pause.
             return _abort(
-                state, f"{NO_PURE_POSTCOPY} The target reported: {reason}", order, context
+                state, f"{NO_PURE_POSTCOPY} The target reported: {reason}", order, context, now
             )
         case PreparingPostcopy(), _ if (
             result := step_preparing(state, event, order, context)
@@ -213,7 +219,7 @@ def step(
             return result
         case AwaitingStateAck(), PeerMessageReceived(_, StateReceived(_, digest, verify_s)):
             if digest != state.switchover.digest:
-                return _abort(state, DIGEST_MISMATCH, order, context)
+                return _abort(state, DIGEST_MISMATCH, order, context, now, has_mismatch=True)
             return on_state_received(state, verify_s, order, context, now)
         case (
             (OpeningStorage() | SendingLastPages(Switchover(pipelined=True), storage_opened=False)),
@@ -225,12 +231,12 @@ def step(
     if (resumed := handle_reconnect(state, event, order, context, now)) is not None:
         return resumed
     if isinstance(state, BeforeCommitRequest):
-        return _step_before_commit_request(state, event, order, context)
+        return _step_before_commit_request(state, event, order, context, now)
     return _step_after_commit_request(state, event, order, context, now)
 
 
 def _step_before_commit_request(
-    state: BeforeCommitRequest, event: Event, order: Migrate, context: NodeContext
+    state: BeforeCommitRequest, event: Event, order: Migrate, context: NodeContext, now: float
 ) -> StepResult:
     """Handle failures before the commit request, while the source can still abort on its own."""
     match event:
@@ -241,41 +247,46 @@ def _step_before_commit_request(
                 f"Lost the target: {reason}",
                 order,
                 context,
+                now,
                 notifies_peer=False,
                 cause=cause,
             )
         case PeerMessageReceived(_, Abandoned(_, reason)):
             return _abort(
-                state, f"The target aborted: {reason}", order, context, notifies_peer=False
+                state, f"The target aborted: {reason}", order, context, now, notifies_peer=False
             )
         case PeerMessageReceived(_, RoundReceived()) if isinstance(state, SwitchoverState):
             return state, ()  # acknowledges the last pages; only StateReceived matters now
         case PeerMessageReceived(_, message):
             message_name = type(message).__name__
             return _abort(
-                state, f"Unexpected message {message_name} from the target.", order, context
+                state, f"Unexpected message {message_name} from the target.", order, context, now
             )
         case PauseFailed(_, reason) | SourceFailed(_, reason):
-            return _abort(state, reason, order, context)
+            return _abort(state, reason, order, context, now)
         case VmLost(reason):
-            return _abort(state, reason, order, context, lost=True)
+            return _abort(state, reason, order, context, now, lost=True)
         case DeadlinePassed():
             if isinstance(state, Reconnecting):
                 timeout_text = (
                     f"could not reconnect on any network within {context.limits.resume_grace_s:g} s"
                 )
                 why = f"Lost the target: {state.reason}; {timeout_text}."
-                return _abort(state, why, order, context, notifies_peer=False)
+                return _abort(state, why, order, context, now, notifies_peer=False)
             if not isinstance(state, SwitchoverState):
                 return state, ()
             if isinstance(state, Draining):
-                waited = f"within {context.limits.drain_max_s:g} s of the pause"
+                waited = f"within {context.limits.drain_max_s:g} s"
                 busy = f"{plural(state.unanswered, 'disk request')} of {order.vm} did not complete"
-                return _abort(state, f"The storage is busy: {busy} {waited}.", order, context)
-            waited = f"within {context.limits.switch_max_s:g} s of the pause"
-            return _abort(state, f"The switchover did not complete {waited}.", order, context)
+                return _abort(state, f"The storage is busy: {busy} {waited}.", order, context, now)
+            waited = f"{context.limits.switch_max_s:g} s"
+            awaited = "a coordinator" if isinstance(state, ReadyToCommit) else "the target"
+            if isinstance(state, Pausing):
+                awaited = "the guest to pause"
+            why = f"The switchover made no progress for {waited}, waiting for {awaited}."
+            return _abort(state, why, order, context, now)
         case Decided(decision=Decision.ABORTED):
-            ended = build_ended(event, context, True)
+            ended = with_abort_statistics(build_ended(event, context, True), state, now)
             notify_peer = SendToPeer(order.attempt, Abandoned(order.attempt, event.reason))
             unthrottle = clear_throttle(state, order)
             return Done(ended), (
@@ -320,10 +331,10 @@ def _step_after_commit_request(
             return Done(ended), (SendToCoordinator(replace(ended, term=context.term)),)
         case AbortedLocally(report), LeaderConnected():
             return state, (SendToCoordinator(replace(report, term=context.term)),)
-        case AbortedLocally(report), VmLost():
-            return AbortedLocally(report, lost=True), ()
+        case AbortedLocally(), VmLost():
+            return replace(state, lost=True), ()
         case AbortedLocally(_, lost), Decided(decision=Decision.ABORTED) as decided:
-            ended = build_ended(decided, context, True)
+            ended = replace(state.ended or build_ended(decided, context, True), term=context.term)
             return Done(ended), _finish_abort(order, context, decided.epoch, lost, ended)
         case Done(ended), Decided(decision=decision) if decision is ended.decision:
             return state, (SendToCoordinator(replace(ended, term=context.term)),)
@@ -347,7 +358,9 @@ def _step_after_commit_request(
 # ---- Transitions
 
 
-def _on_connected(precopy: PrecopyProgress, order: Migrate, context: NodeContext) -> StepResult:
+def _on_connected(
+    precopy: PrecopyProgress, order: Migrate, context: NodeContext, now: float
+) -> StepResult:
     """Start the first round (S5) as the policy directs.
 
     A pure post-copy has an empty first round, which starts dirty tracking. From there on it is like
@@ -360,7 +373,7 @@ def _on_connected(precopy: PrecopyProgress, order: Migrate, context: NodeContext
             precopy = replace(precopy, stop_reason=reason, is_pure_postcopy=True)
             policy_decision = Another(reason)
         case Failed(reason) | Stop(reason):
-            return _abort(Copying(precopy), reason, order, context)
+            return _abort(Copying(precopy), reason, order, context, now)
     after, actions = start_round(precopy, policy_decision, order)
     return after, (progress_report(order, context, Step.FIRST_ROUND, precopy), *actions)
 
@@ -386,7 +399,7 @@ def _on_round_acked(
                 replace(precopy, stop_reason=reason, post_copy=True), order, context, now
             )
         case Failed(reason):
-            return _abort(AwaitingRoundAck(precopy), reason, order, context)
+            return _abort(AwaitingRoundAck(precopy), reason, order, context, now)
 
 
 def _end_precopy(
@@ -419,8 +432,10 @@ def _abort(
     reason: str,
     order: Migrate,
     context: NodeContext,
+    now: float,
     *,
     lost: bool = False,
+    has_mismatch: bool = False,
     notifies_peer: bool = True,
     cause: str = "",
 ) -> StepResult:
@@ -431,7 +446,19 @@ def _abort(
     if notifies_peer:
         actions.append(SendToPeer(order.attempt, Abandoned(order.attempt, reason)))
     actions += [CloseAttempt(order.attempt), SendToCoordinator(report)]
-    return AbortedLocally(report, lost), tuple(actions)
+    ended = Ended(
+        cluster=context.cluster,
+        term=context.term,
+        incarnation=context.incarnation,
+        attempt=order.attempt,
+        is_source=True,
+        decision=Decision.ABORTED,
+        parts=(),
+    )
+    ended = with_abort_statistics(ended, state, now)
+    if has_mismatch:
+        ended = replace(ended, verified=False)
+    return AbortedLocally(report, lost, ended), tuple(actions)
 
 
 def _finish_abort(
@@ -503,6 +530,17 @@ def send_last_pages(
         order.attempt, order.vm, order.epoch, number, switchover.steps, b"", with_storage=True
     )
     return SendingLastPages(switchover), (last, SendToPeer(order.attempt, device), report)
+
+
+def _with_progress(switchover: Switchover, record: RoundRecord, now: float) -> Switchover:
+    """Note the figures of the last round. A stalled round reports too, with the same pages."""
+    before = switchover.precopy.latest_progress
+    pages_before = before.pages if before is not None and before.round == record.round else 0
+    return replace(
+        switchover,
+        precopy=replace(switchover.precopy, latest_progress=record),
+        progress_s=now if record.pages > pages_before else switchover.progress_s,
+    )
 
 
 def _start_postcopy_switchover(
@@ -613,41 +651,6 @@ def build_commit_request(
             order.epoch,
         )
     )
-
-
-def with_statistics(ended: Ended, switchover: Switchover, now: float) -> Ended:
-    """Add the statistics to the final report.
-
-    They are not sent earlier, to keep the pause short.
-    """
-    precopy, waited = switchover.precopy, BlackoutPart("commit", max(0.0, now - switchover.part_s))
-    return replace(
-        ended,
-        parts=(*switchover.parts, waited),
-        verified=True if switchover.digest and not precopy.post_copy else None,
-        rounds=_confirmed_rounds(switchover),
-        stop_reason=precopy.stop_reason,
-        waited_s=precopy.waited_s,
-    )
-
-
-def _confirmed_rounds(switchover: Switchover) -> tuple[RoundRecord, ...]:
-    """Return the rounds, with the paused one lasting until the target confirmed it.
-
-    That round has no acknowledgement of its own, which would add a round trip to the blackout.
-    """
-    rounds = switchover.precopy.rounds
-    if switchover.precopy.post_copy or not rounds:
-        return rounds
-    last = rounds[-1]
-    # With a comparing tracker the driver does not begin early.
-    names = (
-        ("pause", "last pages")
-        if switchover.begins_early and not last.compare_s
-        else ("last pages",)
-    )
-    seconds = sum(part.seconds for part in switchover.parts if part.name in names) - last.compare_s
-    return (*rounds[:-1], replace(last, seconds=max(last.seconds, seconds)))
 
 
 def _request_open_storage(order: Migrate) -> Action:

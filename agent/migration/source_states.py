@@ -55,6 +55,7 @@ class PrecopyProgress:
     `reconnects` and `stalled_s`: how often the current round reconnected, and how long that took.
     `in_use_pages`: what the first round has to send; None for all pages.
     `is_pure_postcopy`: the policy chose post-copy before the first round, which then sends nothing.
+    `latest_progress`: the newest figures of a round in progress, which may have ended since.
     """
 
     network: NetworkName
@@ -69,6 +70,7 @@ class PrecopyProgress:
     stalled_s: float = 0.0
     in_use_pages: int | None = None
     is_pure_postcopy: bool = False
+    latest_progress: RoundRecord | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +94,13 @@ class Switchover:
 
     begins_early: bool = False
     """The last round begins while the devices are being saved."""
+
+    progress_s: float = 0.0
+    """When a page was last sent, or a disk request last completed."""
+
+    @property
+    def idle_since_s(self) -> float:
+        return max(self.part_s, self.progress_s)
 
     def with_parts(self, now: float, *names_and_seconds: tuple[str, float]) -> "Switchover":
         parts = tuple(BlackoutPart(name, max(0.0, seconds)) for name, seconds in names_and_seconds)
@@ -253,6 +262,8 @@ class AbortedLocally:
 
     report: AttemptAbandoned
     lost: bool = False
+    ended: Ended | None = None
+    """The final report, with the statistics up to the abort. None if the attempt never began."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -389,9 +400,9 @@ def deadline_s(state: State, limits: Limits) -> float:
         case Reconnecting(_, since_s):
             return since_s + limits.resume_grace_s
         case Draining(switchover):
-            return switchover.requested_s + min(limits.drain_max_s, limits.switch_max_s)
+            return switchover.idle_since_s + min(limits.drain_max_s, limits.switch_max_s)
         case _ if isinstance(state, SwitchoverState):
-            return state.switchover.requested_s + limits.switch_max_s
+            return state.switchover.idle_since_s + limits.switch_max_s
     return float("inf")
 
 

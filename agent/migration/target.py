@@ -23,6 +23,7 @@ from agent.events import (
     GuestIoDrained,
     GuestPaused,
     GuestResumed,
+    HashesProgressed,
     MemoryDigested,
     PeerLost,
     PeerMessageReceived,
@@ -145,6 +146,8 @@ def step(
             return Listening(now), (_report_reserved(order, context),)
         case Listening(), LeaderConnected():
             return state, (_report_reserved(order, context),)
+        case _, HashesProgressed():
+            return Listening(now) if isinstance(state, Listening) else state, ()
         case Listening(), SourceConnected():
             return Receiving(), ()
         case Receiving(), RoundArrived(_, number, pages):

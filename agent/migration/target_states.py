@@ -9,6 +9,7 @@ from agent.events import (
     GuestIoDrained,
     GuestPaused,
     GuestResumed,
+    HashesProgressed,
     MemoryDigested,
     PeerLost,
     PeerMessageReceived,
@@ -207,6 +208,7 @@ State = BeforePrepared | Prepared | Resuming | FetchingPages | AbortedLocally | 
 Event = (
     ReserveDone
     | ReserveFailed
+    | HashesProgressed
     | SourceConnected
     | SourceReconnected
     | RoundArrived

@@ -269,7 +269,18 @@ class SourceStreams(Streams):
     ) -> None:
         if not self.is_connected or not self.worker.alive or todo is not self._todo:
             return
+        record = RoundRecord(
+            round=number,
+            pages=done,
+            zero_pages=0,
+            wire_bytes=done * PAGE_BYTES,
+            seconds=self.agent.cluster.world.now - started_s,
+            dirty_pages_at_end=0,
+            throttle=self.worker.throttle,
+        )
         if done < len(todo):
+            if done and verify is not None:  # only the last round has a timeout that this resets
+                self.agent.feed(events.RoundProgressed(self.attempt, record))
             self.worker.advance()
             chunk = todo[done : done + max(1, -(-len(todo) // CHUNKS_PER_ROUND))]
             pages = self.worker.pages
@@ -292,15 +303,7 @@ class SourceStreams(Streams):
         slowest_s = self.agent.cluster.net.noise.delay_s[1]
         self.send(Chunk(number, ()), slowest_s if verify is Verify.SAMPLED else 0.0)
         self.worker.advance()
-        record = RoundRecord(
-            number,
-            len(todo),
-            0,
-            len(todo) * PAGE_BYTES,
-            self.agent.cluster.world.now - started_s,
-            self.worker.dirty.bit_count(),
-            throttle=self.worker.throttle,
-        )
+        record = replace(record, dirty_pages_at_end=self.worker.dirty.bit_count())
         if verify is None:
             self.agent.feed(events.RoundSent(self.attempt, record))
         else:

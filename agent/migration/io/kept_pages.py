@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from collections.abc import Callable
 
 from agent.memory.image_cache import Hashes, empty_table, parse_hash_table, table_bytes
 from agent.memory.page_runs import Runs
@@ -12,12 +13,20 @@ KEPT_PAGES = "kept-pages"
 """Capability name. The source requests it, and a target with an image confirms it on stream 1."""
 
 TABLE_TIMEOUT_S = 30.0
+"""How long the transfer of the hashes may make no progress."""
+
+PART_BYTES = 256 * 1024
 
 
-async def send_hashes(sock: socket.socket, table: Hashes, runs: Runs) -> None:
+async def send_hashes(
+    sock: socket.socket, table: Hashes, runs: Runs, on_progress: Callable[[], None] = lambda: None
+) -> None:
     """Target: send the hashes of `runs` once, before the first batch."""
-    async with asyncio.timeout(TABLE_TIMEOUT_S):
-        await send_all(sock, table[runs.numbers()].tobytes())
+    data = memoryview(table[runs.numbers()].tobytes())
+    for first in range(0, len(data), PART_BYTES):
+        async with asyncio.timeout(TABLE_TIMEOUT_S):
+            await send_all(sock, data[first : first + PART_BYTES])
+        on_progress()
 
 
 async def receive_hashes(sock: socket.socket, vm_pages: int, runs: Runs) -> Hashes:
@@ -25,16 +34,16 @@ async def receive_hashes(sock: socket.socket, vm_pages: int, runs: Runs) -> Hash
     data = bytearray(table_bytes(runs.pages))
     view, got = memoryview(data), 0
     try:
-        async with asyncio.timeout(TABLE_TIMEOUT_S):
-            while got < len(data):
+        while got < len(data):
+            async with asyncio.timeout(TABLE_TIMEOUT_S):
                 count = await receive_into(sock, view[got:])
-                if not count:
-                    raise PeerUnreachable(
-                        "the target disconnected while sending its cached page hashes"
-                    )
-                got += count
+            if not count:
+                raise PeerUnreachable(
+                    "the target disconnected while sending its cached page hashes"
+                )
+            got += count
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"timed out after {TABLE_TIMEOUT_S:g} s"
+        reason = str(error) or f"nothing arrived for {TABLE_TIMEOUT_S:g} s"
         raise PeerUnreachable(
             f"could not read the target's cached page hashes: {reason}"
         ) from error

@@ -4,7 +4,7 @@ import threading
 from dataclasses import dataclass, replace
 
 from agent.migration.io.dirty_pages import DirtyPages
-from agent.migration.stream.io.sender import PageSender
+from agent.migration.stream.io.sender import PageSender, RoundStats
 from protocol.messages import RoundRecord
 
 
@@ -43,8 +43,16 @@ def run_round(
         ready=dirty.batch_filter(is_last=request.is_last),
         written=dirty.write_check(),
     )
-    record = RoundRecord(
-        request.number,
+    record = as_record(sent)
+    if request.defers_all:
+        record = replace(record, left_pages=dirty.in_use.pages)
+    return finish_round(record, dirty, is_last=True) if request.is_last else record
+
+
+def as_record(sent: RoundStats) -> RoundRecord:
+    """Return the record of a round whose dirty pages have not been counted."""
+    return RoundRecord(
+        sent.round_no,
         sent.pages,
         sent.zero_pages,
         sent.wire_bytes,
@@ -53,11 +61,10 @@ def run_round(
         packed_pages=sent.packed_pages,
         delta_pages=sent.delta_pages,
         kept_pages=sent.kept_pages,
-        left_pages=dirty.in_use.pages if request.defers_all else sent.left_pages,
+        left_pages=sent.left_pages,
         cpu_s=sent.cpu_s,
         resent_bytes=sent.resent_bytes,
     )
-    return finish_round(record, dirty, is_last=True) if request.is_last else record
 
 
 def finish_round(record: RoundRecord, dirty: DirtyPages, *, is_last: bool = False) -> RoundRecord:

@@ -40,7 +40,7 @@ from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.io.interrupted_round import InterruptedRound, with_parts
 from agent.migration.io.memory_map import PageCounter, PostcopyCounter, PrecopyCounter, compute_map
 from agent.migration.io.nic_counters import NicMeter
-from agent.migration.io.precopy import RoundRequest, finish_round, run_round
+from agent.migration.io.precopy import RoundRequest, as_record, finish_round, run_round
 from agent.migration.postcopy.events import DiscardBitmapReady, OpenPostcopy, SendLatePages
 from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.io.source import PostcopySource
@@ -385,6 +385,9 @@ class Source:
         assert outgoing.sender is not None, "a round has a sender"
         assert outgoing.dirty is not None, "a round tracks dirty pages"
         written_s = outgoing.sender.round_written_s
+        await asyncio.wait({outgoing.acknowledged}, timeout=PROGRESS_INTERVAL_S)
+        if not outgoing.acknowledged.done():
+            self._report_progress(attempt, outgoing, generation, PROGRESS_INTERVAL_S)
         in_flight_s = max(0.0, await outgoing.acknowledged - written_s)
         outgoing.round_s += in_flight_s
         if outgoing.generation != generation:
@@ -416,6 +419,7 @@ class Source:
         Completes with `LastPagesSent`, `ConnectionBroken` or `PeerLost`.
         """
         outgoing = self._attempts[order.attempt]
+        outgoing.round_s = 0.0
         request = RoundRequest(order.round, True, outgoing.rate_limit(order.rate_bytes_per_s))
         if outgoing.has_begun_last_round:
             work = self._continue_last_pages(order, outgoing, outgoing.generation, request)
@@ -615,10 +619,8 @@ class Source:
         try:
             while not job.done():
                 await asyncio.wait({job}, timeout=PROGRESS_INTERVAL_S)
-                if not job.done() and outgoing.sender is not None:
-                    self._forward(
-                        outgoing, generation, RoundProgressed(attempt, outgoing.sender.moved_pages)
-                    )
+                if not job.done() or job.exception() is not None:
+                    self._report_progress(attempt, outgoing, generation, boottime() - began_s)
             outgoing.round_s += boottime() - began_s
             record = job.result()
             return record if outgoing.generation == generation else None
@@ -629,6 +631,15 @@ class Source:
         except OSError as error:
             self._forward(outgoing, generation, PeerLost(attempt, describe_tracking_error(error)))
         return None
+
+    def _report_progress(
+        self, attempt: AttemptId, outgoing: OutgoingMigration, generation: int, waited_s: float
+    ) -> None:
+        if outgoing.sender is None:
+            return
+        record = as_record(outgoing.sender.stats_so_far(outgoing.round_s + waited_s))
+        parts = [part for part in outgoing.parts if part.round_no == record.round]
+        self._forward(outgoing, generation, RoundProgressed(attempt, with_parts(record, parts)))
 
     def _create_tracker(self, worker: VmWorker) -> DirtyTracker:
         return worker.tracker()

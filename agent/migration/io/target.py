@@ -11,6 +11,7 @@ import numpy as np
 from agent.actions import DigestMemory, OpenStorage, Reserve
 from agent.events import (
     Event,
+    HashesProgressed,
     MemoryDigested,
     PeerLost,
     ReserveDone,
@@ -302,7 +303,8 @@ class Target:
         """Send the cached image's hashes. This happens once: the first batch makes them stale."""
         image, incoming.vm.image = incoming.vm.image, None
         assert image is not None, "the image was offered in the handshake"
-        await kept_pages.send_hashes(sock, image, in_use)
+        on_progress = partial(self._feed, HashesProgressed(incoming.order.attempt))
+        await kept_pages.send_hashes(sock, image, in_use, on_progress)
 
     def _check_still_expected(self, greeting: StreamHello, incoming: IncomingMigration) -> None:
         if self._attempts.get(greeting.attempt) is not incoming or check_hello(greeting, incoming):

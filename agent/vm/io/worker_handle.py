@@ -1,10 +1,12 @@
 """The agent's side of a VM worker process."""
 
 import asyncio
+import contextlib
 import os
 import socket
 from collections.abc import Callable
 
+from agent.guests.disk_queue import SLOTS
 from agent.io.clock import boottime
 from agent.memory.io.compare_tracker import COMPARE, CompareTracker
 from agent.memory.io.dirty_tracker import (
@@ -19,7 +21,7 @@ from agent.memory.io.dirty_tracker import (
 )
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_missing import FaultHandler, receive_uffd
-from agent.storage.vdisk.io.ring import Ring
+from agent.storage.vdisk.io.ring import Ring, SlotState
 from agent.vm.holds import may_run
 from agent.vm.io.control_block import ControlBlock, LeasePage, WorkerState
 from agent.vm.io.fork_server import ForkServer
@@ -27,6 +29,8 @@ from agent.vm.io.worker import EXIT_DONE, WorkerConfig
 from protocol.errors import NotReady
 from protocol.io.realtime import BoostPriority, boost
 from protocol.names import Epoch, Hold, VmSpec
+
+DRAIN_POLL_S = 0.25
 
 DeathCallback = Callable[[str], None]
 """Called with a full sentence when a worker exits unexpectedly."""
@@ -221,11 +225,31 @@ class VmWorker:
         """Wait until the last `set_holds` is applied and the guest is running."""
         await self._wait_until(lambda: self._has_acked_state(WorkerState.RUNNING))
 
-    async def wait_quiesced(self) -> None:
-        """Wait until the guest is paused and has no outstanding disk requests."""
-        await self._wait_until(
-            lambda: self._has_acked_state(WorkerState.PAUSED) and not self.pending_requests
-        )
+    async def wait_quiesced(self, on_progress: Callable[[int], None] = lambda _: None) -> None:
+        """Wait until the guest is paused and has no outstanding disk requests.
+
+        While requests complete, `on_progress` is called at intervals with how many remain.
+        """
+
+        def is_quiesced() -> bool:
+            return self._has_acked_state(WorkerState.PAUSED) and not self.pending_requests
+
+        while self._exit_reason is None and self.pending_requests:
+            before = self._requests_in_flight()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(DRAIN_POLL_S):
+                    return await self._wait_until(is_quiesced)
+            self.raise_if_exited()
+            if before - self._requests_in_flight() and (remaining := self.pending_requests):
+                on_progress(remaining)
+        await self._wait_until(is_quiesced)
+
+    def _requests_in_flight(self) -> set[tuple[int, int]]:
+        """Return their slots and offsets. A count would stand still while QEMU refills the ring."""
+        if (ring := self.ring) is None:
+            return set()
+        slots = (slot for slot in range(SLOTS) if ring.state(slot) is SlotState.ASKED)
+        return {(slot, ring.request(slot).offset) for slot in slots}
 
     async def load_device_state(self) -> None:
         """Have the paused guest load its device state, which must have arrived in its memory.

@@ -174,9 +174,10 @@ def test_progress_is_reported_during_round() -> None:
     second = Copying(PrecopyProgress(CSV, (MUCH,)))
 
     for state, at, pages in ((first, Step.FIRST_ROUND, 7), (second, Step.ROUND, MUCH.pages + 7)):
-        after, actions = step(state, RoundProgressed(A, 7), ORDER, here(), 1.0)
+        so_far = replace(MUCH, round=len(state.precopy.rounds), pages=7)
+        after, actions = step(state, RoundProgressed(A, so_far), ORDER, here(), 1.0)
 
-        assert after == state
+        assert after == Copying(replace(state.precopy, latest_progress=so_far))
         (action,) = actions
         assert isinstance(action, SendToCoordinator)
         assert isinstance(action.message, Progress)

@@ -24,6 +24,7 @@ from agent.events import (
     PauseFailed,
     PeerLost,
     PeerMessageReceived,
+    RoundProgressed,
     RoundSent,
     SourceFailed,
     VmDestroyed,
@@ -361,6 +362,7 @@ def test_memory_digest_mismatch_aborts_and_resumes_guest() -> None:
 
     assert isinstance(state, AbortedLocally)
     assert "memory differs" in state.report.reason
+    assert state.ended.verified is False
     assert SetHolds(VM, E, Hold.NONE) in actions
 
 
@@ -388,6 +390,58 @@ def test_switchover_timeout_resumes_guest_but_decision_has_no_timeout() -> None:
     )
     assert isinstance(state, AbortedLocally)
     assert SetHolds(VM, E, Hold.NONE) in actions
+
+
+def test_last_round_times_out_only_when_no_more_pages_leave() -> None:
+    state, _ = step(SendingLastPages(SWITCH), RoundProgressed(A, LAST), ORDER, here(), 25.0)
+    assert deadline_s(state, Limits()) == 55.0
+
+    stalled = RoundProgressed(A, replace(LAST, seconds=49.0))
+    state, _ = step(state, stalled, ORDER, here(), 50.0)
+    assert deadline_s(state, Limits()) == 55.0
+
+    state, _ = step(state, SENT, ORDER, here(), 54.0)
+    assert deadline_s(state, Limits()) == 84.0
+
+
+def test_each_completed_disk_request_restarts_the_drain_timeout() -> None:
+    one_left = GuestPaused(VM, 9, 0.001, unanswered=1)
+
+    state, _ = step(Draining(SWITCH, 2), one_left, ORDER, here(), 5.0)
+
+    assert deadline_s(state, Limits()) == 5.0 + Limits().drain_max_s
+
+
+def aborted_at_3_s(state: State, is_local: bool) -> Ended:
+    """Return the final report. The decision on a local abort arrives much later."""
+    if is_local:
+        state, _ = step(state, PeerLost(A, "reset"), ORDER, here(), 3.0)
+    state, _ = step(state, ABORTED, ORDER, here(), 60.0 if is_local else 3.0)
+    return state.ended
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+@pytest.mark.parametrize(
+    ("state", "part"),
+    [
+        (Draining(SWITCH, 2), "pause"),
+        (SendingLastPages(SWITCH), "last pages"),
+        (OpeningStorage(AT_ONCE), "last pages"),
+        (OpeningStorage(SWITCH), "storage"),
+        (ReadyToCommit(SWITCH), "commit"),
+    ],
+)
+def test_aborted_switchover_reports_its_pause(state, part, is_local) -> None:
+    assert aborted_at_3_s(state, is_local).parts == (BlackoutPart(part, 2.0),)
+
+
+@pytest.mark.parametrize("is_local", [False, True])
+@pytest.mark.parametrize("state", [Copying(PRECOPY_PROGRESS), SendingLastPages(SWITCH)])
+def test_abort_reports_the_round_that_it_cut_short(state, is_local) -> None:
+    so_far = replace(LAST, seconds=2.0)
+    state, _ = step(state, RoundProgressed(A, so_far), ORDER, here(), 3.0)
+
+    assert aborted_at_3_s(state, is_local).rounds == (ENOUGH, so_far)
 
 
 def test_unexpected_message_from_target_aborts_attempt() -> None:

@@ -19,6 +19,7 @@ from agent.events import (
     GuestIoDrained,
     GuestPaused,
     GuestResumed,
+    HashesProgressed,
     MemoryDigested,
     PeerLost,
     PeerMessageReceived,
@@ -155,6 +156,7 @@ SAID: list[MigrationMessage] = [
 EVENTS: list[Event] = [
     ReserveDone(A),
     ReserveFailed(A, "no memory is left"),
+    HashesProgressed(A),
     SourceConnected(A),
     SourceReconnected(A, 1),
     RoundArrived(A, 1, 3),
@@ -459,3 +461,9 @@ def test_reservation_is_resent_when_leader_connects() -> None:
     (notification,) = actions
     assert isinstance(notification, SendToCoordinator)
     assert isinstance(notification.message, Reserved)
+
+
+def test_target_waits_for_a_source_that_is_still_reading_its_hashes() -> None:
+    state, _ = step(Listening(1.0), HashesProgressed(A), ORDER, here(), 50.0)
+
+    assert deadline_s(state, Limits()) == 50.0 + Limits().listen_max_s

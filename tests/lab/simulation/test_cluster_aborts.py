@@ -11,7 +11,7 @@ from lab.simulation.faults.catalog import KillCoordinator
 from lab.simulation.invariants import liveness
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.storage.volume_operators import make_volumes
-from protocol.names import Step, Verify
+from protocol.names import Outcome, Step, Verify
 from protocol.windows.personalities import Personality
 from tests import mutants
 
@@ -73,6 +73,30 @@ def test_guest_outlasts_a_migration_that_fails_without_a_leader(personality, als
     liveness.check_io_continues(lab.cluster, "books")
     assert lab.cluster.checker.attempts[1]["outcome"] == "failed"
     assert lab.cluster.checker.boots["books"] == 1
+
+
+def test_last_round_that_makes_progress_may_take_longer_than_the_timeout():
+    lab = Lab()
+    lab.cluster.pages_per_s = 0.2
+
+    lab.cluster.submit(MigrateVm("books", lab.target.node, "2008r2:rounds=1", Verify.OFF))
+    lab.cluster.run(90.0)
+
+    attempt = lab.cluster.core.state.cache.attempts[1]
+    assert attempt.outcome is Outcome.COMPLETED
+    assert attempt.blackout_s == pytest.approx(40.0, abs=1.0)
+
+
+def test_record_has_the_pause_of_a_migration_that_failed_under_another_leader():
+    lab = Lab()
+    lab.hand_over_without_a_leader()
+    lab.cluster.run(40.0)
+
+    lab.recover()
+
+    attempt = lab.cluster.core.state.cache.attempts[1]
+    assert attempt.blackout_s == pytest.approx(30.0, abs=1.0)
+    assert attempt.rounds[0].pages == 8
 
 
 def test_simulation_catches_a_source_that_ends_its_guest_for_a_stale_epoch():

@@ -169,7 +169,7 @@ SAID: list[MigrationMessage] = [
 ]
 EVENTS: list[Event] = [
     Connected(A, CSV),
-    RoundProgressed(A, 7),
+    RoundProgressed(A, LAST),
     RoundSent(A, ENOUGH),
     RoundSent(A, MUCH),
     LastPagesSent(A, LAST, b"d", 0.01),

@@ -163,6 +163,10 @@ class PageSender:
         """The pages sent so far in the current round. Safe to read from another thread."""
         return sum(channel.counters.pages for channel in self._channels)
 
+    def stats_so_far(self, seconds: float) -> RoundStats:
+        """Return the statistics of the latest round, even if it is running in another thread."""
+        return self._collect_stats(self.round_no, seconds)
+
     def unsent(self) -> Runs:
         """Return the pages that the current round has yet to reach. Any thread may call it."""
         return functools.reduce(union, (channel.unsent() for channel in self._channels))
