@@ -508,9 +508,10 @@ class VmManager:
         pending = worker.pending_requests
         if vm.spec.guest is not None:  # it runs on while QEMU begins its save
             ordered_s = max(ordered_s, worker.changed_ns / 1e9)
+        paused = GuestPaused(name, worker.steps, boottime() - ordered_s, pending)
         if pending or not worker.pause_failure:
-            self._feed(GuestPaused(name, worker.steps, boottime() - ordered_s, pending))
-        await worker.wait_quiesced()
+            self._feed(paused)
+        await worker.wait_quiesced(lambda left: self._feed(replace(paused, unanswered=left)))
         if failure := worker.pause_failure:
             self._feed(PauseFailed(name, failure))
             return
