@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+from protocol.names import Step
 from protocol.units import format_duration, plural
 
 if TYPE_CHECKING:
@@ -35,6 +36,27 @@ def page_wait_note(record: "AttemptRecord") -> str:
     return ""
 
 
+def has_unfinished_round(record: "AttemptRecord") -> bool:
+    """Return whether an abort cut the record's final round short while the guest was running."""
+    rounds = record.get("rounds")
+    if not rounds or record.get("decision") != "aborted" or record.get("blackout"):
+        return False
+    # A finished round that leaves no dirty page is followed by the stop decision.
+    return not rounds[-1]["dirty_pages_at_end"] and Step.STOP_DECISION.value not in record["steps"]
+
+
+def _unfinished_note(record: "AttemptRecord") -> str:
+    if not has_unfinished_round(record):
+        return ""
+    number = record["rounds"][-1]["round"]
+    return f"Round {number} was cut short, so the pages dirtied during it were not counted."
+
+
 def migration_notes(record: "AttemptRecord") -> list[str]:
-    notes = (downtime_note(record), page_wait_note(record), network_note(record))
+    notes = (
+        downtime_note(record),
+        page_wait_note(record),
+        network_note(record),
+        _unfinished_note(record),
+    )
     return [note for note in notes if note]

@@ -12,7 +12,7 @@ from cli.render.long_table import LongTable
 from cli.session import Renderables
 from protocol import migration_times
 from protocol.migration_notes import migration_notes
-from protocol.names import PAGE_BYTES
+from protocol.names import PAGE_BYTES, Step
 from protocol.naming import escape_controls
 from protocol.units import (
     MB,
@@ -354,6 +354,8 @@ def _mb_per_s(pages: int, seconds: float) -> str:
 def blackout(record: "Attempt") -> str:
     """Format the guest's downtime and its breakdown."""
     parts = record.get("blackout") or {}
+    if not parts and Step.LAST_PAGES.value in (record.get("steps") or {}):
+        return "Blackout: unknown; the guest was paused, but the source did not report how long."
     if not parts:
         return "Blackout: none, the guest was not paused."
     total = record["blackout_s"]
@@ -422,6 +424,14 @@ def loss_line(record: "Attempt") -> str:
     return f"{text(record.get('vm'))} lost its memory after the switchover: {cause}"
 
 
+def _throughput(row: "Attempt") -> str:
+    goodput = format_rate(row["goodput_bytes_per_s"])
+    wire = format_size(row["wire_bytes"])
+    if resent_bytes := sum(round_.get("resent_bytes", 0) for round_ in row["rounds"]):
+        wire += f" ({format_size(resent_bytes)} of it a second time)"
+    return f"Throughput: {goodput} of guest memory, {wire} sent on network {text(row['network'])}"
+
+
 def record(row: "Attempt", *, compares_forecast: bool = False) -> Renderables:
     """Render the record of a migration attempt."""
     parts: list[Any] = [outcome_line(row)]
@@ -430,19 +440,18 @@ def record(row: "Attempt", *, compares_forecast: bool = False) -> Renderables:
     if row.get("rounds"):
         parts.append(rounds(row["rounds"]))
     if row.get("outcome") == "completed":
-        goodput, wire = format_rate(row["goodput_bytes_per_s"]), format_size(row["wire_bytes"])
-        if resent_bytes := sum(round_.get("resent_bytes", 0) for round_ in row["rounds"]):
-            wire += f" ({format_size(resent_bytes)} of it a second time)"
         if row.get("reason"):
             parts.append(f"Reason for the switchover: {row['reason']}")
         parts += [
             *_time_parts(row),
             blackout(row),
-            f"Throughput: {goodput} of guest memory, {wire} sent on network {text(row['network'])}",
+            _throughput(row),
             VERIFICATION_NOTES[row.get("verified")],
         ]
     elif row.get("outcome") != "refused":
         parts.append(blackout(row))
+        if row.get("rounds"):
+            parts.append(_throughput(row))
     parts += map(escape_controls, migration_notes(row))
     parts += tracking_note(row)
     parts += [reconnect_note(round_) for round_ in row.get("rounds") or () if round_.get("resumed")]

@@ -39,16 +39,21 @@ def result_note(record: Attempt, entries: Sequence[Entry]) -> Note:
     vm, source, target = record["vm"], record["source"], record["target"]
     if cause := record.get("memory_lost"):
         return Note(BAD, sentence(cause), entries, f"{vm} lost its memory on the way to {target}")
+    pause = record["blackout_s"]
+    paused = "" if pause is None else f" The guest was paused for {format_ms(pause)}."
     if record["outcome"] == "completed":
         took = "" if record["total_s"] is None else f" in {format_duration(record['total_s'])}"
-        pause = record["blackout_s"]
-        paused = "" if pause is None else f" The guest was paused for {format_ms(pause)}."
         return Note(GOOD, f"From {source}{took}.{paused}", entries, f"{vm} migrated to {target}")
     if record["outcome"] == "cancelled":
         return Note(
-            WARN, sentence(record["reason"]), entries, f"The live migration of {vm} was cancelled"
+            WARN,
+            sentence(record["reason"]) + paused,
+            entries,
+            f"The live migration of {vm} was cancelled",
         )
-    return Note(BAD, sentence(record["reason"]), entries, f"The live migration of {vm} failed")
+    return Note(
+        BAD, sentence(record["reason"]) + paused, entries, f"The live migration of {vm} failed"
+    )
 
 
 class Strip:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from coordinator.migration.downtime import PART_NAMES
 from coordinator.why.causes import (
     Answer,
     Cause,
@@ -43,6 +44,11 @@ def explain_blackout(record: Attempt, log: Sequence[Record]) -> Answer | None:
         return None
     rounds, causes = split_rounds(record), []
     for part, seconds in record["blackout"].items():
+        if record["decision"] == "aborted" and part == list(record["blackout"])[-1]:
+            message = f"The migration was aborted during this part: {PART_NAMES.get(part, part)}."
+            evidence = (Evidence(as_sentence(record["reason"])),)
+            causes.append(Cause(part.replace(" ", "-"), message, seconds, evidence))
+            continue
         if part == "last pages":
             causes.append(_last_pages(record, rounds, seconds))
             continue

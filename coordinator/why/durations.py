@@ -214,7 +214,16 @@ def _switchover_causes(record: Attempt, rounds: Rounds, log: Sequence[Record]) -
     decided_at = next((event["at"] for event in log if event["id"] in DECISION_EVENTS), None)
     if record["decision"] != "committed":
         yield Cause("blackout", "The guest was paused, then resumed on the source.", blackout_s)
-        if decided_at is not None:
+        if decided_at is not None and blackout_s:
+            paused_s = record["steps"].get(Step.STOP_DECISION.value)
+            if paused_s is not None:
+                rest_s = decided_at - record["asked_at"] - paused_s - blackout_s
+                yield Cause(
+                    "unfinished",
+                    "The source had given up, and awaited the abort.",
+                    rest_s - record["waited_s"],
+                )
+        elif decided_at is not None:
             yield _unfinished_cause(record, rounds, decided_at - record["asked_at"])
     else:
         yield Cause("blackout", f"The guest was paused, then resumed on {target}.", blackout_s)
@@ -251,7 +260,7 @@ def _unfinished_cause(record: Attempt, rounds: Rounds, decided_s: float) -> Caus
     )
     copied_s = sum(round_.seconds + round_.stood_s for round_ in live) + record["waited_s"]
     last_s = max(*steps.values(), steps.get(Step.FIRST_ROUND.value, 0.0) + copied_s)
-    rest_s = decided_s - last_s - (record["blackout_s"] or 0.0)
+    rest_s = decided_s - last_s
     return Cause(
         "unfinished", f"{subject} was still in progress when the migration was aborted.", rest_s
     )

@@ -7,6 +7,7 @@ from coordinator.migration.history import MIN_SAMPLE_BYTES, NO_HISTORY_PREFIXES,
 from coordinator.migration.predictions import CPU_BOUND_SHARE, TOLERANCE
 from protocol.api.attempts import Attempt
 from protocol.messages import RoundRecord
+from protocol.migration_notes import has_unfinished_round
 from protocol.names import PAGE_BYTES, Step
 
 
@@ -23,6 +24,8 @@ class Rounds:
 
 def split_rounds(record: Attempt) -> Rounds:
     rounds = tuple(RoundRecord(**fields) for fields in record["rounds"])
+    if has_unfinished_round(record):
+        return Rounds(rounds[:-1])  # its time is a cause of its own
     if rounds and Step.PULL.value in record["steps"] and not rounds[-1].dirty_pages_at_end:
         return Rounds(rounds[:-1], postcopy_round=rounds[-1])
     if not rounds or "last pages" not in record["blackout"]:

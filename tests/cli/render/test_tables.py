@@ -27,7 +27,7 @@ def test_a_failed_attempt_says_that_the_guest_was_not_stopped() -> None:
 
     assert "failed in 1,250 ms. Reason: node2 is gone." in text
     assert "Blackout: none, the guest was not paused." in text
-    assert "Throughput" not in text
+    assert "1,020 MiB sent" in text
 
 
 def test_memory_that_differs_is_never_called_verified() -> None:
@@ -97,3 +97,18 @@ def test_brackets_in_a_text_are_not_taken_for_markup() -> None:
 def test_a_record_says_how_long_it_waited_for_a_coordinator() -> None:
     assert "Waited 7,500 ms" in printed(tables.record({**RECORD, "waited_s": 7.5}))
     assert "Waited" not in printed(tables.record({**RECORD, "waited_s": 0.0}))
+
+
+def test_pause_that_a_lost_source_never_reported_is_unknown() -> None:
+    failed = {**RECORD, "outcome": "failed", "blackout": {}, "steps": {"S9": 1.0}}
+
+    assert "unknown" in tables.blackout(failed)
+
+
+def test_round_that_a_cancel_cut_short_is_pointed_out() -> None:
+    partial = {**RECORD["rounds"][0], "dirty_pages_at_end": 0}
+    aborted = {"outcome": "cancelled", "decision": "aborted", "blackout": {}, "steps": {"S5": 0.1}}
+
+    text = printed(tables.record({**RECORD, **aborted, "rounds": [partial]}))
+
+    assert "Round 0 was cut short" in text
