@@ -35,9 +35,6 @@ VOLATILE = {
 }
 """Identifiers, times and measurements, which differ between equal labs."""
 
-OWNER_NETWORK = re.compile(r"/volumes\[\d+\]\.nodes\[\d+\]\.network$")
-"""Depends on which attempt to connect to a volume's new owner succeeded."""
-
 
 def _flat(value, at=""):
     if isinstance(value, dict):
@@ -74,7 +71,7 @@ class Observer:
             replies[vm["name"]] = self.get(path("vms", vm["name"]))
             replies[f"{vm['name']} tree"] = self.get(path("vms", vm["name"], "checkpoints"))
             replies[f"{vm['name']} group"] = self.get(path("groups", vm["name"]))
-        return {key: value for key, value in _flat(replies) if not OWNER_NETWORK.search(key)}
+        return dict(_flat(replies))
 
 
 class Mirror:

@@ -127,6 +127,8 @@ class RemoteLink:
                     connection = await self._attach(addresses[number], self._hello, timeout)
             except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
                 self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
+                if isinstance(error, _AttachRefused):
+                    return None  # this network works, and the owner would say the same on the next
                 continue
             self.address = addresses[number]
             return number, connection
@@ -231,6 +233,8 @@ class RemoteLink:
         if leaving.done() and (better := leaving.result()) is not None:
             self._failback.on_returned(loop.time())
             return better
+        if self._should_back_off:
+            return network  # the owner has denied a request; the network has not failed
         self._failback.on_failed(loop.time())
         return network + 1
 

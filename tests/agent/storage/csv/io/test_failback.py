@@ -52,6 +52,20 @@ async def test_owner_is_not_lost_while_it_finishes_the_last_connection_s_request
         assert b.sent[reports_before:] == []
 
 
+@in_virtual_time
+async def test_refusal_does_not_send_a_client_to_the_next_network(tmp_path):
+    async with shaped_cluster(tmp_path) as cluster:
+        a, b = cluster.nodes.values()
+        refusals = [None]
+        a.server.find = lambda disk: refusals.pop() if refusals else a.disks.owner_driver(disk)
+
+        await cluster.move(a)
+        await b.volumes.entries(VOLUME, "/")
+
+        assert not refusals
+        assert b.disks.client_driver(VOLUME).network == CSV
+
+
 def answers_needed(failback):
     return next(count for count in range(1, 100) if failback.on_probe(0))
 
