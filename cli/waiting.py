@@ -19,6 +19,7 @@ OUTAGE_TIMEOUT_S = 60.0
 """How long a command keeps polling while no coordinator answers."""
 
 WAIT_TIMEOUT_S = 120.0
+CHECKPOINT_TIMEOUT_S = 3600.0
 
 _Row = TypeVar("_Row", bound=Mapping[str, Any])
 
@@ -102,7 +103,7 @@ async def wait_for_vm(
             raise VmFailed(
                 f"{vm} is Failed instead of {state}{reason_suffix(now)}: see hvlab events"
             )
-        if session.now() >= deadline and await _transfers_memory(session, now):
+        if session.now() >= deadline and await transfers_memory(session, now):
             deadline = session.now() + timeout_s
         elif session.now() >= deadline:
             raise Inconclusive(
@@ -197,12 +198,16 @@ async def wait_for_move(session: Session, before: "Group", node: str) -> "Group"
     )
 
 
-async def _transfers_memory(session: Session, vm: "Vm") -> bool:
+async def transfers_memory(session: Session, vm: "Vm") -> bool:
     """Return whether the VM is being saved or restored, and its volume still serves I/O."""
     power_state = vm.get("power_state")
     is_restoring = power_state == "Starting" and vm.get("saved")
     if power_state != "Saving" and not is_restoring:
         return False
+    return await _is_home_accessible(session, vm)
+
+
+async def _is_home_accessible(session: Session, vm: "Vm") -> bool:
     volumes = await get_after_request(session, "/volumes")
     stalled = [
         row["name"] for row in volumes if row["fault_state"] in ("NoAccess", "InMaintenance")
@@ -214,7 +219,23 @@ async def _group_transfers_memory(session: Session, group: "Group") -> bool:
     if group.get("core") or group["state"] != "Pending":
         return False
     vm: Vm = await get_after_request(session, path("vms", group["name"]))
-    return await _transfers_memory(session, vm)
+    return await transfers_memory(session, vm)
+
+
+async def wait_for_checkpoint_job(session: Session, vm: str, number: int, done: str) -> Data:
+    """Wait until the job has ended, and return the tree. `done` completes "The checkpoint was"."""
+
+    async def is_working(_: Data) -> bool:
+        return await _is_home_accessible(session, await get_after_request(session, path("vms", vm)))
+
+    return await wait_for_row(
+        session,
+        path("vms", vm, "checkpoints"),
+        lambda row: bool(row["last_job"] and row["last_job"]["job"] >= number),
+        lambda _: f"the checkpoint of {vm} is still being {done}",
+        CHECKPOINT_TIMEOUT_S,
+        is_working,
+    )
 
 
 async def wait_for_row(

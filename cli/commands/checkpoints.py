@@ -12,12 +12,11 @@ from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.results import OperationFailed, show_result
 from cli.session import Command, Data, NoWait, Session, examples
-from cli.waiting import check_latest, wait_for_row, wait_for_vm
+from cli.waiting import check_latest, wait_for_checkpoint_job, wait_for_vm
 from protocol.units import format_size
 
 Vm = Annotated[str, typer.Argument(metavar="VM", help="Name of the VM.")]
 Checkpoint = Annotated[str, typer.Argument(metavar="CHECKPOINT", help="Its name or id.")]
-JOB_TIMEOUT_S = 3600.0
 
 checkpoint = typer.Typer(help="Take checkpoints of a VM, and return to them.", no_args_is_help=True)
 
@@ -58,13 +57,7 @@ async def _follow(session: Session, asking: Awaitable[Data], done: str, no_wait:
     if no_wait:
         session.show(asked, lambda: [f"The checkpoint of {vm} is being {done}."])
         return EXIT_OK
-    tree: Data = await wait_for_row(
-        session,
-        path("vms", vm, "checkpoints"),
-        lambda row: bool(row["last_job"] and row["last_job"]["job"] >= number),
-        lambda _: f"the checkpoint of {vm} is still being {done}",
-        JOB_TIMEOUT_S,
-    )
+    tree = await wait_for_checkpoint_job(session, vm, number, done)
     job = tree["last_job"]
     check_latest(f"checkpoint job of {vm}", number, job["job"])
     names = [

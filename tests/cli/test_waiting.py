@@ -1,10 +1,12 @@
-"""A command outlasts a slow save or restore, but not one whose volume is unavailable."""
+"""A command outlasts a slow save, restore or merge, but not one whose volume is unavailable."""
 
 from types import SimpleNamespace
 
 import pytest
 
+from cli.commands.vm import _wait_for_merge
 from cli.errors import Inconclusive
+from cli.results import OperationFailed
 from cli.waiting import wait_for_move, wait_for_vm
 
 ONLINE = {"name": "a", "state": "Online", "wish": "on", "owner": "node2", "moving_to": None}
@@ -46,3 +48,32 @@ async def test_vm_is_awaited_while_its_memory_is_saved_and_restored():
 async def test_move_times_out_if_its_volume_is_unavailable():
     with pytest.raises(Inconclusive):
         await wait_for_move(SlowMove("NoAccess"), ONLINE, "node2")
+
+
+class SlowMerge(SlowMove):
+    """Its VM's checkpoints are merged for two hours, and the job then ends with `reason`."""
+
+    reason = ""
+
+    async def get(self, where):
+        if where == "/vms/a":
+            return {"home": "Volume1"}
+        if where == "/volumes":
+            return await super().get(where)
+        job = {"job": 7, "reason": self.reason}
+        return {"job": job, "last_job": None} if self.at < 7200 else {"job": None, "last_job": job}
+
+
+async def test_deletion_of_a_vm_awaits_a_slow_merge():
+    session = SlowMerge("NoFaults")
+
+    assert await _wait_for_merge(session, "a")
+    assert session.at == 7200
+
+
+async def test_deletion_of_a_vm_names_why_its_merge_failed():
+    session = SlowMerge("NoFaults")
+    session.reason = "the volume is full"
+
+    with pytest.raises(OperationFailed, match="the volume is full"):
+        await _wait_for_merge(session, "a")

@@ -17,9 +17,10 @@ from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import tables
-from cli.results import MemoryWatch, watch_memory
+from cli.results import MemoryWatch, OperationFailed, watch_memory
 from cli.session import Command, Data, NoWait, Session, examples
-from cli.waiting import wait_for_vm
+from cli.waiting import wait_for_checkpoint_job, wait_for_vm
+from protocol.error_codes import ErrorCode
 from protocol.names import PAGE_BYTES, Fill
 from protocol.units import SECTOR_BYTES, format_size, parse_size
 from protocol.vm_settings.table import GENERATED_SETTINGS
@@ -396,9 +397,27 @@ async def delete(
     ] = False,
 ) -> int:
     """Delete a VM that is off, with its files."""
-    await session.api.delete(path("vms", name) + ("?keep_disks=true" if keep_disks else ""))
+    url = path("vms", name) + ("?keep_disks=true" if keep_disks else "")
+    try:
+        await session.api.delete(url)
+    except RequestRefused as refusal:
+        if refusal.code != ErrorCode.PARTLY_DONE or not await _wait_for_merge(session, name):
+            raise
+        await session.api.delete(url)
     session.show({"name": name, "deleted": True}, lambda: [f"{name} was deleted."])
     return EXIT_OK
+
+
+async def _wait_for_merge(session: Session, vm: str) -> bool:
+    """Wait for a merge that has outlasted the request to delete its VM. Return whether one has."""
+    job = (await session.api.get(path("vms", vm, "checkpoints")))["job"]
+    if job is None:
+        return False
+    tree = await wait_for_checkpoint_job(session, vm, job["job"], "merged")
+    if reason := tree["last_job"]["reason"]:
+        message = f"VM {vm} was not deleted, because its checkpoints were not merged: {reason}"
+        raise OperationFailed(ErrorCode.PARTLY_DONE, message)
+    return True
 
 
 def add_to(app: typer.Typer) -> None:

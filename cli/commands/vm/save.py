@@ -9,7 +9,7 @@ from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.results import watch_memory
 from cli.session import NoWait, Session, examples
-from cli.waiting import VmFailed, wait_for_row
+from cli.waiting import VmFailed, transfers_memory, wait_for_row
 
 if TYPE_CHECKING:
     from protocol.api.vms import Vm
@@ -30,7 +30,12 @@ async def save(session: Session, name: Name, no_wait: NoWait = False) -> int:
         row: Vm = await session.api.post(path("vms", name, "save"))
         if not no_wait:
             row = await wait_for_row(
-                session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
+                session,
+                path("vms", name),
+                _is_over,
+                _describe_pending,
+                SAVE_TIMEOUT_S,
+                is_working=lambda now: transfers_memory(session, now),
             )
             if row["wish"] == "on" or not row["saved"]:
                 state = "still running" if row["state"] == "Online" else row["state"]

@@ -134,12 +134,23 @@ public abstract class RemoveVMBody : VMCmdlet
     protected override void Process(VirtualMachine vm)
     {
         if (!Confirm(vm.Name, "Remove-VM", Force)) return;
-        Run(vm.Name, _ =>
+        Run(vm.Name, operation =>
         {
             var row = vm.Refresh();
             var name = row.Str("name");
             if (VirtualMachine.StateOf(row) == VMState.Saved && row.Str("home") == "") vm.Api.Post($"/vms/{name}/discard-state");
-            vm.Api.Delete($"/vms/{name}?keep_disks=true");
+            void Delete() => vm.Api.Delete($"/vms/{name}?keep_disks=true");
+            try
+            {
+                Delete();
+            }
+            catch (HvlabException error) when (error.Code == "partly-done")
+            {
+                // On a slow link, the merge of the checkpoints outlasts the request.
+                if (vm.Api.Get($"/vms/{name}/checkpoints")["job"] is not { } job) throw;
+                Checkpoints.Follow(operation, vm, new JsonObject { ["vm"] = name, ["job"] = job.Long("job") });
+                Delete();
+            }
             return vm;
         });
     }
