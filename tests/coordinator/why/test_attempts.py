@@ -247,3 +247,19 @@ def test_explanation_names_drain_as_trigger() -> None:
 
 def test_incomplete_blackout_is_not_explained() -> None:
     assert explain_blackout({"blackout": {"resume": 0.004}, "blackout_s": None}, ()) is None
+
+
+def test_pause_of_an_aborted_migration_is_explained() -> None:
+    lab = AskedLab(writes=60, pages=64)
+    lab.migrate()
+    cluster = lab.cluster
+    deadline_s = cluster.world.now + 60
+    cluster.world.run_while(lambda: cluster.steps.get(1) is not Step.LAST_PAGES, deadline_s, 0.001)
+    lab.run(0.3)
+    cluster.machines[TWO].kill()
+    lab.run(15.0)
+
+    cause = lab.why(1)["blackout"].causes[0]
+    assert cause.code == "last-pages"
+    assert "aborted" in cause.sentence
+    assert cause.seconds == pytest.approx(0.3, abs=0.1)
