@@ -241,8 +241,8 @@ class Mount:
             raise
 
     async def close(self) -> None:
-        """Wait for the current commit, then refuse further operations."""
-        if self._writer is not None and not self._writer.done():
+        """Wait until no commit is being written, then refuse further operations."""
+        while self._writer is not None and not self._writer.done():
             await asyncio.wait({self._writer})
         self._end_reason = self._end_reason or "it was unmounted"
 
