@@ -99,6 +99,24 @@ class Stored(BadInputLab):
         while (said := self.call("csv", "move", volume, "--no-wait"))[0] != EXIT_OK:
             assert time.monotonic() < give_up_at, said
 
+    def fail_over(self, volume: str) -> None:
+        """Take the volume from its owner without a release, which would write a checkpoint."""
+        owner = self.get(f"/volumes/{volume}")["owner"]
+        other = "node2" if owner == "node1" else "node1"
+        self.data("fault", "cut", "san", "--node", owner)
+        try:
+            for row in self.get("/volumes"):
+                self.until(f"/volumes/{row['name']}", owner=other, state="direct")
+        finally:
+            self.data("fault", "heal", "san", "--node", owner)
+
+    def damage_needed_record(self) -> None:
+        # What a checkpoint has already is read from there, and harms nobody.
+        while not 2 <= len(needed := self.needed_records("data3")) <= 8:
+            self.data("vm", "start", "led3")
+            self.data("vm", "stop", "led3")
+        self.damage("data3", needed[0])
+
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stored]:
@@ -344,13 +362,17 @@ def test_a_node_without_a_path_is_not_made_the_owner(lab: Stored) -> None:
         lab.data("fault", "heal", "san", "--node", other)
 
 
-def test_corrupt_journal_makes_the_volume_read_only_with_a_reason(lab: Stored) -> None:
-    # What a checkpoint has already is read from there, and harms nobody.
-    while not 2 <= len(needed := lab.needed_records("data3")) <= 8:
-        lab.data("vm", "start", "led3")
-        lab.data("vm", "stop", "led3")
-    lab.damage("data3", needed[0])
+def test_planned_move_loses_nothing_of_a_corrupt_journal(lab: Stored) -> None:
+    lab.damage_needed_record()
     lab.move("Volume3")
+    lab.until("/disks/Cluster%20Disk%203", state="Online")
+
+    assert lab.data("csv", "check", "Volume3")["sound"]
+
+
+def test_corrupt_journal_makes_the_volume_read_only_with_a_reason(lab: Stored) -> None:
+    lab.damage_needed_record()
+    lab.fail_over("Volume3")
     lab.until("/disks/Cluster%20Disk%203", state="Online")
 
     code, _, err = lab.call("vm", "start", "led3")

@@ -26,7 +26,7 @@ from agent.storage.csv.io.blocks import (
 from agent.storage.csv.preallocation import Preallocator
 from agent.storage.csvfs.extents import BLOCK_BYTES, Run, blocks_for, map_range
 from agent.storage.csvfs.filesystem import FileInfo, Filesystem
-from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
+from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_LOCATIONS, read_superblock
 from agent.storage.csvfs.recovery import mount
 from agent.storage.errors import Conflict, DiskError, NoSpace, PathLost
 from protocol.names import Epoch
@@ -248,6 +248,9 @@ class Mount:
 
     async def mark_clean(self) -> None:
         """After `close`, spare the next owner the journal. Raises `DiskError`."""
-        if not self._is_abandoned:
+        committer = self.filesystem.committer
+        on_disk = await read_blocks(self.device, SUPERBLOCK_LOCATIONS[0], 1)
+        # New superblocks would hide from the next owner that something has overwritten the disk.
+        if on_disk == committer.superblock.to_bytes() and not self._is_abandoned:
             with contextlib.suppress(NoSpace):  # the next owner then reads the journal
-                await write_transaction(self.device, self.filesystem.committer.unmount())
+                await write_transaction(self.device, committer.unmount())

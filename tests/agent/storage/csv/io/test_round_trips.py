@@ -104,7 +104,7 @@ async def test_change_of_owner_and_listing(tmp_path):
             await b.volumes.make_vhd(VOLUME, f"/{number}.vhd", MIB, VhdKind.DYNAMIC)
         read_before = b.lun.bytes["in"]
 
-        assert await round_trips(cluster.move(b)) == 11
+        assert await round_trips(cluster.move(b)) == 12
         assert b.lun.bytes["in"] - read_before < 160 << 10
         assert await round_trips(list_volume(b.disks.owner_driver(cluster.disk).service.mount)) == 3
 
