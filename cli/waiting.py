@@ -208,11 +208,16 @@ async def transfers_memory(session: Session, vm: "Vm") -> bool:
 
 
 async def _is_home_accessible(session: Session, vm: "Vm") -> bool:
-    volumes = await get_after_request(session, "/volumes")
-    stalled = [
-        row["name"] for row in volumes if row["fault_state"] in ("NoAccess", "InMaintenance")
-    ]
-    return vm["home"] not in stalled
+    """Return whether the storage of the VM's files is known to serve I/O."""
+    for volume in await get_after_request(session, "/volumes"):
+        if volume["name"] == vm["home"]:
+            return volume.get("fault_state") in ("NoFaults", "NoDirectIO")
+    # Dedicated disks and local storage are not in that list, but only the VM's node uses them.
+    if not vm["node"]:
+        return False
+    node = await get_after_request(session, path("nodes", vm["node"]))
+    disk_io = node.get("disk_io")
+    return disk_io is not None and disk_io["operations_per_s"] > 0
 
 
 async def _group_transfers_memory(session: Session, group: "Group") -> bool:

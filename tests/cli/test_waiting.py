@@ -50,6 +50,33 @@ async def test_move_times_out_if_its_volume_is_unavailable():
         await wait_for_move(SlowMove("NoAccess"), ONLINE, "node2")
 
 
+class DedicatedDiskMove(SlowMove):
+    """Its VM is on no shared volume, and its node reports `disk_io`."""
+
+    def __init__(self, disk_io):
+        super().__init__(fault_state=None)
+        self.disk_io = disk_io
+
+    async def get(self, where):
+        if where == "/volumes":
+            return []
+        if where == "/nodes/node2":
+            return {"disk_io": self.disk_io}
+        return {**await super().get(where), "node": "node2"}
+
+
+async def test_vm_on_a_dedicated_disk_is_awaited_while_its_node_completes_requests():
+    row = await wait_for_vm(DedicatedDiskMove({"operations_per_s": 30.0}), "a", "Online")
+
+    assert row["state"] == "Online"
+
+
+@pytest.mark.parametrize("disk_io", [None, {"operations_per_s": 0.0}])
+async def test_vm_on_a_dedicated_disk_times_out_without_a_sign_of_progress(disk_io):
+    with pytest.raises(Inconclusive):
+        await wait_for_vm(DedicatedDiskMove(disk_io), "a", "Online")
+
+
 class SlowMerge(SlowMove):
     """Its VM's checkpoints are merged for two hours, and the job then ends with `reason`."""
 
