@@ -20,7 +20,6 @@ from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_ro
 from lab.bench.storage import guest_io
 from lab.cluster import Cluster, running_cluster
 from lab.errors import LabError
-from lab.experiment.stats import interleaved
 from lab.experiment.testbed import blackout_s, migrate
 from lab.home import Home
 from lab.net.traffic import read_class_traffic
@@ -205,8 +204,9 @@ async def _compare_unlimited(ours: Cluster, theirs: Cluster, options: Options) -
 
 def _rounds(options: Options, name: str) -> Iterator[str]:
     """Announce each round, and yield a name for its VM."""
-    for number, prefix in interleaved(["vm"], options.rounds, options.note, name):
-        yield f"{prefix}{number}"
+    for number in range(1, options.rounds + 1):
+        options.note(f"{name}, round {number} of {options.rounds}")
+        yield f"vm{number}"
 
 
 async def _create(

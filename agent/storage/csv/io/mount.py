@@ -148,7 +148,7 @@ class Mount:
         self._is_abandoned = True
 
     def _fail(self, reason: str, *waiting: asyncio.Future[None]) -> None:
-        self.abandon()
+        self.abandon()  # a failed mount must not be marked as clean
         has_ended, self._end_reason = bool(self._end_reason), self._end_reason or reason
         for future in (*waiting, *([self._next_commit] if self._next_commit else [])):
             future.set_exception(PathLost(f"The volume is no longer mounted: {reason}"))
@@ -247,7 +247,10 @@ class Mount:
         self._end_reason = self._end_reason or "it was unmounted"
 
     async def mark_clean(self) -> None:
-        """After `close`, spare the next owner the journal. Raises `DiskError`."""
+        """Record a clean unmount, so that the next owner need not read the journal.
+
+        Call it after `close`. Raises `DiskError`.
+        """
         committer = self.filesystem.committer
         on_disk = await read_blocks(self.device, SUPERBLOCK_LOCATIONS[0], 1)
         # New superblocks would hide from the next owner that something has overwritten the disk.

@@ -213,7 +213,9 @@ class SparseLayer(Layer):
         table, ranges = self._table, []
         if self.link is not None:
             unread = [block for block in table.blocks() if block not in self._bitmaps]
-            await complete_all(self._bitmap(block, table.find(block) or 0) for block in unread)
+            await complete_all(
+                self._bitmap(block, at) for block in unread if (at := table.find(block)) is not None
+            )
         for block in list(table.blocks()):
             start, at = block * table.block_bytes, table.find(block)
             whole = range(start, min(start + table.block_bytes, self.size_bytes))
