@@ -16,6 +16,7 @@ from coordinator.drives.probes import IsoProbes
 from coordinator.eventlog import entries
 from coordinator.events import (
     AgentMessage,
+    ControlPlaneObserved,
     DiskSpaceMeasured,
     Event,
     LinkClosed,
@@ -36,6 +37,7 @@ from coordinator.history.tombstone_limit import TombstoneLimit
 from coordinator.jobs.disk_requests import DiskRequests
 from coordinator.jobs.runner import JobRunner
 from coordinator.leadership import hello_checks, leading, staleness
+from coordinator.leadership.control_plane_monitor import ControlPlaneMonitor
 from coordinator.leadership.db_copy import DbReplicator
 from coordinator.leadership.db_restore import DbRestore
 from coordinator.leadership.forcing import QuorumForcer
@@ -174,6 +176,7 @@ class CoordinatorCore:
             MemoryBalancer(context),
             ProtectedNetworks(context),
             WitnessRestarts(context),
+            ControlPlaneMonitor(context),
         )
         """These components run the cluster, so they tick only while the cluster has quorum."""
 
@@ -238,6 +241,8 @@ class CoordinatorCore:
                 self._space.on_disk_measured(folder, free_bytes)
             case NeighboursUpdated(neighbours):
                 state.neighbours = neighbours
+            case ControlPlaneObserved(control_plane):
+                state.control_plane = control_plane
             case _:
                 assert_never(event)
         for request, body in self._forcer.take_waiting():

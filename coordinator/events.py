@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import NewType
 
+from coordinator.leadership.control_plane import ControlPlane
 from coordinator.requests import Request
 from coordinator.store.interface import Result, Row
 from coordinator.store.neighbours import Neighbours
@@ -102,6 +103,13 @@ class NeighboursUpdated:
     neighbours: Neighbours
 
 
+@dataclass(frozen=True, slots=True)
+class ControlPlaneObserved:
+    """The state of another coordinator or of an etcd member has changed."""
+
+    control_plane: ControlPlane
+
+
 Event = (
     Tick
     | LinkClosed
@@ -114,4 +122,5 @@ Event = (
     | DiskSpaceMeasured
     | RequestReceived
     | NeighboursUpdated
+    | ControlPlaneObserved
 )

@@ -1,8 +1,8 @@
 """The state of a coordinator that is not the leader: mirrored rows and the leader's identity.
 
-A follower builds the same status snapshot as a leader. It has no agent reports, so it assumes that
-the members of the committed view are up and that their VMs match the rows, unless the rows say
-that quorum was lost.
+A follower builds the same status snapshot as a leader, but has no agent reports. While a leader
+with quorum keeps the rows true, it shows the members of the committed view as up, and their VMs as
+the rows have them. Otherwise they are Unknown. So are the networks, whose state is in no row.
 """
 
 from collections import OrderedDict
@@ -10,6 +10,7 @@ from collections import OrderedDict
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
 from coordinator.leadership.candidacy import Candidate
+from coordinator.leadership.control_plane import ControlPlane
 from coordinator.leadership.leading import Phase
 from coordinator.requests import Declined
 from coordinator.status.snapshot import Following, StatusSnapshot
@@ -38,6 +39,7 @@ class FollowerCore:
         self._leader_of_term = ""
         self._holder: Candidate | None = None
         self._out_of_space: dict[str, str] = {}
+        self._control_plane = ControlPlane()
         self._state: CoreState | None = None
         """The rows with assumed agents, kept until the membership changes."""
 
@@ -79,6 +81,9 @@ class FollowerCore:
         if holder is not None:
             self._out_of_space.clear()  # a campaign has succeeded, which needs space
 
+    def set_control_plane(self, control_plane: ControlPlane) -> None:
+        self._control_plane = control_plane
+
     def set_store_full(self, reason: str) -> None:
         """Record that nobody can be elected because etcd is full."""
         self._out_of_space[STORE] = reason
@@ -89,12 +94,24 @@ class FollowerCore:
 
         Either fact alone may be stale.
         """
-        holder = self._holder
+        holder = None if self._control_plane.is_etcd_down else self._holder
         return holder if holder is not None and holder.name == self._leader_of_term else None
+
+    @property
+    def _is_quorum_lost(self) -> bool:
+        return self._cache.cluster is not None and self._cache.cluster.quorum_lost
 
     def redirect_message(self) -> str:
         """Return a message that explains why this coordinator declines, and where the leader is."""
+        if self._control_plane.is_etcd_down:
+            outage = self._control_plane.describe_etcd_outage()
+            return f"{self._config.leader} knows of no leader, because {outage}."
         leader = self.leader
+        if leader is None and self._is_quorum_lost:
+            return (
+                "There is no leader, because the cluster has lost quorum: start more nodes, or "
+                "force quorum."
+            )
         if leader is None:
             return (
                 f"{self._config.leader} is a follower and there is currently no leader: retry in "
@@ -121,26 +138,35 @@ class FollowerCore:
 
     def snapshot(self, now: float) -> StatusSnapshot:
         """Return a status snapshot, which is valid until the next row is applied."""
-        if self._state is None:
-            self._state = self._assumed_state(now)
+        has_quorum = self.leader is not None and not self._is_quorum_lost
+        if self._state is None or has_quorum != (self._state.resigned_at is None):
+            self._state = self._assumed_state(now, has_quorum=has_quorum)
+        self._state.control_plane = self._control_plane
         state, leader = self._state, self.leader
         state.now, state.term = now, self._term
         for agent in state.agents:
             agent.heard_at = now
+        is_loss_current = self._is_quorum_lost and not self._control_plane.is_etcd_down
         following = Following(
-            None if leader is None else leader.name,
-            None if leader is None else leader.api,
-            leader is not None and state.resigned_at is None,
-            self.redirect_message(),
+            leader=None if leader is None else leader.name,
+            leader_api=None if leader is None else leader.api,
+            has_quorum=has_quorum,
+            is_quorum_known=has_quorum or is_loss_current,
+            message=self.redirect_message(),
         )
         snapshot = StatusSnapshot(state, Phase.DEPOSED, {}, self._vm_table, following=following)
         return snapshot.with_parts(available=())
 
-    def _assumed_state(self, now: float) -> CoreState:
+    def _assumed_state(self, now: float, *, has_quorum: bool) -> CoreState:
         state = CoreState(
-            self._config, now, self._cache, term=self._term, out_of_space=self._out_of_space
+            self._config,
+            now,
+            self._cache,
+            term=self._term,
+            out_of_space=self._out_of_space,
+            is_mirror=True,
         )
-        if self._cache.cluster is not None and self._cache.cluster.quorum_lost:
+        if not has_quorum:
             state.resigned_at = float("-inf")
         elif state.committed_view is not None:
             _synthesize_agents(state, state.committed_view)

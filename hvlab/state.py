@@ -40,7 +40,7 @@ class Node:
     """A member of the cluster."""
 
     name: str
-    state: Literal["Up", "Paused", "Joining", "Down"]
+    state: Literal["Up", "Paused", "Joining", "Down", "Unknown"]
     vms: tuple[str, ...]
     votes: int = field(default=0, compare=False)
     disk_io: DiskIo | None = field(default=None, compare=False, repr=False)
@@ -128,7 +128,7 @@ class Volume:
     """A cluster shared volume."""
 
     name: str
-    state: Literal["direct", "redirected", "maintenance", "offline"]
+    state: Literal["direct", "redirected", "maintenance", "offline", "unknown"]
     owner: str | None
     path: str
     access: Mapping[str, Literal["direct", "redirected", "queued", "maintenance", "offline"]] = (
@@ -148,7 +148,7 @@ class Network:
     """A cluster network, as the heartbeats show it."""
 
     name: str
-    state: Literal["Up", "Partitioned", "Down", "Unavailable"]
+    state: Literal["Up", "Partitioned", "Down", "Unavailable", "Unknown"]
     failed_interfaces: Mapping[str, str] = field(default_factory=dict, hash=False)
     """The state of each interface that has failed or is unreachable, by node."""
 

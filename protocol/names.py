@@ -57,6 +57,8 @@ class NodeState(enum.Enum):
     DOWN = "Down"
     JOINING = "Joining"
     PAUSED = "Paused"
+    UNKNOWN = "Unknown"
+    """Shown by a follower while no leader has quorum."""
 
 
 class QuorumMode(enum.Enum):

@@ -42,6 +42,8 @@ def quorum(data: Row) -> Renderables:
 
 
 def headline(data: Row) -> str:
+    if not data.get("known", True):
+        return f"{data['mode']}: quorum is UNKNOWN without a leader"
     state = "quorum" if data["has_quorum"] else "NO QUORUM"
     return (
         f"{data['mode']}: {state}, {data['present']} of {plural(data['votes'], 'vote')} present, "

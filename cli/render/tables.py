@@ -127,6 +127,8 @@ def heading(data: Row) -> list[str]:
         f"Cluster {data['cluster']}: {state}, {quorum['present']} of "
         f"{plural(quorum['votes'], 'vote')} ({quorum['needed']} needed, {quorum['mode']})"
     ]
+    if not quorum.get("known", True) and data.get("state", "Running") == "Running":
+        lines = [f"Cluster {data['cluster']}: quorum is UNKNOWN without a leader"]
     if witness := quorum.get("witness"):
         holder = f" by {witness['holder']}" if witness.get("holder") else ""
         lines.append(f"Witness {witness['name']}: {witness['state']}{holder}")
@@ -137,7 +139,13 @@ def heading(data: Row) -> list[str]:
         leader_line = f"No coordinator is the leader; the latest term is {text(data.get('term'))}"
     if data.get("followers"):
         leader_line += f"; standby: {text(data['followers'])}"
+    for shown in ("Down", "Unknown"):
+        if rows := [row for row in data.get("coordinators", ()) if row["state"] == shown]:
+            leader_line += f"; {shown.lower()}: {text(rows)}"
     lines.append(leader_line)
+    if etcd := data.get("etcd_members"):
+        lines.append("etcd: " + ", ".join(f"{row['name']} {row['state']}" for row in etcd))
+    lines += [f"NO SPARE: {sentence}" for sentence in data.get("no_spare", ())]
     if data.get("waiting") and not data.get("leader"):
         lines.append(
             f"Failover is on hold, and guests keep running where they can: {data['waiting']}"

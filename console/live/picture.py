@@ -135,6 +135,9 @@ def _quorum(scene: PictureData) -> Markup:
     mode = MODES.get(quorum["mode"], quorum["mode"])
     if witness and witness["kind"] == "Cloud":
         mode = "Cloud Witness"
+    if not quorum.get("known", True):
+        unknown = tag("div.line", badge(WARNING, "Quorum unknown"))
+        return tag("div.card.grow", unknown, tag("div.muted", f"{mode}. {quorum['outlook']}"))
     state = "Forced quorum" if quorum["forced"] else "Quorum"
     return tag(
         "div.card.grow",
@@ -204,6 +207,8 @@ def _coordinators(scene: PictureData) -> list[Markup]:
     leading = f"{'Last led' if scene.is_stale else 'Leads'} in term {status['term']}"
     roles = {status["leader"]: (WARNING if scene.is_stale else GOOD, leading)}
     roles |= {name: (IDLE, "Standby") for name in status["followers"] if name not in roles}
+    for row in status.get("coordinators", ()):
+        roles.setdefault(row["name"], (BAD if row["state"] == "Down" else WARNING, row["state"]))
     return [
         _button(
             scene,

@@ -38,7 +38,7 @@ def banners(state: ClusterState) -> Iterator[Note]:
         yield Note(
             BUSY, "Its virtual machines go offline first.", title="The cluster is shutting down"
         )
-    elif state.cluster and not quorum["has_quorum"]:
+    elif state.cluster and not quorum["has_quorum"] and quorum.get("known", True):
         votes = (
             f"{quorum['present']} of {quorum['votes']} votes present, {quorum['needed']} needed."
         )
@@ -57,6 +57,8 @@ def banners(state: ClusterState) -> Iterator[Note]:
         text = " ".join(wait["sentence"] for wait in waits[:WAITS_MAX])
         more = f" hvlab status lists all {len(waits)}." if len(waits) > WAITS_MAX else ""
         yield Note(WARN, text + more, title="Failover is delayed")
+    if sentences := status.get("no_spare"):
+        yield Note(WARN, " ".join(sentences), title="No spare is left")
     for sentence in status["out_of_space"]:
         yield Note(BAD, sentence, title="Out of space")
     if rejected := status.get("rejected_by_nodes"):

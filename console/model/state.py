@@ -93,7 +93,7 @@ class ClusterState:
             return "No coordinator answers."
         if self.is_stopped:
             return ""
-        if self.cluster and not self.has_quorum:
+        if self.cluster and not self.has_quorum and self.status["quorum"].get("known", True):
             return "The cluster has no quorum."
         if self.cluster and not self.status["leader"]:
             return "No coordinator leads the cluster."

@@ -136,6 +136,8 @@ def _facts(state: ClusterState) -> Iterator[tuple[str, Value]]:
         mode = "Cloud Witness"
     yield "Quorum Configuration", f"{mode} ({witness['name']})" if witness else mode
     votes = f"{quorum['present']} of {quorum['votes']} present, {quorum['needed']} needed"
+    if not quorum.get("known", True):
+        votes = "Unknown without a leader"
     yield "Votes", toned(votes, GOOD if quorum["has_quorum"] else BAD)
     if quorum["has_quorum"]:
         spare = quorum["may_fail"]
@@ -149,6 +151,8 @@ def _facts(state: ClusterState) -> Iterator[tuple[str, Value]]:
     yield "Coordinator", f"{leader}, term {status['term']}" if leader else toned("No leader", BAD)
     if status["followers"]:
         yield "Standby Coordinators", ", ".join(status["followers"])
+    if members := status.get("etcd_members"):
+        yield "etcd Members", ", ".join(f"{row['name']} ({words(row['state'])})" for row in members)
     if release := state.identity.get("release"):
         level = f"{release['functional_level']} (Windows Server {release['title']})"
         yield "Functional Level", level

@@ -120,6 +120,15 @@ def space_available(subject: str) -> LogEntry:
     return LogEntry(EventId.SPACE_AVAILABLE, "info", f"{subject} has free space again.")
 
 
+def control_plane_part_lost(subject: str, warnings: tuple[str, ...]) -> LogEntry:
+    text = " ".join((f"{subject} is unavailable.", *warnings))
+    return LogEntry(EventId.CONTROL_PLANE_PART_LOST, "warning", text)
+
+
+def control_plane_part_returned(subject: str) -> LogEntry:
+    return LogEntry(EventId.CONTROL_PLANE_PART_RETURNED, "info", f"{subject} is available again.")
+
+
 def plan_failed(plan: str, error: str) -> LogEntry:
     text = (
         f"The operation {plan} failed with an internal error ({error}). The coordinator's log has "

@@ -23,6 +23,7 @@ from coordinator.actions import (
 from coordinator.core import CoordinatorCore
 from coordinator.events import (
     AgentMessage,
+    ControlPlaneObserved,
     DiskSpaceMeasured,
     Event,
     LinkClosed,
@@ -39,6 +40,7 @@ from coordinator.events import (
 )
 from coordinator.history.io.attempts import load_prefix
 from coordinator.history.io.housekeeper import Housekeeper
+from coordinator.leadership.control_plane import ControlPlane
 from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Applied, Indefinite, Store, StoreFull, Txn
@@ -207,6 +209,10 @@ class Driver:
         """Give the core the current state of this coordinator's other clusters."""
         await self._started.wait()
         self._dispatch(NeighboursUpdated(neighbours))
+
+    async def update_control_plane(self, control_plane: ControlPlane) -> None:
+        await self._started.wait()
+        self._dispatch(ControlPlaneObserved(control_plane))
 
     async def serve(self, link: Link) -> None:
         """Exchange messages with one agent until its link closes."""

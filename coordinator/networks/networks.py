@@ -241,11 +241,12 @@ def networks_data(state: CoreState) -> tuple[Data, ...]:
         _endpoints(state),
     )
     csv = csv_network(networks, health)
+    is_known = state.resigned_at is None and not state.is_mirror  # only a leader gets the routes
     return tuple(
         {
             "name": network.name,
             "display_name": display_name(state, network.name),
-            "state": health[network.name].network.value,
+            "state": health[network.name].network.value if is_known else "Unknown",
             "role": network.role,
             "metric": network.metric,
             "subnet": network.subnet,
@@ -260,7 +261,7 @@ def networks_data(state: CoreState) -> tuple[Data, ...]:
                 {
                     "node": node,
                     "address": dict(endpoints[node].addresses)[network.name],
-                    "state": state.value,
+                    "state": state.value if is_known else "Unknown",
                 }
                 for node, state in health[network.name].interfaces.items()
             ],

@@ -61,6 +61,8 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
     if cluster is not None and shutdown.run_state(state) is shutdown.RunState.STOPPED:
         is_waiting = agent is not None and node in cluster.started
         return NodeState.JOINING if is_waiting else NodeState.DOWN
+    if state.resigned_at is not None and state.is_mirror:
+        return NodeState.UNKNOWN
     if state.resigned_at is not None:
         is_waiting = agent is not None and not state.cache.nodes[node].stopped
         return NodeState.JOINING if is_waiting else NodeState.DOWN
@@ -79,7 +81,7 @@ def with_lists(state: CoreState, facts: NodeFacts) -> Node:
     """Add a node's VMs and routes to the result of `node_facts`."""
     name = NodeName(facts["name"])
     agent = state.agents.by_node(name)
-    routes = () if agent is None else agent.routes
+    routes = () if agent is None or state.is_mirror else agent.routes
     if agent and not agent.has_reported and state.now - agent.early_routes_at < EARLY_ROUTES_S:
         routes = agent.early_routes
     vms = sorted(state.cache.ownership.owned_by(name).groups)

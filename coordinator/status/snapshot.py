@@ -15,6 +15,7 @@ from coordinator.resources import core_groups
 from coordinator.status import attempts, nodes, storage, summary, vm_table
 from coordinator.status.adapters import switches_data
 from coordinator.status.attempts import Active
+from coordinator.status.control_plane import control_plane_data
 from coordinator.status.groups import GroupStatus
 from coordinator.status.isolation import isolation_waits
 from coordinator.status.quorum import quorum_data, quorum_summary
@@ -50,6 +51,7 @@ class Following:
     leader: str | None
     leader_api: str | None
     has_quorum: bool
+    is_quorum_known: bool
     message: str
 
 
@@ -106,23 +108,21 @@ class StatusSnapshot:
     def overview(self) -> Data:
         """The fields of the status that list no nodes, networks, volumes or VMs."""
         state, cluster, following = self.state, self.state.cache.cluster, self._following
-        data: Data = {
+        leader = state.config.leader if self.leads else None
+        if following is not None:
+            leader = following.leader
+        return {
             "cluster": self.cluster_name,
             "cluster_id": None if cluster is None else cluster.id,
             "state": run_state(state).value,
-            "leader": state.config.leader if self.leads else None,
+            "leader": leader,
             "term": state.term,
-            "quorum": quorum_summary(self.quorum),
-            "leader_api": None,
-            "followers": [],
+            "quorum": {**quorum_summary(self.quorum), "known": self.quorum["known"]},
+            "leader_api": None if following is None else following.leader_api,
+            **control_plane_data(state, leader),
             "out_of_space": list(state.out_of_space.values()),
             "rejected_by_nodes": rejected_by_nodes(state),
         }
-        if following is not None:
-            data["leader"], data["leader_api"] = following.leader, following.leader_api
-            data["followers"] = [state.config.leader]
-            data["quorum"]["has_quorum"] = following.has_quorum
-        return data
 
     @cached_property
     def status(self) -> Data:
@@ -165,7 +165,12 @@ class StatusSnapshot:
     @cached_property
     def quorum(self) -> Data:
         """The voters, the totals and the failure tolerance."""
-        return quorum_data(self.state, self.leads)
+        data = {**quorum_data(self.state, self.leads), "known": True}
+        if self._following is None or self.cluster_name is None:
+            return data
+        if not self._following.is_quorum_known:
+            return {**data, "known": False, "outlook": self.waiting}
+        return data
 
     @cached_property
     def view(self) -> Data | None:

@@ -50,11 +50,20 @@ def disks_data(state: CoreState) -> tuple[Data, ...]:
 
 def disk_resource_state(state: CoreState, row: DiskRow) -> ResourceState:
     """Return the state of a disk's resource, which is pending from when a change is requested."""
+    if _is_unchecked(state, row):
+        return ResourceState.UNKNOWN
     if offline.is_wanted_offline(state, row):
         return ResourceState.OFFLINE_PENDING if row.is_served else ResourceState.OFFLINE
     if row.state is DiskState.OFFLINE and row.move_to is not None:
         return ResourceState.ONLINE_PENDING
     return DISK_STATES[row.state]
+
+
+def _is_unchecked(state: CoreState, row: DiskRow) -> bool:
+    """Return whether the row says that the disk is served, and no leader would see that end."""
+    if state.resigned_at is None or not (row.is_served and row.owner and row.owner_incarnation):
+        return False
+    return state.is_out_of_contact(row.owner, row.owner_incarnation)
 
 
 def _moving_to(state: CoreState, row: DiskRow) -> NodeName | None:
@@ -63,11 +72,12 @@ def _moving_to(state: CoreState, row: DiskRow) -> NodeName | None:
 
 def _disk(state: CoreState, row: DiskRow) -> Data:
     holder = _witness_holder(state, row)
+    shown = ResourceState.UNKNOWN if _is_unchecked(state, row) else row.state
     return {
         "name": row.name,
         "id": row.id,
         "clustered": True,
-        "state": row.state.value if holder is None else DiskState.ONLINE.value,
+        "state": shown.value if holder is None else DiskState.ONLINE.value,
         "role": row.role.value,
         "owner": row.owner if row.is_served else holder,
         "epoch": row.epoch,
@@ -152,7 +162,9 @@ def _volume_summary(state: CoreState, row: DiskRow) -> Data:
 
 
 def volume_state(state: CoreState, row: DiskRow) -> str:
-    """Return the volume's state: direct, redirected, maintenance or offline."""
+    """Return the volume's state: direct, redirected, maintenance, offline or unknown."""
+    if _is_unchecked(state, row):
+        return "unknown"
     mode = queries.mode_of(state, row)
     if mode in (VolumeMode.DIRECT, VolumeMode.REDIRECTED) and row.state is DiskState.PENDING:
         return VolumeMode.OFFLINE.value

@@ -8,6 +8,7 @@ from coordinator.config import CoordinatorConfig
 from coordinator.connectivity.agents import Agent, Agents
 from coordinator.connectivity.copiers import Copiers
 from coordinator.connectivity.regroup import Regroup
+from coordinator.leadership.control_plane import ControlPlane
 from coordinator.store.cache import StoreCache
 from coordinator.store.group_properties import MEDIUM_PRIORITY
 from coordinator.store.neighbours import Neighbours
@@ -86,6 +87,11 @@ class CoreState:
 
     neighbours: Neighbours = field(default_factory=Neighbours)
     """Resources held by this coordinator's other clusters."""
+
+    control_plane: ControlPlane = field(default_factory=ControlPlane)
+
+    is_mirror: bool = False
+    """This is a follower's copy of the rows. Its agents are assumed, and have not reported."""
 
     out_of_space: dict[str, str] = field(default_factory=dict)
     """Cause and remedy for each thing that is full. `SpaceMonitor` maintains it."""

@@ -10,6 +10,7 @@ from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
 from coordinator.history.io.attempts import load_prefix
 from coordinator.io.driver import Observer
 from coordinator.leadership.candidacy import Candidate
+from coordinator.leadership.control_plane import ControlPlane
 from coordinator.requests import Request, Response
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Row
@@ -69,6 +70,10 @@ class Follower:
 
     def on_holder_observed(self, holder: Candidate | None) -> None:
         self._core.set_election_holder(holder)
+        self._observer.on_change()
+
+    def on_control_plane(self, control_plane: ControlPlane) -> None:
+        self._core.set_control_plane(control_plane)
         self._observer.on_change()
 
     def on_store_full(self, reason: str) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import structlog
@@ -12,11 +13,14 @@ from coordinator.follower_core import FollowerCore
 from coordinator.history.io.compaction import compact_periodically
 from coordinator.io.driver import Backend, Driver, Observer
 from coordinator.leadership.candidacy import Candidate, Deposed, QuorumChanged
+from coordinator.leadership.control_plane import ControlPlane, CoordinatorHealth, EtcdMemberHealth
 from coordinator.leadership.io.election import Election
 from coordinator.leadership.io.follower import Follower
+from coordinator.leadership.io.presence import Presence
 from coordinator.requests import Request, Response
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd_members import MemberProber
 from protocol.io.link import Link
 from protocol.names import AttemptId
 
@@ -46,15 +50,18 @@ class RoleSwitch:
         self._follower = Follower(FollowerCore(config()), store, self, clock)
         self._backend: Backend = self._follower
         self._election: Election | None = None
+        self._control_plane = ControlPlane()
+        self._is_control_plane_new = asyncio.Event()
 
     def set_observer(self, observer: Observer) -> None:
         self._observer = observer
 
     async def run(self, api: str) -> None:
         """Run until `stop`. `api` is the address to which followers redirect clients."""
+        me = Candidate(self._config().leader, api)
         self._election = Election(
             self._store,
-            Candidate(self._config().leader, api),
+            me,
             self._clock,
             begin=self._on_elected,
             end=self._on_step_down,
@@ -66,6 +73,9 @@ class RoleSwitch:
                 group.create_task(self._follower.run()),
                 group.create_task(self._election.run()),
                 group.create_task(self._lead_when_elected()),
+                group.create_task(Presence(self._store, me, self._on_coordinators).run()),
+                group.create_task(MemberProber(self._store.gateway, self._on_members).run()),
+                group.create_task(self._pass_on_control_plane()),
             ]
             if self._compaction_s:
                 compaction = compact_periodically(
@@ -89,6 +99,7 @@ class RoleSwitch:
             driver.set_observer(self)
             self._driver = self._backend = driver
             self._has_quorum = False
+            self._is_control_plane_new.set()
             try:
                 await driver.run()
             finally:
@@ -109,6 +120,27 @@ class RoleSwitch:
             self._driver = None
             self._backend = self._follower
             self.on_change()
+
+    # ---- The health of the other coordinators and of etcd
+
+    def _on_coordinators(self, coordinators: tuple[CoordinatorHealth, ...]) -> None:
+        self._on_control_plane(replace(self._control_plane, coordinators=coordinators))
+
+    def _on_members(self, members: tuple[EtcdMemberHealth, ...]) -> None:
+        self._on_control_plane(replace(self._control_plane, etcd_members=members))
+
+    def _on_control_plane(self, control_plane: ControlPlane) -> None:
+        if control_plane != self._control_plane:
+            self._control_plane = control_plane
+            self._is_control_plane_new.set()
+
+    async def _pass_on_control_plane(self) -> None:
+        while True:
+            await self._is_control_plane_new.wait()
+            self._is_control_plane_new.clear()
+            self._follower.on_control_plane(self._control_plane)
+            if self._driver is not None:
+                await self._driver.update_control_plane(self._control_plane)
 
     # ---- Called by the API and the agent listener
 

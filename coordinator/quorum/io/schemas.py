@@ -79,6 +79,10 @@ class Quorum(Answered):
     present: int
     needed: int
     has_quorum: bool
+    known: bool = Field(
+        description="false if this coordinator follows and knows no leader; then no vote counts as "
+        "present"
+    )
     forced: bool = Field(
         description="an operator forced quorum, confirming that no other node is running"
     )

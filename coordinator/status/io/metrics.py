@@ -117,7 +117,7 @@ def collect_metrics(
     leads_help = "1 if this coordinator is the leader, else 0."
     yield _gauge("hvlab_coordinator_leads", leads_help, snapshot.leads)
     yield _gauge("hvlab_term", "Term of the current leader.", snapshot.overview["term"])
-    if snapshot.overview["followers"]:
+    if snapshot.state.is_mirror:
         return
     yield from _quorum_metrics(snapshot)
     yield from _node_metrics(snapshot.node_facts)

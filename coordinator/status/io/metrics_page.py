@@ -56,7 +56,7 @@ class MetricsPage:
             summary = await self._summary.read(lambda _page: pacer.pause())
             snapshot = await pacer.caught_up()
             metrics = list(collect_metrics(snapshot, self._events, summary))
-        is_follower = bool(snapshot.overview["followers"])
+        is_follower = snapshot.state.is_mirror
         for metric in metrics:
             pieces.append(encode(metric))
             await pacer.pause()

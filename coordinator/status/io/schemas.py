@@ -6,6 +6,7 @@ from pydantic import BaseModel, Field
 
 from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered
+from coordinator.leadership.control_plane import CoordinatorState, EtcdMemberState
 from coordinator.networks.io.schemas import NetworkInStatus
 from coordinator.quorum.io.schemas import Quorum
 from coordinator.storage.io.schemas import VolumeInStatus
@@ -39,6 +40,18 @@ class IsolationWait(Answered):
     sentence: str
 
 
+class CoordinatorInStatus(Answered):
+    name: str
+    state: CoordinatorState
+    api: str | None = Field(description="its API URL, if it has stored that in etcd")
+
+
+class EtcdMemberInStatus(Answered):
+    name: str = Field(description="its id, if it was added and has not run yet")
+    state: EtcdMemberState = Field(description="as this coordinator sees it")
+    peer_urls: list[str]
+
+
 class _StatusFields(BaseModel):
     """What the status and its summary have in common."""
 
@@ -55,6 +68,11 @@ class _StatusFields(BaseModel):
     volumes: list[VolumeInStatus]
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
     followers: list[str] = Field(description="known standby coordinators")
+    coordinators: list[CoordinatorInStatus] = Field(description="all that have ever started")
+    etcd_members: list[EtcdMemberInStatus] = Field(description="empty if the store is not etcd")
+    no_spare: list[str] = Field(
+        description="cause and remedy, if losing one more coordinator or member stops failover"
+    )
     out_of_space: list[str] = Field(description="cause and remedy, if the store or a disk is full")
     isolation_waits: list[IsolationWait] = Field(description="VMs that wait for an isolated node")
     available: list[str] = Field(description="connected nodes that belong to no cluster")

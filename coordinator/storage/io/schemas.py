@@ -47,7 +47,9 @@ class RenameBody(Body):
 
 class VolumeInStatus(Answered):
     name: str
-    state: str = Field(description="direct, redirected, maintenance or offline")
+    state: str = Field(
+        description="direct, redirected, maintenance or offline; unknown without a leader"
+    )
     owner: str | None
     path: str = Field(description="the same on all nodes")
 

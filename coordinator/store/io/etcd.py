@@ -40,6 +40,7 @@ WATCH_IDLE_TIMEOUT_S = 5.0
 
 WATCH_RETRY_S = 0.1
 OWNER_KEY = "owner"
+COORDINATOR_KEYS = "coordinator/"
 PREFIX_BYTES_MAX = 128
 
 
@@ -149,7 +150,7 @@ class EtcdStore:
                 f"the etcd prefix {self._root[:-1]!r} belongs to {owner['lab']!r}, not to "
                 f"{lab!r}: choose another with --cluster-prefix"
             )
-        known = await self._get_or_create(f"coordinator/{name}", {"life": incarnation})
+        known = await self._get_or_create(COORDINATOR_KEYS + name, {"life": incarnation})
         if known["life"] != incarnation:
             raise Refused(
                 f"another coordinator named {name!r} uses the prefix {self._root[:-1]!r}: choose "

@@ -9,7 +9,7 @@ import base64
 import contextlib
 import json
 import ssl
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
@@ -50,7 +50,9 @@ TOKEN_ERRORS = ("invalid auth token", "revision of auth store is old", "user nam
 """The token has expired or is missing. etcd returns these before changing anything."""
 
 COMPACTION = "kv/compaction"
-WITHOUT_EFFECT = ("kv/range", "auth/authenticate")
+MEMBER_LIST = "cluster/member/list"
+MEMBER_STATUS = "maintenance/status"
+WITHOUT_EFFECT = ("kv/range", "auth/authenticate", MEMBER_LIST, MEMBER_STATUS)
 
 LOGIN_TIMEOUT_S = 5.0
 """Longer than other calls, because etcd hashes the password with bcrypt."""
@@ -58,11 +60,16 @@ LOGIN_TIMEOUT_S = 5.0
 LOGIN_BACKOFF_S = 5.0
 """How long a refused password is not sent again."""
 
-ENDPOINTS_MAX = 16
+ENDPOINTS_MAX = 48
+"""Three members, each on as many networks as a topology can have."""
 
 
 class AccessDenied(StoreError):
     """etcd refused our certificate, password or rights, or we refused its certificate."""
+
+
+class NeedsRoot(StoreError):
+    """Only etcd's root role may make this call, which a coordinator can do without."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -126,6 +133,7 @@ class Gateway:
         self._call_index = 0
         self._stream_index = 0
         """Separate from `_call_index`: an idle stream does not mean that calls would fail."""
+        self._next_stream_index: int | None = None
         self._credentials = credentials
         self._token: str | None = None if credentials.user else ""
         """None: a login is due. Empty: etcd needs no token."""
@@ -147,6 +155,22 @@ class Gateway:
     @property
     def closed(self) -> bool:
         return self._session.closed
+
+    @property
+    def endpoints(self) -> Sequence[str]:
+        return self._endpoints
+
+    def prefer(self, endpoint: str) -> None:
+        """Send the next call and the next stream to an endpoint that has just answered."""
+        self._call_index = self._endpoints.index(endpoint)
+        self._next_stream_index = self._call_index
+
+    async def read_from(self, endpoint: str, path: str, body: Mapping[str, Any]) -> Data:
+        """Send a read to one endpoint. Raises StoreError if it does not respond."""
+        try:
+            return await self._call(endpoint, path, body)
+        except (_NotSent, StoreIndefinite) as exc:
+            raise StoreError(str(exc)) from exc
 
     async def read(self, path: str, body: Mapping[str, Any]) -> Data:
         """Send a read to each member in turn. Raises StoreError if none responds."""
@@ -209,14 +233,23 @@ class Gateway:
         except (aiohttp.ClientError, OSError, ValueError, _NotSent, AccessDenied):
             pass  # the caller resumes after the last revision it saw
         self._stream_index = (self._stream_index + 1) % len(self._endpoints)
+        if self._next_stream_index is not None:
+            self._stream_index = self._next_stream_index
+            self._next_stream_index = None
 
     def _url(self, endpoint: str, path: str) -> str:
         if self.closed:
             raise StoreError("the store is closed")
         return f"{endpoint}/v3/{path}"
 
-    def _in_turn(self) -> list[str]:
-        return self._endpoints[self._call_index :] + self._endpoints[: self._call_index]
+    def _in_turn(self) -> Iterator[str]:
+        """Yield each endpoint once. One that is preferred in the meantime comes next."""
+        untried = set(self._endpoints)
+        while untried:
+            order = self._endpoints[self._call_index :] + self._endpoints[: self._call_index]
+            endpoint = next(url for url in order if url in untried)
+            untried.remove(endpoint)
+            yield endpoint
 
     def _leave(self, endpoint: str) -> None:
         """Move on from a member that failed, unless a concurrent call has done so already."""
@@ -345,7 +378,9 @@ class Gateway:
             if not user:
                 return _TokenRefused(reason)
             if path == COMPACTION:  # no AccessDenied: the user can still do all that it must
-                return StoreError(f"etcd lets only its root role compact, which {user!r} lacks")
+                return NeedsRoot(f"etcd lets only its root role compact, which {user!r} lacks")
+            if path in (MEMBER_LIST, MEMBER_STATUS):
+                return NeedsRoot(f"etcd does not let {user!r} inspect its members")
             return self._denied(
                 endpoint,
                 f"permission denied for user {user!r}: grant it readwrite on the cluster's key "

@@ -28,7 +28,7 @@ def snapshot(harness: PlanHarness, phase: Phase = Phase.LEADING) -> StatusSnapsh
 def metrics_of(snapshot: StatusSnapshot, **events: int) -> dict[str, Metric]:
     vms = [vm_sample(snapshot, row) for row in snapshot.state.cache.vms.values()]
     families = [*collect_metrics(snapshot, events)]
-    families += [] if snapshot.overview["followers"] else [build(vms) for build in VM_METRICS]
+    families += [] if snapshot.state.is_mirror else [build(vms) for build in VM_METRICS]
     return {family.name: family for family in families}
 
 
@@ -111,7 +111,7 @@ def test_active_migration_exports_bytes_sent_and_rate() -> None:
 
 def test_follower_exports_only_leadership_and_term() -> None:
     seen = snapshot(PlanHarness(), Phase.DEPOSED)
-    seen = seen.with_parts(overview={**seen.overview, "followers": ["c2"]})
+    seen.state.is_mirror = True
 
     assert sorted(metrics_of(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
 
