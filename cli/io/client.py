@@ -24,8 +24,10 @@ class Client(ApiClient, Reads):
 
     _http: Http
 
-    def __init__(self, url: str, *, timeout_s: float = RETRY_TIMEOUT_S) -> None:
-        super().__init__(url, Http(), timeout_s=timeout_s)
+    def __init__(
+        self, url: str, *, timeout_s: float = RETRY_TIMEOUT_S, http: Http | None = None
+    ) -> None:
+        super().__init__(url, http or Http(), timeout_s=timeout_s)
 
     def for_cluster(self, cluster: str) -> Self:
         """Return a client for the named cluster of the same lab; "" means the first."""

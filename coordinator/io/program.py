@@ -34,7 +34,7 @@ from coordinator.io.api.tls_listener import TlsListener
 from coordinator.leadership.io.role import RoleSwitch
 from coordinator.multicluster.io.cluster_host import ClusterHost
 from coordinator.multicluster.io.slot import StandaloneDriver
-from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd import INSTANCE_ID, EtcdStore, default_prefix
 from coordinator.store.io.etcd_gateway import NO_CREDENTIALS, AccessDenied, Credentials
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from protocol.auth.io import authenticator as cluster_auth
@@ -239,7 +239,7 @@ async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:
         folder = _slot_folder(settings.state_dir, slot)
         _make_state_dir(folder)
         return await SqliteStore.open(folder / STORE)
-    prefix = settings.cluster_prefix or f"hvlab/{settings.lab}"
+    prefix = settings.cluster_prefix or default_prefix(settings.lab)
     store = await EtcdStore.open(settings.etcd, prefix, settings.etcd_credentials)
     try:
         await store.claim(settings.lab, settings.leader, _instance_id(settings.state_dir))
@@ -342,7 +342,7 @@ def _instance_id(folder: Path) -> str:
 
     It is created on first use and stored in the state folder.
     """
-    path = folder / "life"
+    path = folder / INSTANCE_ID
     try:
         if not path.exists():
             temporary = path.with_suffix(".new")

@@ -1,6 +1,8 @@
 """`hvlab hosts`: run a cluster across several machines."""
 
+import contextlib
 import shlex
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -9,8 +11,12 @@ import typer
 from cli.errors import UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
+from lab.commands import stores
 from lab.commands.labs import print_json
 from lab.commands.topologies import TopologyArgument
+from lab.errors import LabError
+from protocol.errors import ClusterError
+from protocol.naming import escape_controls
 
 if TYPE_CHECKING:
     from lab.hosts.folders import ExistingEtcd
@@ -110,6 +116,9 @@ def start(
             "--foreground", help="Run until Ctrl-C or SIGTERM, as a service manager expects."
         ),
     ] = False,
+    only_etcd: Annotated[
+        bool, typer.Option("--only-etcd", help="Start only the etcd member, for a restore.")
+    ] = False,
     as_json: Json = False,
 ) -> None:
     """Start this host's programs, and restart any that exits. State and logs go into FOLDER."""
@@ -117,9 +126,11 @@ def start(
     from lab.hosts.manifest import LOGS, read_manifest
 
     manifest, folder = read_manifest(folder), folder.resolve()
+    if only_etcd:
+        manifest = manifest.with_only_etcd()
     if foreground:
-        control.run_in_foreground(folder)
-    started = control.start(folder)
+        control.run_in_foreground(folder, only_etcd=only_etcd)
+    started = control.start(folder, _warn, only_etcd=only_etcd)
     if as_json:
         print_json({**_row(manifest, folder), "started": started})
     else:
@@ -127,20 +138,90 @@ def start(
         typer.echo(f"{manifest.host} {verb} {_names(manifest)}. Logs: {folder / LOGS}")
 
 
-@group.command(epilog=examples("hvlab hosts stop alpha"))
-def stop(folder: HostFolder, as_json: Json = False) -> None:
-    """Stop this host's programs and keep their state. To keep its VMs running, drain first."""
+@group.command(epilog=examples("hvlab hosts stop alpha", "hvlab hosts stop alpha --now"))
+def stop(
+    folder: HostFolder,
+    now: Annotated[
+        bool, typer.Option("--now", help="Do not drain the node or take it out of the cluster.")
+    ] = False,
+    as_json: Json = False,
+) -> None:
+    """Migrate this host's VMs away, take its node out of the cluster, and stop its programs.
+
+    If the node cannot leave, for example because quorum needs it, this warns and stops anyway.
+    """
     from lab.hosts import control
     from lab.hosts.manifest import read_manifest
 
     manifest, folder = read_manifest(folder), folder.resolve()
-    stopped = run(control.stop(folder))
+    stopped = run(control.stop(folder, _warn, now=now))
     if as_json:
         print_json({**_row(manifest, folder), "stopped": stopped})
     else:
         typer.echo(
             f"{manifest.host} {f'stopped {_names(manifest)}' if stopped else 'was not running'}"
         )
+
+
+@group.command(epilog=examples("hvlab hosts replace beta"))
+def replace(folder: HostFolder, as_json: Json = False) -> None:
+    """Start a host that has lost its disk, from a new copy of its folder.
+
+    Its etcd member is removed and added again. That is refused unless all other members run.
+    """
+    from lab.hosts.manifest import read_manifest
+    from lab.hosts.replacement import prepare_replacement
+
+    with _as_lab_error():
+        run(prepare_replacement(read_manifest(folder), folder.resolve(), _warn))
+    start(folder, as_json=as_json)
+
+
+@group.command(epilog=examples("hvlab hosts backup alpha cluster.bak"))
+def backup(folder: HostFolder, file: stores.File, as_json: Json = False) -> None:
+    """Back up the cluster database to a new file, on any coordinator's host, while it runs."""
+    from lab.hosts import database
+    from lab.hosts.manifest import read_manifest
+
+    with _as_lab_error():
+        summary = run(database.backup(read_manifest(folder), folder.resolve(), file))
+    stores.report("Backed up {cluster} to {file}.", summary, file, as_json)
+
+
+@group.command(epilog=examples("hvlab hosts restore alpha cluster.bak --force"))
+def restore(
+    folder: HostFolder,
+    file: stores.File,
+    force: Annotated[
+        bool, typer.Option("--force", help="Replace an existing database. It is kept in state/.")
+    ] = False,
+    as_json: Json = False,
+) -> None:
+    """Restore the cluster database from a backup, on one coordinator's host.
+
+    First stop or switch off every host, and start those of etcd with --only-etcd. If two members
+    have lost their data, move state/etcd of the third away before that.
+    """
+    from lab.hosts import database
+    from lab.hosts.manifest import read_manifest
+
+    with _as_lab_error():
+        summary = run(database.restore(read_manifest(folder), folder.resolve(), file, force=force))
+    stores.report("Restored {cluster} from {file}.", summary, file, as_json)
+
+
+@contextlib.contextmanager
+def _as_lab_error() -> Iterator[None]:
+    try:
+        yield
+    except ClusterError as exc:
+        raise LabError(str(exc)) from exc
+    except OSError as exc:
+        raise LabError(f"cannot use {exc.filename}: {exc.strerror}") from exc
+
+
+def _warn(text: str) -> None:
+    typer.echo(f"warning: {escape_controls(text)}", err=True)
 
 
 def _names(manifest: "Manifest") -> str:

@@ -38,6 +38,20 @@ class Member:
     name: str
     client: str
     peer: str
+    more_hosts: tuple[str, ...] = ()
+    """Its IP addresses on other networks, where it has the same two ports."""
+
+    @property
+    def clients(self) -> tuple[str, ...]:
+        return self._on_all_hosts(self.client)
+
+    @property
+    def peers(self) -> tuple[str, ...]:
+        return self._on_all_hosts(self.peer)
+
+    def _on_all_hosts(self, address: str) -> tuple[str, ...]:
+        port = address.rpartition(":")[2]
+        return (address, *(f"{host}:{port}" for host in self.more_hosts))
 
     @property
     def url(self) -> str:
@@ -115,12 +129,14 @@ def options(
     member: Member, all_members: Sequence[Member], data_dir: Path, token: str
 ) -> tuple[str, ...]:
     """Return the command-line options of `member`, without the executable."""
-    peers = ",".join(f"{other.name}=http://{other.peer}" for other in all_members)
+    peers = ",".join(f"{other.name}=http://{peer}" for other in all_members for peer in other.peers)
+    client_urls = ",".join(f"http://{address}" for address in member.clients)
+    peer_urls = ",".join(f"http://{address}" for address in member.peers)
     return (
         *("--name", member.name, "--data-dir", str(data_dir)),
-        *("--listen-client-urls", member.url, "--advertise-client-urls", member.url),
-        *("--listen-peer-urls", f"http://{member.peer}"),
-        *("--initial-advertise-peer-urls", f"http://{member.peer}"),
+        *("--listen-client-urls", client_urls, "--advertise-client-urls", client_urls),
+        *("--listen-peer-urls", peer_urls),
+        *("--initial-advertise-peer-urls", peer_urls),
         *("--initial-cluster", peers, "--initial-cluster-token", token),
         *("--initial-cluster-state", "new", "--pre-vote"),
         *(

@@ -1,6 +1,7 @@
-"""The supervisor's process: `python -m lab.hosts FOLDER [FD]`. Use `hvlab hosts start` instead.
+"""The supervisor's process: `python -m lab.hosts FOLDER [--only-etcd] [FD]`.
 
-FD receives "ready" once the programs listen, or else the reason why they do not.
+Use `hvlab hosts start` instead. FD receives "ready" once the programs listen, and a line for each
+thing that still waits, or else the reason why they do not listen.
 """
 
 import asyncio
@@ -10,21 +11,24 @@ import sys
 from pathlib import Path
 
 from lab.errors import LabError
-from lab.hosts.control import READY
+from lab.hosts.control import ONLY_ETCD_OPTION, READY
 from lab.hosts.supervisor import supervise
 
 
-def main(folder: str, *descriptors: str) -> int:
+def main(folder: str, *arguments: str) -> int:
     os.umask(0o077)
-    waiting = list(map(int, descriptors))
+    waiting = [int(argument) for argument in arguments if argument != ONLY_ETCD_OPTION]
 
     def report(text: str) -> None:
         while waiting:
             with contextlib.suppress(OSError), os.fdopen(waiting.pop(), "wb") as pipe:
                 pipe.write(os.fsencode(text))
 
+    def report_ready(notes: list[str]) -> None:
+        report("\n".join((READY, *notes)))
+
     try:
-        asyncio.run(supervise(Path(folder), lambda: report(READY)))
+        asyncio.run(supervise(Path(folder), report_ready, only_etcd=ONLY_ETCD_OPTION in arguments))
     except (LabError, OSError) as exc:
         sys.stderr.write(f"hvlab: {exc}\n")
         report(str(exc))

@@ -1,5 +1,6 @@
 """The command lines of a host's programs. They are a lab's, plus real addresses and TLS."""
 
+import itertools
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -7,14 +8,13 @@ from pathlib import Path
 from lab.deploy import etcd, san
 from lab.deploy.launch import Programs
 from lab.hosts import manifest as files
-from lab.hosts.manifest import FOLDER, Program
+from lab.hosts.manifest import ETCD_CLIENT_PORT, ETCD_PEER_PORT, FOLDER, Program
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.hosts import addresses_of, host_of, networks_needed
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
 
-ETCD_CLIENT_PORT, ETCD_PEER_PORT = 2379, 2380
 STATE = FOLDER / files.STATE
 OPTIONS_ONLY = Programs(agent=(), coordinator=())
 
@@ -45,16 +45,25 @@ def etcd_members(topology: Topology) -> tuple[etcd.Member, ...]:
     """Return the etcd members that the hosts run; none if the cluster uses another store."""
     if topology.store != "etcd" or host_of(topology, ETCD_MEMBERS[0]) is None:
         return ()
-    addresses = {name: _first_address(topology, name) for name in ETCD_MEMBERS}
-    return tuple(
-        etcd.Member(name, f"{address}:{ETCD_CLIENT_PORT}", f"{address}:{ETCD_PEER_PORT}")
-        for name, address in addresses.items()
+    return tuple(_etcd_member(topology, name) for name in ETCD_MEMBERS)
+
+
+def _etcd_member(topology: Topology, name: str) -> etcd.Member:
+    """A member uses its host's first address, and each other one that is on a cluster network."""
+    first = _first_address(topology, name)
+    more = tuple(
+        address
+        for network, address in addresses_of(topology, host_of(topology, name) or "").items()
+        if address != first and topology.role(network) != "None"
     )
+    return etcd.Member(name, f"{first}:{ETCD_CLIENT_PORT}", f"{first}:{ETCD_PEER_PORT}", more)
 
 
 def own_etcd(topology: Topology) -> EtcdAccess:
     """Return the access to the members that the hosts run, if there are any."""
-    urls = [f"https://{member.client}" for member in etcd_members(topology)]
+    # Network by network, so that the URL after a lost host's is another host's.
+    networks = itertools.zip_longest(*(member.clients for member in etcd_members(topology)))
+    urls = [f"https://{address}" for addresses in networks for address in addresses if address]
     options = file_options(etcd_ca=files.CA, etcd_cert=files.CERTIFICATE, etcd_key=files.KEY)
     return EtcdAccess(urls, options if urls else ())
 
@@ -117,7 +126,7 @@ def _etcd(topology: Topology, member: etcd.Member, members: Sequence[etcd.Member
         # only a warning in its log for each request to the JSON gateway.
         "--peer-client-cert-auth",
     )
-    return Program(member.name, "etcd", options, (member.client, member.peer))
+    return Program(member.name, "etcd", options, (*member.clients, *member.peers))
 
 
 def _coordinator(

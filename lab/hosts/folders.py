@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from coordinator.access import node_token
 from lab.deploy.tokens import TOKEN_BYTES
 from lab.errors import LabError
 from lab.hosts import certificates, command_lines
@@ -22,8 +23,10 @@ from lab.hosts.manifest import Manifest
 from lab.topology.hosts import ADMIN
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
+from protocol.io.text_file import read_text_file
 from protocol.io.tls import CA_VARIABLE
 from protocol.tokens import TOKEN_VARIABLE
+from protocol.units import MIB
 
 CA_KEY, CLUSTER_NAME, ENVIRONMENT = "ca-key.pem", "cluster-name", "env"
 
@@ -48,8 +51,9 @@ def write_folders(topology: Topology, root: Path, existing: ExistingEtcd) -> lis
     """Write the folders under `root`, and return the hosts' manifests. Raises LabError."""
     _check(topology, existing)
     store = existing.access() if existing.urls else command_lines.own_etcd(topology)
+    api = tuple(command_lines.api_urls(topology))
     manifests = [
-        Manifest(topology.name, host, tuple(command_lines.programs_of(topology, host, store)))
+        Manifest(topology.name, host, tuple(command_lines.programs_of(topology, host, store)), api)
         for host in topology.hosts
     ]
     try:
@@ -161,10 +165,19 @@ def _host_files(
     if "coordinator" in kinds:
         contents |= {name: _original(admin / name) for name in (files.TOKEN, files.READ_ONLY_TOKEN)}
         contents |= {_etcd_file(name): path.read_bytes() for name, path in existing.files.items()}
-    if "agent" in kinds:
+    if agent := manifest.program("agent"):
+        if "coordinator" not in kinds:
+            contents[files.CA] = ca.certificate_pem
+            contents[files.NODE_TOKEN] = _node_token(admin, agent.name)
         for number, path in enumerate(topology.policies, 1):
             contents[command_lines.policy_file(number, path)] = Path(path).read_bytes()
     return contents | {files.MANIFEST: manifest.to_json().encode()}
+
+
+def _node_token(admin: Path, node: str) -> bytes:
+    path = admin / files.TOKEN
+    _original(path)
+    return f"{node_token(read_text_file(path, MIB).strip(), node)}\n".encode()
 
 
 def _etcd_file(option: str) -> str:

@@ -1,5 +1,6 @@
 """`host.json`, which lists a host's programs, and the names of the other files in its folder."""
 
+import itertools
 import json
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -18,7 +19,11 @@ FOLDER = Path("$FOLDER")
 CA, CERTIFICATE, KEY = "ca.pem", "cert.pem", "key.pem"
 SECRET, CHAP = "cluster-secret", "chap.json"
 TOKEN, READ_ONLY_TOKEN = "api-token", "api-token-read-only"
+NODE_TOKEN = "node-token"
 STATE, LOGS = "state", "logs"
+
+ETCD_CLIENT_PORT = 2379
+ETCD_PEER_PORT = 2380
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +43,24 @@ class Program:
             for option in self.options
         ]
 
+    def values(self, option: str, folder: Path) -> list[str]:
+        """Return each value that the command line gives for `option`."""
+        words = self.options_in(folder)
+        separate = [value for word, value in itertools.pairwise(words) if word == option]
+        joined = [word.partition("=")[2] for word in words if word.startswith(f"{option}=")]
+        return separate + joined
+
+    def value(self, option: str, folder: Path) -> str:
+        """Return the value of an option that every program of this kind has. Raises LabError."""
+        if not (values := self.values(option, folder)):
+            raise LabError(
+                f"{folder / MANIFEST} has no {option} for {self.name}: copy the folder again"
+            )
+        return values[-1]
+
+    def state_dir(self, folder: Path) -> Path:
+        return Path(self.value("--data-dir" if self.kind == "etcd" else "--state-dir", folder))
+
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
@@ -45,6 +68,20 @@ class Manifest:
     host: str
     programs: tuple[Program, ...]
     """In starting order."""
+
+    api: tuple[str, ...] = ()
+    """The coordinators' URLs. A folder from before 0.6.0 knows only that of its own coordinator."""
+
+    def program(self, kind: str) -> Program | None:
+        """A host runs at most one program of each kind."""
+        return next((program for program in self.programs if program.kind == kind), None)
+
+    def with_only_etcd(self) -> "Manifest":
+        """Return the manifest of a host during a restore, when no coordinator runs."""
+        member = self.program("etcd")
+        if member is None:
+            raise LabError(f"host {self.host} has no etcd member: leave it stopped")
+        return Manifest(self.cluster, self.host, (member,))
 
     def to_json(self) -> str:
         return json.dumps({"version": VERSION, **asdict(self)}, indent=1) + "\n"
@@ -69,7 +106,14 @@ def read_manifest(folder: Path) -> Manifest:
             )
             for program in data["programs"]
         )
-        return Manifest(str(data["cluster"]), str(data["host"]), programs)
+        own_api = [
+            f"https://{endpoint}"
+            for program in programs
+            if program.kind == "coordinator"
+            for endpoint in program.listens
+        ]
+        api = tuple(map(str, data.get("api", own_api)))
+        return Manifest(str(data["cluster"]), str(data["host"]), programs, api)
     except OSError as exc:
         raise LabError(f"cannot read {path} ({exc.strerror}): {remedy}") from exc
     except (ValueError, KeyError, TypeError) as exc:

@@ -1,4 +1,8 @@
-"""Runs a host's programs until SIGTERM, and restarts any that exits."""
+"""Runs a host's programs, and restarts any that exits.
+
+SIGTERM, as a service manager sends it, stops them after the node has left the cluster. SIGINT and
+SIGHUP stop them at once.
+"""
 
 import asyncio
 import contextlib
@@ -20,11 +24,17 @@ from coordinator.history.io.log_rotator import rotating
 from hvlab._paths import child_environment
 from lab.deploy.etcd import find_executable
 from lab.errors import LabError
+from lab.hosts.empty_member import Wait
+from lab.hosts.etcd_member import EtcdMember
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
+from lab.hosts.node_service import NodeService, Report
 from protocol.io.log_rotation import LogRotation
 from protocol.naming import escape_controls
 
 LOCK = Path(STATE) / "supervisor.lock"
+ONLY_ETCD = Path(STATE) / "only-etcd"
+"""This file exists if the latest supervisor was asked to run no other program."""
+
 START_TIMEOUT_S, STOP_TIMEOUT_S = 120.0, 15.0
 POLL_INTERVAL_S = 0.1
 BACKOFF_MIN_S, BACKOFF_MAX_S = 1.0, 30.0
@@ -43,12 +53,23 @@ class Child:
         self._argv = [*_executable(program.kind), *program.options_in(folder)]
         self._process: asyncio.subprocess.Process | None = None
 
+    @property
+    def is_started(self) -> bool:
+        return self._process is not None
+
     async def start(self) -> None:
+        await self._spawn()
+
+    async def restart(self) -> None:
+        await self._spawn()
+
+    async def _spawn(self, *more_options: str) -> None:
         # etcd refuses to start if a variable repeats one of its options.
         inherited = {key: value for key, value in os.environ.items() if not key.startswith("ETCD_")}
         with self.log.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 *self._argv,
+                *more_options,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -71,18 +92,23 @@ class Child:
 
     async def keep_running(self) -> None:
         delay_s = BACKOFF_MIN_S
-        while self._process is not None:
+        is_due = not self.is_started
+        while True:
             began = time.monotonic()
-            await self._process.wait()
+            try:
+                if is_due:
+                    await self.restart()
+                assert self._process is not None
+                await self._process.wait()
+                problem = self.exit_report()
+            except (OSError, LabError) as exc:  # the other programs must keep running
+                problem = f"cannot start {self.program.name}: {exc}"
             if time.monotonic() - began > BACKOFF_MAX_S:
                 delay_s = BACKOFF_MIN_S
-            _log(f"{self.exit_report()}; restarting it in {delay_s:g} s")
+            _log(f"{problem}; restarting it in {delay_s:g} s")
             await asyncio.sleep(delay_s)
             delay_s = min(2 * delay_s, BACKOFF_MAX_S)
-            try:
-                await self.start()
-            except OSError as exc:  # the other programs must keep running
-                _log(f"cannot start {self.program.name}: {exc.strerror}")
+            is_due = True
 
     async def stop(self) -> None:
         if self._process is None:
@@ -93,32 +119,94 @@ class Child:
                 await asyncio.wait_for(self._process.wait(), STOP_TIMEOUT_S)
 
 
-async def supervise(folder: Path, on_started: Callable[[], None]) -> None:
-    """Run the programs of `folder`. If one does not start, stop the others and raise LabError."""
+class EtcdChild(Child):
+    """An etcd member. Without data, it starts only once the other members have answered."""
+
+    def __init__(self, program: Program, folder: Path, report: Report) -> None:
+        super().__init__(program, folder)
+        self._member = EtcdMember(program, folder)
+        self._report = report
+
+    async def start(self) -> None:
+        """Leave a start that must wait to `keep_running`."""
+        options = await self._member.start_options()
+        if isinstance(options, Wait):
+            silent = " and ".join(options.silent)
+            self._report(f"{self.program.name} has no data yet, and waits for {silent}")
+        else:
+            await self._spawn(*options)
+
+    async def restart(self) -> None:
+        await self._spawn(*await self._member.until_startable())
+
+    async def keep_running(self) -> None:
+        await asyncio.gather(super().keep_running(), self._publish_peer_urls())
+
+    async def _publish_peer_urls(self) -> None:
+        if await self._member.publish_peer_urls():
+            _log(f"etcd has stored the new addresses of {self.program.name}")
+
+
+async def supervise(
+    folder: Path, on_started: Callable[[list[str]], None], *, only_etcd: bool = False
+) -> None:
+    """Run the programs of `folder`. If one does not start, stop the others and raise LabError.
+
+    `on_started` receives a sentence for each thing that still waits for other hosts.
+    """
     manifest = read_manifest(folder)
-    children = [Child(program, folder) for program in manifest.programs]
+    if only_etcd:
+        manifest = manifest.with_only_etcd()
+    notes: list[str] = []
+    children = [
+        EtcdChild(program, folder, notes.append)
+        if program.kind == "etcd"
+        else Child(program, folder)
+        for program in manifest.programs
+    ]
+    service = NodeService(manifest, folder, _log)
     task = asyncio.current_task()
     assert task is not None
     loop = asyncio.get_running_loop()
-    with _locked(folder, manifest):
-        _check_addresses(manifest)
+    with locked(folder, manifest):
+        check_addresses(manifest)
+        (folder / ONLY_ETCD).unlink(missing_ok=True)
+        if only_etcd:
+            (folder / ONLY_ETCD).touch()
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(number, task.cancel)
         try:
             for child in children:
                 await child.start()
-            await _until_listening(children)
-            _log(f"started {', '.join(child.program.name for child in children)}")
-            on_started()
+            await _until_listening([child for child in children if child.is_started])
+            if not await service.rejoin():
+                notes.append("the node has not rejoined yet, and does so once the cluster runs")
+            names = ", ".join(child.program.name for child in children)
+            _log("; ".join((f"started {names}", *notes)))
+            on_started(notes)
             async with rotating(LogRotation(folder / LOGS)):
-                await asyncio.gather(*(child.keep_running() for child in children))
+                await _run_until_terminated(children, service)
         except asyncio.CancelledError:
-            _log("stopping")
+            pass
         finally:
+            _log("stopping")
             for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
                 loop.add_signal_handler(number, lambda: None)
             for child in reversed(children):
                 await child.stop()
+
+
+async def _run_until_terminated(children: list[Child], service: NodeService) -> None:
+    terminated = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
+    async with asyncio.TaskGroup() as group:
+        keepers = [group.create_task(child.keep_running()) for child in children]
+        rejoining = group.create_task(service.rejoin_eventually())
+        await terminated.wait()
+        rejoining.cancel()
+        await service.leave()
+        for keeper in keepers:
+            keeper.cancel()
 
 
 def running_supervisor(folder: Path) -> int | None:
@@ -132,7 +220,7 @@ def running_supervisor(folder: Path) -> int | None:
 
 
 @contextlib.contextmanager
-def _locked(folder: Path, manifest: Manifest) -> Iterator[None]:
+def locked(folder: Path, manifest: Manifest) -> Iterator[None]:
     for name in (STATE, LOGS):
         (folder / name).mkdir(mode=0o700, exist_ok=True)
     with (folder / LOCK).open("a") as lock:
@@ -151,7 +239,7 @@ def _locked(folder: Path, manifest: Manifest) -> Iterator[None]:
             lock.truncate(0)
 
 
-def _check_addresses(manifest: Manifest) -> None:
+def check_addresses(manifest: Manifest) -> None:
     for program in manifest.programs:
         for endpoint in program.listens:
             address, _, port = endpoint.rpartition(":")

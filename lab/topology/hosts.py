@@ -29,7 +29,8 @@ class Host(Part):
     """A machine."""
 
     addresses: Annotated[tuple[Address, ...], BeforeValidator(_as_list)] = Field(
-        description="Its IPv4 address on each of its networks. The API and etcd use the first."
+        description="Its IPv4 address on each of its networks. The API uses the first, and "
+        "etcd also those on cluster networks."
     )
     runs: Annotated[tuple[str, ...], BeforeValidator(_as_list)] = Field(
         description="Its programs: a node, a coordinator, san, and one of the etcd members e1, e2 "

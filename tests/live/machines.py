@@ -1,4 +1,4 @@
-"""Machines made of namespaces. Each has its own network stack, home folder and uptime.
+"""Machines made of namespaces. Each has its own network, processes, name, home and uptime.
 
 One of them, the workstation, has the switches and reaches the others with `ssh` and `scp`, which
 are small scripts here. Nothing is added to the network of the machine that runs the test.
@@ -19,15 +19,22 @@ from pyroute2 import IPRoute
 from hvlab._paths import child_environment
 from lab.process.namespaces import run_in_namespace
 from tests.support.environment import without_settings
+from tests.support.unprivileged import NOBODY, unprivileged
 
 WITHIN_S = 120.0
+LINK_RATE = "100mbit"
 # The machine lasts until its standard input closes, so it cannot outlive the test.
 BOOT = """
-mount -t tmpfs -o mode=700 home "$HOME" && mount -t tmpfs shm /dev/shm && echo up && read line
+set -e
+if [ -n "$2" ]; then mount -t tmpfs hidden "$2"; mkdir -p "$HOME"; fi
+mount -t tmpfs -o "mode=700,uid=$1" home "$HOME"
+mount -t tmpfs shm /dev/shm
+echo up
+read line
 """
 SSH = """#!/bin/sh
-pid=$(cat "$(dirname "$0")/$1.pid") && shift
-exec nsenter -t "$pid" -n -m -p -T env -u HVLAB_API -u HVLAB_TOKEN -u HVLAB_CA_FILE sh -c "cd; $*"
+enter=$(cat "$(dirname "$0")/$1.enter") && shift
+exec $enter env -u HVLAB_API -u HVLAB_TOKEN -u HVLAB_CA_FILE sh -c "cd; $*"
 """
 SCP = """#!/bin/bash
 set -o pipefail
@@ -59,16 +66,27 @@ class Machines:
 
         _in_network(self._workstation, work)
 
-    def add_host(self, name: str, addresses: list[str], uptime_offset_s: int) -> None:
-        """`addresses` has one address with its prefix length for each network."""
+    def add_host(
+        self, name: str, addresses: list[str], uptime_offset_s: int, *, shares_files=False
+    ) -> None:
+        """`addresses` has one address with its prefix length for each network.
+
+        Commands run as an ordinary user with a /tmp of its own, unless the host `shares_files`.
+        """
         offset = str(uptime_offset_s)
         unshare = self._boot(
-            *("--net", "--mount-proc", "--pid", "--fork", "--kill-child"),
+            *("--net", "--mount-proc", "--pid", "--uts", "--ipc", "--fork", "--kill-child"),
             *("--time", "--boottime", offset, "--monotonic", offset),
+            uid=0 if shares_files else NOBODY,
+            hidden="" if shares_files else self._folder_to_hide(),
         )
         (init,) = psutil.Process(unshare.pid).children()
         self._pids[name] = init.pid
-        (self._folder / "bin" / f"{name}.pid").write_text(str(init.pid))
+        enter = ["nsenter", "-t", str(init.pid), "-n", "-m", "-p", "-u", "-i", "-T"]
+        subprocess.run([*enter, "hostname", name], check=True)
+        if not shares_files:
+            enter += unprivileged(self._folder / "home")
+        (self._folder / "bin" / f"{name}.enter").write_text(" ".join(enter))
 
         def plug_in(route):
             for number in range(len(addresses)):
@@ -80,6 +98,8 @@ class Machines:
         def configure(route):
             for number, address in enumerate(addresses):
                 _configure(route, f"eth{number}", address)
+                nic = _index(route, f"eth{number}")
+                route.tc("add", "tbf", nic, 0x10000, rate=LINK_RATE, burst=32_768, latency="20ms")
 
         _in_network(self._workstation, plug_in)
         _in_network(init.pid, configure)
@@ -126,9 +146,24 @@ class Machines:
 
         _in_network(self._workstation, work)
 
-    def _boot(self, *options: str) -> subprocess.Popen:
+    def set_network_cut(self, number: int, is_cut: bool) -> None:
+        """Separate the hosts on one network. The workstation still reaches each of them."""
+
+        def work(route):
+            for host in self._pids:
+                route.brport("set", index=_index(route, f"{host}{number}"), isolated=int(is_cut))
+
+        _in_network(self._workstation, work)
+
+    def _folder_to_hide(self) -> str:
+        needs_tmp = any(
+            Path(path).is_relative_to("/tmp") for path in (__file__, sys.base_prefix, sys.prefix)
+        )
+        return str(self._folder) if needs_tmp else "/tmp"
+
+    def _boot(self, *options: str, uid=0, hidden="") -> subprocess.Popen:
         process = subprocess.Popen(
-            ["unshare", *options, "bash", "-c", BOOT],
+            ["unshare", *options, "bash", "-c", BOOT, "boot", str(uid), hidden],
             env=self._env,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from aiohttp import hdrs, web
 
-from coordinator.access import Tokens, Verdict, authorize
+from coordinator.access import NODE_TOKEN_ROUTES, Tokens, Verdict, authorize
 from coordinator.io.api.route import Reply, error
 from protocol.error_codes import ErrorCode
 from protocol.io.peer_owner import PeerOwners
@@ -50,7 +50,12 @@ class Authenticator:
     def refusal(self, request: web.Request) -> Reply | None:
         """Return the error to answer with, or None if the request is allowed."""
         header = request.headers.get(hdrs.AUTHORIZATION, "")
-        verdict = authorize(self.tokens, request.method, header, lambda: self._is_owner(request))
+        resource = request.match_info.route.resource
+        is_node_route = resource is not None and resource.canonical.endswith(NODE_TOKEN_ROUTES)
+        node = request.match_info["node"] if is_node_route else ""
+        verdict = authorize(
+            self.tokens, request.method, header, lambda: self._is_owner(request), node
+        )
         if verdict is Verdict.WRONG_TOKEN:
             self.on_failure(request.remote or "", WRONG_TOKEN)
         return None if verdict is Verdict.ALLOWED else REFUSALS[verdict]

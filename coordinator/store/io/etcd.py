@@ -40,8 +40,16 @@ WATCH_IDLE_TIMEOUT_S = 5.0
 
 WATCH_RETRY_S = 0.1
 OWNER_KEY = "owner"
+RESTORE_OWNER = {"lab": "an unfinished restore"}
 COORDINATOR_KEYS = "coordinator/"
+INSTANCE_ID = "life"
+"""The name of a coordinator's id, both as a file in its state folder and as a field of its key."""
+
 PREFIX_BYTES_MAX = 128
+
+
+def default_prefix(lab: str) -> str:
+    return f"hvlab/{lab}"
 
 
 def check_prefix(prefix: str) -> str:
@@ -145,16 +153,19 @@ class EtcdStore:
         with the same name, which detects two clusters that are named alike.
         """
         owner = await self._get_or_create(OWNER_KEY, {"lab": lab})
+        if owner == RESTORE_OWNER:
+            raise Refused("the database is only partly restored: repeat hvlab hosts restore")
         if owner["lab"] != lab:
             raise Refused(
                 f"the etcd prefix {self._root[:-1]!r} belongs to {owner['lab']!r}, not to "
                 f"{lab!r}: choose another with --cluster-prefix"
             )
-        known = await self._get_or_create(COORDINATOR_KEYS + name, {"life": incarnation})
-        if known["life"] != incarnation:
+        known = await self._get_or_create(COORDINATOR_KEYS + name, {INSTANCE_ID: incarnation})
+        if known[INSTANCE_ID] != incarnation:
             raise Refused(
                 f"another coordinator named {name!r} uses the prefix {self._root[:-1]!r}: choose "
-                "another --leader-name, or another --cluster-prefix for this cluster"
+                "another --leader-name, or another --cluster-prefix for this cluster. If this "
+                "host has lost its state, run hvlab hosts replace"
             )
 
     async def _get_or_create(self, key: str, value: store.Value) -> store.Value:
@@ -180,7 +191,10 @@ class EtcdStore:
             key, await self._gateway.read("kv/range", {"key": self.key(key)})
         )
 
-    async def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
+    async def range(
+        self, prefix: str, after_key: str = "", limit: int = 1000, *, revision: int = 0
+    ) -> tuple[Row, ...]:
+        """Return the rows as they were at `revision`; 0 means the latest."""
         self._check_open()
         # The smallest key after `after_key` is that key followed by a zero byte.
         begin = max(prefix, f"{after_key}\0") if after_key else prefix
@@ -188,7 +202,7 @@ class EtcdStore:
         if begin >= end:
             return ()
         body = {"key": self.key(begin), "range_end": self.key(end), "limit": str(limit)}
-        response = await self._gateway.read("kv/range", body)
+        response = await self._gateway.read("kv/range", {**body, "revision": str(revision)})
         return tuple(self._row_from_kv(kv) for kv in response.get("kvs", ()))
 
     async def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:

@@ -10,13 +10,14 @@ import contextlib
 import os
 import sqlite3
 import sys
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import NoReturn
 
-from coordinator.store.interface import pack, unpack
-from coordinator.store.io.sqlite import STORE, lock_store
+from coordinator.store.interface import Row, pack, unpack
+from coordinator.store.io.sqlite import SCHEMA_STATEMENTS, STORE, lock_store
 from coordinator.store.io.sqlite_check import FILE_SUFFIXES, NewerStore, StoreInfo, check_store
 from protocol.errors import ClusterError, Refused, StoreError
 
@@ -31,10 +32,7 @@ def backup(state_dir: Path, to: Path) -> StoreInfo:
     path = state_dir / STORE
     if not path.is_file():
         raise Refused(f"there is no store at {path}: specify a coordinator's state folder")
-    if to.exists():
-        raise Refused(f"{to} already exists: choose a new file for the backup")
-    temp_path = to.with_name(f".{to.name}.new")
-    try:
+    with _new_backup(to) as temp_path:
         file, log = _read_consistent(path)
         _write(temp_path, file)
         _write(Path(f"{temp_path}-wal"), log)
@@ -43,15 +41,62 @@ def backup(state_dir: Path, to: Path) -> StoreInfo:
             raise Refused(f"the store {path} is empty: there is nothing to back up")
         with closing(sqlite3.connect(temp_path, isolation_level=None)) as db:
             db.execute("PRAGMA journal_mode = DELETE")  # checkpoints the WAL into the file
+    return summary
+
+
+def write_backup(rows: Iterable[Row], to: Path) -> StoreInfo:
+    """Write the rows of another kind of store to the new backup `to`."""
+    with _new_backup(to) as temp_path:
+        _write(temp_path, b"")
+        with closing(sqlite3.connect(temp_path)) as db, db:
+            for statement in SCHEMA_STATEMENTS:
+                db.execute(statement)
+            values = ((row.key, row.revision, pack(row.value or {})) for row in rows)
+            db.executemany("INSERT INTO rows VALUES (?, ?, ?)", values)
+        return _check_backup(temp_path)
+
+
+def read_backup(source: Path) -> tuple[StoreInfo, list[Row]]:
+    """Return the summary of a backup, and its rows as a restore must store them."""
+    info = _check_backup(source)
+    with tempfile.TemporaryDirectory(prefix="hvlab-store-") as folder:
+        copy = Path(folder) / STORE
+        _write(copy, source.read_bytes())
+        _mark_unread(copy)
+        with closing(sqlite3.connect(copy)) as db:
+            stored = db.execute("SELECT key, value, revision FROM rows WHERE value IS NOT NULL")
+            return info, [Row(key, unpack(value), revision) for key, value, revision in stored]
+
+
+@contextlib.contextmanager
+def _new_backup(to: Path) -> Iterator[Path]:
+    """Yield a temporary path, which becomes `to` if the block succeeds."""
+    if to.exists():
+        raise Refused(f"{to} already exists: choose a new file for the backup")
+    temp_path = to.with_name(f".{to.name}.new")
+    try:
+        yield temp_path
         _sync(temp_path)
         temp_path.rename(to)
         _sync(to.parent)
     except OSError as exc:
         raise StoreError(f"the backup {to} cannot be written: {exc.strerror}") from exc
+    except sqlite3.Error as exc:
+        raise StoreError(f"the backup {to} cannot be written: {exc}") from exc
     finally:
         for name in (*FILE_SUFFIXES, "-shm"):
             Path(f"{temp_path}{name}").unlink(missing_ok=True)
-    return summary
+
+
+def _check_backup(source: Path) -> StoreInfo:
+    if not source.is_file():
+        raise Refused(
+            f"there is no backup at {source}: specify a file written by the backup command"
+        )
+    info = check_store(source)
+    if info is None:
+        raise Refused(f"{source} contains no store: specify a file written by the backup command")
+    return info
 
 
 def restore(state_dir: Path, source: Path, *, force: bool = False) -> StoreInfo:
@@ -60,13 +105,7 @@ def restore(state_dir: Path, source: Path, *, force: bool = False) -> StoreInfo:
     Fails while a coordinator uses the store. Without `force` it also fails if the store belongs to
     another cluster or is newer than the backup.
     """
-    if not source.is_file():
-        raise Refused(
-            f"there is no backup at {source}: specify a file written by the backup command"
-        )
-    backup_info = check_store(source)
-    if backup_info is None:
-        raise Refused(f"{source} contains no store: specify a file written by the backup command")
+    backup_info = _check_backup(source)
     path = state_dir / STORE
     with lock_store(path):
         if not force:

@@ -216,7 +216,7 @@ def one_host(folder):
     (folder / "hosts.yaml").write_text(HOSTS)
     with running_machines(folder) as machines:
         machines.add_network(0, "10.0.1.100/24")
-        machines.add_host("alpha", ["10.0.1.11/24"], 0)
+        machines.add_host("alpha", ["10.0.1.11/24"], 0, shares_files=True)
 
         def run(line, where=""):
             script = f"cd {folder}; if [ -e site ]; then . site/admin/env; fi"

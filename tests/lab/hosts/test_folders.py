@@ -43,6 +43,7 @@ def test_each_host_gets_only_the_secrets_that_it_needs(tmp_path):
     assert {name for name in contents(tmp_path) if not name.startswith("admin/")} == {
         *(f"{host}/host.json" for host in ("alpha", "beta", "gamma")),
         *("alpha/cluster-secret", "alpha/chap.json", "gamma/chap.json"),
+        *("alpha/ca.pem", "alpha/node-token"),
         *("beta/cluster-secret", "beta/api-token", "beta/api-token-read-only"),
         *("beta/ca.pem", "beta/cert.pem", "beta/key.pem"),
     }
