@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import NewType
 
-from coordinator.leadership.control_plane import ControlPlane
 from coordinator.requests import Request
+from coordinator.store.control_plane import ControlPlane
 from coordinator.store.interface import Result, Row
 from coordinator.store.neighbours import Neighbours
 from protocol.messages import FromAgent

@@ -10,12 +10,12 @@ from collections import OrderedDict
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
 from coordinator.leadership.candidacy import Candidate
-from coordinator.leadership.control_plane import ControlPlane
 from coordinator.leadership.leading import Phase
 from coordinator.requests import Declined
 from coordinator.status.snapshot import Following, StatusSnapshot
 from coordinator.status.vm_table import VmTable
 from coordinator.store.cache import PREFIXES, StoreCache
+from coordinator.store.control_plane import ControlPlane
 from coordinator.store.interface import TERM_KEY, Row, parse_term
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.space import STORE, store_full_refusal

@@ -40,9 +40,9 @@ from coordinator.events import (
 )
 from coordinator.history.io.attempts import load_prefix
 from coordinator.history.io.housekeeper import Housekeeper
-from coordinator.leadership.control_plane import ControlPlane
 from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.status.snapshot import StatusSnapshot
+from coordinator.store.control_plane import ControlPlane
 from coordinator.store.interface import Applied, Indefinite, Store, StoreFull, Txn
 from coordinator.store.io.etcd_gateway import AccessDenied
 from coordinator.store.neighbours import Neighbours

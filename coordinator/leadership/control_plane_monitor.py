@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from coordinator.eventlog import entries
-from coordinator.leadership.control_plane import ControlPlane, CoordinatorState, EtcdMemberState
+from coordinator.store.control_plane import ControlPlane, CoordinatorState, EtcdMemberState
 from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext, LogEvents
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from coordinator.leadership.control_plane import CoordinatorHealth, CoordinatorState
+from coordinator.store.control_plane import CoordinatorHealth, CoordinatorState
 from coordinator.txn.state import CoreState
 
 

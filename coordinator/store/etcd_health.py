@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from coordinator.leadership.control_plane import EtcdMemberHealth, EtcdMemberState
+from coordinator.store.control_plane import EtcdMemberHealth, EtcdMemberState
 
 FAILURES_TO_REPORT = 2
 """Consecutive bad probes after which a member has failed. One may just meet an election."""
@@ -80,7 +80,6 @@ class EtcdHealth:
             # The coordinator was not given this member's endpoint, or the member has none yet.
             return EtcdMemberState.UNKNOWN if member.client_urls else EtcdMemberState.UNREACHABLE
         last = probed[-1]
-        is_confirmed = any(endpoint.failures >= FAILURES_TO_REPORT for endpoint in probed)
-        if last.state is EtcdMemberState.UP or is_confirmed:
+        if last.state is EtcdMemberState.UP or last.failures >= FAILURES_TO_REPORT:
             return last.state
         return EtcdMemberState.UNKNOWN

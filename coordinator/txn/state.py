@@ -8,8 +8,8 @@ from coordinator.config import CoordinatorConfig
 from coordinator.connectivity.agents import Agent, Agents
 from coordinator.connectivity.copiers import Copiers
 from coordinator.connectivity.regroup import Regroup
-from coordinator.leadership.control_plane import ControlPlane
 from coordinator.store.cache import StoreCache
+from coordinator.store.control_plane import ControlPlane
 from coordinator.store.group_properties import MEDIUM_PRIORITY
 from coordinator.store.neighbours import Neighbours
 from protocol.messages import WitnessRetired

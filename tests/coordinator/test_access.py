@@ -60,3 +60,25 @@ def test_unset_token_does_not_match_a_missing_one(tokens):
 
 def test_repr_hides_the_tokens():
     assert "secret" not in repr(TOKENS)
+
+
+@pytest.mark.parametrize(
+    ("issuer", "method", "node", "verdict"),
+    [
+        ("full-secret", "POST", "node1", Verdict.ALLOWED),
+        ("full-secret", "GET", "", Verdict.ALLOWED),
+        ("full-secret", "POST", "node2", Verdict.READ_ONLY),
+        ("full-secret", "POST", "", Verdict.READ_ONLY),
+        ("read-secret", "POST", "node1", Verdict.WRONG_TOKEN),
+    ],
+)
+def test_a_nodes_token_changes_only_that_node(issuer, method, node, verdict):
+    header = f"Bearer {access.node_token(issuer, 'node1')}"
+
+    assert authorize(TOKENS, method, header, lambda: False, node) is verdict
+
+
+def test_no_node_token_is_valid_without_a_full_token():
+    header = f"Bearer {access.node_token('', 'node1')}"
+
+    assert authorize(Tokens(read_only="a"), "GET", header, lambda: False) is Verdict.WRONG_TOKEN

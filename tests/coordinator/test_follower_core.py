@@ -32,11 +32,30 @@ def test_a_follower_shows_the_nodes_groups_and_vms_that_the_leader_does() -> Non
     world = with_vm(formed())
     there, here = world.core.snapshot(), following(world).snapshot(world.now)
 
-    for key in ("cluster", "cluster_id", "term", "groups", "networks"):
+    for key in ("cluster", "cluster_id", "term", "groups"):
         assert here.status[key] == there.status[key], key
     assert [node["state"] for node in here.nodes] == ["Up", "Up", "Up"]
     assert [(vm["name"], vm["state"], vm["node"]) for vm in here.vms] == [("sql01", "Online", "a")]
     assert here.view == there.view
+    assert here.status["networks"] == [
+        {**network, "state": "Unknown"} for network in there.status["networks"]
+    ]
+
+
+def test_a_follower_vouches_for_nothing_while_there_is_no_leader() -> None:
+    world = with_vm(formed())
+    follower = following(world)
+    healthy = follower.snapshot(world.now).status
+
+    follower.set_election_holder(None)
+    status = follower.snapshot(world.now).status
+
+    assert {row["state"] for row in (*status["nodes"], *status["groups"])} == {"Unknown"}
+    assert status["quorum"]["present"] == 0
+    assert not status["quorum"]["has_quorum"]
+    assert not status["quorum"]["known"]
+    follower.set_election_holder(leader_of(world))
+    assert follower.snapshot(world.now).status == healthy
 
 
 def test_follower_names_leader_and_its_api() -> None:

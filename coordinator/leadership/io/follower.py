@@ -10,9 +10,9 @@ from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
 from coordinator.history.io.attempts import load_prefix
 from coordinator.io.driver import Observer
 from coordinator.leadership.candidacy import Candidate
-from coordinator.leadership.control_plane import ControlPlane
 from coordinator.requests import Request, Response
 from coordinator.status.snapshot import StatusSnapshot
+from coordinator.store.control_plane import ControlPlane
 from coordinator.store.interface import Row
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from coordinator.leadership.candidacy import Candidate
-from coordinator.leadership.control_plane import CoordinatorHealth, CoordinatorState
 from coordinator.leadership.io.election import REQUEST_TIMEOUT_S
+from coordinator.store.control_plane import CoordinatorHealth, CoordinatorState
 from coordinator.store.interface import Row, pack
 from coordinator.store.io.etcd import COORDINATOR_KEYS, EtcdStore
 from coordinator.store.io.etcd_gateway import to_base64

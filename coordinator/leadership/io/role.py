@@ -13,12 +13,12 @@ from coordinator.follower_core import FollowerCore
 from coordinator.history.io.compaction import compact_periodically
 from coordinator.io.driver import Backend, Driver, Observer
 from coordinator.leadership.candidacy import Candidate, Deposed, QuorumChanged
-from coordinator.leadership.control_plane import ControlPlane, CoordinatorHealth, EtcdMemberHealth
 from coordinator.leadership.io.election import Election
 from coordinator.leadership.io.follower import Follower
 from coordinator.leadership.io.presence import Presence
 from coordinator.requests import Request, Response
 from coordinator.status.snapshot import StatusSnapshot
+from coordinator.store.control_plane import ControlPlane, CoordinatorHealth, EtcdMemberHealth
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_members import MemberProber
 from protocol.io.link import Link

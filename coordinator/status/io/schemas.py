@@ -6,10 +6,10 @@ from pydantic import BaseModel, Field
 
 from coordinator.io.api.derived_models import DERIVED
 from coordinator.io.api.models import Answered
-from coordinator.leadership.control_plane import CoordinatorState, EtcdMemberState
 from coordinator.networks.io.schemas import NetworkInStatus
 from coordinator.quorum.io.schemas import Quorum
 from coordinator.storage.io.schemas import VolumeInStatus
+from coordinator.store.control_plane import CoordinatorState, EtcdMemberState
 from protocol.api.attempts import MigrationInStatus
 from protocol.api.groups import GroupInStatus
 from protocol.api.nodes import NodeInStatus
@@ -67,6 +67,7 @@ class _StatusFields(BaseModel):
     networks: list[NetworkInStatus]
     volumes: list[VolumeInStatus]
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
+    elected: bool = Field(description="this coordinator leads, or will once the nodes have quorum")
     followers: list[str] = Field(description="known standby coordinators")
     coordinators: list[CoordinatorInStatus] = Field(description="all that have ever started")
     etcd_members: list[EtcdMemberInStatus] = Field(description="empty if the store is not etcd")

@@ -11,7 +11,6 @@ from coordinator.leadership.io.election import LEADER_KEY
 from coordinator.store.interface import (
     ROWS_MAX,
     TERM_KEY,
-    TXN_BYTES_MAX,
     Row,
     pack,
     parse_term,
@@ -24,6 +23,7 @@ from coordinator.store.io.sqlite_check import StoreInfo
 from protocol.errors import Refused
 
 PAGE_ROWS = 500
+BATCH_BYTES = 512 * 1024
 WRITE_TIMEOUT_S = 30.0
 
 
@@ -79,7 +79,7 @@ def _batches(rows: Sequence[Row]) -> Iterator[list[Row]]:
     batch_bytes = 0
     for row in rows:
         row_bytes = len(row.key.encode()) + len(pack(row.value or {}))
-        if len(batch) == ROWS_MAX or batch_bytes + row_bytes > TXN_BYTES_MAX:
+        if len(batch) == ROWS_MAX or batch_bytes + row_bytes > BATCH_BYTES:
             yield batch
             batch = []
             batch_bytes = 0

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable
 
-from coordinator.leadership.control_plane import EtcdMemberHealth, EtcdMemberState
+from coordinator.store.control_plane import EtcdMemberHealth, EtcdMemberState
 from coordinator.store.etcd_health import EtcdHealth, ListedMember
 from coordinator.store.io.etcd_gateway import MEMBER_LIST, MEMBER_STATUS, Data, Gateway, NeedsRoot
 from protocol.errors import StoreError

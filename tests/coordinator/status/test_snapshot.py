@@ -24,6 +24,10 @@ STATUS_SINCE = [
     "cluster_id",
     "leader_api",
     "followers",
+    "elected",
+    "coordinators",
+    "etcd_members",
+    "no_spare",
     "waits",
     "isolation_waits",
     "out_of_space",
@@ -31,7 +35,17 @@ STATUS_SINCE = [
     "state",
     "unclustered",
 ]
-QUORUM = ["mode", "votes", "present", "needed", "has_quorum", "forced", "may_fail", "witness"]
+QUORUM = [
+    "mode",
+    "votes",
+    "present",
+    "needed",
+    "has_quorum",
+    "forced",
+    "may_fail",
+    "witness",
+    "known",
+]
 FLAGS = "status_information"
 NODE = ["name", "state", "votes", "vms"]
 NETWORK = ["name", "state", "role", "metric", "subnet", "display_name", "failed_interfaces"]
@@ -142,6 +156,7 @@ def test_status_of_healthy_cluster() -> None:
         "present": 3,
         "needed": 2,
         "has_quorum": True,
+        "known": True,
         "forced": False,
         "may_fail": 1,
         "witness": None,
