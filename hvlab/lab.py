@@ -152,6 +152,9 @@ class Lab:
         self.api = ""
         """The URL of the HTTP API. Pass it as `HVLAB_API` to a script under test."""
 
+        self.apis: tuple[str, ...] = ()
+        """The URL of each coordinator, for a program that must follow a change of leader."""
+
         self.nodes: tuple[str, ...] = ()
         """The names of the nodes."""
 
@@ -185,7 +188,11 @@ class Lab:
     @property
     def _selector(self) -> tuple[str, str]:
         """The option that points a command at this lab."""
-        return ("--name", self.name) if self._has_folder else ("--api", self.api)
+        return (
+            ("--name", self.name)
+            if self._has_folder
+            else ("--api", ",".join(self.apis) or self.api)
+        )
 
     @property
     def _has_folder(self) -> bool:
@@ -240,7 +247,8 @@ class Lab:
             status = self._command.ask("status", *self._selector)
             self.name = status["cluster"] or ""
             self.nodes = tuple(node["name"] for node in status["nodes"])
-            self._api = Api(self.api.split(","))
+            self.apis = tuple(url.strip() for url in self.api.split(","))
+            self._api = Api(self.apis)
             self._pool.start()
         else:
             self._bring_up()
@@ -261,7 +269,8 @@ class Lab:
             started = self._command.ask("up", topology, "--name", self.name, *self._options)
         self.api, self.nodes = started["api"], tuple(node["name"] for node in started["nodes"])
         self.logs = Path(started["state_dir"]) / "logs"
-        self._api = Api(coordinator["api"] for coordinator in started["coordinators"])
+        self.apis = tuple(coordinator["api"] for coordinator in started["coordinators"])
+        self._api = Api(self.apis)
         self.endpoints = _endpoints(started["winrm"]) if "winrm" in started else {}
         self._pool.start()
         if self._is_compose:

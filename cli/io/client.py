@@ -56,7 +56,7 @@ class Client(ApiClient, Reads):
                 ]
             return [{**row, "coordinator": redact(url)} for row in status.get("rejected", ())]
 
-        answers = await asyncio.gather(*map(ask, list(self._urls)[1:]))
+        answers = await asyncio.gather(*(ask(url) for url in self.locator.urls if url != self.url))
         return [row for rows in answers for row in rows]
 
     async def events(self, after: int) -> AsyncIterator[ServerEvent]:
@@ -66,11 +66,14 @@ class Client(ApiClient, Reads):
         """
         last, url_path = after, f"{self._prefix}/events"
         loop = asyncio.get_running_loop()
-        last_event_at = loop.time()
+        failing_since: float | None = None
         while True:
+            url = await self.locator.locate()
+            opened_at = loop.time()
+            stream = self._http.events(url, url_path, last, state="none")
             try:
-                async for event in self._http.events(self.url, url_path, last, state="none"):
-                    last_event_at = loop.time()
+                while event := await self.locator.unless_replaced(url, anext(stream, None)):
+                    failing_since = None
                     if event.event == "gap":
                         end = json.loads(event.data or "{}").get("after", last)
                         if end < last:
@@ -81,7 +84,13 @@ class Client(ApiClient, Reads):
                         last = int(event.id)
                     yield event
             except NoApi:
-                if loop.time() >= last_event_at + self.timeout_s:
+                # A stream can be quiet for long, so the retries begin when it breaks.
+                if failing_since is None or loop.time() > opened_at + self.timeout_s:
+                    failing_since = loop.time()
+                if loop.time() >= failing_since + self.timeout_s:
                     raise
-                self._urls.rotate(-1)
+                self.locator.on_failure(url)
+                await self.get("/log", limit=1)  # raises NoApi if no coordinator returns
+            finally:
+                await stream.aclose()
             await asyncio.sleep(RETRY_INTERVAL_S)

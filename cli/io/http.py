@@ -5,7 +5,7 @@ import functools
 import json
 import os
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from pathlib import Path
 from typing import Any
 
@@ -13,12 +13,15 @@ import h11
 
 from cli.errors import NoApi, UsageError, error_for_response
 from cli.sse import EventReader, ServerEvent, StreamTooLong
-from hvlab.io.http import TIMED_OUT, Transport, redact
+from hvlab.io.http import TIMED_OUT, Transport, lost_response, redact
 from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
 from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 STREAM_IDLE_TIMEOUT_S = 60.0
 """The event stream sends at least a keep-alive comment more often than this."""
+
+PROXY_FAILURES = (500, 502, 503, 504)
+"""A proxy may answer with one of these after the coordinator has applied the request."""
 
 
 class Http(Transport):
@@ -26,7 +29,7 @@ class Http(Transport):
 
     async def events(
         self, base: str, path: str, after: int, **query: str
-    ) -> AsyncIterator[ServerEvent]:
+    ) -> AsyncGenerator[ServerEvent, None]:
         """Stream the events after index `after`. Raises NoApi if the connection is lost."""
         reader = EventReader()
         headers = self._token_header() | {
@@ -82,14 +85,19 @@ class Http(Transport):
         return {"Authorization": f"Bearer {token}"} if token else {}
 
     def _parse_response(self, base: str, method: str, status: int, content: bytes) -> Any:
+        may_be_applied = method != "GET" and (status < 300 or status in PROXY_FAILURES)
         try:
             body: Any = json.loads(content) if content else {}
         except ValueError as exc:
+            if may_be_applied:
+                raise lost_response(f"status {status} from {redact(base)}") from exc
             raise NoApi(f"the server at {redact(base)} is not an hvlab API") from exc
         if status < 400:
             return body
         match body:
             case {"error": {"code": str(code), "message": str(message)}}:
                 raise error_for_response(status, code, message, dict(body))
+            case _ if may_be_applied:
+                raise lost_response(f"status {status} from {redact(base)}")
             case _:
                 raise NoApi(f"the server at {redact(base)} is not an hvlab API (status {status})")

@@ -89,7 +89,8 @@ class LiveRunner:
         if options.api is not None:
             return options.api
         if options.lab is None and (url := os.environ.get("HVLAB_API")):
-            return url
+            in_session = os.environ.get("HVLAB_COORDINATORS", "")  # set by `hvlab shell`
+            return in_session if url in in_session.split(",") else url
         return self.find_api(options.lab)
 
     def session(self, client: Client, options: CommonOptions) -> LiveSession:
@@ -126,8 +127,9 @@ class LiveRunner:
                 check_script(options.file, as_json=call.as_json, out=self.out, stderr=self.stderr)
             )
 
+        url = self.api_for(call)
         code = run_shell(
-            self.api_for(call),
+            url,
             self._cluster,
             options,
             as_json=call.as_json,
@@ -135,6 +137,7 @@ class LiveRunner:
             find_folder=self.find_folder,
             out=self.out,
             stderr=self.stderr,
+            is_looked_up=url not in (call.api, os.environ.get("HVLAB_API")),
         )
         raise typer.Exit(code)
 

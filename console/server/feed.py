@@ -76,9 +76,10 @@ class Feed:
 
     def client(self) -> Client:
         """Return a client for commands, which tries the connected coordinator first."""
-        urls = dict.fromkeys(filter(None, (self._url, *self._find_apis())))
+        urls = [url for url in (*self._find_apis(), self._leader_url) if url]
         if not urls:
             raise NoApi(NO_COORDINATOR)
+        urls.sort(key=lambda url: url != self._url)
         return Client(",".join(urls)).for_cluster(self.cluster)
 
     def watch(self, watcher: Watcher) -> None:
@@ -134,6 +135,7 @@ class Feed:
                     group.create_task(self._read_stream())
                     group.create_task(self._fetch_details())
                     group.create_task(self._probe())
+                    group.create_task(self._follow_leader())
             except* _Reconnect:
                 pass
             except* CliError as errors:
@@ -157,38 +159,15 @@ class Feed:
 
     async def _connect(self) -> None:
         """Choose the leader, or else any coordinator that answers, and take its status."""
-
-        async def ask(url: str) -> tuple[str, Data | CliError]:
-            try:
-                return url, await self._get(url, f"{self._prefix}/status")
-            except CliError as exc:
-                return url, exc
-
-        urls = dict.fromkeys(filter(None, (*self._find_apis(), self._leader_url)))
-        tasks = [asyncio.create_task(ask(url)) for url in urls]
-        best: tuple[str, Data] | None = None
-        error: CliError = NoApi(NO_COORDINATOR)
-        try:
-            for next_answer in asyncio.as_completed(tasks):
-                url, status = await next_answer
-                if isinstance(status, CliError):
-                    error = status
-                elif best is None or not status["leader_api"]:
-                    best = url, status
-                    if status["leader"] and not status["leader_api"]:
-                        break
-        finally:
-            for task in tasks:
-                task.cancel()
-        if best is None:
-            raise error
-        self._url = best[0]
-        if best[1]["cluster_id"] != self.state.status.get("cluster_id"):
+        url = await self.client().locator.locate()
+        status = await self._get(url, f"{self._prefix}/status")
+        self._url = url
+        if status["cluster_id"] != self.state.status.get("cluster_id"):
             self.state.forget_history()
         self.state.problem = ""
         # Fetched first, so that no page is drawn with the labels of another personality.
-        fetched = await self._fetch_all([CLUSTER] if best[1]["cluster"] else [])
-        self._set_status(best[1])
+        fetched = await self._fetch_all([CLUSTER] if status["cluster"] else [])
+        self._set_status(status)
         self.state.set_details(self.state.details | fetched)
         self._publish()
 
@@ -206,7 +185,7 @@ class Feed:
                 )
             self._publish()
         stream = self._http.events(self._url, f"{self._prefix}/events", state.last_event)
-        async with contextlib.aclosing(stream):  # type: ignore[type-var]
+        async with contextlib.aclosing(stream):
             async for event in stream:
                 data = json.loads(event.data)
                 match event.event:
@@ -223,6 +202,12 @@ class Feed:
                         raise _Reconnect
                 self._publish()
         raise NoApi("the coordinator closed the event stream")
+
+    async def _follow_leader(self) -> None:
+        locator = self.client().locator
+        if locator.has_choice:
+            await locator.until_replaced(self._url)
+            raise _Reconnect
 
     async def _probe(self) -> None:
         """Check that the coordinator still answers, and that no other one leads."""

@@ -14,7 +14,7 @@ from typing import Any
 import hvlab._client_errors as client_errors
 from hvlab.errors import Inconclusive, Refused, Unreachable, is_expected
 from hvlab.io.client import RETRY_TIMEOUT_S, ApiClient
-from hvlab.io.http import Transport, redact
+from hvlab.io.http import Transport, lost_response, redact
 
 __tracebackhide__ = is_expected
 
@@ -87,6 +87,8 @@ class _Transport(Transport):
         match body:
             case {"error": {"code": str(code), "message": str(message)}}:
                 raise client_errors.RequestRefused(status, code, message, body)
+        if status == 503 and method != "GET":  # a proxy's, which says nothing about the outcome
+            raise lost_response(f"status {status} from {redact(base)}")
         raise client_errors.RequestRefused(status, "", f"the API returned {status}: {body}", {})
 
 

@@ -1,11 +1,11 @@
 """The API client: leader discovery, and retries of requests that certainly had no effect."""
 
 import asyncio
-from collections import deque
 from typing import Any
 
 from hvlab._client_errors import CliError, LeaderWithoutTls, NoApi, RequestRefused, TlsFailed
-from hvlab.io.http import Transport, redact
+from hvlab.io.http import Transport, lost_response, redact
+from hvlab.io.leader import LeaderLocator, Replaced
 
 PREFIX = "/api/v1"
 STATUS = f"{PREFIX}/status"
@@ -27,8 +27,9 @@ FILES_REMAIN = "files-remain"
 FILES_REMAIN_TIMEOUT_S = 5.0
 """A deleted VM's files are removed just after the answer, unless their volume is offline."""
 
-LEADER_PROBE_TIMEOUT_S = 1.0
-"""Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
+TAKEOVER_CODES = ("not-leader", "no-leader", "no-quorum", "stopping")
+TAKEOVER_TIMEOUT_FACTOR = 4
+"""With several coordinators, TAKEOVER_CODES are retried for this multiple of the timeout."""
 
 
 def is_downgrade(url: str, leader_url: str) -> bool:
@@ -47,18 +48,16 @@ class ApiClient:
     def __init__(
         self, url: str, transport: Transport, *, timeout_s: float = RETRY_TIMEOUT_S
     ) -> None:
-        self._urls = deque(part.strip().rstrip("/").removesuffix(PREFIX) for part in url.split(","))
+        urls = [part.strip().rstrip("/").removesuffix(PREFIX) for part in url.split(",")]
+        self.locator = LeaderLocator(urls, self._summary)
         self.timeout_s = timeout_s
-        self._leader_is_first = len(self._urls) == 1
-        """Whether the first URL is believed to be the leader's."""
-
         self._prefix = PREFIX
         self._http = transport
 
     @property
     def url(self) -> str:
         """The URL that is tried first."""
-        return self._urls[0]
+        return self.locator.url
 
     async def get(self, path: str, **query: Any) -> Any:
         params = {key: str(value) for key, value in query.items() if value is not None}
@@ -86,25 +85,44 @@ class ApiClient:
     ) -> Any:
         loop = asyncio.get_running_loop()
         began = loop.time()
-        if not self._leader_is_first:
-            await self._find_leader()
-        url = self.url
+        is_write = method != "GET"
+        redirect = None
         while True:
+            url = redirect or await self.locator.locate(for_write=is_write)
             try:
-                return await self._http.request(url, method, self._prefix + path, params, body)
+                return await self._send(url, method, self._prefix + path, params, body)
             except CliError as exc:
-                status = getattr(exc, "status", None)
-                if status == MISDIRECTED and url == self.url:
-                    url = await self._reported_leader_url()
-                    if url != self.url:
+                is_misdirected = getattr(exc, "status", None) == MISDIRECTED
+                if is_misdirected and redirect is None:
+                    redirect = await self._redirect(url, waited_s=loop.time() - began)
+                    if redirect is not None:
                         continue
-                if loop.time() >= began + self._retry_window_s(exc):
+                if _is_unavailable(exc):
+                    self.locator.on_failure(url)
+                if isinstance(exc, Replaced):
+                    began = loop.time()  # the wait for a lost leader is no retry
+                elif loop.time() >= began + self._retry_window_s(exc):
                     raise
+            redirect = None
             await asyncio.sleep(RETRY_INTERVAL_S)
-            if len(self._urls) > 1:  # the leader may have changed
-                self._urls.rotate(-1)
-                await self._find_leader()
-            url = self.url
+
+    async def _send(
+        self,
+        url: str,
+        method: str,
+        path: str,
+        params: dict[str, str] | None,
+        body: dict[str, Any] | None,
+    ) -> Any:
+        """Send a request once. Raises Replaced only if it certainly had no effect."""
+        connected = asyncio.Event()
+        request = self._http.request(url, method, path, params, body, connected.set)
+        try:
+            return await self.locator.unless_replaced(url, request)
+        except Replaced as exc:
+            if method != "GET" and connected.is_set():
+                raise lost_response(str(exc)) from exc
+            raise
 
     def _retry_window_s(self, error: CliError) -> float:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
@@ -112,12 +130,11 @@ class ApiClient:
             return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
         if error.code == FILES_REMAIN:
             return FILES_REMAIN_TIMEOUT_S
-        if isinstance(error, TlsFailed) and len(self._urls) == 1:
+        if error.code in TAKEOVER_CODES and self.locator.has_choice:
+            return TAKEOVER_TIMEOUT_FACTOR * self.timeout_s
+        if isinstance(error, TlsFailed) and not self.locator.has_choice:
             return 0.0
-        is_unavailable = (
-            isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES
-        )
-        return self.timeout_s if is_unavailable else 0.0
+        return self.timeout_s if _is_unavailable(error) else 0.0
 
     async def _summary(self, url: str) -> Any:
         """Return a coordinator's status without its VMs, or with them if it is too old for that."""
@@ -128,36 +145,25 @@ class ApiClient:
                 raise
         return await self._http.request(url, "GET", STATUS, None, None)
 
-    async def _find_leader(self) -> None:
-        """Move the leader's URL to the front, or else that of a coordinator that answers."""
-        self._leader_is_first = False
-        answering = None
-        for url in tuple(self._urls):
-            try:
-                async with asyncio.timeout(LEADER_PROBE_TIMEOUT_S):
-                    status = await self._summary(url)
-            except (CliError, TimeoutError):
-                continue
-            if status.get("leader") and not status.get("leader_api"):
-                self._urls.rotate(-self._urls.index(url))
-                self._leader_is_first = True
-                return
-            answering = answering or url
-        if answering is not None:  # a host that is off would take the whole connect timeout
-            self._urls.rotate(-self._urls.index(answering))
-
-    async def _reported_leader_url(self) -> str:
-        """Return the leader's URL as reported by the current coordinator, or else the current
-        URL.
-        """
+    async def _redirect(self, follower: str, waited_s: float) -> str | None:
+        """Return the URL of the leader that `follower` names, if the request should go there."""
         try:
-            status = await self._summary(self.url)
+            status = await self.locator.unless_replaced(follower, self._summary(follower))
         except CliError:
-            return self.url
-        leader = str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
-        if is_downgrade(self.url, leader):
+            return None
+        leader = str(status.get("leader_api") or follower).rstrip("/").removesuffix(PREFIX)
+        # A leader in the list has just missed its probe. If it is lost, another takes over in this
+        # time; otherwise it is only slow.
+        may_be_lost = leader in self.locator.urls and waited_s < 2 * self.timeout_s
+        if leader == follower or may_be_lost:
+            return None
+        if is_downgrade(follower, leader):
             raise LeaderWithoutTls(
                 f"the leader's API at {redact(leader)} does not use TLS, so the request was not "
                 "sent to it: start that coordinator with --api-cert"
             )
         return leader
+
+
+def _is_unavailable(error: CliError) -> bool:
+    return isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES

@@ -7,7 +7,7 @@ import contextlib
 import json
 import os
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
@@ -25,6 +25,13 @@ CHUNK_BYTES = 64 * 1024
 PORTS = {"http": 80, "https": 443}
 
 
+def lost_response(reason: str) -> Inconclusive:
+    return Inconclusive(
+        f"the API's response was lost ({reason}), so the operation may have happened: "
+        "check hvlab status before retrying"
+    )
+
+
 class Transport(abc.ABC):
     """Sends single requests.
 
@@ -39,16 +46,19 @@ class Transport(abc.ABC):
         path: str,
         params: dict[str, str] | None,
         body: dict[str, Any] | None,
+        on_connected: Callable[[], None] = lambda: None,
     ) -> Any:
         """Send a request and return the JSON body of a successful response.
 
         Otherwise raises a CliError; it is Inconclusive if the request may have taken effect.
+        Nothing is sent before `on_connected` is called.
         """
         headers = self._token_header() | (
             {} if body is None else {"Content-Type": "application/json"}
         )
         content = b"" if body is None else json.dumps(body).encode()
         async with self._connect(base) as exchange:
+            on_connected()
             try:
                 async with asyncio.timeout(RESPONSE_TIMEOUT_S):
                     status = await exchange.send(method, path, params or {}, headers, content)
@@ -59,10 +69,7 @@ class Transport(abc.ABC):
                     raise NoApi(
                         f"lost the connection to the API at {redact(base)}: {reason}"
                     ) from exc
-                raise Inconclusive(
-                    f"the API's response was lost ({reason}), so the operation may have happened: "
-                    "check hvlab status before retrying"
-                ) from exc
+                raise lost_response(reason) from exc
         return self._parse_response(base, method, status, answer)
 
     @contextlib.asynccontextmanager
@@ -89,6 +96,9 @@ class Transport(abc.ABC):
             raise NoApi(f"cannot reach the API at {redact(base)}: {reason}") from exc
         try:
             yield Exchange(url, reader, writer, idle_timeout_s)
+        except asyncio.CancelledError:
+            writer.transport.abort()  # a silent server would not answer a TLS shutdown either
+            raise
         finally:
             await _close(writer)
 
@@ -161,12 +171,17 @@ async def _close(writer: asyncio.StreamWriter) -> None:
     """Close the connection and wait for it, because a TLS shutdown needs the event loop on both
     sides.
     """
+    if writer.is_closing():
+        return
     writer.close()
     try:
         async with asyncio.timeout(CLOSE_TIMEOUT_S):
             await writer.wait_closed()
     except OSError:  # includes TimeoutError
         writer.transport.abort()
+    except asyncio.CancelledError:
+        writer.transport.abort()
+        raise
 
 
 def _host_headers(url: SplitResult) -> dict[str, str]:

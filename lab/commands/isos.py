@@ -40,7 +40,7 @@ def put(
     record = find_lab(name)
     if record.fabric == COMPOSE:
         raise LabError("the nodes of a lab in containers have no drive C: on this machine")
-    client = Client(record.api)
+    client = Client(",".join(coordinator.api for coordinator in record.coordinators))
     if volume is not None:
         folder = asyncio.run(client.get(path("volumes", volume)))["path"]
         drive = record.state_dir / "drives" / "shared"

@@ -24,7 +24,7 @@ from cli.io.terminal import Terminal
 from cli.session import Json, examples
 from hvlab._paths import child_environment
 from lab.containers.shared_folder import shared_lab
-from lab.errors import LabError
+from lab.errors import LabError, NoSuchLab
 from lab.home import FAULT_LIST, WINRM_HOST, Home, LabRecord, find_record
 from lab.net.vmswitch.config import NAME as VM_SWITCH
 from lab.process.interrupts import cancel_on_signals
@@ -58,6 +58,14 @@ def enclosing_compose_project() -> str | None:
     return project if project and not home().labs() else None
 
 
+NOT_ON_THIS_MACHINE = (
+    "this command needs a lab that hvlab up started on this machine, so it cannot work on the "
+    "cluster in HVLAB_API. Across machines, use ssh: each host's folder has its logs/, and hvlab "
+    "hosts stops hosts and backs up the database. For a Compose lab, run it in the console's "
+    "container"
+)
+
+
 def find_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
     """Return the record of the named lab, or of the default one: see `Home.lab`."""
     if project := enclosing_compose_project():
@@ -65,7 +73,12 @@ def find_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
             "this command needs a lab that hvlab up started, but this one runs in containers: on "
             f"the host, use {compose_command(project)} with logs, stop, down, kill or pause"
         )
-    return home().lab(name, may_be_stopped=may_be_stopped)
+    try:
+        return home().lab(name, may_be_stopped=may_be_stopped)
+    except NoSuchLab as exc:
+        if name is not None or not os.environ.get("HVLAB_API") or home().running():
+            raise
+        raise NoSuchLab(NOT_ON_THIS_MACHINE) from exc
 
 
 def enter_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
@@ -106,7 +119,7 @@ def as_in_lab(record: LabRecord, name: str) -> str:
 
 
 def find_api(name: str | None) -> str:
-    """Return the URL of a lab's API."""
+    """Return the URLs of a lab's coordinators, separated by commas, with the leader's first."""
     record = reach_lab(name)
     if not record.is_running():
         raise LabError(
@@ -119,7 +132,12 @@ def find_api(name: str | None) -> str:
         return record.api
     from lab.deploy.leaders import any_api  # needed only with several coordinators
 
-    return str(run(any_api(record)))
+    first = str(run(any_api(record)))
+    return ",".join(dict.fromkeys((first, *_apis(record))))
+
+
+def _apis(record: LabRecord) -> list[str]:
+    return [coordinator.api for coordinator in record.coordinators if coordinator.api]
 
 
 def _has_api(record: LabRecord, api: str) -> bool:
@@ -484,7 +502,7 @@ def _describe_all() -> list[dict[str, Any]]:
 def _describe(folder: Path) -> dict[str, Any]:
     """Return a lab's row in `hvlab list`."""
     row: dict[str, Any] = {"lab": folder.name, "state": "stopped", "state_dir": str(folder)}
-    row |= dict.fromkeys(("fabric", "nodes", "api", "problem"))
+    row |= dict.fromkeys(("fabric", "nodes", "api", "apis", "problem"))
     try:
         record = find_record(folder)
     except LabError as exc:
@@ -496,6 +514,7 @@ def _describe(folder: Path) -> dict[str, Any]:
         return row
     if not record.api:
         return row | {"state": "starting"}
+    row["apis"] = _apis(record)
     if exited := ", ".join(program.name for program in record.exited()):
         return row | {"state": "degraded", "api": record.api, "problem": f"not running: {exited}"}
     return row | {"state": "running", "api": record.api}

@@ -73,6 +73,16 @@ def test_lost_response_to_a_write_is_inconclusive_and_not_retried(api: FakeApi) 
     assert len(api.asked) == 1
 
 
+@pytest.mark.parametrize("status", [502, 503, 504])
+def test_a_proxys_error_for_a_write_is_inconclusive_and_not_retried(api: FakeApi, status) -> None:
+    api.answers["POST /vms"] = [(status, "no backend")]
+
+    result = call(api.url, "vm", "create", "a", "--memory", "1MiB", timeout_s=5.0)
+
+    assert result.code == EXIT_INCONCLUSIVE
+    assert len(api.asked) == 1
+
+
 def test_an_unknown_outcome_is_inconclusive(api: FakeApi) -> None:
     api.respond("POST /vms/sql01/stop", (504, error("unknown", "It may have been done: look.")))
 

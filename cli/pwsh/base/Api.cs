@@ -10,11 +10,10 @@ namespace Hvlab;
 public sealed class Api
 {
     const string Prefix = "/api/v1";
-    const double RetryTimeoutS = 3, ViewPendingTimeoutS = 24;
-    const int RetryIntervalMs = 100, LeaderProbeTimeoutMs = 1000, BackgroundTimeoutMs = 5000, Misdirected = 421, Unavailable = 503;
+    const double RetryTimeoutS = 3, TakeoverTimeoutS = 12, ViewPendingTimeoutS = 24;
+    const int RetryIntervalMs = 100, BackgroundTimeoutMs = 5000, Misdirected = 421, Unavailable = 503;
 
     static long requestCount, writeCount;
-    static volatile string leader;
     static Tuple<(string Node, long Writes), Api> clusterOfNode;
 
     readonly string headers;
@@ -100,14 +99,13 @@ public sealed class Api
 
     /// <summary>Post something that does not change the cluster, without retries.</summary>
     internal void PostOnce(FormattableString path, object body) =>
-        Http.Send(Server(Servers()), "POST", Target(path), Serialize(body), RequiringQuorum.headers, LeaderProbeTimeoutMs);
+        Http.Send(Server(Servers()), "POST", Target(path), Serialize(body), RequiringQuorum.headers, Coordinators.ProbeTimeoutMs);
 
     string Target(FormattableString path) => Prefix + (Cluster == "" ? "" : "/clusters/" + Escape(Cluster)) + Format(path);
 
     static string Format(FormattableString path) => string.Format(path.Format, Array.ConvertAll(path.GetArguments(), part => (object)Escape(part)));
 
-    static string Server(string[] servers) =>
-        servers.Length == 1 ? servers[0] : leader is { } known && Array.IndexOf(servers, known) >= 0 ? known : FindLeader(servers);
+    static string Server(string[] servers, bool isWrite = false) => servers.Length == 1 ? servers[0] : Coordinators.Locate(servers, isWrite);
 
     JsonNode Request(string method, FormattableString path, object body)
     {
@@ -123,62 +121,54 @@ public sealed class Api
     JsonNode Retry(string method, string target, string content)
     {
         var servers = Servers();
-        var server = Server(servers);
+        var isWrite = method != "GET";
+        var server = Server(servers, isWrite);
         var clock = Stopwatch.StartNew();
         while (true)
         {
             try
             {
-                return Http.Send(server, method, target, content, headers, Http.ResponseTimeoutMs);
+                Func<bool> isReplaced = servers.Length == 1 ? null : () => Coordinators.IsReplaced(servers, server);
+                return Http.Send(server, method, target, content, headers, Http.ResponseTimeoutMs, isReplaced);
             }
             catch (HvlabException error)
             {
-                if (error.Code == "no-api" || error.Status == Misdirected) leader = null;
-                if (clock.Elapsed.TotalSeconds >= RetryWindowS(error)) throw;
+                if (error.Code == "no-api" || error.Status is Misdirected or Unavailable) Coordinators.Forget();
+                if (clock.Elapsed.TotalSeconds >= RetryWindowS(error, hasChoice: servers.Length > 1)) throw;
                 Thread.Sleep(RetryIntervalMs);
-                var reported = error.Status == Misdirected ? Probe(server).Str("leader_api") : null;
+                var reported = error.Status == Misdirected ? Coordinators.Probe(server).Str("leader_api") : null;
                 if (reported != null && UsesTls(server) && !UsesTls(reported))
                     throw HvlabException.NoApi($"the leader's API at {reported} does not use TLS, so the request was not sent to it: start that coordinator with --api-cert");
-                server = reported != null ? Trim(reported) : servers.Length == 1 ? servers[0] : FindLeader(servers);
+                // A leader in the list has just missed its probe. If it is lost, another takes over in this time.
+                var mayBeLost = reported != null && servers.Contains(Trim(reported)) && clock.Elapsed.TotalSeconds < 2 * RetryTimeoutS;
+                server = reported == null || mayBeLost ? Server(servers, isWrite) : Trim(reported);
             }
         }
     }
 
     static bool UsesTls(string url) => url.StartsWith("https:", StringComparison.OrdinalIgnoreCase);
 
-    double RetryWindowS(HvlabException error) => error switch
+    double RetryWindowS(HvlabException error, bool hasChoice) => error switch
     {
         { Code: "view-pending" } => ViewPendingTimeoutS,
         { Code: "cluster-stopped" } => 0,
+        { Code: "no-api" or "not-leader" or "no-leader" or "no-quorum" or "stopping" } when hasChoice => TakeoverTimeoutS,
         { Code: "no-quorum" } when headers != "" => 0,
         { Code: "no-api" } or { Status: Misdirected or Unavailable } => RetryTimeoutS,
         _ => 0,
     };
 
-    /// <summary>The leader among several coordinators, or else one that answers.</summary>
-    static string FindLeader(string[] servers)
-    {
-        string answering = null;
-        foreach (var server in servers)
-        {
-            if (Probe(server) is not { } status) continue;
-            if (!string.IsNullOrEmpty(status.Str("leader")) && string.IsNullOrEmpty(status.Str("leader_api"))) return leader = server;
-            answering ??= server;
-        }
-        return answering ?? servers[0];
-    }
-
-    static JsonNode Probe(string server)
-    {
-        try { return Http.Send(server, "GET", Prefix + "/status", null, "", LeaderProbeTimeoutMs); }
-        catch (HvlabException) { return null; }
-    }
-
     /// <summary>The value of HVLAB_API. In a pwsh that hvlab did not start, it defaults to the running lab's.</summary>
     public static string Url =>
         Environment.GetEnvironmentVariable("HVLAB_API") is { Length: > 0 } url ? url : HvlabProgram.FindApi();
 
-    static string[] Servers() => Array.ConvertAll(Url.Split(','), Trim);
+    /// <summary>HVLAB_COORDINATORS completes HVLAB_API, unless a script has pointed that at another cluster.</summary>
+    static string[] Servers()
+    {
+        var url = Url;
+        var all = (Environment.GetEnvironmentVariable("HVLAB_COORDINATORS") ?? "").Split(',');
+        return Array.ConvertAll(Array.IndexOf(all, url) >= 0 ? all : url.Split(','), Trim);
+    }
 
     static string Trim(string url)
     {

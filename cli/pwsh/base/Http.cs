@@ -3,6 +3,7 @@ using System.IO;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
+using System.Threading.Tasks;
 
 namespace Hvlab;
 
@@ -18,20 +19,22 @@ static class Http
     /// <summary>Longer than the 60 s after which the coordinator itself reports an unknown outcome.</summary>
     public const int ResponseTimeoutMs = 75_000;
 
-    public static JsonNode Send(string server, string method, string path, string body, string headers, int timeoutMs)
+    /// <summary>With other coordinators to turn to, a connection is given up sooner. Nothing has been sent by then.</summary>
+    const int FailoverConnectTimeoutMs = 3000;
+
+    /// <param name="isReplaced">Asked while the server is silent; true ends the wait. Null if there is no other server.</param>
+    public static JsonNode Send(string server, string method, string path, string body, string headers, int timeoutMs, Func<bool> isReplaced = null)
     {
         if (!Uri.TryCreate(server, UriKind.Absolute, out var url) || url.Scheme is not ("http" or "https") || url.Port == 0)
             throw HvlabException.NoApi($"invalid URL '{Redact(server)}': expected a value such as http://127.0.0.1:8480");
         var content = Encoding.UTF8.GetBytes(body ?? "");
         var head = $"{method} {url.AbsolutePath.TrimEnd('/')}{path} HTTP/1.0\r\nHost: {url.Authority}\r\n{headers}{Authorization(url)}"
             + (body == null ? "" : "Content-Type: application/json\r\n") + $"Content-Length: {content.Length}\r\n\r\n";
-        using var stream = Connect(url, server, timeoutMs);
+        using var stream = Connect(url, server, isReplaced == null ? timeoutMs : FailoverConnectTimeoutMs);
         try
         {
             stream.Write([.. Encoding.ASCII.GetBytes(head), .. content]);
-            var response = new MemoryStream();
-            stream.CopyTo(response);
-            return Parse(server, response.ToArray());
+            return Parse(server, method, ReadToEnd(stream, timeoutMs, isReplaced));
         }
         catch (IOException error)
         {
@@ -41,6 +44,26 @@ static class Http
                 $"the API's response was lost ({reason}), so the operation may have happened: check hvlab status before retrying",
                 ErrorCategory.ConnectionError) { ExitCode = HvlabException.ExitInconclusive };
         }
+    }
+
+    static byte[] ReadToEnd(Stream stream, int timeoutMs, Func<bool> isReplaced)
+    {
+        var response = new MemoryStream();
+        if (isReplaced == null)
+        {
+            stream.CopyTo(response);
+            return response.ToArray();
+        }
+        // A TLS stream cannot be read again after a timeout, so one read lasts through all checks.
+        var reading = stream.CopyToAsync(response);
+        var deadline = Environment.TickCount64 + timeoutMs;
+        while (Task.WaitAny([reading], Coordinators.RecheckIntervalMs) < 0)
+        {
+            if (Environment.TickCount64 >= deadline) throw new IOException("timed out");
+            if (isReplaced() && !reading.IsCompleted) throw new IOException("the coordinator did not answer, and no longer leads");
+        }
+        reading.GetAwaiter().GetResult();
+        return response.ToArray();
     }
 
     static Stream Connect(Uri url, string server, int timeoutMs)
@@ -77,7 +100,7 @@ static class Http
         return $"Authorization: Bearer {token}\r\n";
     }
 
-    static JsonNode Parse(string server, byte[] response)
+    static JsonNode Parse(string server, string method, byte[] response)
     {
         var end = response.AsSpan().IndexOf("\r\n\r\n"u8);
         if (end < 0) throw new IOException("connection closed without a response");
@@ -91,12 +114,15 @@ static class Http
         }
         var notOurs = $"the server at {Redact(server)} is not an hvlab API";
         if (lines[0].Split(' ') is not [_, var digits, ..] || !int.TryParse(digits, out var status)) throw HvlabException.NoApi(notOurs);
+        // A proxy may give such an answer after the coordinator has applied the request.
+        var mayBeApplied = method != "GET" && status is < 300 or 500 or 502 or 503 or 504;
+        Exception Foreign() => mayBeApplied ? new IOException($"status {status} from {Redact(server)}") : HvlabException.NoApi($"{notOurs} (status {status})");
         JsonNode body;
         try { body = content.IsEmpty ? new JsonObject() : JsonNode.Parse(content); }
-        catch (System.Text.Json.JsonException) { throw HvlabException.NoApi($"{notOurs} (status {status})"); }
+        catch (System.Text.Json.JsonException) { throw Foreign(); }
         if (status < 400) return body;
         if (body is JsonObject && body["error"] is JsonObject error && error["code"] != null) throw Refusal(status, body, error);
-        throw HvlabException.NoApi($"{notOurs} (status {status})");
+        throw Foreign();
     }
 
     static HvlabException Refusal(int status, JsonNode body, JsonNode error)

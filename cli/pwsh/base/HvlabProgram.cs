@@ -49,6 +49,7 @@ public static class HvlabProgram
         if (running.Count == 0) throw HvlabException.NoApi($"no lab is running: start one with hvlab up sample, or {remedy}");
         if (running.Count > 1) throw HvlabException.NoApi($"{running.Count} labs are running: {remedy}");
         Environment.SetEnvironmentVariable("HVLAB_API", running[0].Str("api"));
+        Environment.SetEnvironmentVariable("HVLAB_COORDINATORS", string.Join(',', running[0].Strings("apis")));
         return running[0].Str("api");
     }
 }

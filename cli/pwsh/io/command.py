@@ -35,8 +35,9 @@ def run_shell(
     find_folder: Callable[[str], Path | None],
     out: Console,
     stderr: Console,
+    is_looked_up: bool = False,
 ) -> int:
-    """Return the exit code."""
+    """Return the exit code. `is_looked_up` says that `url` is a lab's, and not the user's text."""
     request = _request(options, as_json)
     is_prompt = request.mode == "stdin" and not as_json and _is_terminal()
     api = Client(url, timeout_s=timeout_s)
@@ -62,6 +63,10 @@ def run_shell(
             journal=journal,
             strict_release=strict_releases[0] if strict_releases else "",
         )
+        if is_looked_up:
+            # A script may build URLs from HVLAB_API, so that names only the leader.
+            launch.env["HVLAB_API"] = api.url
+            launch.env["HVLAB_COORDINATORS"] = url
         if nodes.installations:  # by the script's end, the lab may no longer answer
             launch.env["HVLAB_STRICT"] = "1" if nodes.installations[0].get("strict") else "0"
         if is_prompt:

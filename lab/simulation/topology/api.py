@@ -74,6 +74,7 @@ class _Transport(Http):
         path: str,
         params: dict[str, str] | None,
         body: dict[str, Any] | None,
+        on_connected: Callable[[], None] = lambda: None,
     ) -> Any:
         if body and path == f"{BASE}/vms":  # the handler would draw a seed that differs each run
             body = {"seed": crc32(body["name"].encode()), **body}

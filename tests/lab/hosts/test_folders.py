@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from coordinator.__main__ import build_parser, parse_settings
 from lab.hosts.manifest import read_manifest
 from tests.live.cli import Cli
@@ -133,3 +133,28 @@ def test_start_reports_an_invalid_manifest(tmp_path, content, named):
 
     assert code == EXIT_FAILED, error
     assert named in error
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "logs",
+        "fault kill node1",
+        "fault list",
+        "client web01",
+        "vm ssh web01",
+        "network probe lan",
+        "cluster backup cluster.bak",
+        "power off node1",
+        "record run.jsonl",
+        "token",
+    ],
+)
+def test_a_command_that_needs_a_lab_says_that_the_cluster_is_none(tmp_path, command):
+    cli = Cli(tmp_path, TOPOLOGY)
+    cli.env["HVLAB_API"] = "https://127.0.0.1:1"
+
+    code, _, error = cli.call(*command.split())
+
+    assert code == EXIT_NO_API
+    assert "cannot work on the cluster in HVLAB_API" in error
