@@ -99,7 +99,6 @@ from protocol.messages import (
     WriteWitnessCopy,
 )
 from protocol.messages.memory_maps import is_map_query
-from protocol.messages.reports import PROTOCOL_REVISION
 from protocol.messages.validations import InventorySection, Topic
 from protocol.names import (
     ClusterId,
@@ -112,6 +111,7 @@ from protocol.names import (
     VmName,
     WitnessState,
 )
+from protocol.revisions import PROTOCOL_REVISION
 
 FOREVER = float("inf")
 NO_CLUSTER = ClusterId("")

@@ -23,7 +23,6 @@ from protocol.messages import (
     Measured,
     Ping,
     ViewAcked,
-    Welcome,
 )
 from protocol.names import NodeName, ResourceState, ViewNumber, VmName
 
@@ -68,7 +67,7 @@ class Registration(Component):
         elif cluster is not None and hello_checks.is_configured(state, hello):
             agent.welcomed = True
             agent.acked = agent.acked_with_witness = ViewNumber(0)
-            context.send(agent, Welcome(cluster.id, state.term, agent.incarnation, cluster.timing))
+            context.send(agent, agent.welcome(cluster.id, state.term, cluster.timing))
             self._announcer.propose_to(agent)
             view = state.cache.view
             if view is not None and view.view.votes.forced and agent.incarnation in view.left:
@@ -132,7 +131,6 @@ class Registration(Component):
                 seq=seq | flags,
                 keep_s=keep_s,
                 witness_failed=witness_failed,
-                wants_disk_io=agent.supports(Capability.DISK_IO),
             )
             context.send(agent, ping)
             if row is not None and agent.acked < row.view.number:

@@ -18,7 +18,8 @@ from typing import Any, cast, get_args
 import msgpack  # type: ignore[import-untyped]
 
 from protocol.errors import BadFrame, FrameTooBig, FrameTruncated, UnknownMessage, VersionMismatch
-from protocol.messages import Message
+from protocol.messages import Hello, Message, Welcome
+from protocol.revisions import BASE_REVISION, for_peer, revision_used
 from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Schema
 
 PROTOCOL_VERSION = 1
@@ -103,9 +104,12 @@ def _unpack_untrusted(body: bytes) -> Any:
 MESSAGES = Registry(get_args(Message), PROTOCOL_VERSION, OLDEST_VERSION)
 
 
-def encode(message: Message, version: int | None = None) -> bytes:
-    """Encode `message` as a datagram: version and body."""
-    return MESSAGES.encode(message, version)
+def encode(message: Message, version: int | None = None, *, revision: int = BASE_REVISION) -> bytes:
+    """Encode `message` as a datagram: version and body.
+
+    `revision` is the receiver's. Raises `PeerTooOld` if that could not act on the message.
+    """
+    return MESSAGES.encode(for_peer(message, revision), version)
 
 
 def decode(data: bytes) -> Message:
@@ -113,7 +117,18 @@ def decode(data: bytes) -> Message:
     return cast(Message, MESSAGES.decode(data))
 
 
-def encode_frame(message: Message, version: int | None = None) -> bytes:
+def encode_frame(
+    message: Message, version: int | None = None, *, revision: int = BASE_REVISION
+) -> bytes:
     """Encode `message` for a byte stream: length, version and body."""
-    data = MESSAGES.encode(message, version)
+    data = encode(message, version, revision=revision)
     return LENGTH.pack(len(data)) + data
+
+
+def sender_revision(message: Message) -> int:
+    """Return a revision that the sender of `message` is certain to understand.
+
+    A coordinator of 0.5.0 states none, but must get the answers to the orders that it introduced.
+    """
+    stated = message.revision if isinstance(message, Hello | Welcome) else BASE_REVISION
+    return max(stated, revision_used(message))

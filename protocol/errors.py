@@ -14,6 +14,7 @@ ClusterError              indefinite unless a subclass overrides it
     ├── BadFrame                      invalid msgpack, or does not match the schema
     ├── UnknownMessage                unknown message tag
     ├── VersionMismatch               unsupported protocol version
+    ├── PeerTooOld                    the peer's release lacks a part of the message
     └── BadBatch                      page batch that does not match the VM or attempt
 ```
 
@@ -93,6 +94,10 @@ class UnknownMessage(ProtocolError):
 
 class VersionMismatch(ProtocolError):
     """The frame has an unsupported protocol version. The message names both sides' versions."""
+
+
+class PeerTooOld(ProtocolError):
+    """A message was not sent, because the peer's release lacks a part of it."""
 
 
 class BadBatch(ProtocolError):

@@ -59,7 +59,14 @@ from agent.witness.io.locator import WitnessLocator
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
-from protocol.messages import Ping, ProbeIsos, ReadRecording, RecordWrites, RouteReport
+from protocol.messages import (
+    DiskIoReported,
+    Ping,
+    ProbeIsos,
+    ReadRecording,
+    RecordWrites,
+    RouteReport,
+)
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
@@ -263,12 +270,12 @@ class Driver:
         match event:
             case LinkUp():
                 self._io_reports = IoReports()
-            case MessageReceived(Ping(wants_disk_io=True)) if boottime() >= self._io_reports.due_at:
+            case MessageReceived(Ping()) if boottime() >= self._io_reports.due_at:
                 self._report_disk_io()
 
     def _report_disk_io(self) -> None:
         """Send the figures past the core, which disk requests bypass too."""
-        if self._core is None or self._disks is None:
+        if self._core is None or self._disks is None or not self._link.can_send(DiskIoReported):
             return
         report = self._io_reports.next_report(
             self._core.incarnation,

@@ -18,22 +18,27 @@ from protocol.messages import (
     Pong,
     RouteReport,
     VmReport,
+    Welcome,
     WitnessStatus,
 )
 from protocol.messages.isos import IsoReport
 from protocol.messages.rejections import RejectedPeer
 from protocol.names import (
     AttemptId,
+    ClusterId,
     Epoch,
     Hold,
     Incarnation,
     Member,
     NetworkName,
     NodeName,
+    Term,
+    Timing,
     ViewNumber,
     VmName,
     WitnessState,
 )
+from protocol.revisions import PROTOCOL_REVISION
 
 
 @dataclass(slots=True)
@@ -143,6 +148,10 @@ class Agent:
     @property
     def incarnation(self) -> Incarnation:
         return self.hello.incarnation
+
+    def welcome(self, cluster: ClusterId, term: Term, timing: Timing) -> Welcome:
+        """Return the `Welcome` for this agent, which also tells it what it may send."""
+        return Welcome(cluster, term, self.incarnation, timing, revision=PROTOCOL_REVISION)
 
     def supports(self, capability: Capability) -> bool:
         return IS_ANNOUNCED[capability](self.hello)

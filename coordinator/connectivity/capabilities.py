@@ -1,13 +1,15 @@
 """What the agents of each release can do. Ask with `Agent.supports`.
 
 Agents up to 0.2.0 announce flags in their `Hello`. Later ones also announce a protocol revision,
-from which every newer capability derives.
+from which every newer capability derives. The link refuses an order that its agent lacks
+(`protocol/revisions.py`), so a plan asks first, and declines or takes another way.
 """
 
 from collections.abc import Callable
 from enum import Enum, auto
 
-from protocol.messages import Hello
+from protocol.messages import Arbitrate, Hello, RemoveFiles, RetireWitness
+from protocol.revisions import revision_of
 
 
 class Capability(Enum):
@@ -20,7 +22,6 @@ class Capability(Enum):
     CLOUD_WITNESS = auto()
     COMPACT_DISKS = auto()
     DISK_CHECKS = auto()
-    DISK_IO = auto()
     DISK_JOBS = auto()
     DVD_DRIVES = auto()
     DYNAMIC_MEMORY = auto()
@@ -56,12 +57,9 @@ def _since_0_4_0(hello: Hello) -> bool:
     return hello.revision >= 2
 
 
-def _since_0_5_0(hello: Hello) -> bool:
-    return hello.revision >= 3
-
-
-def _since_0_6_0(hello: Hello) -> bool:
-    return hello.revision >= 4
+def _understands(kind: type, field: str = "") -> Callable[[Hello], bool]:
+    revision = revision_of(kind, field)
+    return lambda hello: hello.revision >= revision
 
 
 IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
@@ -74,7 +72,6 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.CLOUD_WITNESS: _since_0_2_0,
     Capability.COMPACT_DISKS: _since_0_3_0,
     Capability.DISK_CHECKS: _since_0_4_0,
-    Capability.DISK_IO: _since_0_6_0,
     Capability.DISK_JOBS: lambda hello: hello.runs_disk_jobs,
     Capability.DVD_DRIVES: _since_0_2_0,
     Capability.DYNAMIC_MEMORY: _since_0_2_0,
@@ -87,13 +84,13 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.MULTIPLE_PROCESSORS: _since_0_2_0,
     Capability.PAUSE: _since_0_2_0,
     Capability.PREPARED_APPLY: _since_0_3_0,
-    Capability.REMOVAL_CHECKS: _since_0_5_0,
+    Capability.REMOVAL_CHECKS: _understands(RemoveFiles, "nodes_without_children"),
     Capability.RENAMED_EXPORTS: _since_0_3_0,
     Capability.SHUT_DOWN: _since_0_2_0,
     Capability.SPARSE_SAVED_STATE: _since_0_2_0,
     Capability.STORAGE_RESILIENCY: _since_0_2_0,
-    Capability.WITNESS_HANDOVER: _since_0_5_0,
+    Capability.WITNESS_HANDOVER: _understands(Arbitrate, "leaving"),
     Capability.WITNESS_RESTART_POLICY: _since_0_3_0,
-    Capability.WITNESS_RETIREMENT: _since_0_5_0,
+    Capability.WITNESS_RETIREMENT: _understands(RetireWitness),
     Capability.WRITE_TRACES: _since_0_2_0,
 }

@@ -20,7 +20,6 @@ from coordinator.vms.reconciler import VmReconciler
 from protocol.messages import (
     Evicted,
     ProposeView,
-    Welcome,
 )
 from protocol.names import NodeName, ViewNumber
 
@@ -70,7 +69,7 @@ class Announcer(Component):
         for agent in state.agents:
             if agent.node in names:
                 agent.welcomed, agent.heard_at = True, state.now
-                welcome = Welcome(cluster.id, state.term, agent.incarnation, cluster.timing)
+                welcome = agent.welcome(cluster.id, state.term, cluster.timing)
                 self._context.send(agent, welcome)
 
     def _on_evicted(self, plan: EvictNodePlan) -> None:
@@ -112,7 +111,7 @@ class Announcer(Component):
             state.quiet_until = max(state.quiet_until, state.now + state.cache.quiet_period_s)
         for agent in state.agents:
             if agent.welcomed:
-                welcome = Welcome(cluster.id, state.term, agent.incarnation, timing)
+                welcome = agent.welcome(cluster.id, state.term, timing)
                 self._context.send(agent, welcome)
 
     def _on_quorum_forced(self, plan: ForceQuorumPlan) -> None:

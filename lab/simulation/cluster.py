@@ -47,6 +47,7 @@ from protocol.names import (
     WitnessKind,
 )
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
+from protocol.revisions import PROTOCOL_REVISION
 from protocol.windows.personalities import Personality
 
 CONNECT_TIMEOUT_S = 2.0
@@ -358,7 +359,7 @@ class SimCluster:
         """
         if not self.config.use_codec:
             return message
-        received = decode(encode(message))
+        received = decode(encode(message, revision=PROTOCOL_REVISION))
         if received != message:
             raise Violation(
                 "I31", f"a message changed in the codec: sent {message}, received {received}"

@@ -11,10 +11,11 @@ from typing import Self
 from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import Authenticator, Channel
 from protocol.auth.session import Session
-from protocol.codec import encode_frame
+from protocol.codec import encode_frame, sender_revision
 from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError, Refused
 from protocol.framing import FrameReader
 from protocol.messages import Message
+from protocol.revisions import BASE_REVISION, PROTOCOL_REVISION
 
 READ_BYTES = 16 * 1024
 
@@ -77,6 +78,8 @@ class Link:
         self.local: tuple[str, int] = writer.get_extra_info("sockname")[:2]
         self.peer = peer or f"{self.remote[0]}:{self.remote[1]}"
         """The peer's name for errors and logs. Update it once the peer has identified itself."""
+        self.peer_revision = BASE_REVISION
+        """The newest revision that the peer's messages have shown. Nothing newer is sent."""
         self.send_timeout_s = send_timeout_s
         self._reader = reader
         self._writer = writer
@@ -144,7 +147,7 @@ class Link:
         if self._writer.transport.get_write_buffer_size() > TRY_SEND_BYTES_MAX:
             return False
         try:
-            frame = encode_frame(message)
+            frame = encode_frame(message, revision=self.peer_revision)
         except ProtocolError:
             return False
         self._write(frame)
@@ -152,7 +155,7 @@ class Link:
 
     async def send(self, message: Message) -> None:
         """Queue `message`, preserving call order. Returning does not imply delivery."""
-        frame = encode_frame(message)
+        frame = encode_frame(message, revision=self.peer_revision)
         try:
             with translate_link_errors(self.peer):
                 async with asyncio.timeout(self.send_timeout_s), self._send_lock:
@@ -230,7 +233,10 @@ class Link:
         except (PeerUnreachable, ProtocolError):
             self._abort()
             raise
-        return self._received.popleft()
+        message = self._received.popleft()
+        if self.peer_revision < PROTOCOL_REVISION:
+            self.peer_revision = max(self.peer_revision, sender_revision(message))
+        return message
 
     async def _maybe_yield(self) -> None:
         # Neither read nor drain yields while data or buffer space is available.

@@ -23,6 +23,7 @@ from protocol.names import (
     VoteConfig,
     Witness,
 )
+from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +31,8 @@ class Welcome(Header):
     """The sender leads `cluster` in `term`. An unclustered node joins on receiving this."""
 
     timing: Timing
+    revision: int = field(default=0, metadata=added_in(4, advisory=True))
+    """The coordinator's `PROTOCOL_REVISION`; 0 up to release 0.5.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,9 +72,6 @@ class Ping:
     witness_failed: bool = field(default=False, metadata={"optional": True})
     """The witness's resource is Failed and waits for its retry, so no node may use the witness."""
 
-    wants_disk_io: bool = field(default=False, metadata={"optional": True})
-    """The leader understands `DiskIoReported`, on which one of 0.5.0 would close the link."""
-
 
 @dataclass(frozen=True, slots=True)
 class Arbitrate(Header):
@@ -81,13 +81,15 @@ class Arbitrate(Header):
     """
 
     votes: VoteConfig
-    leaving: tuple[Incarnation, ...] = field(default=(), metadata={"optional": True})
+    leaving: tuple[Incarnation, ...] = field(default=(), metadata=added_in(3))
     """Holders that leave on purpose. The witness is taken from them without waiting."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetireWitness(Header):
     """Record `view` and its `votes` in the `witness` that they replace, once nobody holds it."""
+
+    wire_revision: ClassVar[int] = 3
 
     witness: Witness
     votes: VoteConfig

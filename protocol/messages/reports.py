@@ -24,9 +24,7 @@ from protocol.names import (
     WitnessState,
 )
 from protocol.processors import DEFAULT_PROCESSOR, Processor
-
-PROTOCOL_REVISION = 4
-"""Raised once in each release whose agents gain a capability. 0.3.0 has 1, and 0.6.0 has 4."""
+from protocol.revisions import added_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +166,7 @@ class Pong(Header):
     cached_images: tuple[CachedImage, ...] = ()
     delta: PongDelta | None = field(default=None, metadata={"optional": True})
     no_carrier: tuple[NetworkName, ...] = field(default=(), metadata={"optional": True})
-    lease_gap_s: float = field(default=0.0, metadata={"optional": True})
+    lease_gap_s: float = field(default=0.0, metadata=added_in(3, advisory=True))
     """The length of the guests' pauses for lack of a lease that ended since the last report."""
 
 
@@ -201,6 +199,8 @@ class WitnessChanged(Header):
 @dataclass(frozen=True, slots=True)
 class WitnessRetired(Header):
     """The former witness has recorded `view` and the votes `index`, and has no holder."""
+
+    wire_revision: ClassVar[int] = 3
 
     index: int
     view: ViewNumber
@@ -323,9 +323,9 @@ class RoundRecord:
     nic_bytes: int | None = None
     compared_pages: int = field(default=0, metadata={"optional": True})
     compare_s: float = field(default=0.0, metadata={"optional": True})
-    resent_bytes: int = field(default=0, metadata={"optional": True})
-    round_trip_s: float | None = field(default=None, metadata={"optional": True})
-    guest_wait_s: float | None = field(default=None, metadata={"optional": True})
+    resent_bytes: int = field(default=0, metadata=added_in(3, advisory=True))
+    round_trip_s: float | None = field(default=None, metadata=added_in(3, advisory=True))
+    guest_wait_s: float | None = field(default=None, metadata=added_in(3, advisory=True))
 
 
 @dataclass(frozen=True, slots=True)

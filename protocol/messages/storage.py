@@ -27,6 +27,7 @@ from protocol.names import (
     VmName,
     VolumeName,
 )
+from protocol.revisions import added_in
 
 OTHER_FILES_MAX = 20
 
@@ -116,10 +117,10 @@ class RemoveFiles(Header):
     only: tuple[str, ...] = field(default=(), metadata={"optional": True})
     """If not empty, nothing is removed but these files, and hvlab's own in these folders."""
 
-    nodes_without_children: tuple[NodeName, ...] = field(default=(), metadata={"optional": True})
+    nodes_without_children: tuple[NodeName, ...] = field(default=(), metadata=added_in(3))
     """As in `VmSpec`, for the files that are to be removed."""
 
-    abandoned_children: tuple[str, ...] = field(default=(), metadata={"optional": True})
+    abandoned_children: tuple[str, ...] = field(default=(), metadata=added_in(3))
     """Disks on evicted nodes that an operator has given up. Their records keep no file."""
 
 
@@ -265,7 +266,7 @@ class FilesRemoved(Header):
     others: tuple[str, ...] = field(default=(), metadata={"optional": True})
     """Up to `OTHER_FILES_MAX` files that stay, besides those in `keep`."""
 
-    children: tuple[RecordedChild, ...] = field(default=(), metadata={"optional": True})
+    children: tuple[RecordedChild, ...] = field(default=(), metadata=added_in(3, advisory=True))
     """Up to `OTHER_FILES_MAX` disks whose parents would otherwise have been removed."""
 
 

@@ -5,6 +5,8 @@ import tarfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from protocol.revisions import BASE_REVISION
+
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
 RELEASES = {
@@ -24,6 +26,11 @@ SINCE_0_3 = tuple(RELEASES)[3:]
 """The releases that also store a strict lab, and a topology with a condition."""
 SINCE_0_5 = tuple(RELEASES)[5:]
 """The releases that also store a lab with active faults, and finished measurements."""
+
+REVISIONS = {release: revision for revision, release in enumerate(SINCE_0_2)}
+"""The `PROTOCOL_REVISION` of each release."""
+PEERS = tuple(release for release, revision in REVISIONS.items() if revision >= BASE_REVISION)
+"""The releases that can share a cluster with this version, in any role."""
 
 CORRECTED = {
     "event-ids": {

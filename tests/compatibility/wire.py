@@ -10,6 +10,7 @@ import msgpack
 
 from protocol.codec import decode, encode
 from protocol.messages import Message
+from protocol.revisions import PROTOCOL_REVISION
 from protocol.schema import wire_tag
 
 VERSION = 1
@@ -22,27 +23,27 @@ def _combined(columns):
     return [tuple(column[row % len(column)] for column in columns) for row in range(count)]
 
 
-def _samples(hint):
+def samples(hint):
     """Values of a type that together cover every enum value and every member of a union."""
     if hint in SCALARS:
         return [SCALARS[hint]]
     if isinstance(hint, typing.NewType):
-        return _samples(hint.__supertype__)
+        return samples(hint.__supertype__)
     if dataclasses.is_dataclass(hint):
         hints = typing.get_type_hints(hint)
         names = [field.name for field in dataclasses.fields(hint)]
-        rows = _combined([_samples(hints[name]) for name in names])
+        rows = _combined([samples(hints[name]) for name in names])
         return [hint(**dict(zip(names, row, strict=True))) for row in rows]
     if isinstance(hint, enum.EnumType):
         return list(hint)
-    parts = [_samples(argument) for argument in typing.get_args(hint) if argument is not Ellipsis]
+    parts = [samples(argument) for argument in typing.get_args(hint) if argument is not Ellipsis]
     if typing.get_origin(hint) is tuple:
         return _combined(parts)
     return [value for part in parts for value in part]
 
 
 def to_line(message):
-    plain = msgpack.unpackb(encode(message, VERSION)[1:])
+    plain = msgpack.unpackb(encode(message, VERSION, revision=PROTOCOL_REVISION)[1:])
     return json.dumps(plain, default=lambda data: {"hex": data.hex()}, separators=(",", ":"))
 
 
@@ -52,7 +53,7 @@ def from_line(line):
 
 
 def sample_lines():
-    return [to_line(message) for message in _samples(Message)]
+    return [to_line(message) for message in samples(Message)]
 
 
 def _field_names(value, plain, place):

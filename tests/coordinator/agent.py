@@ -48,7 +48,6 @@ from protocol.messages import (
     WitnessStatus,
     WriteWitnessCopy,
 )
-from protocol.messages.reports import PROTOCOL_REVISION
 from protocol.messages.validations import Measure, Measured, PathProbe, PeerProbeResults
 from protocol.names import (
     ClusterId,
@@ -66,6 +65,7 @@ from protocol.names import (
     VoteConfig,
     WitnessState,
 )
+from protocol.revisions import PROTOCOL_REVISION
 from tests.coordinator.builders import MIB, NETWORKS, endpoint
 
 

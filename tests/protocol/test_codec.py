@@ -32,6 +32,7 @@ from protocol.errors import (
 )
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
+from protocol.revisions import PROTOCOL_REVISION
 from protocol.schema import NUMBER_MAX
 from tests.protocol.strategies import values
 
@@ -209,9 +210,9 @@ def test_an_int_is_taken_for_a_float() -> None:
     assert type(height) is float
 
 
-@pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4.0, True, True, 5)])
+@pytest.mark.parametrize("fields", [(), (1,), ("lab", 3), ("lab", 3, 17, 4.0, True, 5)])
 def test_missing_and_extra_fields_are_refused(fields: tuple[Any, ...]) -> None:
-    with pytest.raises(BadFrame, match="6 fields of Ping"):
+    with pytest.raises(BadFrame, match="5 fields of Ping"):
         decode(wire(*fields, name="Ping"))
 
 
@@ -387,14 +388,14 @@ def test_valid_tag_with_random_fields_decodes_or_raises_protocol_error(
 @given(st.data())
 def test_a_flipped_byte_gives_a_message_or_a_protocol_error(data: st.DataObject) -> None:
     kind = data.draw(st.sampled_from(MESSAGES.kinds))
-    good = bytearray(encode(data.draw(values(kind))))
+    good = bytearray(encode(data.draw(values(kind)), revision=PROTOCOL_REVISION))
     good[data.draw(st.integers(0, len(good) - 1))] = data.draw(st.integers(0, 255))
 
     try:
         message = decode(bytes(good))
     except ProtocolError:
         return
-    assert codec.decode(encode(message)) == message
+    assert codec.decode(encode(message, revision=PROTOCOL_REVISION)) == message
 
 
 @pytest.mark.parametrize("number", [-1, NUMBER_MAX + 1])

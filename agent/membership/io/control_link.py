@@ -78,6 +78,10 @@ class ControlLink:
                 self._feed(LinkDown(reason))
             await asyncio.sleep(delay_s)
 
+    def can_send(self, kind: type[FromAgent]) -> bool:
+        """Return whether a coordinator is connected that understands messages of this kind."""
+        return self._outbox is not None and self._outbox.can_send(kind)
+
     def send(self, message: FromAgent) -> None:
         """Send `message`, or drop it if the link is down.
 
@@ -150,7 +154,10 @@ class ControlLink:
     async def _send_loop(self, outbox: Outbox[FromAgent]) -> str:
         try:
             await outbox.run()
-        except (PeerUnreachable, ProtocolError) as error:  # ProtocolError: oversized message
+        except PeerUnreachable as error:
+            return str(error)
+        except ProtocolError as error:  # too big, or too new for this coordinator
+            self._log.error("message-not-sendable", reason=str(error))
             return str(error)
         return "the send queue was closed"
 

@@ -9,7 +9,17 @@ from agent.events import Event, LinkDown, LinkUp, MessageReceived
 from agent.membership.io.control_link import ControlLink
 from agent.membership.leader_discovery import WELCOME_TIMEOUT_S
 from protocol.io.link import Link, serve_links
-from protocol.messages import Heartbeat, Hello, HelloRejected, Message, Ping, Welcome
+from protocol.messages import (
+    DiskIoReported,
+    Heartbeat,
+    Hello,
+    HelloRejected,
+    Message,
+    Ping,
+    RetireWitness,
+    Welcome,
+    WitnessRetired,
+)
 from protocol.names import (
     ClusterId,
     Endpoint,
@@ -20,6 +30,7 @@ from protocol.names import (
     Timing,
     ViewNumber,
 )
+from tests.compatibility.wire import samples
 
 WAIT_TIMEOUT_S = 20.0
 HERE, THERE = "127.88.6.1", "127.88.6.250"
@@ -217,3 +228,44 @@ async def test_unclustered_node_has_no_welcome_timeout() -> None:
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(agent.received.get(), 2 * WELCOME_TIMEOUT_S)
             assert coordinator.links.empty()
+
+
+async def test_stated_revision_holds_only_for_its_link():
+    async with both() as (agent, coordinator):
+        link = await coordinator.link()
+        await agent.next()
+        link.peer_revision = 4
+        await link.send(Welcome(ClusterId("c"), Term(1), Incarnation("a"), Timing(), revision=4))
+        await agent.next()
+        assert agent.link.can_send(DiskIoReported)
+
+        await link.close()
+        await agent.next()
+
+        assert await agent.next() == LinkUp()
+        assert not agent.link.can_send(DiskIoReported)
+
+
+async def test_coordinator_of_0_5_0_gets_the_answer_to_its_newer_order():
+    async with both() as (agent, coordinator):
+        link = await coordinator.link()
+        await agent.next()
+        await next_message(link)
+        link.peer_revision = 4
+        await link.send(samples(RetireWitness)[0])
+        await agent.next()
+
+        agent.link.send(samples(WitnessRetired)[0])
+
+        assert isinstance(await next_message(link), WitnessRetired)
+        assert not agent.link.can_send(DiskIoReported)
+
+
+async def test_message_that_the_coordinator_lacks_ends_the_link_with_the_reason():
+    async with both() as (agent, coordinator):
+        await coordinator.link()
+        await agent.next()
+
+        agent.link.send(samples(WitnessRetired)[0])
+
+        assert "WitnessRetired" in (await agent.next()).reason
