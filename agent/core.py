@@ -658,8 +658,10 @@ class AgentCore:
         match report:
             case Started(vm, epoch):
                 return VmStarted(cluster, term, incarnation, vm, epoch)
-            case Stopped(vm, epoch, reason, saved):
-                return VmStopped(cluster, term, incarnation, vm, epoch, reason, saved)
+            case Stopped(vm, epoch, reason, saved, has_run):
+                return VmStopped(
+                    cluster, term, incarnation, vm, epoch, reason, saved=saved, has_run=has_run
+                )
 
     def _attempt_context(self, vm: VmName) -> NodeContext:
         """Return the node state that the migration state machines need."""

@@ -24,7 +24,6 @@ from agent.storage.reports import Report
 from agent.vm import storage_move
 from agent.vm.holds import with_hold, without_hold
 from agent.vm.save_events import RemoveState, SavePhase
-from protocol.failure_causes import FAILED_EARLIER
 from protocol.messages import CachedImage, VmReport
 from protocol.messages.power import GuestReport
 from protocol.names import POWERED_OFF, Epoch, Hold, VmName, VmSpec
@@ -127,6 +126,8 @@ class Stopped:
     epoch: Epoch
     reason: str = ""
     saved: bool = False
+    has_run: bool = False
+    """See `VmStopped`."""
 
 
 VmStateChange = Started | Stopped
@@ -200,9 +201,10 @@ class VmRegistry:
             return []
         if isinstance(deferred, Stopped) and deferred.epoch == epoch:
             return []  # the guest may still be running; the stop is reported once it is gone
-        reason = f"{vm} already ran on this node at epoch {epoch} and has stopped."
         if (end := self._guest_ends.get(vm)) is not None and end.epoch == epoch:
-            reason = FAILED_EARLIER + end.reason
+            reason = f"its guest had stopped earlier: {end.reason}"
+            return [self._stop_report(vm, epoch, reason, has_run=True)]
+        reason = f"{vm} already ran on this node at epoch {epoch} and has stopped."
         return [self._stop_report(vm, epoch, reason)]
 
     def resume_kept(self, vm: VmName, epoch: Epoch, kept_epoch: Epoch) -> Outcome:
@@ -236,12 +238,14 @@ class VmRegistry:
             return reports.restored(record.vm, record.epoch)
         return Started(record.vm, record.epoch)
 
-    def _stop_report(self, vm: VmName, epoch: Epoch, reason: str) -> Stopped:
+    def _stop_report(
+        self, vm: VmName, epoch: Epoch, reason: str, *, has_run: bool = False
+    ) -> Stopped:
         """Build the stop report. A saved VM is never reported as failed, even on a repeat."""
         if self._guest_ends.get(vm) == Stopped(vm, epoch, POWERED_OFF):
             return Stopped(vm, epoch, POWERED_OFF)
         is_saved = self._saved_epochs.get(vm) == epoch
-        return Stopped(vm, epoch, "" if is_saved else reason, is_saved)
+        return Stopped(vm, epoch, "" if is_saved else reason, is_saved, has_run)
 
     def stop(self, vm: VmName, epoch: Epoch, reason: str = "") -> Outcome:
         """Stop the VM if it is here at `epoch` or older, and report the stop in any case.

@@ -25,7 +25,6 @@ from coordinator.vms.power import PowerReconciler
 from coordinator.vms.saving import ConsumeSavedState, RecordSaveFailure
 from coordinator.vms.stops import Deadlocked, RecordStopped, Retry
 from coordinator.vms.worklist import Worklist
-from protocol.failure_causes import has_failed_earlier
 from protocol.messages import (
     DropState,
     FailVm,
@@ -369,9 +368,7 @@ class VmReconciler(Component):
     def on_stopped(self, agent: Agent, message: VmStopped) -> None:
         row = self._context.state.cache.vms.get(message.vm)
         # A leader that missed the first report of a failure takes the VM to be starting.
-        had_guest = has_failed_earlier(message.reason) or (
-            row is not None and has_run(self._context.state, row)
-        )
+        had_guest = message.has_run or (row is not None and has_run(self._context.state, row))
         agent.on_vm_stopped(message.vm, message.epoch)
         part, reason = MACHINE, message.reason
         failure = self._monitor.stop_cause(message.vm, agent.incarnation, message.epoch)

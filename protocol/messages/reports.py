@@ -250,6 +250,8 @@ class VmStopped(Header):
     epoch: Epoch
     reason: str = ""
     saved: bool = False
+    has_run: bool = field(default=False, metadata=added_in(4, advisory=True))
+    """In the answer to a start: the guest has already run and ended at this epoch."""
 
 
 @dataclass(frozen=True, slots=True)
