@@ -31,7 +31,7 @@ def samples(hint):
         return samples(hint.__supertype__)
     if dataclasses.is_dataclass(hint):
         hints = typing.get_type_hints(hint)
-        names = [field.name for field in dataclasses.fields(hint)]
+        names = [field.name for field in dataclasses.fields(hint) if field.init]
         rows = _combined([samples(hints[name]) for name in names])
         return [hint(**dict(zip(names, row, strict=True))) for row in rows]
     if isinstance(hint, enum.EnumType):
