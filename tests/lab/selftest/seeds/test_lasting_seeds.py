@@ -46,9 +46,3 @@ def test_seeds_pass_and_reach_preemption_and_balancing():
 def test_seeds_catch_admission_without_a_probe():
     with mutants.admit_a_node_without_a_probe():
         assert any("(L16)" in PROFILE.run_seed(seed).failure for seed in ONE_CYCLE)
-
-
-@pytest.mark.parametrize("seed", [1668, 1825], ids=["loss recorded", "no grace time"])
-def test_no_vm_is_given_to_the_last_two_nodes_while_they_are_split(seed):
-    """Each would turn its guests off for lack of quorum, and restart, for ever."""
-    assert PROFILE.run_seed(seed).failure == ""

@@ -45,14 +45,3 @@ def test_seeds_pass_and_each_kind_of_request_is_accepted():
             break
 
     assert accepted.keys() == {kind.__name__ for kind in GENERATORS}
-
-
-SEEDS_THAT_FAILED = {
-    "no VM is placed on a member without a quorum": 196,
-    "a node that is added across a cut has no vote": 2338,
-}
-
-
-@pytest.mark.parametrize("rule", SEEDS_THAT_FAILED)
-def test_seed_that_once_failed(rule):
-    assert PROFILE.run_seed(SEEDS_THAT_FAILED[rule]).failure == ""

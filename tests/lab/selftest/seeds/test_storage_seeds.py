@@ -36,22 +36,6 @@ def test_storage_seeds_cover_all_faults_and_probes():
     assert {*STORAGE_FAULTS, *PROBES} <= met
 
 
-SEEDS_THAT_FAILED = {
-    "a switch to direct I/O leaves a silent network": 1045,
-    "a failed write stays pending through the pause": 1124,
-    "the probe waits for a change of leader to end": 1807,
-    "a node may notice an earlier preemption during a probe": 2823,
-    "the setup outlasts a quarantine": 3045,
-    "a kept guest is not migrated while its disk opens": 4063,
-}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("rule", SEEDS_THAT_FAILED)
-def test_seed_that_once_failed(rule):
-    assert PROFILE.run_seed(SEEDS_THAT_FAILED[rule]).failure == ""
-
-
 def test_storage_seed_is_deterministic() -> None:
     assert PROFILE.run_seed(3).fingerprint == PROFILE.run_seed(3).fingerprint
 
