@@ -7,9 +7,10 @@ from typing import Protocol
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client_events import Address, ClientEvent, Placement
-from agent.storage.csv.failback import PROBE_INTERVAL_S, Failback
+from agent.storage.csv.failback import PROBE_INTERVAL_S
 from agent.storage.csv.io.framing import Buffers, FrameProtocol
 from agent.storage.csv.io.ownership import OwnerDriver
+from agent.storage.csv.network_choice import ATTACH_TIMEOUT_S, RETRY_INTERVAL_S, NetworkChoice
 from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SILENCE_TIMEOUT_S, SilenceDetector
 from agent.storage.io.disk_loop import run_to_completion
 from protocol import messages
@@ -19,11 +20,6 @@ from protocol.disks import DiskId
 from protocol.errors import BadFrame, PeerUnreachable, ProtocolError
 from protocol.messages import VolumeAnswer, VolumeMessage, VolumeRequest
 from protocol.names import ClusterId, Incarnation
-
-CONNECT_TIMEOUT_S = 1.0
-RETRY_INTERVAL_S = 0.2
-RETRY_FIRST_S = 0.01
-"""A new owner refuses connections while it mounts, which often takes little longer than this."""
 
 NO_DISK = DiskId("")
 """A probe attaches to this. The refusal shows that the network works, and ends no connection."""
@@ -68,12 +64,7 @@ class _Connection:
 
 
 class RemoteLink:
-    """A link to an owner on another node.
-
-    When a connection fails or goes silent, the next network is tried at once. The owner is
-    reported lost only after all networks have failed. The link returns to a better network once
-    that works again.
-    """
+    """A link to an owner on another node. `NetworkChoice` decides on failover and failback."""
 
     def __init__(
         self,
@@ -90,49 +81,46 @@ class RemoteLink:
         self._feed = feed
         self._connection: _Connection | None = None
         self._up = asyncio.Event()
-        self._is_connected = False
         self._reason = "this node shares no network with the owner"
-        self._should_back_off = False
-        self._failback = Failback()
+        self._choice = NetworkChoice(len(placement.addresses))
         self.address: Address | None = None
         """The addresses of the current connection."""
 
     async def run(self) -> None:
-        first = 0
-        retry_s = RETRY_FIRST_S
         try:
             while True:
-                connected = await self._connect(first)
-                if connected is None:
-                    self._report_lost(self._reason)
-                    await asyncio.sleep(retry_s)
-                    retry_s = min(retry_s + RETRY_FIRST_S, RETRY_INTERVAL_S)
-                    continue
-                first = await self._run_connection(*connected)
-                if self._should_back_off:
-                    self._should_back_off = False
-                    await asyncio.sleep(RETRY_INTERVAL_S)
+                try:
+                    connection = await self._connect()
+                except PeerUnreachable as error:
+                    is_refusal = isinstance(error, _AttachRefused)
+                    backoff_s = self._choice.on_attach_failed(is_refusal=is_refusal)
+                    if backoff_s is not None:
+                        self._report_lost(self._reason)
+                else:
+                    backoff_s = await self._run_connection(connection)
+                if backoff_s:
+                    await asyncio.sleep(backoff_s)
         finally:
             self._up.set()  # waiting requests fail at once, and their callers use the next link
             if self._connection is not None:
                 self._connection.protocol.abort("the link is no longer needed")
 
-    async def _connect(self, first: int) -> tuple[int, _Connection] | None:
-        addresses = self._placement.addresses
-        for step in range(len(addresses)):
-            number = (first + step) % len(addresses)
-            _, host, port = addresses[number]
-            try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
-                    connection = await self._attach(addresses[number], self._hello, timeout)
-            except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
-                self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
-                if isinstance(error, _AttachRefused):
-                    return None  # this network works, and the owner would say the same on the next
-                continue
-            self.address = addresses[number]
-            return number, connection
-        return None
+    async def _connect(self) -> _Connection:
+        """Attach on the chosen network. Raises `PeerUnreachable`."""
+        if not self._placement.addresses:
+            raise PeerUnreachable(self._reason)
+        address = self._placement.addresses[self._choice.network]
+        _, host, port = address
+        try:
+            async with asyncio.timeout(ATTACH_TIMEOUT_S) as timeout:
+                connection = await self._attach(address, self._hello, timeout)
+        except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
+            self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
+            if isinstance(error, _AttachRefused):
+                raise
+            raise PeerUnreachable(self._reason) from error
+        self.address = address
+        return connection
 
     async def _attach(
         self, address: Address, hello: messages.Attach, timeout: asyncio.Timeout
@@ -145,7 +133,7 @@ class RemoteLink:
 
         def restart_timeout() -> None:
             if not timeout.expired():
-                timeout.reschedule(loop.time() + CONNECT_TIMEOUT_S)
+                timeout.reschedule(loop.time() + ATTACH_TIMEOUT_S)
 
         def on_message(message: VolumeMessage, payload: memoryview | None) -> None:
             match message:
@@ -214,15 +202,14 @@ class RemoteLink:
             raise
         return _Connection(frames, lost, pending)
 
-    async def _run_connection(self, network: int, connection: _Connection) -> int:
-        """Use the connection until it ends, and return the network to try first after it."""
+    async def _run_connection(self, connection: _Connection) -> float:
+        """Use the connection until it ends, and return the delay before the next one."""
         self._connection = connection
         self._up.set()
-        if not self._is_connected:
-            self._is_connected = True
+        if self._choice.on_attached():
             self._feed(client_events.OwnerConnected(self._placement.epoch))
         loop = asyncio.get_running_loop()
-        leaving = loop.create_task(self._leave_fallback(network, connection))
+        leaving = loop.create_task(self._leave_fallback(self._choice.network, connection))
         try:
             await _watch_for_silence(connection)
         finally:
@@ -230,13 +217,8 @@ class RemoteLink:
         self._reason = connection.lost.result()
         self._connection = None
         self._up.clear()
-        if leaving.done() and (better := leaving.result()) is not None:
-            self._failback.on_returned(loop.time())
-            return better
-        if self._should_back_off:
-            return network  # the owner has denied a request; the network has not failed
-        self._failback.on_failed(loop.time())
-        return network + 1
+        better = leaving.result() if leaving.done() else None
+        return self._choice.on_closed(loop.time(), better)
 
     async def _leave_fallback(self, network: int, connection: _Connection) -> int | None:
         """End the connection, with no request on it, once a better network works. Return that."""
@@ -245,8 +227,8 @@ class RemoteLink:
         while True:
             await asyncio.sleep(PROBE_INTERVAL_S)
             answers = await asyncio.gather(*map(self._probe, self._placement.addresses[:network]))
-            better = answers.index(True) if any(answers) else None
-            if self._failback.on_probe(better):
+            better = self._choice.on_probes(answers)
+            if better is not None:
                 self._up.clear()
                 if await _drain(connection):
                     connection.protocol.abort("a better network works again")
@@ -255,14 +237,13 @@ class RemoteLink:
 
     async def _probe(self, address: Address) -> bool:
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
+            async with asyncio.timeout(ATTACH_TIMEOUT_S) as timeout:
                 await self._attach(address, replace(self._hello, disk=NO_DISK), timeout)
         except (OSError, PeerUnreachable, ProtocolError) as error:
             return isinstance(error, _AttachRefused)
         raise AssertionError("an owner accepted a connection for no disk")
 
     def _report_lost(self, reason: str) -> None:
-        self._is_connected = False
         self._feed(
             client_events.OwnerLost(
                 self._placement.epoch, f"The volume's owner is unreachable: {reason}"
@@ -273,9 +254,9 @@ class RemoteLink:
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
     ) -> VolumeAnswer:
         if not self._up.is_set():
-            if not self._is_connected:
+            if not self._choice.has_owner:
                 raise PeerUnreachable(self._reason)
-            async with asyncio.timeout(len(self._placement.addresses) * CONNECT_TIMEOUT_S + 1):
+            async with asyncio.timeout(len(self._placement.addresses) * ATTACH_TIMEOUT_S + 1):
                 await self._up.wait()
         connection = self._connection
         if connection is None:
@@ -283,8 +264,7 @@ class RemoteLink:
         return await run_to_completion(_round_trip(connection, request, data, target))
 
     def reconnect(self, reason: str) -> None:
-        self._is_connected = False
-        self._should_back_off = True
+        self._choice.on_denied()
         self._feed(client_events.OwnerLost(self._placement.epoch, reason))
         if self._connection is not None:
             self._connection.protocol.abort(reason)
