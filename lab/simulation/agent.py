@@ -11,6 +11,7 @@ from agent.vm.export_events import RunSteps, StepsRan
 from agent.vm.spec_events import ApplySpec, SpecApplied
 from agent.witness.db_copy_record import DatabaseCopy
 from lab.simulation import saved
+from lab.simulation.control_link import SimControlLink
 from lab.simulation.guest import LeasePage, SimWorker
 from lab.simulation.migration import (
     SourceStreams,
@@ -19,7 +20,6 @@ from lab.simulation.migration import (
     digest,
     reconnect_handlers,
 )
-from lab.simulation.net import Link, LinkEnd
 from lab.simulation.postcopy import SimPostcopy
 from lab.simulation.sampling import query_handlers
 from lab.simulation.storage.disks import SimDisks
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
 
 SOCKET_BUFFER_DATAGRAMS = 100
 """Datagrams that are buffered for a frozen agent; further ones are dropped."""
-
-RECONNECT_DELAY_S = 0.4
 
 
 @dataclass(slots=True)
@@ -61,14 +59,13 @@ class SimAgent:
         self.streams: dict[AttemptId, Streams] = {}
         self.postcopy = SimPostcopy(self)
         self.core = AgentCore(machine.config, machine.disk, incarnation, machine.clock.now)
-        self._link: tuple[Link, LinkEnd] | None = None
-        self._connect_count = machine.start_count
+        self.control = SimControlLink(self)
         self._backlog = Backlog([])
         self._wakes_at = float("inf")
         self._handlers: dict[type[Any], Callable[[Any], None]] = {
             actions.Persist: self._persist,
             actions.SendToCoordinator: self._send_to_coordinator,
-            actions.CloseLink: self._close_link,
+            actions.CloseLink: lambda action: self.control.close(action.reason),
             actions.SendHeartbeat: self._send_heartbeat,
             actions.SetLease: self._set_lease,
             actions.ReadWitness: self._read_witness,
@@ -109,7 +106,7 @@ class SimAgent:
     # ---- process lifecycle
 
     def start(self) -> None:
-        self.call_later(0.01, self._connect_to_coordinator)
+        self.call_later(0.01, self.control.connect)
         if self.disks is not None:
             self.disks.start()
         self.sense_carrier()
@@ -127,8 +124,7 @@ class SimAgent:
 
     def terminate(self) -> None:
         self.alive = False
-        if self._link is not None:
-            self._link[0].close(self._link[1], "the agent exited")
+        self.control.close("the agent exited")
         self.postcopy.terminate()
         for streams in list(self.streams.values()):
             streams.close("the peer exited")
@@ -209,70 +205,15 @@ class SimAgent:
 
     # ---- the control link
 
-    def _connect_to_coordinator(self) -> None:
-        if self._link is None:
-            self._connect_count += 1
-            self.cluster.connect_agent(self, self._connect_count)
-
-    def on_link_up(self, link: Link, end: LinkEnd) -> None:
-        self._link = (link, end)
-        self.feed(events.LinkUp())
-
-    def schedule_reconnect(self) -> None:
-        self.call_later(RECONNECT_DELAY_S, self._connect_to_coordinator)
-
-    def leave_if_silent(self, link: Link, coordinator: Any) -> None:
-        """Leave a coordinator that was frozen when it was reached and still is, as the real link's
-        Welcome timeout does.
-        """
-        if self._link is not None and self._link[0] is link and coordinator.frozen:
-            self._close_link(actions.CloseLink("no Welcome from the coordinator"))
-
-    def on_link_down(self, link: Link, reason: str) -> None:
-        if self._link is not None and self._link[0] is link:
-            self._link = None
-            self.feed(events.LinkDown(reason))
-            self.schedule_reconnect()
-
-    def on_message(self, message: Any) -> None:
-        self.feed(events.MessageReceived(message))
-
-    def new_control_end(self) -> LinkEnd:
-        """Create this agent's end of a new control link; its callbacks run in this process."""
-        holder: list[Link] = []
-        end = LinkEnd(
-            self.node,
-            lambda message: self.call_soon(self._on_link_message, holder, message),
-            lambda reason: self.call_soon(self._on_link_closed, holder, reason),
-        )
-        end.link_ref = holder
-        return end
-
-    def _on_link_message(self, holder: list[Link], message: Any) -> None:
-        if self._link is not None and holder and self._link[0] is holder[0]:
-            self.on_message(message)
-
-    def _on_link_closed(self, holder: list[Link], reason: str) -> None:
-        if holder:
-            self.on_link_down(holder[0], reason)
-
     def _send_to_coordinator(self, action: actions.SendToCoordinator) -> None:
         message = action.message
         self.cluster.on_agent_message(self, message)
-        if self._link is not None and self.alive:
-            self._link[0].send(self._link[1], self.cluster.round_trip(message))
+        if self.alive:
+            self.control.send(message)
         if isinstance(message, Progress):
             self.cluster.mark_step(message.step, message.attempt)
         elif isinstance(message, CommitRequest):
             self.cluster.mark_step(Step.COMMIT, message.attempt)
-
-    def _close_link(self, action: actions.CloseLink) -> None:
-        if self._link is not None:
-            link, end = self._link
-            link.close(end, action.reason)
-            # Messages sent from here on are dropped. The core gets LinkDown after the current
-            # event.
-            self.cluster.world.after(0.0, self.call_soon, self.on_link_down, link, action.reason)
 
     # ---- membership and witness
 

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from random import Random
 
 from agent.config import AgentConfig
-from agent.membership.leader_discovery import WELCOME_TIMEOUT_MAX_S
 from coordinator import config as coordinator_config
 from coordinator.core import CoordinatorCore
 from coordinator.membership.forming import FormCluster
@@ -20,7 +19,7 @@ from lab.simulation.guest import SimWorker
 from lab.simulation.invariants.checker import CheckedStore, Checker
 from lab.simulation.invariants.storage import StorageChecks
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.net import Link, LinkEnd, Network, NetworkNoise
+from lab.simulation.net import Network, NetworkNoise
 from lab.simulation.node import SimMachine
 from lab.simulation.saved import SavedFiles
 from lab.simulation.storage.disk_history import DiskHistory
@@ -50,7 +49,6 @@ from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 from protocol.revisions import PROTOCOL_REVISION
 from protocol.windows.personalities import Personality
 
-CONNECT_TIMEOUT_S = 2.0
 MEMORY_BYTES = 4096 * PAGE_BYTES
 LUN_BLOCKS = 1 << 20
 MAX_CLOCK_DRIFT = 0.004
@@ -365,41 +363,6 @@ class SimCluster:
                 "I31", f"a message changed in the codec: sent {message}, received {received}"
             )
         return received
-
-    def connect_agent(self, agent: SimAgent, nth: int) -> None:
-        """Make the agent's `nth` connection attempt.
-
-        Attempts cycle through the coordinators, then the networks.
-        """
-        names = sorted(self.coordinators)
-        coordinator = self.coordinators[names[nth % len(names)]]
-        own = self.networks_of(agent.node)
-        shared = [network for network in self.networks_of(coordinator.host) if network in own]
-        network = shared[nth // len(names) % len(shared)]
-        paths = ((network, agent.node, coordinator.host), (network, coordinator.host, agent.node))
-        if any([self.net.blocks(path) for path in paths]):
-            agent.call_later(CONNECT_TIMEOUT_S, agent.schedule_reconnect)
-        else:
-            self.world.after(0.002, self._on_connected, agent, coordinator, network)
-
-    def _on_connected(
-        self, agent: SimAgent, coordinator: SimCoordinator, network: NetworkName
-    ) -> None:
-        process = coordinator.process
-        if not agent.alive:
-            return
-        if process is None:
-            agent.call_soon(agent.schedule_reconnect)
-            return
-        agent_end = agent.new_control_end()
-        coordinator_end = LinkEnd(coordinator.host, _ignore, _ignore)
-        link = Link(self.net, network, agent_end, coordinator_end)
-        agent_end.link_ref.append(link)
-        coordinator_end.link_ref.append(link)
-        process.accept(coordinator_end)
-        agent.call_soon(agent.on_link_up, link, agent_end)
-        if process.frozen:
-            agent.call_later(WELCOME_TIMEOUT_MAX_S, agent.leave_if_silent, link, process)
 
     def current_pages_per_s(self) -> float:
         """Return the current throughput in pages per second, and count the send if bandwidth is

@@ -92,6 +92,10 @@ class Network:
             return True
         return False
 
+    def blocks_connection(self, network: str, host: str, peer: str) -> bool:
+        """Return whether either direction is cut, and count each one that is."""
+        return any([self.blocks((network, host, peer)), self.blocks((network, peer, host))])
+
     def stall(self, link: "Link") -> None:
         self._stalled[link] = None
 

@@ -81,6 +81,8 @@ def _sleep(cluster: SimCluster, seconds: float) -> None:
     leader.freeze()
     for machine in machines:
         machine.freeze(with_workers=False)
+        if machine.agent is not None:
+            machine.agent.control.excuse_silence(seconds + cluster.config.timing.delay_s)
     cluster.run(seconds)
     for machine in machines:
         machine.thaw()
