@@ -125,6 +125,8 @@ class SimAgent:
     def terminate(self) -> None:
         self.alive = False
         self.control.close("the agent exited")
+        if self.disks is not None:
+            self.disks.terminate()
         self.postcopy.terminate()
         for streams in list(self.streams.values()):
             streams.close("the peer exited")

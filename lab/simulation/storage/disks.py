@@ -36,6 +36,7 @@ class SimDisks:
         self.paths = {disk: DiskPath(self, disk) for disk in san.lun_of}
         self.owners: dict[DiskId, SimVolumeOwner] = {}
         self.clients: dict[DiskId, SimVolumeClient] = {}
+        self._client_ends: list[LinkEnd] = []
         self._last_scan: events.DisksSeen | None = None
         self.initiator.watch(
             self._on_paths_changed, lambda disk, *loss: self.paths[disk].on_conflict(*loss)
@@ -44,6 +45,10 @@ class SimDisks:
     def start(self) -> None:
         self.initiator.connect()
         self._report()
+
+    def terminate(self) -> None:
+        for end in self._client_ends:
+            end.link_ref[0].close(end, "The owner exited.")
 
     def handlers(self) -> dict[type[Any], Callable[[Any], None]]:
         return {
@@ -64,34 +69,32 @@ class SimDisks:
         """Post an event to the agent. It is never delivered synchronously."""
         self.agent.call_later(0.0002, self.agent.feed, event)
 
-    def accept_client(
-        self, disk: DiskId, epoch: Epoch, client: "SimAgent", served: list[LinkEnd]
-    ) -> Callable[[Any], None]:
-        """Return the message handler for a client's new connection.
+    def accept_client(self, disk: DiskId, epoch: Epoch, client: Incarnation) -> LinkEnd:
+        """Return this node's end of a client's new connection.
 
         The owner is looked up as each message arrives.
         """
 
-        def send(message: Any) -> None:
-            if self.agent.alive and served[0].is_open:
-                served[0].link_ref[0].send(served[0], message)
+        def on_message(number: int, message: Any) -> None:
+            def reply(answer: Any) -> None:
+                end.link_ref[0].send(end, (number, answer))
 
-        def on_message(message: Any) -> None:
             owner = self.owners.get(disk)
-            if message != ("attach",):
-                if owner is not None:
-                    owner.on_message(client.incarnation, send, message)
-                return
             if owner is None or owner.epoch != epoch:
-                error = "That node does not own the disk."
+                reply(("denied", "That node does not own the disk."))
+            elif message == ("attach",):
+                owner.admit_client(client, end, reply)
             else:
-                error = owner.admit_client(client.incarnation, served[0], send)
-            if error:
-                served[0].link_ref[0].close(served[0], error)
-            else:
-                send(("attached",))
+                owner.on_message(client, end, reply, message)
 
-        return lambda message: self.agent.call_soon(on_message, message)
+        end = LinkEnd(
+            self.agent.node,
+            lambda numbered: self.agent.call_soon(on_message, *numbered),
+            lambda _: None,
+        )
+        self._client_ends = [other for other in self._client_ends if other.is_open]
+        self._client_ends.append(end)
+        return end
 
     def find_client(self, volume: str) -> SimVolumeClient | None:
         return next((client for client in self.clients.values() if client.volume == volume), None)

@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Any
 from agent.storage import events
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
-from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SilenceDetector
 from agent.storage.errors import Conflict, DiskError, PathLost
-from lab.simulation.net import Link, LinkEnd
+from lab.simulation.storage.owner_link import SimOwnerLink
 from lab.simulation.storage.san import BLOCK_BYTES
 from protocol.disks import VolumeAccess, VolumeStatus
 from protocol.names import Epoch, Member, NetworkName, VmName, VolumeName
@@ -20,8 +19,6 @@ if TYPE_CHECKING:
     from lab.simulation.storage.disk_paths import DiskPath
     from lab.simulation.storage.disks import SimDisks
 
-RETRY_INTERVAL_S = 0.5
-ATTACH_TIMEOUT_S = 3.0
 RESUBMIT_DELAY_S = 0.05
 
 
@@ -65,16 +62,7 @@ class SimVolumeClient:
         self._networks: tuple[NetworkName, ...] = ()
         self._handles = itertools.count(1)
         self._numbers = itertools.count(1)
-        self._connection_id = 0
-        self._end: LinkEnd | None = None
-        self._is_attached = False
-        self._nth = 0
-        """The connection attempt, and so the network, of the current connection."""
-
-        self._unanswered = 0
-        """How many requests of any kind await the owner's reply on the current connection."""
-
-        self._watched_id = 0
+        self._link: SimOwnerLink | None = None
         self._waiting: list[GuestIo] = []
         self._redirected: dict[int, tuple[int, GuestIo]] = {}
         self._in_flight: collections.Counter[int] = collections.Counter()
@@ -83,7 +71,8 @@ class SimVolumeClient:
     @property
     def network(self) -> NetworkName:
         """The network of the current connection to the owner."""
-        return self._networks[self._nth % len(self._networks)]
+        assert self._link is not None, "the volume has no owner"
+        return self._link.network
 
     # ---- state machine
 
@@ -114,8 +103,9 @@ class SimVolumeClient:
         match action:
             case client_events.Connect():
                 self._disconnect()
-                self._connection_id += 1
-                self._connect(self._connection_id, 0)
+                assert self._owner is not None, "the placement names an owner"
+                self._link = SimOwnerLink(self, self._owner, self._networks)
+                self._link.connect()
             case client_events.Disconnect():
                 self._disconnect()
             case client_events.Drain(route_generation):
@@ -148,12 +138,12 @@ class SimVolumeClient:
     # ---- connection to the owner
 
     def _disconnect(self) -> None:
-        self._connection_id += 1
-        self._is_attached = False
-        self._unanswered = 0
-        if self._end is not None:
-            end, self._end = self._end, None
-            end.link_ref[0].close(end, "the client disconnected")
+        if self._link is not None:
+            self._link.close()
+            self._link = None
+        self._requeue_redirected()
+
+    def _requeue_redirected(self) -> None:
         lost, self._redirected = self._redirected, {}
         for route_generation, io in lost.values():
             self._on_io_ended(route_generation)
@@ -167,113 +157,23 @@ class SimVolumeClient:
             self.submit(io)
 
     def _send(self, message: Any) -> None:
-        if self._end is not None and self._is_attached:
-            self._end.link_ref[0].send(self._end, message)
-            self._unanswered += 1
-            self._watch_for_silence()
+        if self._link is not None:
+            self._link.send(message)
 
-    def _connect(self, connection_id: int, nth: int) -> None:
-        if connection_id != self._connection_id or self._owner is None:
-            return
-        network = self._networks[nth % len(self._networks)]
-        local, remote = self.agent.node, self._owner.node
-        cluster = self.agent.cluster
-        if any(
-            [cluster.net.blocks(w) for w in ((network, local, remote), (network, remote, local))]
-        ):
-            self.agent.call_later(
-                RETRY_INTERVAL_S,
-                self._on_connection_failed,
-                connection_id,
-                nth,
-                "The owner is unreachable.",
-            )
-            return
-        owner = cluster.machines[remote].agent
-        if owner is None or owner.incarnation != self._owner.incarnation or owner.disks is None:
-            self.agent.call_later(
-                RETRY_INTERVAL_S,
-                self._on_connection_failed,
-                connection_id,
-                nth,
-                "The owner is not running.",
-            )
-            return
-        client_end = LinkEnd(
-            local,
-            self._bind(self._on_message, connection_id),
-            self._bind(self._on_closed, connection_id),
-        )
-        served: list[LinkEnd] = []
-        on_message = owner.disks.accept_client(
-            self.path.disk, self.machine.epoch, self.agent, served
-        )
-        owner_end = LinkEnd(remote, on_message, _ignore)
-        served.append(owner_end)
-        link = Link(cluster.net, network, client_end, owner_end)
-        client_end.link_ref.append(link)
-        owner_end.link_ref.append(link)
-        self._end, self._nth = client_end, nth
-        link.send(client_end, ("attach",))
-        self.agent.call_later(ATTACH_TIMEOUT_S, self._on_attach_timeout, connection_id, nth)
+    def on_owner_connected(self) -> None:
+        self._feed(client_events.OwnerConnected(self.machine.epoch))
 
-    def _bind(self, call: Callable[[int, Any], None], connection_id: int) -> Callable[[Any], None]:
-        return lambda payload: self.agent.call_soon(call, connection_id, payload)
-
-    def _on_attach_timeout(self, connection_id: int, nth: int) -> None:
-        if connection_id == self._connection_id and not self._is_attached and self._end is not None:
-            self._on_connection_failed(connection_id, nth, "The owner did not respond.")
-
-    def _watch_for_silence(self) -> None:
-        if self._watched_id != self._connection_id:
-            self._watched_id = self._connection_id
-            self.agent.call_later(
-                PROGRESS_INTERVAL_S, self._check_silence, self._connection_id, SilenceDetector()
-            )
-
-    def _check_silence(self, connection_id: int, detector: SilenceDetector) -> None:
-        """Progress reports are not sent, but count as received unless the network is cut."""
-        if connection_id != self._connection_id or self._owner is None:
-            return
-        network = self.network
-        ends, net = (self.agent.node, self._owner.node), self.agent.cluster.net
-        is_cut = net.is_cut((network, ends[0], ends[1])) or net.is_cut((network, ends[1], ends[0]))
-        if not self._unanswered:
-            self._watched_id = 0
-        elif detector.is_dead_after(was_waiting=True, has_received=not is_cut):
-            self._on_connection_failed(connection_id, self._nth, "The owner sent nothing.")
-        else:
-            self.agent.call_later(PROGRESS_INTERVAL_S, self._check_silence, connection_id, detector)
-
-    def _on_connection_failed(self, connection_id: int, nth: int, reason: str) -> None:
-        if connection_id != self._connection_id:
-            return
-        self._disconnect()
+    def on_owner_lost(self, reason: str) -> None:
+        self._requeue_redirected()
         self._feed(client_events.OwnerLost(self.machine.epoch, reason))
-        next_id = self._connection_id
-        self.agent.call_later(RETRY_INTERVAL_S, self._connect, next_id, nth + 1)
 
-    def _on_closed(self, connection_id: int, reason: str) -> None:
-        if connection_id == self._connection_id:
-            self._end = None
-            self._on_connection_failed(connection_id, 0, reason)
-
-    def _on_message(self, connection_id: int, message: Any) -> None:
-        if connection_id != self._connection_id:
-            return
-        if self._is_attached:
-            self._unanswered -= 1
+    def on_reply(self, message: Any) -> None:
         epoch = self.machine.epoch
         match message:
-            case ("attached",):
-                self._is_attached = True
-                self._feed(client_events.OwnerConnected(epoch))
             case ("agreed", "redirect", route_generation):
                 self._feed(client_events.RedirectAgreed(route_generation))
             case ("agreed", "direct", route_generation):
                 self._feed(client_events.DirectAgreed(route_generation))
-            case ("disagreed", _, _, reason):
-                self._on_connection_failed(connection_id, 0, reason)
             case ("found", handle, extents):
                 size = sum(extent.blocks for extent in extents) * BLOCK_BYTES
                 self._feed(client_events.FileResolved(handle, epoch, handle, size, extents))
@@ -380,7 +280,3 @@ class SimVolumeClient:
         ):
             self._draining = None
             self._feed(client_events.Drained(route_generation))
-
-
-def _ignore(_: str) -> None:
-    pass

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from agent.storage import events
 from agent.storage.csv import owner_events
 from agent.storage.csv.owner import OwnerPhase, VolumeOwner
+from agent.storage.csv.silence import PROGRESS_INTERVAL_S
 from agent.storage.errors import DiskError, PathLost
 from lab.simulation.net import LinkEnd
 from lab.simulation.storage.san import BLOCK_BYTES
@@ -36,8 +37,7 @@ class SimVolumeOwner:
         self.in_flight: collections.Counter[Incarnation] = collections.Counter()
         """Redirected I/Os in flight to the disk, by client."""
 
-        self._links: dict[Incarnation, Callable[[Any], None]] = {}
-        self._closers: dict[Incarnation, Callable[[str], None]] = {}
+        self._ends: dict[Incarnation, LinkEnd] = {}
         self._pending_requests: dict[int, tuple[str, int, Callable[[Any], None]]] = {}
         self._tokens = 0
         self._saving = False
@@ -103,9 +103,7 @@ class SimVolumeOwner:
             case owner_events.ReplyToClient(token, reason):
                 self._answer(token, reason)
             case owner_events.DropClient(incarnation, reason):
-                self._links.pop(incarnation, None)
-                if (close := self._closers.pop(incarnation, None)) is not None:
-                    close(reason)
+                self._drop_client(incarnation, reason)
             case owner_events.ReportAcquired(reason):
                 self._report_acquired(reason)
             case owner_events.ReportReleased(is_clean, reason):
@@ -198,22 +196,33 @@ class SimVolumeOwner:
 
     # ---- clients
 
-    def admit_client(
-        self, incarnation: Incarnation, end: LinkEnd, send: Callable[[Any], None]
-    ) -> str:
-        """Admit a client. Return the reason for rejecting it, or ""."""
+    def admit_client(self, incarnation: Incarnation, end: LinkEnd, send: Reply) -> None:
+        """Admit a client once the requests of its earlier connection can no longer write."""
         denied = self.machine.check_attach(incarnation)
         if denied is not None:
-            return denied.reason
-        self._links[incarnation] = send
-        self._closers[incarnation] = lambda reason: end.link_ref[0].close(end, reason)
-        self._feed(owner_events.ClientAttached(incarnation))
-        return ""
+            return send(("denied", denied.reason))
+        self._drop_client(incarnation, "The same node opened a new connection.")
+        self._ends[incarnation] = end
 
-    def on_message(
-        self, incarnation: Incarnation, send: Callable[[Any], None], message: Any
-    ) -> None:
-        if self._links.get(incarnation) is not send:
+        def poll(silent_s: float) -> None:
+            if not end.is_open:
+                return
+            if not self.in_flight[incarnation]:
+                self._feed(owner_events.ClientAttached(incarnation))
+                return send(("attached",))
+            if silent_s >= PROGRESS_INTERVAL_S:
+                send(("progress",))
+                silent_s = 0.0
+            self.agent.call_later(POLL_INTERVAL_S, poll, silent_s + POLL_INTERVAL_S)
+
+        poll(0.0)
+
+    def _drop_client(self, incarnation: Incarnation, reason: str) -> None:
+        if (end := self._ends.pop(incarnation, None)) is not None:
+            end.link_ref[0].close(end, reason)
+
+    def on_message(self, incarnation: Incarnation, end: LinkEnd, send: Reply, message: Any) -> None:
+        if self._ends.get(incarnation) is not end:
             return
         match message:
             case ("redirect", route_generation, generation):
@@ -237,18 +246,14 @@ class SimVolumeOwner:
 
     def _answer(self, token: int, reason: str) -> None:
         kind, route_generation, send = self._pending_requests.pop(token)
-        send(
-            ("agreed", kind, route_generation)
-            if not reason
-            else ("disagreed", kind, route_generation, reason)
-        )
+        send(("agreed", kind, route_generation) if not reason else ("denied", reason))
 
     def _open(
         self, send: Callable[[Any], None], handle: int, path: str, vm: str, vm_epoch: int
     ) -> None:
         files = self.files
         if files is None or self.machine.phase is not OwnerPhase.OWNED:
-            return
+            return send(("denied", "The volume is not mounted on this node."))
         if error := files.check_epoch(path, vm, vm_epoch):
             return send(("refused", handle, "stale-epoch", error))
         file = files.record_open(path, vm, vm_epoch)
@@ -269,7 +274,9 @@ class SimVolumeOwner:
         has_lease = agent.lease.end_s > agent.machine.clock.now
         request = WriteFile(number, 0, offset, True, length)
         denied = self.machine.check_request(incarnation, request, has_lease)
-        if denied is not None or self.files is None or path not in self.files.files:
+        if denied is not None:
+            return send(("denied", denied.reason))
+        if self.files is None or path not in self.files.files:
             return send(("undone", number))
         if self.files.check_epoch(path, vm, vm_epoch):
             return send(("done", number, None))
