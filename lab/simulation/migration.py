@@ -1,8 +1,8 @@
 """The data plane of a simulated pre-copy migration.
 
-A round clears the dirty bits, sends the pages in chunks and then reports to the core. A chunk has
-the content at the time it is copied, which can be later than the clearing. A page written in
-between is dirty again and is sent again.
+A round clears the dirty bits, sends the pages in chunks and reports to the core once the target has
+acknowledged them. A chunk has the content at the time it is copied, which can be later than the
+clearing. A page written in between is dirty again and is sent again.
 """
 
 import hashlib
@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from agent import actions, events
+from agent.migration.dialing import CONNECT_TIMEOUT_S, RETRY_INTERVAL_S, reconnect_order
 from agent.migration.reconnect_events import (
     AwaitSource,
     ConnectionBroken,
@@ -20,17 +21,14 @@ from agent.migration.reconnect_events import (
 )
 from lab.simulation.guest import SimWorker
 from lab.simulation.net import Link, LinkEnd
-from protocol.messages import MigrationMessage, RoundRecord
+from protocol.messages import MigrationMessage, RoundReceived, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, NetworkName, Verify
 
 if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
 
-CONNECT_TIMEOUT_S = 1.0
-"""Connection timeout, after which the next network is tried."""
-
-RETRY_INTERVAL_S = 0.2
-"""Delay before a reconnecting source tries all networks again."""
+HANDSHAKE_S = 0.002
+"""The time that a handshake takes in each direction."""
 
 CHUNKS_PER_ROUND = 4
 
@@ -151,6 +149,13 @@ class SourceStreams(Streams):
     _round = -1
     """Number of the latest round."""
 
+    _unacknowledged: tuple[RoundRecord, float] | None = None
+    """A round that has been sent in full, and when it began."""
+
+    @property
+    def awaits_acknowledgement(self) -> bool:
+        return self._unacknowledged is not None
+
     @property
     def progress(self) -> tuple[int, float] | None:
         """The current round and the fraction of it that was sent; None before the first round."""
@@ -170,10 +175,8 @@ class SourceStreams(Streams):
         """Retry until connected, trying the networks in order but the one that failed last."""
         self.disconnect("the source is reconnecting")
         self.reconnect_action = reconnect_action
-        networks = sorted(
-            self._order.networks, key=lambda network: network == reconnect_action.broken
-        )
-        self._try_network(replace(self._order, networks=tuple(networks)), 0, self.generation)
+        networks = reconnect_order(self._order.networks, reconnect_action.broken)
+        self._try_network(replace(self._order, networks=networks), 0, self.generation)
 
     def _try_network(self, order: actions.Connect, index: int, generation: int) -> None:
         if (
@@ -183,6 +186,8 @@ class SourceStreams(Streams):
             or generation != self.generation
         ):
             return
+        self.generation += 1  # abandons the handshake on the previous network
+        generation = self.generation
         if index == len(order.networks):
             if self.reconnect_action is None:
                 self.on_rejected("the target is unreachable on all networks", generation)
@@ -190,21 +195,16 @@ class SourceStreams(Streams):
                 self.agent.call_later(RETRY_INTERVAL_S, self._try_network, order, 0, generation)
             return
         cluster, network = self.agent.cluster, order.networks[index]
-        paths = (
-            (network, self.agent.node, order.target.node),
-            (network, order.target.node, self.agent.node),
-        )
-        if any([cluster.net.blocks(path) for path in paths]):
-            self.agent.call_later(
-                CONNECT_TIMEOUT_S, self._try_network, order, index + 1, generation
-            )
+        # A frozen target accepts the connection, so the timeout covers the handshake too.
+        self.agent.call_later(CONNECT_TIMEOUT_S, self._try_network, order, index + 1, generation)
+        if cluster.net.blocks_connection(network, self.agent.node, order.target.node):
             return
         target = cluster.machines[order.target.node].agent
         if target is None:
             self.agent.call_later(0.01, self._try_network, order, index + 1, generation)
             return
         cluster.world.after(
-            0.002, target.call_soon, target.on_handshake, order, network, self, generation
+            HANDSHAKE_S, target.call_soon, target.on_handshake, order, network, self, generation
         )
 
     def on_accepted(
@@ -230,6 +230,31 @@ class SourceStreams(Streams):
         if self.is_open and not self.is_connected and generation == self.generation:
             self.close(reason)
             self.agent.feed(events.PeerLost(self.attempt, reason))
+
+    def disconnect(self, reason: str) -> None:
+        self._unacknowledged = None
+        super().disconnect(reason)
+
+    def on_message(self, message: MigrationMessage) -> None:
+        super().on_message(message)
+        if isinstance(message, RoundReceived):
+            self.agent.call_soon(self._end_round)
+
+    def _end_round(self) -> None:
+        """Take the round's time and its dirty pages, now that the target has it."""
+        if self._unacknowledged is None or not self.worker.alive:
+            return
+        record, started_s = self._unacknowledged
+        self._unacknowledged = None
+        self.worker.advance()
+        seconds = self.agent.cluster.world.now - started_s
+        record = replace(
+            record,
+            seconds=seconds,
+            dirty_pages_at_end=self.worker.dirty.bit_count(),
+            round_trip_s=min(2 * HANDSHAKE_S, seconds),
+        )
+        self.agent.feed(events.RoundSent(self.attempt, record))
 
     def send_round(self, number: int, rate_bytes_per_s: int, defers_all: bool) -> None:
         self._set_rate(rate_bytes_per_s)
@@ -302,11 +327,11 @@ class SourceStreams(Streams):
         # Hashing a sample is faster than the pages in flight, so the device state overtakes them.
         slowest_s = self.agent.cluster.net.noise.delay_s[1]
         self.send(Chunk(number, ()), slowest_s if verify is Verify.SAMPLED else 0.0)
-        self.worker.advance()
-        record = replace(record, dirty_pages_at_end=self.worker.dirty.bit_count())
         if verify is None:
-            self.agent.feed(events.RoundSent(self.attempt, record))
+            self._unacknowledged = (record, started_s)
         else:
+            self.worker.advance()
+            record = replace(record, dirty_pages_at_end=self.worker.dirty.bit_count())
             self.agent.cluster.checker.on_last_pages_sent(self.attempt, self.worker)
             memory_digest = digest(self.worker, verify)
             self.agent.feed(events.LastPagesSent(self.attempt, record, memory_digest, 0.001))
@@ -358,7 +383,9 @@ class TargetStreams(Streams):
             return  # the source has abandoned this handshake
         if not (self.admits(order) if reconnect_action is None else self._admit_reconnect(order)):
             refused = "the target rejected the handshake"
-            world.after(0.002, source.agent.call_soon, source.on_rejected, refused, generation)
+            world.after(
+                HANDSHAKE_S, source.agent.call_soon, source.on_rejected, refused, generation
+            )
             return
         self.has_source, self.is_awaiting_source = True, False
         if reconnect_action is not None:
@@ -372,7 +399,7 @@ class TargetStreams(Streams):
             else SourceReconnected(self.attempt, reconnect_action.round)
         )
         world.after(
-            0.002,
+            HANDSHAKE_S,
             source.agent.call_soon,
             source.on_accepted,
             network,

@@ -13,6 +13,7 @@ import numpy as np
 from agent import actions
 from agent.events import Event
 from agent.memory.page_runs import runs_from_map
+from agent.migration.dialing import RETRY_INTERVAL_S
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
     DiscardBitmapReady,
@@ -36,7 +37,6 @@ POISON = -1_000_000
 POLL_INTERVAL_S = 0.05
 """Interval at which a guest with missing pages is advanced, so that it raises its page faults."""
 
-RETRY_INTERVAL_S = 0.2
 ALWAYS_SENT = 1
 """Bitmask of page 0, the registers, which is always sent during switchover."""
 

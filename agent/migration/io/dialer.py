@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from agent.actions import Connect
+from agent.migration.dialing import CONNECT_TIMEOUT_S, RETRY_INTERVAL_S, reconnect_order
 from agent.migration.io import handshake
 from agent.migration.io.kept_pages import KEPT_PAGES
 from agent.migration.reconnect_events import Reconnect
@@ -19,11 +20,6 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.messages import StreamHello
 from protocol.names import NetworkName
-
-CONNECT_TIMEOUT_S = 3.0
-"""For each stream, which takes up to four round trips to open."""
-
-RETRY_INTERVAL_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,8 +77,8 @@ async def reopen_streams(
 
     Raises `ConnectionRejected` if the target no longer accepts this source.
     """
-    networks = sorted(order.networks, key=lambda network: network == reconnect.broken)
-    order = replace(order, networks=tuple(networks))
+    networks = reconnect_order(order.networks, reconnect.broken)
+    order = replace(order, networks=networks)
     while True:
         try:
             return await open_streams(

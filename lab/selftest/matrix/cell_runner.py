@@ -6,6 +6,7 @@ import enum
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
+from agent.migration.source_states import AwaitingRoundAck, Copying
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.vms.create_request import CreateVm
 from lab.checker import finding
@@ -18,6 +19,7 @@ from lab.selftest.seeds.storage_seeds import ledger_vm
 from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.faults.catalog import Fault
 from lab.simulation.faults.unhealed import unhealed_faults
+from lab.simulation.migration import SourceStreams
 from lab.simulation.operators import wave_vm
 from lab.simulation.storage.volume_operators import make_volumes, repair_cluster, volume_problems
 from protocol.names import AttemptId, NodeName, QuorumMode, Step, Timing, VmName
@@ -177,7 +179,12 @@ class _CellRun:
         agent = self.cluster.machines[SOURCE if moment.end == "source" else TARGET].agent
         if agent is not None and self.row not in self.faults:
             for attempt, side in agent.core.attempts.sides.items():
-                if type(side.state) is moment.state_type:
+                state_type: type = type(side.state)
+                streams = agent.streams.get(attempt)
+                is_waiting = isinstance(streams, SourceStreams) and streams.awaits_acknowledgement
+                if is_waiting and state_type is Copying:
+                    state_type = AwaitingRoundAck  # the driver does this waiting for the core
+                if state_type is moment.state_type:
                     self._inject(self.row, attempt)
 
     def _inject(self, fault_row: FaultRow, attempt: AttemptId) -> None:

@@ -152,7 +152,7 @@ def test_throughput_below_history_is_a_separate_cause() -> None:
     lab = busy_guest()
     before = prediction_of(32.768, "the last 2 migrations between node1 and node2")
 
-    answers = lab.why(1, rounds=large(lab), predicted=before)
+    answers = lab.why(1, rounds=large(lab, seconds=1.6, round_trip_s=0.0), predicted=before)
 
     causes = {cause.code: cause for cause in answers["total"].causes}
     assert causes["wire"].sentence == "Network throughput was 16.4 MB/s instead of 32.8 MB/s."

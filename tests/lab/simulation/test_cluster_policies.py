@@ -109,7 +109,9 @@ def test_simulated_round_duration_follows_the_rate_limit() -> None:
     cluster.run(30.0)
 
     first = rounds(cluster)[0]
-    assert first["seconds"] == pytest.approx(first["pages"] / 256)
+    fastest_s, slowest_s = cluster.net.noise.delay_s
+    acknowledgement_s = first["seconds"] - first["pages"] / 256
+    assert 2 * fastest_s <= acknowledgement_s <= 2 * slowest_s
 
 
 def test_throttle_reduces_guest_steps_proportionally() -> None:

@@ -15,6 +15,7 @@ from agent.events import Event, MemoryDigested, PeerLost
 from agent.io.clock import boottime
 from agent.memory.io.dirty_tracker import describe_tracking_error
 from agent.memory.page_runs import Runs
+from agent.migration.dialing import CONNECT_TIMEOUT_S, RETRY_INTERVAL_S, reconnect_order
 from agent.migration.io import handshake
 from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
 from agent.migration.postcopy.io.final_scan import FinalScan
@@ -26,9 +27,6 @@ from protocol.errors import ClusterError, PeerUnreachable
 from protocol.io.threads import WorkThread
 from protocol.messages import PostcopyHello
 from protocol.names import NetworkName, Verify
-
-CONNECT_TIMEOUT_S = 3.0
-RETRY_INTERVAL_S = 0.1
 
 
 class PostcopySource:
@@ -48,7 +46,7 @@ class PostcopySource:
         assert vm.memory is not None, "the VM has no memory"
         self.attempt = order.attempt
         self._order = order
-        self._networks = list(order.networks)
+        self._networks = order.networks
         self._rates = dict(rates)
         self._addresses = addresses
         self._tls = tls
@@ -180,15 +178,14 @@ class PostcopySource:
         """
         order, failures = self._order, []
         remote = dict(order.target.endpoint.addresses)
-        for network in tuple(self._networks):
+        for network in self._networks:
             if network not in remote or network not in self._addresses:
                 continue
             try:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     sock = await self._connect_on(network, remote[network])
                     # The next call means that this network has failed, so it is tried last.
-                    self._networks.remove(network)
-                    self._networks.append(network)
+                    self._networks = reconnect_order(self._networks, network)
                     return sock, self._rates.get(network, 0)
             except (ClusterError, TimeoutError) as error:
                 failures.append(f"{network}: {str(error) or 'timed out'}")

@@ -1,0 +1,18 @@
+"""The timeouts and the order of networks with which a source connects to its target."""
+
+from collections.abc import Iterable
+
+from protocol.names import NetworkName
+
+CONNECT_TIMEOUT_S = 3.0
+"""For each stream, which takes up to four round trips to open. The next network is then tried."""
+
+RETRY_INTERVAL_S = 0.1
+"""The delay before a reconnecting source tries all networks again."""
+
+
+def reconnect_order(
+    networks: Iterable[NetworkName], broken: NetworkName
+) -> tuple[NetworkName, ...]:
+    """Return the networks in their order, but with the one that has just failed last."""
+    return tuple(sorted(networks, key=lambda network: network == broken))
