@@ -17,6 +17,7 @@ OWNERS = {
     "lab.simulation.cluster",
     "lab.simulation.node",
     "lab.simulation.storage.disks",
+    "lab.simulation.storage.volume_clients",
     "san.io.target",
 }
 

@@ -196,7 +196,7 @@ def test_failover_does_not_wait_for_a_preferred_node_that_never_reconnects():
     (client,) = cluster.machines[last].agent.disks.clients.values()
     cluster.machines[owner].kill()
 
-    with instead(client, "_connect", lambda _: lambda *_: None):
+    with instead(client, "on_owner_connected", lambda _: lambda *_: None):
         liveness.check_failover(cluster, "vm1", heir)
 
     assert cluster.checker.vms["vm1"]["live"]
