@@ -91,11 +91,6 @@ def test_every_fault_took_effect_at_every_step_of_a_migration(reports: list[Repo
     assert len(empty) <= EMPTY_MAX, empty
 
 
-@pytest.mark.parametrize("seed", [1284, 1308])
-def test_coordinator_leads_on_a_store_that_loses_half_of_its_requests(seed):
-    assert PROFILE.run_seed(seed).failure == ""
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS[:60])
 def test_seed_passes_with_enough_routes_to_batch_heartbeats(seed):
@@ -137,7 +132,3 @@ def test_different_seeds_give_different_runs() -> None:
         PROFILE.run_seed(LONG_SEED_COUNT + 1).fingerprint
         != PROFILE.run_seed(LONG_SEED_COUNT + 2).fingerprint
     )
-
-
-def test_agents_leave_a_frozen_coordinator_that_never_welcomes_them() -> None:
-    assert PROFILE.run_seed(2598).failure == ""

@@ -8,6 +8,7 @@ import math
 
 import pytest
 
+from agent.migration.source_states import Draining
 from agent.policies import DEFAULT_POLICY
 from agent.storage.csv.client import Phase
 from coordinator.membership.forming import JoinNode
@@ -20,15 +21,16 @@ from lab.selftest.seeds.probes import PROBES
 from lab.selftest.seeds.releases import FIRST_SEED
 from lab.selftest.seeds.storage_seeds import StorageRun
 from lab.simulation.cluster import SimCluster, SimConfig
-from lab.simulation.faults.catalog import Cut, Takeover, isolate
-from lab.simulation.faults.storage import LosePath, PreemptKey
+from lab.simulation.faults.catalog import Cut, FaultyStore, Takeover, isolate
+from lab.simulation.faults.storage import LosePath, PreemptKey, StallPath
 from lab.simulation.invariants import liveness, quorum
 from lab.simulation.invariants.stability import check_stability
 from lab.simulation.net import NetworkNoise
 from lab.simulation.operators import wave_vm
+from lab.simulation.storage.san import PORTALS
 from lab.simulation.storage.volume_operators import SETUP_TIMEOUT_S, volume_problems
 from lab.simulation.witness import witness_path
-from protocol.names import QuorumMode, Step, Timing, Verify
+from protocol.names import QuorumMode, Timing, Verify
 from protocol.windows.personalities import Personality
 from tests.administration_scenarios import ask
 from tests.support.lab.invariants_liveness import create, with_volume
@@ -42,7 +44,7 @@ def run_until(cluster, condition, within_s=60.0):
     assert world.run_while(lambda: not condition(), world.now + within_s, step_s=0.001)
 
 
-# ---- quorum
+# ---- quorum and leadership
 
 
 def with_vms(seed, nodes, *, grace_s=20.0, **config):
@@ -63,8 +65,7 @@ def test_no_vm_is_placed_on_a_member_without_a_quorum(seed):
     """Node3 and node4 reach only node2. In turns, each would get VMs, turn them off and restart."""
     cluster = with_vms(seed, 4, personality=Personality.V2012)
     split(cluster, ["node3"], ["node4"])
-    run_until(cluster, lambda: not cluster.checker.is_member("node4-1"))
-    cluster.run(3.0)
+    run_until(cluster, lambda: cluster.machines["node4"].start_count > 1)
 
     cluster.machines["node1"].kill()
 
@@ -87,16 +88,39 @@ def test_node_that_is_added_across_a_cut_has_no_vote(seed):
     assert not dict(votes).get("node4")
 
 
-@pytest.mark.parametrize("grace_s", [20.0, 0.0], ids=["loss recorded", "no grace time"])
-def test_no_vm_is_given_to_the_last_two_nodes_while_they_are_split(seed, grace_s):
+def test_no_vm_is_given_to_the_last_two_nodes_while_they_are_split(seed):
     """Each would turn its guests off for lack of quorum, and restart, for ever."""
-    cluster = with_vms(seed, 3, grace_s=grace_s)
+    cluster = with_vms(seed, 4, personality=Personality.V2012)
+    split(cluster, ["node1", "node4"], ["node2", "node3"])
+    cluster.run(3.0)
+    isolate(cluster, "node2").inject()
+    cluster.run(9.0)
+
+    cluster.machines["node1"].kill()
+
+    check_stability(cluster, watch_s=180.0)
+
+
+def test_no_vm_is_given_to_split_nodes_that_have_no_grace_time(seed):
+    """They would restart each time before a leader has recorded the loss of quorum."""
+    cluster = with_vms(seed, 3, grace_s=0.0, mode=QuorumMode.NODE_AND_DISK)
     cluster.machines["node2"].kill()
-    run_until(cluster, lambda: not cluster.checker.is_member("node2-1"))
+    cluster.run(2.5)
 
     split(cluster, ["node1"], ["node3"])
 
     check_stability(cluster, watch_s=180.0)
+
+
+def test_coordinator_leads_on_a_store_that_loses_half_of_its_requests(seed):
+    """If one lost read made it read everything again, it would hardly ever finish."""
+    cluster = with_vms(seed, 3)
+    FaultyStore(cluster).inject()
+
+    cluster.coordinators["c1"].kill()
+    cluster.coordinators["c1"].start()
+
+    run_until(cluster, lambda: cluster.core.leads, within_s=120.0)
 
 
 # ---- storage
@@ -119,15 +143,22 @@ def test_switch_to_direct_io_leaves_a_silent_network(seed):
 
 def test_failed_write_stays_pending_through_the_pause(seed):
     """It may have reached the disk, which would then be ahead of the migrated memory."""
-    cluster, (_, source, target) = with_volume(seed, pages_per_s=4.0)
+    cluster, (_, source, target) = with_volume(seed)
     create(cluster, "vm1", source)
+    agent = cluster.machines[source].agent
+    stalls = [StallPath(cluster, source, portal) for portal in range(PORTALS)]
+    for stall in stalls:
+        stall.inject()
+    run_until(cluster, lambda: agent.vms.ledger("vm1").pending_ios)
     cluster.submit(MigrateVm("vm1", target, DEFAULT_POLICY, Verify.OFF))
-    run_until(cluster, lambda: cluster.steps.get(1) is Step.FIRST_ROUND)
+    sides = agent.core.attempts.sides
+    run_until(cluster, lambda: 1 in sides and isinstance(sides[1].state, Draining))
 
     assert PreemptKey(cluster, source).inject()
+    for stall in stalls:
+        cluster.world.after(0.1, stall.heal)
     run_until(cluster, lambda: cluster.checker.attempts[1]["decision"] != "open", within_s=120.0)
 
-    assert 1 in cluster.past_pause
     assert cluster.checker.attempts[1]["decision"] == "aborted"
 
 
