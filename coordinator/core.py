@@ -46,6 +46,7 @@ from coordinator.leadership.quorum_loss import QuorumMonitor
 from coordinator.leadership.split import check_split
 from coordinator.leadership.witness_reports import WitnessReports
 from coordinator.membership import joining, removing, shutdown, views
+from coordinator.membership.adding import NewNodeProbes
 from coordinator.membership.announcements import Announcer
 from coordinator.membership.clearing import NodeClearer
 from coordinator.membership.dropouts import DropoutMonitor
@@ -144,6 +145,7 @@ class CoordinatorCore:
             IsoProbes(context),
             Recordings(context),
             NodeClearer(context),
+            NewNodeProbes(context, resubmit=self._on_request),
             ChangeConfirmations(context),
             ReservationClearer(context),
             VolumeChecks(context),

@@ -4,8 +4,10 @@ from dataclasses import dataclass, replace
 
 from coordinator.events import RequestId
 from coordinator.leadership.split import split_message
+from coordinator.membership.forming import JoinNodePlan
 from coordinator.membership.views import CommitView
 from coordinator.quorum.reconfigure import SetQuorumPlan
+from coordinator.quorum.voters import nodes_awaiting_vote
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.storage.disks import quorum_disk
 from coordinator.txn.component import Component, Subscriptions
@@ -14,22 +16,24 @@ from coordinator.txn.plan_errors import PlanErrors
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.vms import live_changes
 from protocol.disks import DiskId
+from protocol.names import NodeName
 
-DISK_RETURN_TIMEOUT_S = 45.0
-"""How long an answer waits for a former witness disk, which is held until its grants expire.
+FOLLOW_UP_TIMEOUT_S = 45.0
+"""How long an answer waits for a former witness disk to return, or for a new node's vote.
 
-The new quorum holds without the disk, so the answer comes before the API's own timeout.
+The quorum holds without either, so the answer comes before the API's own timeout.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class _Deferred:
-    """A response that waits for the newest view, and then for a former witness disk."""
+    """A response that waits for the newest view, then for a former witness disk or a new vote."""
 
     request: RequestId
     body: dict[str, object]
     disks: tuple[DiskId, ...]
-    disks_deadline: float
+    deadline: float
+    added_node: NodeName | None
     is_view_committed: bool = False
 
 
@@ -60,8 +64,9 @@ class Responder(Component):
         # A script may use the former witness in its next line, as a shared volume for example.
         state = self._context.state
         disks = quorum_disk.former_witnesses(state) if isinstance(plan, SetQuorumPlan) else ()
-        deadline = state.now + DISK_RETURN_TIMEOUT_S
-        self._deferred_responses.append(_Deferred(request, body, disks, deadline))
+        deadline = state.now + FOLLOW_UP_TIMEOUT_S
+        added_node = plan.body.node if isinstance(plan, JoinNodePlan) else None
+        self._deferred_responses.append(_Deferred(request, body, disks, deadline, added_node))
 
     def _response_body(self, plan: Plan) -> dict[str, object] | None:
         try:
@@ -93,14 +98,27 @@ class Responder(Component):
     def _send_due_responses(self) -> None:
         for response in list(filter(self._is_due, self._deferred_responses)):
             self._deferred_responses.remove(response)
-            self._context.answer(response.request, Accepted(response.body))
+            self._context.answer(response.request, self._outcome(response))
+
+    def _outcome(self, response: _Deferred) -> Accepted | Unknown:
+        node = response.added_node
+        if node is None or self._context.state.committed_incarnation(node) is not None:
+            return Accepted(response.body)
+        return Unknown(
+            f"Node {node} was added, but then lost contact with the members. It joins once it "
+            "reaches them: check its agent and its networks, or evict it."
+        )
 
     def _is_due(self, response: _Deferred) -> bool:
         state = self._context.state
         if not response.is_view_committed:
             return False
-        is_returning = any(quorum_disk.is_returning(state, disk) for disk in response.disks)
-        return not is_returning or state.now >= response.disks_deadline
+        if state.now >= response.deadline:
+            return True
+        node = response.added_node
+        if node is not None and node in nodes_awaiting_vote(state):
+            return state.committed_incarnation(node) is None
+        return not any(quorum_disk.is_returning(state, disk) for disk in response.disks)
 
     def on_leadership_lost(self) -> None:
         self._give_up(

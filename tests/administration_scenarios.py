@@ -1,6 +1,7 @@
 """Directed scenarios for what an administrator does to quorum. Each depends on one rule."""
 
 from coordinator.membership.evicting import EvictNode
+from coordinator.membership.forming import JoinNode
 from coordinator.membership.shutdown import StartCluster, StopCluster
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.properties import SetProperty
@@ -21,12 +22,23 @@ from tests.directed_scenarios import ONE, SPEC, THREE, TWO, VM, assert_recovers
 from tests.vote_scenarios import split
 
 TIMING = Timing(1.0, 5)
+SPARE = "spare"
 
 
-def lab(nodes, mode=QuorumMode.NODE_MAJORITY, *, personality="2008r2", vm_on=ONE, timing=TIMING):
-    """Return a healthy cluster with one VM. If it has a witness, node1 holds it."""
+def lab(
+    nodes,
+    mode=QuorumMode.NODE_MAJORITY,
+    *,
+    personality="2008r2",
+    vm_on=ONE,
+    timing=TIMING,
+    spares=(),
+):
+    """Return a healthy cluster with one VM. If a witness has a vote, node1 holds it."""
     names = tuple(f"node{number}" for number in range(1, nodes + 1))
-    config = SimConfig(names, mode=mode, personality=Personality(personality), timing=timing)
+    config = SimConfig(
+        names, spares, mode=mode, personality=Personality(personality), timing=timing
+    )
     cluster = SimCluster(7, config)
     others_cut = Cut(cluster, tuple(map(witness_path, names[1:])))
     others_cut.inject()
@@ -35,7 +47,8 @@ def lab(nodes, mode=QuorumMode.NODE_MAJORITY, *, personality="2008r2", vm_on=ONE
     others_cut.heal()
     ask(cluster, CreateVm(VM, SPEC, vm_on, start=True))
     cluster.run(15.0)
-    assert mode is QuorumMode.NODE_MAJORITY or cluster.witness_holder(WITNESS_BY_MODE[mode]) == ONE
+    if cluster.checker.view["votes"]["witness_votes"]:
+        assert cluster.witness_holder(WITNESS_BY_MODE[mode]) == ONE
     return cluster
 
 
@@ -175,3 +188,25 @@ def dynamic_quorum_is_turned_off():
     for problem in quorum.vote_problems(cluster):
         raise Violation("L19", problem)
     return cluster
+
+
+def unreachable_node_is_added():
+    cluster = lab(3, spares=(SPARE,))
+    split(cluster, [SPARE], [ONE])
+    cluster.submit(JoinNode(SPARE))
+    quorum.check_no_guest_pauses(cluster, 60.0)
+    if SPARE not in cluster.unjoined_nodes():
+        raise Violation("I39", f"{SPARE} was added, but does not reach {ONE}")
+    return cluster
+
+
+def new_node_is_cut_off_after_its_probe():
+    cluster = lab(1, spares=(SPARE,))
+    cuts = []
+    cluster.store.on_change(f"node/{SPARE}", lambda _: cuts.append(split(cluster, [SPARE], [ONE])))
+    cluster.submit(JoinNode(SPARE))
+    quorum.check_no_guest_pauses(cluster, 60.0)
+    for cut in cuts:
+        cut.heal()
+    cluster.checker.expected_members.add(SPARE)
+    return start_all(cluster)

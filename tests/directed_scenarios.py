@@ -289,9 +289,6 @@ def grantor_dies_as_nodes_join() -> SimCluster:
     """
     cluster = running_cluster(spares=2)
     cuts = _depend_on_node2(cluster)
-    cuts += [cut_between(cluster, ONE, other) for other in cluster.unjoined_nodes()]
-    for cut in cuts[-2:]:
-        cut.inject()
 
     def joined(response: Response) -> None:
         if isinstance(response, Accepted) and not cluster.unjoined_nodes():

@@ -23,7 +23,7 @@ from agent.witness import retirement
 from agent.witness import voter as witness
 from coordinator.groups import isolation, migration_slots, processors, releases
 from coordinator.groups.rules import affinity, start_order
-from coordinator.membership import joining, upgrades, views
+from coordinator.membership import forming, joining, upgrades, views
 from coordinator.migration import attempts as coordinator_attempts
 from coordinator.migration import fairness
 from coordinator.migration.orchestrator import Orchestrator
@@ -661,6 +661,20 @@ def resign_when_the_witness_is_released():
 def count_votes_over_control_links():
     """A view commits although its voters reach only the coordinator."""
     return instead(views, "reach_each_other", lambda _: lambda *_: True)
+
+
+def add_a_node_whatever_its_probe_found():
+    """A node is added although it misses a member."""
+    return instead(forming, "_check_reached", lambda _: lambda *_: None)
+
+
+def give_a_new_node_its_vote_at_once():
+    """The members' leases depend on a node that has not yet exchanged a heartbeat with them."""
+
+    def votes_on_joining(state, row, node):
+        return assignment.next_config(state, weights={node: 1}, up={*row.incarnations, node})
+
+    return instead(forming, "_votes_on_joining", lambda _: votes_on_joining)
 
 
 def adjust_the_votes_of_a_stopped_cluster():

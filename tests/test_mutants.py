@@ -58,6 +58,8 @@ PAIRS: list[tuple[Mutant, Scenario]] = [
         mutants.adjust_the_votes_of_a_stopped_cluster,
         administration.stopped_cluster_is_turned_off_node_by_node,
     ),
+    (mutants.add_a_node_whatever_its_probe_found, administration.unreachable_node_is_added),
+    (mutants.give_a_new_node_its_vote_at_once, administration.new_node_is_cut_off_after_its_probe),
     (mutants.adjust_only_dynamic_votes, administration.dynamic_quorum_is_turned_off),
     (
         mutants.force_quorum_without_starting_the_service,

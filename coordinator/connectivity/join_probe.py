@@ -35,9 +35,13 @@ class JoinProbe:
         self.asked, self.sent_at, self.is_running = frozenset(peers), now, True
 
     def on_result(self, paths: Iterable[PathProbe], timing: Timing) -> None:
-        self.reached = frozenset(path.node for path in paths if _can_carry_lease(path, timing))
+        self.reached = reached_peers(paths, timing)
         self.unreached = self.asked - self.reached
         self.has_result, self.is_running = True, False
+
+
+def reached_peers(paths: Iterable[PathProbe], timing: Timing) -> frozenset[NodeName]:
+    return frozenset(path.node for path in paths if _can_carry_lease(path, timing))
 
 
 def _can_carry_lease(path: PathProbe, timing: Timing) -> bool:

@@ -30,7 +30,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import WriteSet
 from protocol.error_codes import ErrorCode
-from protocol.names import NodeName, QuorumMode, Timing, View, Witness
+from protocol.names import NodeName, QuorumMode, Timing, View, VoteConfig, Witness
 from protocol.naming import name_key, spellings
 from protocol.windows.personalities import Feature, Personality
 
@@ -185,14 +185,21 @@ class JoinNode(Request):
 
     node: NodeName
     force: bool = False
+    probed: frozenset[NodeName] = frozenset()
+    """The members that the node has probed. Only `NewNodeProbes` sets this and `reached`."""
+
+    reached: frozenset[NodeName] = frozenset()
 
 
 class JoinNodePlan(Operation[JoinNode]):
-    """Add-ClusterNode: write the node's row, and a view that includes it and its vote."""
+    """Add-ClusterNode: write the node's row, and a view that includes it.
+
+    The plan writes and answers nothing until the node has probed every member.
+    """
 
     answered_when_held = True
 
-    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
         row = core_state.cache.view
         if row is None:
             message = "There is no cluster to join: form one first."
@@ -215,12 +222,13 @@ class JoinNodePlan(Operation[JoinNode]):
             return refusal
         agent = core_state.agents.by_node(self.body.node)
         assert agent is not None
-        up = {member.node for member in row.view.members} | {self.body.node}
-        votes = next_config(core_state, weights={self.body.node: 1}, up=up)
-        if refusal := check_vote_change(
-            core_state, votes, responsive_members(core_state) | {self.body.node}
-        ):
+        if refusal := check_vote_change(core_state, row.view.votes, responsive_members(core_state)):
             return refusal
+        if not row.incarnations.keys() <= self.body.probed:
+            return None
+        if refusal := _check_reached(core_state, row, self.body):
+            return refusal
+        votes = _votes_on_joining(core_state, row, self.body.node)
         members = tuple(
             sorted((*row.view.members, as_member(core_state, agent)), key=lambda m: m.node)
         )
@@ -228,7 +236,7 @@ class JoinNodePlan(Operation[JoinNode]):
             View(next_view_number(core_state), members, votes),
             row.held,
             core_state.term,
-            changed=True,
+            changed=votes != row.view.votes,
             left=row.left,
         )
         ids = {known.id for known in core_state.cache.nodes.values()}
@@ -259,6 +267,38 @@ class JoinNodePlan(Operation[JoinNode]):
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"node": self.body.node}
+
+
+def _check_reached(state: CoreState, row: ViewRow, body: JoinNode) -> Declined | None:
+    """Decline a node that misses a member: regroup might keep the node and remove the member."""
+    unreached = sorted(row.incarnations.keys() - body.reached)
+    if not unreached:
+        return None
+    names = ", ".join(unreached)
+    if all(state.is_silent(node) for node in unreached):
+        message = (
+            f"Neither node {body.node} nor the coordinator reaches {names}: repair the network, "
+            "or retry once the members that have failed are Down."
+        )
+        return Declined(ErrorCode.VIEW_PENDING, message)
+    message = (
+        f"Node {body.node} cannot exchange heartbeats with {names}, so it was not added: make "
+        "sure that a cluster network carries UDP between them in both directions, then add it "
+        "again."
+    )
+    return Declined(ErrorCode.NODE_UNREACHABLE, message)
+
+
+def _votes_on_joining(state: CoreState, row: ViewRow, node: NodeName) -> VoteConfig:
+    """Return the votes with the new node's, unless the members' leases would depend on it.
+
+    The probe does not show that the node grants leases: it may be in its restart wait, or never
+    receive the view. `AdjustVotes` adds the vote once the node has a lease.
+    """
+    votes = next_config(state, weights={node: 1}, up={*row.incarnations, node})
+    if check_vote_change(state, votes, responsive_members(state)):
+        return row.view.votes
+    return votes
 
 
 def check_available(state: CoreState, node: NodeName) -> Declined | None:

@@ -7,7 +7,7 @@ The probe is validation's connectivity test, which the agents of every release r
 grants nothing, so it plays no part in the safety of leases.
 """
 
-from collections.abc import Iterable, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
@@ -22,10 +22,10 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from protocol.messages import Measure, Measured
 from protocol.messages.validations import Peer, PeerProbeResults, ProbePeers
-from protocol.names import NodeName
+from protocol.names import Endpoint, NodeName
 
 PROBE_REQUEST = 0
-"""The `request` of every join probe. Pending requests are numbered from 1."""
+"""The `request` of every candidate's probe. Pending requests are numbered from 1."""
 
 
 def candidates(state: CoreState) -> list[Agent]:
@@ -63,14 +63,20 @@ def send_probes(context: CoreContext) -> None:
         elif not agent.join_probe.is_due(others, state.cache.timing, state.now):
             continue
         agent.join_probe.on_sent(others, state.now)
-        # The agent skips the TCP ports that are 0.
-        peers = tuple(
-            Peer(node, replace(endpoints[node], migration_port=0, csv_port=0))
-            for node in sorted(others)
-        )
-        task = ProbePeers(peers)
-        order = Measure(context.cluster, state.term, agent.incarnation, PROBE_REQUEST, task)
-        context.send(agent, order)
+        send_probe(context, agent, {node: endpoints[node] for node in others}, PROBE_REQUEST)
+
+
+def send_probe(
+    context: CoreContext, agent: Agent, endpoints: Mapping[NodeName, Endpoint], request: int
+) -> None:
+    """Have the agent probe the heartbeat sockets of `endpoints`. It skips TCP ports that are 0."""
+    peers = tuple(
+        Peer(node, replace(endpoints[node], migration_port=0, csv_port=0))
+        for node in sorted(endpoints)
+    )
+    task = ProbePeers(peers)
+    order = Measure(context.cluster, context.state.term, agent.incarnation, request, task)
+    context.send(agent, order)
 
 
 def on_measured(context: CoreContext, agent: Agent, message: Measured) -> None:

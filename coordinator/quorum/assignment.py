@@ -13,6 +13,7 @@ from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holds_witness, may_acquire_witness, vote_configs
 from coordinator.quorum.voters import (
     leased_members,
+    nodes_awaiting_vote,
     responsive_members,
     staying_members,
 )
@@ -184,11 +185,13 @@ def check_vote_change(
 
     A witness that the change adds does not count: nobody holds it yet, and nobody ever will if its
     path is wrong. A witness that the change removes counts if one of the nodes can retire it.
+    A node that has just been added counts only once it has a lease.
     """
     row = state.cache.view
     if row is not None and (not row.is_committed or state.now < state.quiet_until):
         message = "The membership is changing: retry in a few seconds."
         return Declined(ErrorCode.VIEW_PENDING, message)
+    nodes = nodes - (nodes_awaiting_vote(state) - leased_members(state))
     retiring = {each.node for each in state.agents if each.supports(Capability.WITNESS_RETIREMENT)}
     for known in (*vote_configs(state), config):
         able = nodes if known.witness == config.witness else nodes & retiring

@@ -14,10 +14,12 @@ from coordinator.quorum.assignment import (
     are_same_votes,
     check_vote_change,
     due_votes,
+    is_dynamic,
     next_config,
 )
 from coordinator.quorum.voters import (
     leased_members,
+    nodes_awaiting_vote,
     responsive_members,
 )
 from coordinator.quorum.witnesses import check_location, check_mode, check_supported
@@ -147,11 +149,12 @@ class AdjustVotes(InternalPlan):
         config = adjusted_votes(core_state)
         if config is None:
             return None
+        puts = ((VIEW, changed_view(core_state, config)),)
+        if nodes_awaiting_vote(core_state) and not is_dynamic(core_state):
+            return WriteSet((CLUSTER,), puts)  # this completes an addition, which has its events
         was_forced = vote_configs(core_state)[0].forced
         log_entry = entries.forced_quorum_ended() if was_forced else entries.votes_adjusted(config)
-        return WriteSet(
-            (CLUSTER,), ((VIEW, changed_view(core_state, config)),), log_entries=(log_entry,)
-        )
+        return WriteSet((CLUSTER,), puts, log_entries=(log_entry,))
 
 
 def adjusted_votes(state: CoreState) -> VoteConfig | None:

@@ -30,6 +30,14 @@ def leased_members(state: CoreState) -> set[NodeName]:
     return {agent.node for agent in state.agents if agent.node in members and agent.lease_s > 0}
 
 
+def nodes_awaiting_vote(state: CoreState) -> set[NodeName]:
+    """Return the nodes that were added, but are not yet in the committed vote configuration."""
+    configs = vote_configs(state)
+    if not configs or configs[-1].forced:
+        return set()
+    return state.cache.nodes.keys() - dict(configs[-1].votes).keys()
+
+
 def stopped_nodes(state: CoreState) -> set[NodeName]:
     return {name for name, row in state.cache.nodes.items() if row.stopped}
 
@@ -55,21 +63,11 @@ def largest_side(state: CoreState) -> set[NodeName]:
 
 
 def reach_each_other(state: CoreState, members: Set[NodeName], config: VoteConfig) -> bool:
-    """Return whether one of the members exchanges heartbeats with a quorum.
-
-    A lease shows that, unless the quorum depends on a node that is being added.
-    """
-
-    def have_quorum(nodes: Set[NodeName]) -> bool:
-        return majority.has_quorum(config, nodes, holds_witness(state, config, nodes))
-
-    held = vote_configs(state)[-1]
-    added = set() if held.forced else dict(config.votes).keys() - dict(held.votes).keys()
-    row = state.cache.view
-    needs_added = bool(row and added and not have_quorum(row.incarnations.keys() - added))
-    if not needs_added and not leased_members(state).isdisjoint(members):
-        return True
-    return any(map(have_quorum, _sides(state, members)))
+    """Return whether one of the members exchanges heartbeats with a quorum."""
+    return not leased_members(state).isdisjoint(members) or any(
+        majority.has_quorum(config, side, holds_witness(state, config, side))
+        for side in _sides(state, members)
+    )
 
 
 def missing_voters_remedy(state: CoreState, present: Set[NodeName]) -> str:

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from coordinator.membership import joining
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.messages import (
     Arbitrate,
@@ -48,7 +47,7 @@ from protocol.messages import (
     WitnessStatus,
     WriteWitnessCopy,
 )
-from protocol.messages.validations import Measure, Measured, PathProbe, PeerProbeResults
+from protocol.messages.validations import Measure, Measured, PathProbe, PeerProbeResults, ProbePeers
 from protocol.names import (
     ClusterId,
     Decision,
@@ -93,6 +92,13 @@ SWITCH = (
     ),
     BlackoutPart("commit", 0.003),
 )
+
+
+def is_join_probe(order):
+    """Unlike a validation, a join probe tests no TCP port."""
+    return isinstance(order.task, ProbePeers) and not any(
+        peer.endpoint.migration_port for peer in order.task.peers
+    )
 
 
 def answer_probe(order, reachable=None):
@@ -288,7 +294,7 @@ class FakeAgent:
                 )
             case ProposeView(view=view):
                 self.shown(view)
-            case Measure(request=joining.PROBE_REQUEST):
+            case Measure() if is_join_probe(message):
                 self.send(answer_probe(message, self.reachable))
             case Arbitrate():
                 self.arbitrate(message)

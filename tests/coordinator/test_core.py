@@ -84,6 +84,7 @@ def test_join_adds_vote_and_delays_next_view_for_quiet_period() -> None:
     world.connect("d")
     assert [node["name"] for node in world.core.snapshot().available] == ["d"]
 
+    world.make_all_reachable()
     answer = world.ask(JoinNode(NodeName("d")))
     world.make_all_reachable()
 

@@ -66,12 +66,11 @@ class FaultContext:
             self.cluster.machines[node].start()
 
     def depend_on_one_peer(self) -> float:
-        """Cut `node` off from the coordinator and from all nodes but `others[0]`.
+        """Cut `node` off from the coordinator and from all members but `others[0]`.
 
         Return a wait after which its lease depends on that peer alone and no regroup has finished.
         """
-        away = [*self.others[1:], *self.cluster.unjoined_nodes()]
-        paths = (cut_between(self.cluster, self.node, other) for other in away)
+        paths = (cut_between(self.cluster, self.node, other) for other in self.others[1:])
         self.cut(cut_from_coordinators(self.cluster, self.node), *paths)
         return self.cluster.config.timing.grant_s + self.random.uniform(1.0, 4.0)
 

@@ -18,7 +18,6 @@ from coordinator.io.api.registry import Handlers, routes
 from coordinator.io.api.server import application
 from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
-from coordinator.membership import joining
 from coordinator.store.interface import Store
 from lab import polling
 from protocol.errors import PeerUnreachable
@@ -68,7 +67,7 @@ from protocol.names import (
     ViewNumber,
     VmName,
 )
-from tests.coordinator.agent import answer_probe
+from tests.coordinator.agent import answer_probe, is_join_probe
 from tests.coordinator.store.instant_store import InstantStore
 
 WAIT_TIMEOUT_S = 10.0
@@ -146,7 +145,7 @@ class ScriptedAgent:
                 return [ViewAcked(cluster, term, me, view.number)]
             case Ping(cluster, term, seq):
                 return [Pong(cluster, term, me, seq, self.view, 1.0, self.routes, self.reports())]
-            case Measure(request=joining.PROBE_REQUEST):
+            case Measure() if is_join_probe(message):
                 return [answer_probe(message)]
             case StartVm(cluster, term, _, vm, epoch):
                 self.vms[vm] = epoch

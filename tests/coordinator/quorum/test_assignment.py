@@ -105,6 +105,7 @@ def test_node_ids_are_assigned_in_join_order() -> None:
     world = formed("abc")
     world.add(D)
     world.connect("d")
+    world.make_all_reachable()
     world.ask(JoinNode(D))
 
     assert [world.row(f"node/{name}")["id"] for name in "abcd"] == [1, 2, 3, 4]

@@ -201,6 +201,7 @@ def test_force_replaces_pending_vote_change_that_cannot_commit() -> None:
     world.after(20)
     world.add(NodeName("d")).acks = world["c"].acks = False
     world.connect("d")
+    world.make_all_reachable()
     world.ask(JoinNode(NodeName("d")))
     world.after(1)
     world.die("c", "d")

@@ -9,7 +9,7 @@ from coordinator.properties import SetProperty
 from coordinator.quorum.reconfigure import SetQuorum
 from coordinator.requests import Accepted, Declined
 from coordinator.resources.maintenance import MaintainDisk
-from coordinator.responder import DISK_RETURN_TIMEOUT_S
+from coordinator.responder import FOLLOW_UP_TIMEOUT_S
 from coordinator.status.groups import GroupStatus
 from coordinator.storage.disks.plans import (
     AddClusterDisk,
@@ -143,7 +143,7 @@ def test_unreleased_witness_disk_is_listed_and_delays_the_answer_only_up_to_a_ti
     world.ask(NO_WITNESS)
     monkeypatch.setattr(world["b"], "status", lambda: holds)
 
-    assert last_answer(world, within_s=DISK_RETURN_TIMEOUT_S - 5) is None
+    assert last_answer(world, within_s=FOLLOW_UP_TIMEOUT_S - 5) is None
     assert isinstance(last_answer(world, within_s=10), Accepted)
 
     disk = GroupStatus(state_of(world), {}, leads=True).shared_resources()["Cluster Disk 1"]
