@@ -256,7 +256,13 @@ class CoordinatorCore:
         if not self._leadership.leads:
             retry_at = self._context.writer.wake_at() if self._may_write else float("inf")
             leadership = self._leadership
-            return min(leadership.retry_at, leadership.ask_at, self._quorum.check_at, retry_at)
+            return min(
+                leadership.retry_at,
+                leadership.ask_at,
+                self._quorum.check_at,
+                self._forcer.wake_at(),
+                retry_at,
+            )
         return min(self._ping_at, self._context.writer.wake_at())
 
     def snapshot(self, *, lazy: bool = False) -> StatusSnapshot:
@@ -278,6 +284,11 @@ class CoordinatorCore:
     @property
     def leads(self) -> bool:
         return self._leadership.leads
+
+    @property
+    def is_force_waiting(self) -> bool:
+        """Whether a request to force quorum waits, as for its nodes to connect."""
+        return self._forcer.is_waiting
 
     @property
     def is_loaded(self) -> bool:

@@ -80,7 +80,24 @@ class QuorumChanged:
     has_quorum: bool
 
 
-Event = Tick | HolderObserved | Won | NotWon | LeaseRenewed | LeaseEnded | Deposed | QuorumChanged
+@dataclass(frozen=True, slots=True)
+class ForceWaiting:
+    """A request to force quorum began or ceased to wait here. Yielding would abandon it."""
+
+    is_waiting: bool
+
+
+Event = (
+    Tick
+    | HolderObserved
+    | Won
+    | NotWon
+    | LeaseRenewed
+    | LeaseEnded
+    | Deposed
+    | QuorumChanged
+    | ForceWaiting
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,12 +158,16 @@ class Candidacy:
         self._timeout_s = QUORUM_TIMEOUT_MIN_S
         self._has_quorum = False
         self._quorum_deadline = 0.0
+        self._is_force_waiting = False
 
     def wake_at(self) -> float:
         if self.role is not ElectionRole.ELECTED:
             return self._next_at
-        quorum_deadline = float("inf") if self._has_quorum else self._quorum_deadline
-        return min(self._next_at, self._lease_end, quorum_deadline)
+        return min(self._next_at, self._lease_end, self._yield_at)
+
+    @property
+    def _yield_at(self) -> float:
+        return float("inf") if self._has_quorum or self._is_force_waiting else self._quorum_deadline
 
     def handle(self, event: Event, now: float) -> tuple[Action, ...]:
         if self.role is ElectionRole.ELECTED:
@@ -178,6 +199,7 @@ class Candidacy:
         self._next_at = now + self._lease_s / RENEWALS_PER_LEASE
         self._has_quorum = False
         self._quorum_deadline = now + self._timeout_s
+        self._is_force_waiting = False
         return (Lead(),)
 
     def _handle_as_leader(self, event: Event, now: float) -> tuple[Action, ...]:
@@ -197,7 +219,9 @@ class Candidacy:
                     return self._step_down("its election lease timed out", now, cooldown_s=0.0)
             case QuorumChanged(has_quorum):
                 self._on_quorum_changed(has_quorum, now)
-            case Tick() if not self._has_quorum and now >= self._quorum_deadline:
+            case ForceWaiting(is_waiting):
+                self._is_force_waiting = is_waiting
+            case Tick() if now >= self._yield_at:
                 self._timeout_s = min(2 * self._timeout_s, QUORUM_TIMEOUT_MAX_S)
                 return self._step_down("no quorum of agents connected", now, COOLDOWN_S)
             case Tick() if now >= self._next_at:

@@ -4,15 +4,39 @@
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 
 from coordinator.events import RequestId
 from coordinator.leadership.leading import Leadership, Phase
 from coordinator.leadership.quorum_loss import QuorumMonitor
-from coordinator.quorum.force import ForceQuorum, ForceQuorumPlan, check_force, must_wait
+from coordinator.quorum.force import (
+    ForceQuorum,
+    ForceQuorumPlan,
+    check_connected,
+    check_force,
+    may_be_losing_quorum,
+)
 from coordinator.requests import Declined, Request
 from coordinator.txn.component import Component
 from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan, WriteSet
+from protocol.error_codes import ErrorCode
+from protocol.names import NodeName
+
+CONNECT_WAIT_S = 10.0
+"""How long a request waits for its nodes to connect.
+
+Without a leader, a healthy agent keeps cycling through the coordinators' addresses. A cycle takes a
+backoff of at most 1 s, and a connect timeout of 0.5 s for each address whose host is off.
+"""
+
+
+@dataclass(slots=True)
+class _Wait:
+    body: ForceQuorum
+    deadline: float
+    seen: set[NodeName] = field(default_factory=set)
+    """The nodes that were connected at some time during the wait."""
 
 
 class QuorumForcer(Component):
@@ -30,8 +54,9 @@ class QuorumForcer(Component):
         self._quorum = quorum
         self._try_to_lead = try_to_lead
         self._resign = resign
-        self._waiting: list[tuple[RequestId, ForceQuorum]] = []
-        """Requests that arrived while quorum was being lost."""
+        self._waiting: dict[RequestId, _Wait] = {}
+        self._retrying: dict[RequestId, _Wait] = {}
+        """The requests that `take_waiting` returned last."""
 
         self.is_writing = False
         """Whether this coordinator leads by a forced view that is not yet stored."""
@@ -41,12 +66,23 @@ class QuorumForcer(Component):
         if not isinstance(body, ForceQuorum) or self._leadership.phase is Phase.DEPOSED:
             return False
         state = self._context.state
-        is_gathering = self._leadership.is_gathering
-        if must_wait(state, body, is_gathering=is_gathering):
-            self._waiting.append((request, body))
-        elif not state.is_split and not is_gathering:
+        wait = self._retrying.get(request) or _Wait(body, state.now + CONNECT_WAIT_S)
+        wait.seen.update(agent.node for agent in state.agents)
+        refusal = check_force(state, body)
+        is_valid = refusal is None or refusal.code is ErrorCode.NODE_UNREACHABLE
+        may_force = state.is_split or self._leadership.is_gathering
+        if self._leadership.leads and not may_force:
+            if not is_valid or not may_be_losing_quorum(state):
+                return False
+            # Resigning closes all links, so the wait for the nodes has not begun.
+            self._waiting[request] = _Wait(body, state.now + CONNECT_WAIT_S)
+        elif is_valid and (refusal or not may_force) and state.now < wait.deadline:
+            self._waiting[request] = wait
+        elif not may_force:
             return False
-        elif refusal := check_force(state, body):
+        elif refusal:
+            if is_valid:  # blame a node that never connected, not one between two attempts
+                refusal = check_connected(body, wait.seen) or refusal
             self._context.answer(request, refusal)
         elif state.is_split:
             self._context.writer.put(ForceQuorumPlan(request, body), urgent=True)
@@ -57,9 +93,16 @@ class QuorumForcer(Component):
 
     def take_waiting(self) -> list[tuple[RequestId, ForceQuorum]]:
         """Return the requests that had to wait, which the core handles again after each event."""
-        waiting = self._waiting
-        self._waiting = []
-        return waiting
+        self._retrying = self._waiting
+        self._waiting = {}
+        return [(request, wait.body) for request, wait in self._retrying.items()]
+
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._waiting) or self._leadership.force is not None
+
+    def wake_at(self) -> float:
+        return min((wait.deadline for wait in self._waiting.values()), default=float("inf"))
 
     def on_leadership_gained(self) -> None:
         """Queue the forced view, if that is why this coordinator leads, as its first write."""

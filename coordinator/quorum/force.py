@@ -7,6 +7,7 @@ committed, and other nodes' VMs are restarted, only after every lease grant that
 have given has expired.
 """
 
+from collections.abc import Set
 from dataclasses import dataclass, replace
 
 from coordinator import preconditions
@@ -18,6 +19,7 @@ from coordinator.quorum.assignment import (
     next_index,
 )
 from coordinator.quorum.voters import (
+    leased_members,
     responsive_members,
 )
 from coordinator.requests import Declined, Request
@@ -63,26 +65,22 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
             "then pass --confirm."
         )
         return Declined(ErrorCode.OATH_MISSING, message)
+    return check_connected(body, {agent.node for agent in state.agents})
+
+
+def check_connected(body: ForceQuorum, connected: Set[NodeName]) -> Declined | None:
     for node in body.nodes:
-        if state.agents.by_node(node) is None:
+        if node not in connected:
             message = f"Node {node} is not connected: start its agent, or leave it out."
             return Declined(ErrorCode.NODE_UNREACHABLE, message)
     return None
 
 
-def must_wait(state: CoreState, body: ForceQuorum, *, is_gathering: bool) -> bool:
-    """Return whether a valid request arrived while quorum is being lost, and has no answer yet.
-
-    Status shows the loss as soon as links close, but the leader resigns a lease period later, and
-    the surviving agents then have to reconnect.
-    """
-    refusal = check_force(state, body)
-    if state.is_split or (refusal is not None and refusal.code != ErrorCode.NODE_UNREACHABLE):
+def may_be_losing_quorum(state: CoreState) -> bool:
+    """Return whether a leader lacks voters or leases, but has not yet concluded that it is lost."""
+    if state.is_split:
         return False
-    if state.resigned_at is None:
-        return not have_quorum(state, responsive_members(state))
-    is_reconnecting = state.now - state.resigned_at < state.cache.timing.grant_s
-    return is_reconnecting and (refusal is not None or not is_gathering)
+    return not leased_members(state) or not have_quorum(state, responsive_members(state))
 
 
 @dataclass(frozen=True, slots=True)

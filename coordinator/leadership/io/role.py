@@ -12,7 +12,7 @@ from coordinator.core import CoordinatorCore
 from coordinator.follower_core import FollowerCore
 from coordinator.history.io.compaction import compact_periodically
 from coordinator.io.driver import Backend, Driver, Observer
-from coordinator.leadership.candidacy import Candidate, Deposed, QuorumChanged
+from coordinator.leadership.candidacy import Candidate, Deposed, ForceWaiting, QuorumChanged
 from coordinator.leadership.io.election import Election
 from coordinator.leadership.io.follower import Follower
 from coordinator.leadership.io.presence import Presence
@@ -46,6 +46,7 @@ class RoleSwitch:
         self._elected = asyncio.Event()
         self._stopped = asyncio.Event()
         self._has_quorum = False
+        self._is_force_waiting = False
         self._driver: Driver | None = None
         self._follower = Follower(FollowerCore(config()), store, self, clock)
         self._backend: Backend = self._follower
@@ -100,6 +101,7 @@ class RoleSwitch:
             self._driver = self._backend = driver
             self._has_quorum = False
             self._is_control_plane_new.set()
+            self._is_force_waiting = False
             try:
                 await driver.run()
             finally:
@@ -172,6 +174,9 @@ class RoleSwitch:
         elif core.leads is not self._has_quorum:
             self._has_quorum = core.leads
             self._election.feed(QuorumChanged(core.leads))
+        if core.is_force_waiting is not self._is_force_waiting:
+            self._is_force_waiting = core.is_force_waiting
+            self._election.feed(ForceWaiting(core.is_force_waiting))
 
     def on_write(self) -> None:
         if self._observer is not None:

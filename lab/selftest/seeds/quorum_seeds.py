@@ -115,6 +115,11 @@ class QuorumRun(SeedRun[Accepts]):
         cluster.submit(request, functools.partial(self._on_response, request))
         if isinstance(request, ForceQuorum):
             cluster.run(2 * cluster.config.timing.grant_s)  # the other nodes stay off meanwhile
+            cluster.world.run_while(self._is_force_waiting, cluster.world.now + HELD_WATCH_S)
+
+    def _is_force_waiting(self) -> bool:
+        processes = (coordinator.process for coordinator in self.cluster.coordinators.values())
+        return any(process and process.core.is_force_waiting for process in processes)
 
     def _on_response(self, request: Request, response: Response) -> None:
         kind = type(request).__name__

@@ -16,6 +16,7 @@ from coordinator.leadership.candidacy import (
     Deposed,
     ElectionRole,
     Event,
+    ForceWaiting,
     HolderObserved,
     Lead,
     LeaseEnded,
@@ -203,3 +204,18 @@ def test_at_most_one_leader_and_bounded_time_without_one(seed: int) -> None:
         assert len(awake) <= 1, (seed, now, awake)
         open_since = None if awake or any(now < f for f in frozen.values()) else open_since or now
         assert open_since is None or now - open_since < 2 * LEASE_S + 1.0
+
+
+def test_leader_without_quorum_yields_only_after_a_request_to_force_it_has_ended():
+    candidacy = Candidacy(lease_s=100.0, now=0.0)
+    candidacy.handle(Won(0.0), 0.0)
+    candidacy.handle(ForceWaiting(is_waiting=True), 1.0)
+    overdue = QUORUM_TIMEOUT_MIN_S + 1.0
+
+    candidacy.handle(Tick(), overdue)
+    assert candidacy.role is ElectionRole.ELECTED
+    assert candidacy.wake_at() > overdue
+
+    candidacy.handle(ForceWaiting(is_waiting=False), overdue)
+    candidacy.handle(Tick(), overdue)
+    assert candidacy.role is ElectionRole.FOLLOWER

@@ -1,6 +1,9 @@
 """Forced quorum: the operator confirms that no other node is running."""
 
+import pytest
+
 from coordinator.eventlog import entries
+from coordinator.leadership.forcing import CONNECT_WAIT_S
 from coordinator.membership.evicting import EvictNode
 from coordinator.membership.forming import JoinNode
 from coordinator.quorum.force import ForceQuorum
@@ -45,13 +48,12 @@ def test_unconfirmed_force_is_refused_and_names_missing_nodes() -> None:
     assert not world.core.leads
 
 
-def test_force_with_unknown_duplicate_or_unreachable_nodes_is_refused() -> None:
+def test_force_with_unknown_or_duplicate_nodes_is_refused() -> None:
     world = alone(formed("abc"), "a")
 
     assert refused(world, ForceQuorum((), True)).status == 422
     assert refused(world, ForceQuorum((A, A), True)).status == 422
     assert refused(world, ForceQuorum((NodeName("x"),), True)).code == "unknown-node"
-    assert refused(world, ForceQuorum((A, B), True)).code == "node-unreachable"
     assert not world.core.leads
 
 
@@ -250,6 +252,48 @@ def test_waiting_request_is_declined_if_its_node_does_not_reconnect():
     world.answers.clear()
 
     assert world.ask(ForceQuorum((A,), confirmed=True)) is None
-    world.after(3 * TIMING.grant_s + 1)
+    world.after(2 * TIMING.grant_s + CONNECT_WAIT_S)
 
     assert [answer.code for answer in world.answers.values()] == ["node-unreachable"]
+
+
+@pytest.mark.parametrize("since_loss_s", [12.0, 300.0])
+def test_request_waits_for_a_survivor_that_is_between_two_connections(since_loss_s):
+    world = formed("abc")
+    world.die("b", "c")
+    world.after(since_loss_s)
+    world.answers.clear()
+
+    assert world.ask(ForceQuorum((A,), confirmed=True)) is None
+    world.after(3.0)
+    world.connect("a")
+    world.after(2 * TIMING.grant_expiry_s)
+
+    assert list(world.answers.values()) == [Accepted({"nodes": ["a"], "forced": True})]
+
+
+def test_refusal_names_the_node_that_never_connected():
+    world = alone(formed("abc"), "a")
+
+    assert world.ask(ForceQuorum((A, B), confirmed=True)) is None
+    world.disconnect("a")
+    world.after(CONNECT_WAIT_S + 0.1)
+
+    (refusal,) = world.answers.values()
+    assert refusal.code == "node-unreachable"
+    assert "Node b " in refusal.message
+    assert not world.core.is_force_waiting
+
+
+def test_request_waits_while_the_leases_have_ended_but_no_split_is_declared():
+    world = formed("abc")
+    for name in "abc":
+        world[name].lease_s = 0.0
+        world[name].reachable = set()
+    world.after(TIMING.delay_s)
+    assert not world.core.state.is_split
+
+    assert world.ask(ForceQuorum((A,), confirmed=True)) is None
+    world.after(2 * TIMING.grant_s)
+
+    assert quorum(world)["forced"]
