@@ -13,7 +13,7 @@ from lab.simulation.cluster import SHARE_WITNESS, WITNESS_BY_MODE, SimCluster, S
 from lab.simulation.faults.catalog import Cut
 from lab.simulation.invariants import quorum
 from lab.simulation.invariants.stability import check_stability
-from lab.simulation.invariants.status import check_status
+from lab.simulation.invariants.status import check_status, watch_vote_counts
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.witness import witness_path
 from protocol.names import QuorumMode, Timing
@@ -209,4 +209,12 @@ def new_node_is_cut_off_after_its_probe():
     for cut in cuts:
         cut.heal()
     cluster.checker.expected_members.add(SPARE)
+    return start_all(cluster)
+
+
+def witness_keeps_the_quorum():
+    cluster = lab(2, QuorumMode.NODE_AND_SHARE)
+    watch_vote_counts(cluster)
+    cluster.machines[TWO].kill()
+    cluster.run(15.0)
     return start_all(cluster)

@@ -23,6 +23,7 @@ from agent.witness import retirement
 from agent.witness import voter as witness
 from coordinator.groups import isolation, migration_slots, processors, releases
 from coordinator.groups.rules import affinity, start_order
+from coordinator.leadership.presence import VoteCount
 from coordinator.membership import forming, joining, upgrades, views
 from coordinator.migration import attempts as coordinator_attempts
 from coordinator.migration import fairness
@@ -661,6 +662,12 @@ def resign_when_the_witness_is_released():
 def count_votes_over_control_links():
     """A view commits although its voters reach only the coordinator."""
     return instead(views, "reach_each_other", lambda _: lambda *_: True)
+
+
+def leave_the_witness_out_of_the_verdict():
+    """The status takes its verdict from another count than the one that it shows."""
+    verdict = property(lambda count: majority.has_quorum(count.config, count.nodes))
+    return instead(VoteCount, "has_quorum", lambda _: verdict)
 
 
 def add_a_node_whatever_its_probe_found():

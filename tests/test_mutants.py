@@ -60,6 +60,7 @@ PAIRS: list[tuple[Mutant, Scenario]] = [
     ),
     (mutants.add_a_node_whatever_its_probe_found, administration.unreachable_node_is_added),
     (mutants.give_a_new_node_its_vote_at_once, administration.new_node_is_cut_off_after_its_probe),
+    (mutants.leave_the_witness_out_of_the_verdict, administration.witness_keeps_the_quorum),
     (mutants.adjust_only_dynamic_votes, administration.dynamic_quorum_is_turned_off),
     (
         mutants.force_quorum_without_starting_the_service,

@@ -15,13 +15,13 @@ from dataclasses import dataclass
 from coordinator.actions import ReadRows, TakeTerm, Transact
 from coordinator.events import WorkId
 from coordinator.groups.ownership import RaiseEpoch
-from coordinator.leadership import hello_checks, staleness
+from coordinator.leadership import staleness
+from coordinator.leadership.presence import connected_nodes, count_present, eligible_voters
 from coordinator.membership.views import RenumberView
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import (
     have_quorum,
     have_quorum_with_witness,
-    holds_witness,
     vote_configs,
 )
 from coordinator.quorum.force import ForceQuorumPlan
@@ -226,31 +226,6 @@ class Leadership:
         self._works.clear()
 
 
-def connected_nodes(state: CoreState) -> set[NodeName]:
-    """Return the configured nodes that are connected with an acceptable Hello."""
-    return {
-        agent.node
-        for agent in state.agents
-        if hello_checks.is_configured(state, agent.hello)
-        and not hello_checks.rejection_reason(state, agent.hello)
-    }
-
-
-def eligible_voters(state: CoreState) -> set[NodeName]:
-    """Return the nodes whose votes count before there is a leader.
-
-    A node started with PreventQuorum counts only if it is already a member.
-    """
-    held = state.committed_view
-    members = set() if held is None else {member.incarnation for member in held.members}
-    return {
-        node
-        for node in connected_nodes(state)
-        if (agent := state.agents.by_node(node)) is not None
-        and (not agent.hello.prevents_quorum or agent.incarnation in members)
-    }
-
-
 def last_quorum_contact(state: CoreState, witness: WitnessMonitor) -> float:
     """Return when a quorum last responded, or infinity if there is no cluster.
 
@@ -287,24 +262,20 @@ def unavailable_message(phase: Phase, state: CoreState, restore_message: str = "
     """
     if phase is Phase.DEPOSED:
         return "Another coordinator leads this cluster: send the request there."
-    if phase is not Phase.GATHERING:
-        return "The coordinator is starting and is not the leader yet: retry in a moment."
-    if restore_message:
+    if phase is Phase.GATHERING and restore_message:
         return restore_message
-    connected = eligible_voters(state)
+    if phase is not Phase.GATHERING or state.cache.view is None:
+        return "The coordinator is starting and is not the leader yet: retry in a moment."
     if missing := staleness.awaited_nodes(state):
         return (
             "The store is older than the state on the nodes or the witness, probably because it "
             "was restored from a backup. All nodes must report before the cluster can continue: "
             f"start {', '.join(missing)}, or force quorum if they are permanently lost (1561)."
         )
-    shortfalls = []
-    for config in vote_configs(state):
-        held = holds_witness(state, config, connected)
-        votes = majority.count_votes(config, connected, held)
-        summary = f"{plural(votes, 'vote')} present, {config.needed} needed"
-        if config.witness is not None and config.witness_votes and not held:
-            summary += f", and none of these nodes holds the witness {config.witness.name}"
-        shortfalls.append(summary)
-    remedy = missing_voters_remedy(state, connected) or "Start a node that reaches the witness."
-    return f"There is no quorum: {'; '.join(shortfalls)}. {remedy}"
+    count = count_present(state, leads=False)
+    config = count.config
+    summary = f"{plural(count.votes, 'vote')} present, {config.needed} needed"
+    if config.witness is not None and config.witness_votes and not count.has_witness:
+        summary += f", and none of these nodes holds the witness {config.witness.name}"
+    remedy = missing_voters_remedy(state, eligible_voters(state))
+    return f"There is no quorum: {summary}. {remedy or 'Start a node that reaches the witness.'}"

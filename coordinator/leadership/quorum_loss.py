@@ -11,10 +11,10 @@ stopped cluster has no quorum to lose, so turning its nodes off is stored withou
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.leadership import leading, staleness
+from coordinator.leadership import presence, staleness
 from coordinator.membership.shutdown import RunState, run_state
-from coordinator.quorum import majority, service
-from coordinator.quorum.arbitration import have_quorum_with_witness, holds_witness, vote_configs
+from coordinator.quorum import service
+from coordinator.quorum.arbitration import have_quorum_with_witness, vote_configs
 from coordinator.quorum.voters import (
     largest_side,
     leased_members,
@@ -67,10 +67,10 @@ class QuorumMonitor:
         self.check_at = state.now + state.cache.timing.delay_s
         if not is_gathering or self._missing_since is None or staleness.awaited_nodes(state):
             return
-        voters = leading.eligible_voters(state)
+        voters = presence.eligible_voters(state)
         if state.now - self._missing_since >= _arbitration_s(state, voters):
             self.check_at = NEVER
-            context.writer.put(RecordQuorum(_loss_entry(state, voters)))
+            context.writer.put(RecordQuorum(_loss_entry(state, leads=False)))
 
     def check_leases(self, context: CoreContext) -> None:
         """Update `state.is_split` from the members' leases. Leader only."""
@@ -91,7 +91,7 @@ class QuorumMonitor:
         if state.now - self._missing_since >= wait_s:
             state.is_split = True
         if state.is_split and not cluster.quorum_lost:
-            context.writer.put(RecordQuorum(_loss_entry(state, side)))
+            context.writer.put(RecordQuorum(_loss_entry(state, leads=True)))
 
 
 def _arbitration_s(state: CoreState, nodes: set[NodeName]) -> float:
@@ -107,11 +107,6 @@ def _arbitration_s(state: CoreState, nodes: set[NodeName]) -> float:
     return 0.0
 
 
-def _loss_entry(state: CoreState, nodes: set[NodeName]) -> entries.LogEntry:
-    """Return event 1177 for the vote configuration in which `nodes` lack the most votes."""
-    counts = (
-        (majority.count_votes(config, nodes, holds_witness(state, config, nodes)), config)
-        for config in vote_configs(state)
-    )
-    present, config = min(counts, key=lambda pair: pair[0] - pair[1].needed)
-    return entries.quorum_lost(present, config.needed, config.total)
+def _loss_entry(state: CoreState, *, leads: bool) -> entries.LogEntry:
+    count = presence.count_present(state, leads=leads)
+    return entries.quorum_lost(count.votes, count.config.needed, count.config.total)

@@ -12,8 +12,8 @@ from protocol.names import NodeName, VoteConfig
 
 def count_votes(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> int:
     """Return the votes of `nodes`, plus the witness's if `witness`. Unknown nodes have none."""
-    total_votes = config.witness_votes if witness else 0
-    return total_votes + sum(votes for node, votes in config.votes if node in nodes)
+    witness_votes = config.witness_votes if witness else 0
+    return witness_votes + sum(votes for node, votes in config.votes if node in nodes)
 
 
 def has_quorum(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> bool:
@@ -30,9 +30,9 @@ def quorum_since(
     losing it, its vote counts once, with the most recent of them.
     """
     voters = [(heard_at[node], votes) for node, votes in config.votes if node in heard_at]
-    total_votes = max((heard_at[node] for node in holders if node in heard_at), default=None)
-    if total_votes is not None:
-        voters.append((total_votes, config.witness_votes))
+    witness_heard_at = max((heard_at[node] for node in holders if node in heard_at), default=None)
+    if witness_heard_at is not None:
+        voters.append((witness_heard_at, config.witness_votes))
     total = 0
     for heard, votes in sorted(voters, reverse=True):
         total += votes

@@ -3,16 +3,12 @@
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.leadership.leading import connected_nodes
+from coordinator.leadership.presence import VoteCount, count_present
 from coordinator.leadership.split import split_message
 from coordinator.membership import shutdown
-from coordinator.quorum import majority
-from coordinator.quorum.arbitration import holders, holds_witness, vote_configs
+from coordinator.quorum.arbitration import holders, vote_configs
 from coordinator.quorum.voters import (
-    largest_side,
-    leased_members,
     missing_voters_remedy,
-    stopped_nodes,
 )
 from coordinator.resources.core_groups import WITNESS_RESOURCES, resource_name
 from coordinator.status.nodes import shown_state
@@ -57,66 +53,34 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
     configs, cluster = vote_configs(state), state.cache.cluster
     if not configs or cluster is None:
         return NO_CLUSTER_QUORUM
-    reachable = {node for node in connected_nodes(state) if not leads or not state.is_silent(node)}
-    reachable -= {node for node in stopped_nodes(state) if not state.committed_incarnation(node)}
-    if leads:
-        reachable -= {node for node in reachable if _may_be_cut_off(state, node)}
-    if state.is_split:
-        reachable = largest_side(state)
-    is_stopped = shutdown.run_state(state) is shutdown.RunState.STOPPED
-    if is_stopped:
-        reachable = set()
-    config = _shown_config(state, reachable, leads)
-    witness = _witness(state, config, reachable)
-    witness_counts = witness is not None and witness["counted"]
-    present = majority.count_votes(config, reachable) + (
-        config.witness_votes if witness_counts else 0
-    )
-    spare = present - config.needed
-    outlook = describe_tolerance(config, spare, witness_counts)
-    if spare < 0:
-        outlook = f"{outlook} {missing_voters_remedy(state, reachable)}".strip()
+    count = count_present(state, leads=leads)
+    config = count.config
     return {
         "mode": config.mode.value,
         "votes": config.total,
-        "present": present,
+        "present": count.votes,
         "needed": config.needed,
-        "has_quorum": spare >= 0 and not state.is_split,
+        "has_quorum": count.has_quorum,
         "forced": config.forced,
-        "witness": witness,
-        "may_fail": 0 if state.is_split else max(0, spare),
-        "outlook": shutdown.STOPPED_MESSAGE
-        if is_stopped
-        else split_message(state)
-        if state.is_split
-        else outlook,
+        "witness": _witness(state, count),
+        "may_fail": max(0, count.spare),
+        "outlook": _outlook(state, count),
         "personality": cluster.personality.value,
         "index": config.index,
         "pending": len(configs) > 1,
-        "nodes": [_voter(state, node, config, reachable) for node in sorted(state.cache.nodes)],
+        "nodes": [_voter(state, node, count) for node in sorted(state.cache.nodes)],
     }
 
 
-def _may_be_cut_off(state: CoreState, node: NodeName) -> bool:
-    """Return whether a node waits to join, and has not shown that it reaches the members.
-
-    A partitioned node restarts its service, and would count until its first probe has failed.
-    """
-    agent = state.agents.by_node(node)
-    probe = None if agent is None else agent.join_probe
-    if probe is not None and not probe.has_result:
-        return bool(leased_members(state))
-    return bool(state.unreached_members(node))
-
-
-def _shown_config(state: CoreState, reachable: set[NodeName], leads: bool) -> VoteConfig:
-    """Return the committed votes, unless only a pending change keeps a coordinator from leading."""
-    committed_first = vote_configs(state)[::-1]
-    if not leads:
-        for config in committed_first:
-            if not majority.has_quorum(config, reachable, holds_witness(state, config, reachable)):
-                return config
-    return committed_first[0]
+def _outlook(state: CoreState, count: VoteCount) -> str:
+    if shutdown.run_state(state) is shutdown.RunState.STOPPED:
+        return shutdown.STOPPED_MESSAGE
+    if state.is_split:
+        return split_message(state)
+    tolerance = describe_tolerance(count.config, count.spare, count.has_witness)
+    if count.has_quorum:
+        return tolerance
+    return f"{tolerance} {missing_voters_remedy(state, count.nodes)}".strip()
 
 
 def quorum_summary(data: Data) -> Data:
@@ -147,7 +111,8 @@ def _vote_noun(number: int) -> str:
     return "vote" if number == 1 else "votes"
 
 
-def _voter(state: CoreState, node: NodeName, config: VoteConfig, reachable: set[NodeName]) -> Data:
+def _voter(state: CoreState, node: NodeName, count: VoteCount) -> Data:
+    config = count.config
     votes = dict(config.votes).get(node, 0)
     status = _witness_report(state.agents.by_node(node), config)
     return {
@@ -155,25 +120,23 @@ def _voter(state: CoreState, node: NodeName, config: VoteConfig, reachable: set[
         "votes": votes,
         "weight": state.cache.nodes[node].weight,
         "state": shown_state(state, node).value,
-        "counted": node in reachable and votes > 0,
+        "counted": node in count.nodes and votes > 0,
         "witness": None if status is None else WITNESS_STATES[status.state],
     }
 
 
-def _witness(state: CoreState, config: VoteConfig, reachable: set[NodeName]) -> Data | None:
-    """Return the witness as the reachable nodes report it.
-
-    The witness's vote counts while a reachable node holds the witness.
-    """
+def _witness(state: CoreState, count: VoteCount) -> Data | None:
+    """Return the witness as the present nodes report it."""
+    config = count.config
     witness = config.witness
     if witness is None:
         return None
     states = {
         status.state
         for agent in state.agents
-        if agent.node in reachable and (status := _witness_report(agent, config)) is not None
+        if agent.node in count.nodes and (status := _witness_report(agent, config)) is not None
     }
-    holder = min(holders(state, config) & reachable, default=None)
+    holder = min(holders(state, config) & count.nodes, default=None)
     return {
         "name": witness.name,
         "kind": witness.kind.value,
@@ -184,7 +147,7 @@ def _witness(state: CoreState, config: VoteConfig, reachable: set[NodeName]) -> 
             next((s for s in WITNESS_STATE_PRECEDENCE if s in states), WitnessState.UNKNOWN)
         ],
         "holder": holder,
-        "counted": holder is not None and config.witness_votes > 0,
+        "counted": count.has_witness,
     }
 
 

@@ -18,7 +18,7 @@ from lab.simulation.administrator import GENERATORS, node_rows
 from lab.simulation.faults.catalog import LAB_FAULTS, NODE_FAULTS, Cut, Fault, paths_between
 from lab.simulation.invariants import quorum
 from lab.simulation.invariants.stability import check_stability
-from lab.simulation.invariants.status import check_status
+from lab.simulation.invariants.status import check_status, watch_vote_counts
 from lab.simulation.operators import Operators, wave_vm
 from protocol.names import VmName
 from protocol.units import plural
@@ -63,6 +63,7 @@ class QuorumRun(SeedRun[Accepts]):
     def run_with_faults(self) -> None:
         cluster = self.cluster
         random = self._random
+        watch_vote_counts(cluster)
         cluster.submit(SHORT_TIMERS)
         for node in random.sample(sorted(cluster.machines), random.randint(1, 2)):
             cluster.submit(CreateVm(VmName(f"vm-{node}"), wave_vm(2), node, start=True))

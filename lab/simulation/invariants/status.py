@@ -22,6 +22,7 @@ def status_bound_s(timing: Timing) -> float:
 def check_status(cluster: SimCluster, wait_s: float | None = None) -> None:
     """Run for the bound, or for `wait_s`, and raise Violation if the status is then still wrong."""
     cluster.run(status_bound_s(cluster.config.timing) if wait_s is None else wait_s)
+    check_vote_counts(cluster)
     lasting = set(status_differences(cluster))
     for _ in range(SAMPLES - 1):
         if not lasting:
@@ -30,6 +31,28 @@ def check_status(cluster: SimCluster, wait_s: float | None = None) -> None:
         lasting &= set(status_differences(cluster))
     if lasting:
         raise Violation("L10", "; ".join(sorted(lasting)))
+
+
+def check_vote_counts(cluster: SimCluster) -> None:
+    """I40: the status's voters, counts and verdict agree. Unlike L10, this allows no delay."""
+    if (answering := answering_coordinator(cluster)) is None:
+        return
+    _, snapshot = answering
+    quorum = snapshot.quorum
+    present = quorum["present"]
+    counts = f"{present} of {quorum['votes']} votes ({quorum['needed']} needed)"
+    if quorum["has_quorum"] != (2 * present > quorum["votes"]):
+        raise Violation("I40", f"the status shows {counts}, but has_quorum={quorum['has_quorum']}")
+    voters = (*quorum["nodes"], quorum["witness"])
+    counted = sum(voter["votes"] for voter in voters if voter and voter["counted"])
+    if counted != present:
+        raise Violation("I40", f"the status shows {counts}, but its voters have {counted}")
+
+
+def watch_vote_counts(cluster: SimCluster) -> None:
+    """Check I40 once a second from now on."""
+    check_vote_counts(cluster)
+    cluster.world.after(1.0, watch_vote_counts, cluster)
 
 
 def answering_coordinator(cluster: SimCluster) -> tuple[SimCoordinator, StatusSnapshot] | None:

@@ -142,3 +142,30 @@ def test_every_witness_state_has_its_api_name():
     names = ["Unknown", "Unreachable", "Free", "Other", "Contending", "Held", "Newer"]
 
     assert [WITNESS_STATES[state] for state in WitnessState] == names
+
+
+def test_split_under_a_pending_change_shows_the_votes_that_lack_quorum():
+    harness = PlanHarness("ab")
+    row = harness.state.cache.view
+    held = replace(row.view, votes=VoteConfig(0, (("a", 1),)))
+    harness.put(VIEW, ViewRow(row.view, held, row.term, changed=True).data())
+    for agent in harness.state.agents:
+        agent.reachable_peers = frozenset()
+    harness.state.is_split = True
+
+    data = quorum_data(harness.state, leads=True)
+
+    assert not data["has_quorum"]
+    assert data["present"] == 1
+    assert data["needed"] == 2
+
+
+def test_routes_that_carry_no_lease_give_no_vote():
+    harness = PlanHarness("ab")
+    harness.agent("a").reachable_peers = frozenset("b")
+    harness.state.is_split = True
+
+    data = quorum_data(harness.state, leads=True)
+
+    assert not data["has_quorum"]
+    assert data["present"] == 0
