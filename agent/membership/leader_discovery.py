@@ -30,6 +30,9 @@ WELCOME_TIMEOUT_MAX_S = 24.0
 cycle.
 """
 
+MULTI_HANDSHAKE_TIMEOUT_MAX_S = 1.5
+"""Even a coordinator that waits for quorum answers the handshake at once."""
+
 NEVER = float("inf")
 
 
@@ -55,8 +58,10 @@ class LeaderDiscovery:
 
     @property
     def handshake_timeout_s(self) -> float:
-        """A frozen coordinator still accepts connections, so it is skipped as without a Welcome."""
-        return self._welcome_timeout_s if self._several else WELCOME_TIMEOUT_MAX_S
+        """A frozen coordinator still accepts connections, but does not answer the handshake."""
+        if not self._several:
+            return WELCOME_TIMEOUT_MAX_S
+        return min(self._welcome_timeout_s, MULTI_HANDSHAKE_TIMEOUT_MAX_S)
 
     @property
     def idle_timeout_s(self) -> float:

@@ -27,7 +27,8 @@ CONNECT_WAIT_S = 10.0
 """How long a request waits for its nodes to connect.
 
 Without a leader, a healthy agent keeps cycling through the coordinators' addresses. A cycle takes a
-backoff of at most 1 s, and a connect timeout of 0.5 s for each address whose host is off.
+backoff of at most 1 s, and a connect timeout of 0.5 s for each address whose host is off, or
+1.5 s if its coordinator is frozen.
 """
 
 

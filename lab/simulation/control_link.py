@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
 
 CONNECT_S = 0.002
+HANDSHAKE_POLL_S = 0.05
 
 
 class SimControlLink:
@@ -40,7 +41,8 @@ class SimControlLink:
         if self._cluster.net.blocks_connection(network, self._agent.node, coordinator.host):
             self._agent.call_later(self._discovery.connect_timeout_s, self._on_attempt_failed)
         else:
-            self._agent.call_later(CONNECT_S, self._on_reached, coordinator, network)
+            deadline = self._clock.now + self._discovery.handshake_timeout_s
+            self._agent.call_later(CONNECT_S, self._on_reached, coordinator, network, deadline)
 
     def send(self, message: FromAgent) -> None:
         if self._end is not None:
@@ -61,12 +63,18 @@ class SimControlLink:
     def _on_attempt_failed(self) -> None:
         self._agent.call_later(self._discovery.on_attempt_failed(), self.connect)
 
-    def _on_reached(self, coordinator: SimCoordinator, network: NetworkName) -> None:
-        """The host has answered. Its kernel accepts connections even for a frozen process."""
-        if coordinator.process is None:
+    def _on_reached(
+        self, coordinator: SimCoordinator, network: NetworkName, deadline: float
+    ) -> None:
+        """The host has answered. A frozen process gets until `deadline` for the handshake."""
+        agent = self._agent
+        is_frozen = coordinator.process is not None and coordinator.process.frozen
+        if is_frozen and self._clock.now < deadline:
+            agent.call_later(HANDSHAKE_POLL_S, self._on_reached, coordinator, network, deadline)
+            return
+        if coordinator.process is None or is_frozen:
             self._on_attempt_failed()
             return
-        agent = self._agent
         end: LinkEnd = LinkEnd(
             agent.node,
             lambda message: agent.call_soon(self._on_message, end, message),

@@ -141,3 +141,11 @@ def test_short_welcome_timeout_is_used_after_leader_timed_out() -> None:
 def test_multiple_coordinators_use_their_own_connect_timeout() -> None:
     assert LeaderDiscovery(2, several=True).connect_timeout_s == MULTI_CONNECT_TIMEOUT_S
     assert LeaderDiscovery(2, several=False).connect_timeout_s == CONNECT_TIMEOUT_S
+
+
+def test_a_frozen_coordinator_is_skipped_quickly_even_after_long_without_a_leader() -> None:
+    discovery = LeaderDiscovery(addresses=3, several=True)
+    for _ in range(100):
+        discovery.on_attempt_failed()
+
+    assert discovery.handshake_timeout_s == 1.5

@@ -55,6 +55,17 @@ def test_agent_leaves_a_frozen_coordinator_that_never_welcomes_it():
     assert "node1-2" in connected(cluster)
 
 
+def test_a_frozen_coordinator_holds_no_agent_for_long_after_minutes_without_a_leader():
+    cluster = started()
+    cluster.coordinators["c1"].freeze()
+    cluster.run(120)
+
+    cluster.coordinators["c2"].start()
+    cluster.run(2.5)
+
+    assert len(list(cluster.coordinators["c2"].process.core.state.agents)) == 3
+
+
 def test_agent_skips_an_unreachable_coordinator_after_the_connect_timeout():
     cluster = started()
     cluster.coordinators["c2"].start()
