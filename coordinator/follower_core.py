@@ -150,7 +150,6 @@ class FollowerCore:
         following = Following(
             leader=None if leader is None else leader.name,
             leader_api=None if leader is None else leader.api,
-            has_quorum=has_quorum,
             is_quorum_known=has_quorum or is_loss_current,
             message=self.redirect_message(),
         )

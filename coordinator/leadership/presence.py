@@ -42,6 +42,11 @@ def count_present(state: CoreState, *, leads: bool) -> VoteCount:
     nodes = _present_nodes(state, leads)
     counts = [_count(state, config, nodes) for config in reversed(vote_configs(state))]
     committed = counts[0]
+    if state.is_mirror:
+        # A follower gets no reports on the witness. It has nodes only under a leader with quorum,
+        # so the witness is held if they need its vote.
+        needs_witness = bool(nodes and committed.config.witness_votes) and not committed.has_quorum
+        return VoteCount(committed.config, nodes, has_witness=needs_witness)
     if leads and not state.is_split:
         return committed
     for count in counts:

@@ -50,7 +50,6 @@ class Following:
 
     leader: str | None
     leader_api: str | None
-    has_quorum: bool
     is_quorum_known: bool
     message: str
 

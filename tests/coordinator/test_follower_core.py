@@ -3,8 +3,11 @@
 from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
 from coordinator.leadership.candidacy import Candidate
 from coordinator.requests import Declined
+from coordinator.store.database import export_rows
 from coordinator.store.interface import Row
 from protocol.error_codes import ErrorCode
+from protocol.names import QuorumMode
+from tests import administration_scenarios
 from tests.coordinator.builders import config
 from tests.coordinator.driver import World, formed, with_vm
 
@@ -100,3 +103,19 @@ def test_follower_of_empty_store_reports_no_cluster() -> None:
     assert seen.status["cluster"] is None
     assert seen.nodes == ()
     assert seen.waiting
+
+
+def test_a_follower_counts_the_witness_if_the_leaders_quorum_depends_on_it() -> None:
+    cluster = administration_scenarios.lab(2, QuorumMode.NODE_AND_DISK)
+    cluster.machines["node2"].kill()
+    cluster.run(30)
+    follower = FollowerCore(config("c2"))
+    rows = export_rows(cluster.core.state.cache) | {"term": {"term": 1, "leader": "c1"}}
+    follower.reset(tuple(Row(key, value, 1) for key, value in rows.items()))
+    follower.set_election_holder(LEADER)
+
+    quorum = follower.snapshot(1.0).quorum
+
+    assert [node["state"] for node in quorum["nodes"]] == ["Up", "Down"]
+    assert quorum["present"] == 2
+    assert quorum["has_quorum"]

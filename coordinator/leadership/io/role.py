@@ -15,7 +15,7 @@ from coordinator.io.driver import Backend, Driver, Observer
 from coordinator.leadership.candidacy import Candidate, Deposed, ForceWaiting, QuorumChanged
 from coordinator.leadership.io.election import Election
 from coordinator.leadership.io.follower import Follower
-from coordinator.leadership.io.presence import Presence
+from coordinator.leadership.io.standbys import StandbyTracker
 from coordinator.requests import Request, Response
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.control_plane import ControlPlane, CoordinatorHealth, EtcdMemberHealth
@@ -74,7 +74,7 @@ class RoleSwitch:
                 group.create_task(self._follower.run()),
                 group.create_task(self._election.run()),
                 group.create_task(self._lead_when_elected()),
-                group.create_task(Presence(self._store, me, self._on_coordinators).run()),
+                group.create_task(StandbyTracker(self._store, me, self._on_coordinators).run()),
                 group.create_task(MemberProber(self._store.gateway, self._on_members).run()),
                 group.create_task(self._pass_on_control_plane()),
             ]

@@ -18,7 +18,7 @@ INTERVAL_S = 1.0
 ALIVE_SUFFIX = "/alive"
 
 
-class Presence:
+class StandbyTracker:
     """Keeps this coordinator's key, and reports all coordinators that have ever started."""
 
     def __init__(
@@ -36,7 +36,7 @@ class Presence:
         seen: tuple[CoordinatorHealth, ...] = ()
         while True:
             with contextlib.suppress(StoreError, StoreIndefinite):  # the election logs the cause
-                await self._stay_present()
+                await self._renew_own_key()
             try:
                 seen = _coordinators(await self._store.range(COORDINATOR_KEYS))
             except StoreError:
@@ -44,7 +44,7 @@ class Presence:
             self._report(seen)
             await asyncio.sleep(INTERVAL_S)
 
-    async def _stay_present(self) -> None:
+    async def _renew_own_key(self) -> None:
         gateway = self._store.gateway
         if self._lease is not None:
             renewed = await gateway.write("lease/keepalive", {"ID": self._lease}, REQUEST_TIMEOUT_S)

@@ -143,7 +143,7 @@ def test_start_reports_an_invalid_manifest(tmp_path, content, named):
         "fault list",
         "client web01",
         "vm ssh web01",
-        "network probe lan",
+        "network probe",
         "cluster backup cluster.bak",
         "power off node1",
         "record run.jsonl",
