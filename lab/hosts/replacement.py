@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from coordinator.store.io.etcd import COORDINATOR_KEYS, INSTANCE_ID
+from coordinator.store.io.sqlite import STORE
 from lab.errors import LabError
 from lab.hosts.database import open_etcd
 from lab.hosts.etcd_member import EtcdMember
@@ -18,6 +19,7 @@ async def prepare_replacement(manifest: Manifest, folder: Path, report: Report) 
         # This machine has the addresses, and their ports are free, so the old programs are gone.
         check_addresses(manifest)
         _check_san(manifest, folder)
+        _check_sqlite(manifest, folder)
         if program := manifest.program("etcd"):
             member = EtcdMember(program, folder)
             if member.has_data:
@@ -37,6 +39,17 @@ def _check_san(manifest: Manifest, folder: Path) -> None:
         raise LabError(
             f"host {manifest.host} runs the SAN, whose LUNs no other host has: mount or restore "
             f"{state_dir} first. To start with blank LUNs, create it as an empty folder"
+        )
+
+
+def _check_sqlite(manifest: Manifest, folder: Path) -> None:
+    coordinator = manifest.program("coordinator")
+    if coordinator is None or coordinator.values("--etcd", folder):
+        return
+    if not (coordinator.state_dir(folder) / STORE).exists():
+        raise LabError(
+            f"host {manifest.host} had the only database: mount its disk, or use hvlab hosts "
+            "restore. hvlab hosts start begins with an empty one, and tries the disk witness's copy"
         )
 
 

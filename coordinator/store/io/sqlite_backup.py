@@ -18,7 +18,13 @@ from typing import NoReturn
 
 from coordinator.store.interface import Row, pack, unpack
 from coordinator.store.io.sqlite import SCHEMA_STATEMENTS, STORE, lock_store
-from coordinator.store.io.sqlite_check import FILE_SUFFIXES, NewerStore, StoreInfo, check_store
+from coordinator.store.io.sqlite_check import (
+    FILE_SUFFIXES,
+    REMEDY,
+    NewerStore,
+    StoreInfo,
+    check_store,
+)
 from protocol.errors import ClusterError, Refused, StoreError
 
 READ_ATTEMPTS = 100
@@ -93,7 +99,10 @@ def _check_backup(source: Path) -> StoreInfo:
         raise Refused(
             f"there is no backup at {source}: specify a file written by the backup command"
         )
-    info = check_store(source)
+    try:
+        info = check_store(source)
+    except StoreError as exc:
+        raise type(exc)(exc.message.replace(REMEDY, "use another backup")) from exc
     if info is None:
         raise Refused(f"{source} contains no store: specify a file written by the backup command")
     return info

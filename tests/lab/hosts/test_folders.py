@@ -2,12 +2,15 @@
 
 import json
 import stat
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from coordinator.__main__ import build_parser, parse_settings
+from coordinator.store.interface import Row
+from coordinator.store.io.sqlite_backup import read_backup, write_backup
 from lab.hosts.manifest import read_manifest
 from tests.live.cli import Cli
 from tests.support.tls_files import PrivateCa, private_file
@@ -158,3 +161,20 @@ def test_a_command_that_needs_a_lab_says_that_the_cluster_is_none(tmp_path, comm
 
     assert code == EXIT_NO_API
     assert "cannot work on the cluster in HVLAB_API" in error
+
+
+def test_a_sqlite_database_is_restored_to_an_empty_host_and_backed_up_again(tmp_path):
+    topology = TOPOLOGY.replace("store: etcd\n", "")
+    init(tmp_path, topology=topology)
+    cli = Cli(tmp_path, topology)
+    beta = str(tmp_path / "my site/beta")
+    manifest = replace(read_manifest(Path(beta)), api=())  # or the restore would probe that address
+    Path(beta, "host.json").write_text(manifest.to_json())
+    rows = [Row("cluster", {"id": "1", "name": "campus"}, 1)]
+    write_backup(rows, tmp_path / "first.bak")
+
+    assert "use another backup" in cli.call("hosts", "restore", beta, f"{beta}/ca.pem")[2]
+    assert cli.data("hosts", "restore", beta, str(tmp_path / "first.bak"))["cluster"] == "campus"
+    cli.data("hosts", "backup", beta, str(tmp_path / "second.bak"))
+
+    assert read_backup(tmp_path / "second.bak")[1] == rows
