@@ -207,6 +207,7 @@ class CoordinatorCore:
     def begin(self, now: float) -> tuple[Action, ...]:
         """Start acquiring leadership. Call once, before `handle`."""
         self._context.state.now = now
+        self._context.state.began_at = now
         self._leadership.take_term(self._context, at_least=1)
         return self._flush()
 
@@ -455,9 +456,7 @@ class CoordinatorCore:
 
     def _no_quorum_error(self) -> Declined:
         phase = Phase.IDLE if self._leadership.leads else self._leadership.phase
-        message = leading.unavailable_message(
-            phase, self._context.state, self._db_restore.wait_message
-        )
+        message = leading.unavailable_message(phase, self._context.state)
         return Declined(ErrorCode.NO_QUORUM, message)
 
     def _on_request(self, request: RequestId, body: Request) -> None:

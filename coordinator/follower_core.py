@@ -17,7 +17,7 @@ from coordinator.status.vm_table import VmTable
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.control_plane import ControlPlane
 from coordinator.store.interface import TERM_KEY, Row, parse_term
-from coordinator.store.rows import CLUSTER, VIEW
+from coordinator.store.rows import CLUSTER, COUNTER, VIEW
 from coordinator.txn.space import STORE, store_full_refusal
 from coordinator.txn.state import CoreState
 from protocol.error_codes import ErrorCode
@@ -98,6 +98,11 @@ class FollowerCore:
         return holder if holder is not None and holder.name == self._leader_of_term else None
 
     @property
+    def _has_begun_to_lead(self) -> bool:
+        """An elected coordinator first waits for the nodes. Its first event shows that it leads."""
+        return self._cache.revision(COUNTER) > self._revisions.get(TERM_KEY, 0)
+
+    @property
     def _is_quorum_lost(self) -> bool:
         return self._cache.cluster is not None and self._cache.cluster.quorum_lost
 
@@ -118,6 +123,8 @@ class FollowerCore:
                 "a few seconds."
             )
         where = f" at {leader.api}" if leader.api else ""
+        if not self._has_begun_to_lead:
+            return f"{leader.name}{where} was elected, and waits for a quorum of nodes: ask there."
         return (
             f"{self._config.leader} is a follower: send the request to the leader, "
             f"{leader.name}{where}."
@@ -138,7 +145,8 @@ class FollowerCore:
 
     def snapshot(self, now: float) -> StatusSnapshot:
         """Return a status snapshot, which is valid until the next row is applied."""
-        has_quorum = self.leader is not None and not self._is_quorum_lost
+        is_led = self.leader is not None and self._has_begun_to_lead
+        has_quorum = is_led and not self._is_quorum_lost
         if self._state is None or has_quorum != (self._state.resigned_at is None):
             self._state = self._assumed_state(now, has_quorum=has_quorum)
         self._state.control_plane = self._control_plane
@@ -148,7 +156,7 @@ class FollowerCore:
             agent.heard_at = now
         is_loss_current = self._is_quorum_lost and not self._control_plane.is_etcd_down
         following = Following(
-            leader=None if leader is None else leader.name,
+            leader=leader.name if leader is not None and is_led else None,
             leader_api=None if leader is None else leader.api,
             is_quorum_known=has_quorum or is_loss_current,
             message=self.redirect_message(),

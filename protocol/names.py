@@ -58,7 +58,7 @@ class NodeState(enum.Enum):
     JOINING = "Joining"
     PAUSED = "Paused"
     UNKNOWN = "Unknown"
-    """Shown by a follower while no leader has quorum."""
+    """Shown by a coordinator that does not lead, and cannot tell whether the node runs."""
 
 
 class QuorumMode(enum.Enum):

@@ -120,8 +120,8 @@ def space_available(subject: str) -> LogEntry:
     return LogEntry(EventId.SPACE_AVAILABLE, "info", f"{subject} has free space again.")
 
 
-def control_plane_part_lost(subject: str, warnings: tuple[str, ...]) -> LogEntry:
-    text = " ".join((f"{subject} is unavailable.", *warnings))
+def control_plane_part_lost(subject: str) -> LogEntry:
+    text = f"{subject} is unavailable: hvlab status shows whether a spare is left."
     return LogEntry(EventId.CONTROL_PLANE_PART_LOST, "warning", text)
 
 

@@ -25,8 +25,7 @@ class ControlPlaneMonitor(Component):
                 failed_at = self._failed_at.setdefault(subject, state.now)
                 if subject not in self._logged and state.now - failed_at >= LOG_AFTER_S:
                     self._logged.add(subject)
-                    warnings = state.control_plane.warnings(state.config.leader)
-                    log_entries.append(entries.control_plane_part_lost(subject, tuple(warnings)))
+                    log_entries.append(entries.control_plane_part_lost(subject))
                 continue
             self._failed_at.pop(subject, None)
             if subject in self._logged:

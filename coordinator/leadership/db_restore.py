@@ -24,7 +24,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
 from protocol.chunks import Reassembler
 from protocol.messages import ReadWitnessCopy, WitnessCopyPart
-from protocol.names import ClusterId, Incarnation, Term, WitnessKind, WitnessState
+from protocol.names import ClusterId, Incarnation, NodeName, Term, WitnessKind, WitnessState
 
 READ_TIMEOUT_S = 15.0
 """Time allowed for a node to read and send the copy before the next node is asked."""
@@ -57,8 +57,6 @@ class DbRestore(Component):
         self._snapshot: Snapshot | None = None
         self._last_logged: LogEntry | None = None
         self.is_importing = False
-        self.wait_message = ""
-        """Explanation for operators while a restore blocks the coordinator; otherwise empty."""
 
     def subscribe(self, to: Subscriptions) -> None:
         to.message_from_any_node(WitnessCopyPart, self._on_copy_part)
@@ -73,7 +71,7 @@ class DbRestore(Component):
     def _reset(self) -> None:
         self._requested_from = None
         self._snapshot = None
-        self.wait_message = ""
+        self._context.state.restore_wait = ""
         self._tried.clear()
         self._assembly.reset()
         self.is_importing = False
@@ -88,12 +86,12 @@ class DbRestore(Component):
         state = self._context.state
         if self.is_importing:
             return True
-        self.wait_message = ""
+        self._context.state.restore_wait = ""
         half_done = state.cache.importing is not None
         if not is_restore_needed(state) or (is_forced and not half_done):
             return False
         if half_done:
-            self.wait_message = (
+            self._context.state.restore_wait = (
                 "The database is only partly restored from the disk witness (1561): start nodes "
                 "that can reach the disk, or restore the store from a backup."
             )
@@ -105,12 +103,7 @@ class DbRestore(Component):
     def _try_restore(self, snapshot: Snapshot) -> bool:
         match check_restore(self._context.state, snapshot):
             case AwaitingNodes(nodes):
-                self.wait_message = (
-                    "The store is older than its copy on the disk witness, which will be "
-                    f"restored once all nodes have reported: start {', '.join(nodes)} (1561)."
-                    if nodes
-                    else "No node has read the disk witness yet: wait a moment."
-                )
+                self._context.state.restore_wait = _describe_wait(self._context.state, nodes)
                 if nodes:
                     self._log_once(entries.database_restore_waiting(nodes))
                 return True
@@ -120,7 +113,7 @@ class DbRestore(Component):
                 self._give_up()
                 return False
             case None:
-                self.wait_message = (
+                self._context.state.restore_wait = (
                     "The database is being restored from the disk witness: wait a moment."
                 )
                 self.is_importing = True
@@ -156,8 +149,8 @@ class DbRestore(Component):
         self._tried.add(best.incarnation)
         self._assembly.reset()
         self._context.send(best, ReadWitnessCopy(cluster, state.term, best.incarnation))
-        if not self.wait_message:
-            self.wait_message = (
+        if not self._context.state.restore_wait:
+            self._context.state.restore_wait = (
                 f"The coordinator is reading the disk witness through {best.node}: wait a moment."
             )
         return True
@@ -214,6 +207,21 @@ class DbRestore(Component):
         """Restart if an import plan was dropped, which means that the store has changed."""
         if isinstance(plan, ImportBatch):
             self._reset()
+
+
+def _describe_wait(state: CoreState, nodes: tuple[NodeName, ...]) -> str:
+    if not nodes:
+        return "No node has read the disk witness yet: wait a moment."
+    if wiped := [node for node in nodes if state.agents.by_node(node) is not None]:
+        return (
+            "The store is older than its copy on the disk witness, but that cannot be verified "
+            f"without the lost state of {', '.join(wiped)}: force quorum on all running nodes to "
+            "continue with the store (1561)."
+        )
+    return (
+        "The store is older than its copy on the disk witness, which will be restored once all "
+        f"nodes have reported: start {', '.join(nodes)} (1561)."
+    )
 
 
 def is_restore_needed(state: CoreState) -> bool:

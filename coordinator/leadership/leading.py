@@ -255,15 +255,12 @@ def advance_past_reported(context: CoreContext) -> None:
     context.writer.put(RenumberView())
 
 
-def unavailable_message(phase: Phase, state: CoreState, restore_message: str = "") -> str:
-    """Explain why requests are declined, and what would help.
-
-    `restore_message` takes precedence.
-    """
+def unavailable_message(phase: Phase, state: CoreState) -> str:
+    """Explain why requests are declined, and what would help."""
     if phase is Phase.DEPOSED:
         return "Another coordinator leads this cluster: send the request there."
-    if phase is Phase.GATHERING and restore_message:
-        return restore_message
+    if phase is Phase.GATHERING and state.restore_wait:
+        return state.restore_wait
     if phase is not Phase.GATHERING or state.cache.view is None:
         return "The coordinator is starting and is not the leader yet: retry in a moment."
     if missing := staleness.awaited_nodes(state):
@@ -273,6 +270,8 @@ def unavailable_message(phase: Phase, state: CoreState, restore_message: str = "
             f"start {', '.join(missing)}, or force quorum if they are permanently lost (1561)."
         )
     count = count_present(state, leads=False)
+    if count.has_quorum:
+        return "The nodes have quorum, but the coordinator does not lead yet: retry in a moment."
     config = count.config
     summary = f"{plural(count.votes, 'vote')} present, {config.needed} needed"
     if config.witness is not None and config.witness_votes and not count.has_witness:

@@ -18,6 +18,8 @@ class NetworkState(enum.Enum):
     DOWN = "Down"
     PARTITIONED = "Partitioned"
     UP = "Up"
+    UNKNOWN = "Unknown"
+    """Shown by a coordinator that does not lead."""
 
 
 class InterfaceState(enum.Enum):
@@ -27,6 +29,8 @@ class InterfaceState(enum.Enum):
     FAILED = "Failed"
     UNREACHABLE = "Unreachable"
     UP = "Up"
+    UNKNOWN = "Unknown"
+    """Shown by a coordinator that does not lead."""
 
 
 @dataclass(frozen=True, slots=True)

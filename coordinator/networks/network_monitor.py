@@ -103,7 +103,7 @@ def interface_entry(network: NetworkName, node: NodeName, state: InterfaceState)
             return entries.interface_unreachable(network, node)
         case InterfaceState.FAILED:
             return entries.interface_failed(network, node)
-        case InterfaceState.UNAVAILABLE:
+        case InterfaceState.UNAVAILABLE | InterfaceState.UNKNOWN:
             return None
 
 
@@ -115,5 +115,5 @@ def network_entry(network: NetworkName, state: NetworkState) -> LogEntry | None:
             return entries.network_partitioned(network)
         case NetworkState.DOWN:
             return entries.network_down(network)
-        case NetworkState.UNAVAILABLE:
+        case NetworkState.UNAVAILABLE | NetworkState.UNKNOWN:
             return None

@@ -246,7 +246,7 @@ def networks_data(state: CoreState) -> tuple[Data, ...]:
         {
             "name": network.name,
             "display_name": display_name(state, network.name),
-            "state": health[network.name].network.value if is_known else "Unknown",
+            "state": (health[network.name].network if is_known else NetworkState.UNKNOWN).value,
             "role": network.role,
             "metric": network.metric,
             "subnet": network.subnet,
@@ -261,7 +261,7 @@ def networks_data(state: CoreState) -> tuple[Data, ...]:
                 {
                     "node": node,
                     "address": dict(endpoints[node].addresses)[network.name],
-                    "state": state.value if is_known else "Unknown",
+                    "state": (state if is_known else InterfaceState.UNKNOWN).value,
                 }
                 for node, state in health[network.name].interfaces.items()
             ],

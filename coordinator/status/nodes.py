@@ -63,6 +63,8 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
         return NodeState.JOINING if is_waiting else NodeState.DOWN
     if state.resigned_at is not None and state.is_mirror:
         return NodeState.UNKNOWN
+    if state.is_taking_over and agent is None and state.committed_incarnation(node):
+        return NodeState.UNKNOWN
     if state.resigned_at is not None:
         is_waiting = agent is not None and not state.cache.nodes[node].stopped
         return NodeState.JOINING if is_waiting else NodeState.DOWN

@@ -165,12 +165,12 @@ class StatusSnapshot:
     @cached_property
     def quorum(self) -> Data:
         """The voters, the totals and the failure tolerance."""
-        data = {**quorum_data(self.state, self.leads), "known": True}
-        if self._following is None or self.cluster_name is None:
-            return data
-        if not self._following.is_quorum_known:
-            return {**data, "known": False, "outlook": self.waiting}
-        return data
+        data = quorum_data(self.state, self.leads)
+        if self._following is None:
+            is_known = data["has_quorum"] or not self.state.is_taking_over
+        else:
+            is_known = self._following.is_quorum_known or self.cluster_name is None
+        return {**data, "known": is_known, "outlook": data["outlook"] if is_known else self.waiting}
 
     @cached_property
     def view(self) -> Data | None:

@@ -88,6 +88,9 @@ class CoreState:
     neighbours: Neighbours = field(default_factory=Neighbours)
     """Resources held by this coordinator's other clusters."""
 
+    restore_wait: str = ""
+    """Why a restore from the disk witness keeps this coordinator from leading, if it does."""
+
     control_plane: ControlPlane = field(default_factory=ControlPlane)
 
     is_mirror: bool = False
@@ -107,6 +110,9 @@ class CoreState:
 
     resigned_at: float | None = None
     """When this coordinator stopped leading: -inf if it has not led yet, None while it leads."""
+
+    began_at: float = float("-inf")
+    """When this coordinator was started or elected."""
 
     regroup: Regroup = field(default_factory=Regroup)
 
@@ -203,6 +209,14 @@ class CoreState:
             self.term > 1 and self.cache.timing.grace_s < self.lease_wait_s
         )
         return may_be_lost and not any(agent.lease_s > 0 for agent in self.agents)
+
+    @property
+    def is_taking_over(self) -> bool:
+        """Whether this coordinator is so new that a healthy node may not have found it yet."""
+        cluster = self.cache.cluster
+        if cluster is None or cluster.quorum_lost or self.resigned_at != float("-inf"):
+            return False
+        return self.now - self.began_at < self.cache.timing.grant_s
 
     def lacks_lease(self, agent: Agent) -> bool:
         """Return whether the agent is in a minority, or has had no lease for `lease_wait_s`."""

@@ -9,7 +9,7 @@ from protocol.error_codes import ErrorCode
 from protocol.names import QuorumMode
 from tests import administration_scenarios
 from tests.coordinator.builders import config
-from tests.coordinator.driver import World, formed, with_vm
+from tests.coordinator.driver import World, another, formed, with_vm
 
 LEADER = Candidate("c1", "http://127.0.0.1:1")
 
@@ -110,8 +110,9 @@ def test_a_follower_counts_the_witness_if_the_leaders_quorum_depends_on_it() -> 
     cluster.machines["node2"].kill()
     cluster.run(30)
     follower = FollowerCore(config("c2"))
-    rows = export_rows(cluster.core.state.cache) | {"term": {"term": 1, "leader": "c1"}}
-    follower.reset(tuple(Row(key, value, 1) for key, value in rows.items()))
+    rows = export_rows(cluster.core.state.cache)
+    follower.reset(tuple(Row(key, value, 2) for key, value in rows.items()))
+    follower.apply_row(Row("term", {"term": 1, "leader": "c1"}, 1))
     follower.set_election_holder(LEADER)
 
     quorum = follower.snapshot(1.0).quorum
@@ -119,3 +120,18 @@ def test_a_follower_counts_the_witness_if_the_leaders_quorum_depends_on_it() -> 
     assert [node["state"] for node in quorum["nodes"]] == ["Up", "Down"]
     assert quorum["present"] == 2
     assert quorum["has_quorum"]
+
+
+def test_nobody_is_called_up_or_down_while_the_nodes_look_for_a_new_coordinator() -> None:
+    elected = another(formed(), "c3")
+    elected.begin()
+
+    mirrored = following(elected).snapshot(elected.now).status
+    assert mirrored["leader_api"] == LEADER.api  # a request to force quorum must go there
+    for status in (mirrored, elected.core.snapshot().status):
+        assert status["leader"] is None
+        assert not status["quorum"]["known"]
+        assert {node["state"] for node in status["nodes"]} == {"Unknown"}
+
+    elected.after(30)
+    assert {node["state"] for node in elected.core.snapshot().nodes} == {"Down"}

@@ -6,6 +6,7 @@ import pytest
 
 from hvlab._client_errors import Inconclusive, NoApi, RequestRefused
 from hvlab.io.client import ApiClient
+from tests.support.virtual_time import advance
 
 TAKEOVER_S = 5.0
 LOSSES = ["killed", "frozen", "off", "cut off"]
@@ -42,13 +43,13 @@ class Coordinators:
             self.lose(self.loss_at_write)
         loss = self.loss if url == "c1" else None
         if loss in ("killed", "off"):
-            await asyncio.sleep(15 if loss == "off" else 0)
+            await advance(15 if loss == "off" else 0)
             raise NoApi("cannot connect")
         on_connected()
         leader = self.leader_known_to(url)
         if method != "GET" and (leader == url or loss == "frozen"):
             self.writes.append(url)
-        await asyncio.sleep(75 if loss == "frozen" else self.delay_s if url == "c1" else 0)
+        await advance(75 if loss == "frozen" else self.delay_s if url == "c1" else 0)
         if method != "GET" and leader != url:
             raise RequestRefused(*((421, "not-leader") if leader else (503, "no-leader")), "", {})
         return {"from": url, "leader": leader, "leader_api": None if leader == url else leader}
@@ -71,7 +72,7 @@ async def test_reads_reach_the_next_leader_without_an_error(loss):
         assert now() - coordinators.lost_at < TAKEOVER_S + 3
         if answer["from"] == answer["leader"]:
             break
-        await asyncio.sleep(0.1)
+        await advance(0.1)
 
     assert answer["from"] == "c3"
 

@@ -42,3 +42,10 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
     async def shutdown_default_executor(self, timeout: float | None = None) -> None:
         """Wait without the timeout of Python 3.12, which would expire before a thread can end."""
         await super().shutdown_default_executor()
+
+
+async def advance(seconds):
+    """Let `seconds` pass on the virtual clock."""
+    passed = asyncio.Event()
+    asyncio.get_running_loop().call_later(seconds, passed.set)
+    await passed.wait()

@@ -40,7 +40,8 @@ public static class HvlabProgram
         try
         {
             using var program = Start("list", "--json");
-            running = ReadReply(program).AsArray().Where(lab => lab.Str("state") == "running").ToList();
+            var labs = ReadReply(program).AsArray().ToLookup(lab => lab.Str("state"));
+            running = labs[labs.Contains("running") ? "running" : "degraded"].ToList(); // as after the loss of a coordinator
         }
         catch (HvlabException error)
         {

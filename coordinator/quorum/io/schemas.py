@@ -80,8 +80,7 @@ class Quorum(Answered):
     needed: int
     has_quorum: bool
     known: bool = Field(
-        description="false if this coordinator follows and knows no leader; then no vote counts as "
-        "present"
+        description="false if this coordinator knows no leader, or has just been elected"
     )
     forced: bool = Field(
         description="an operator forced quorum, confirming that no other node is running"

@@ -7,7 +7,7 @@ import math
 
 from tests.agent.storage.memory_san import BLOCK_BYTES, MemoryDisk, MemoryLun, MemoryLuns
 from tests.agent.storage.volume_cluster import VolumeCluster
-from tests.support.virtual_time import VirtualTimeLoop
+from tests.support.virtual_time import VirtualTimeLoop, advance
 
 MIB = 1 << 20
 MBIT = 125_000
@@ -26,12 +26,6 @@ def in_virtual_time(test):
 
 def now():
     return asyncio.get_running_loop().time()
-
-
-async def advance(seconds):
-    passed = asyncio.Event()
-    asyncio.get_running_loop().call_later(seconds, passed.set)
-    await passed.wait()
 
 
 async def timed(work):

@@ -36,7 +36,7 @@ OTHER_KEYS = {
         "blocks caught_at checked_at command error_code fault line pid run script takes_effect "
         "took_s"
     ),
-    "the JSON of hvlab's commands, or of `hvlab shell`": "api exit_code started_at",
+    "the JSON of hvlab's commands, or of `hvlab shell`": "apis exit_code started_at",
     "a rehearsal's stubs, and the outline of its script": "commands statement_lines",
     "the arguments of a call that `--check` reads": "Name TypeName",
     "an export's file, and requests that the modules read back": "hardware local on",

@@ -247,6 +247,16 @@ def test_restore_waits_for_missing_node_and_names_it() -> None:
     assert "1561" in answer.message
 
 
+def test_status_names_the_remedy_if_the_restore_waits_for_a_reinstalled_node() -> None:
+    world, backup = aged()
+    world["c"].cluster = None
+    world["c"].votes = None
+    second = on(world, backup, "a", "b", "c")
+    second.after(30)
+
+    assert "lost state of c: force quorum" in second.core.snapshot().waiting
+
+
 def test_forced_quorum_skips_waiting_for_restore() -> None:
     world, backup = aged()
     second = on(world, backup, "a", "b")

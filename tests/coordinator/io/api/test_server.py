@@ -43,6 +43,7 @@ async def test_form_cluster_responds_after_first_view_is_committed() -> None:
         assert body["quorum"] == {
             **{"mode": "NodeMajority", "votes": 2, "present": 2, "needed": 2},
             **{"has_quorum": True, "forced": False, "may_fail": 0, "witness": None},
+            "known": True,
         }
         assert [(n["name"], n["state"]) for n in body["nodes"]] == [
             ("node1", "Up"),

@@ -157,7 +157,7 @@ public abstract class StartClusterNodeBody : NodeCmdlet
     bool IsQuorumInReach()
     {
         var quorum = Api.Get($"/quorum");
-        var votes = quorum.Rows("nodes").Where(row => row.Str("state") != "Down").Sum(row => row.Long("votes"));
+        var votes = quorum.Rows("nodes").Where(row => row.Str("state") is not ("Down" or "Unknown")).Sum(row => row.Long("votes"));
         return quorum.Bool("has_quorum") || votes >= quorum.Long("needed");
     }
 

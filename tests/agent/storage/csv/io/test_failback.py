@@ -4,8 +4,9 @@ import asyncio
 
 from agent.storage.csv.failback import ANSWERS_MIN, STABLE_S, Failback
 from protocol.disks import VolumeMode
-from tests.agent.storage.shaped_san import MIB, advance, in_virtual_time, shaped_cluster
+from tests.agent.storage.shaped_san import MIB, in_virtual_time, shaped_cluster
 from tests.agent.storage.volume_cluster import CSV, OTHER, VM, VOLUME
+from tests.support.virtual_time import advance
 
 DATA = memoryview(b"x" * 4096)
 

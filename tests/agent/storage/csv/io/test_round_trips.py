@@ -14,9 +14,10 @@ from agent.vm.io.vm_disks import VmDisks
 from protocol.checkpoints.jobs import JobKind
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
-from tests.agent.storage.shaped_san import MIB, advance, in_virtual_time, shaped_cluster, timed
+from tests.agent.storage.shaped_san import MIB, in_virtual_time, shaped_cluster, timed
 from tests.agent.storage.vdisk.io.volume_model import SameLoop
 from tests.agent.vm.checkpoints.io.kill_matrix import SPEC, VM, VOLUME, Machine
+from tests.support.virtual_time import advance
 
 ROUND_TRIP_S = 1 / 16
 DATA = memoryview(b"x" * 4096)

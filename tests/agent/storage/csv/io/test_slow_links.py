@@ -14,13 +14,13 @@ from protocol.vm_files import VhdPath
 from tests.agent.storage.shaped_san import (
     MBIT,
     MIB,
-    advance,
     in_virtual_time,
     now,
     shaped_cluster,
     timed,
 )
 from tests.agent.storage.volume_cluster import VM, VOLUME
+from tests.support.virtual_time import advance
 
 SMALL = memoryview(b"s" * 4096)
 CHUNK = memoryview(bytes(range(251)) * 17000)[: 4 * MIB]
