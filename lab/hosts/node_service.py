@@ -101,6 +101,7 @@ class NodeService:
             await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _drain_and_stop(self, cluster: Client) -> None:
+        await self._until_no_migration(cluster)  # a VM that is arriving must be drained too
         row = await cluster.node(self._node)
         if row["state"] == "Down":
             return
@@ -110,10 +111,22 @@ class NodeService:
                     self._pending(RESUME).touch()
                 await cluster.post(path("nodes", self._node, "pause"), {"drain": True})
             await self._until_drained(cluster)
+            await self._until_no_migration(cluster)
             self.request_start()
             await cluster.post(path("nodes", self._node, "stop"))
         await self._until(cluster, "is not Down", lambda row: row["state"] == "Down")
         await self._undo(cluster, RESUME)
+
+    async def _until_no_migration(self, cluster: Client) -> None:
+        """The cluster refuses to stop a node that is part of one."""
+        async for _ in Poll(math.inf, POLL_INTERVAL_S):
+            status = await cluster.get("/status/summary")
+            if not any(
+                self._node in (row["source"], row["target"]) for row in status["migrations"]
+            ):
+                return
+            if not status["leader"]:
+                await self._connect()  # raises if no leader is left to end it
 
     async def _until_drained(self, cluster: Client) -> None:
         """There is no timeout: each migration has its own, which depends on its size."""

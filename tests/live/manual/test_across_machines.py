@@ -137,7 +137,11 @@ class Operator:
     async def maintain_beta(self):
         assert (await self.api.get("/quorum"))["witness"]["holder"] == "node2"
         async with self.disturbing_no_guest():
+            await self.lab.migrate("books", to="node1")
+            await self.api.post("/vms/books/migrate", {"to": "node2"})  # it arrives during the stop
             assert await self.run(MAINTAIN) == "beta stopped e2, c2, node2\n"
+            outcomes = [row["outcome"] for row in await self.api.get("/attempts")]
+            assert outcomes == ["completed"] * 4
             left = map(command_line, self.machines.processes("beta"))
             assert [words for words in left if "--state-dir" in words] == []
             await self.until_writing("node1")
