@@ -125,6 +125,9 @@ def _etcd(topology: Topology, member: etcd.Member, members: Sequence[etcd.Member
         # --trusted-ca-file makes etcd demand a client certificate. --client-cert-auth would add
         # only a warning in its log for each request to the JSON gateway.
         "--peer-client-cert-auth",
+        # After a network has failed, etcd can count a working member as disconnected, and then
+        # refuses every replacement. `EtcdMember.check_others` reads through each member instead.
+        "--strict-reconfig-check=false",
     )
     return Program(member.name, "etcd", options, (*member.clients, *member.peers))
 

@@ -1,4 +1,4 @@
-"""The etcd member of a host: its first start, its peer URLs and its replacement."""
+"""The etcd member of a host: its first start, its networks and its replacement."""
 
 import asyncio
 import contextlib
@@ -23,8 +23,10 @@ from protocol.io.tls import client_context, server_context
 
 PEER_TIMEOUT_S = 2.0
 RETRY_INTERVAL_S = 0.5
+CHECK_INTERVAL_S = 1.0
+CHECK_TIMEOUT_S = 2.5
 CHANGE_TIMEOUT_S = 30.0
-"""etcd refuses to change its members until the others have been connected for 5 s."""
+"""An election can fail a change, and so can the check that etcd makes in older folders."""
 
 
 class EtcdMember:
@@ -57,9 +59,10 @@ class EtcdMember:
         """Return the options to append to the command line, or the members to wait for."""
         if self.has_data:
             return ()
-        async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls)) as http:
-            lists = await asyncio.gather(*(_ask_peer(http, urls) for urls in self._others.values()))
-        answers = dict(zip(self._others, lists, strict=True))
+        answers = {
+            name: next((members for members in lists if members is not None), None)
+            for name, lists in (await self._ask_others()).items()
+        }
         match empty_member.decide(self.name, self._peer_urls, answers):
             case Bootstrap():
                 return ()
@@ -121,6 +124,38 @@ class EtcdMember:
                     return True
                 await asyncio.sleep(RETRY_INTERVAL_S)
 
+    # ---- Running
+
+    async def until_stuck(self, for_s: float) -> None:
+        """Return once the member has had no majority for `for_s`, although a network still works.
+
+        etcd 3.4 moves to the next peer URL after 5 s of silence. 3.5 keeps its connections on the
+        failed network for minutes, until it is restarted.
+        """
+        clock = asyncio.get_running_loop().time
+        confirmed_at = clock()
+        async with self._gateway(self._peer_urls) as gateway:
+            while True:
+                await asyncio.sleep(CHECK_INTERVAL_S)
+                try:
+                    await asyncio.wait_for(_confirm_majority(gateway), CHECK_TIMEOUT_S)
+                    confirmed_at = clock()
+                except (StoreError, TimeoutError):
+                    if clock() - confirmed_at >= for_s and await self._has_partly_reachable_peer():
+                        return
+
+    async def _has_partly_reachable_peer(self) -> bool:
+        answers = await self._ask_others()
+        return any(any(lists) and None in lists for lists in answers.values())
+
+    async def _ask_others(self) -> dict[str, list[list[ListedMember] | None]]:
+        """Return what each other member answers at each of its peer URLs."""
+        async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls)) as http:
+            urls = [url for peer_urls in self._others.values() for url in peer_urls]
+            lists = await asyncio.gather(*(_ask_peer(http, url) for url in urls))
+        by_url = dict(zip(urls, lists, strict=True))
+        return {name: [by_url[url] for url in urls] for name, urls in self._others.items()}
+
     # ---- Replacing
 
     async def check_others(self) -> None:
@@ -180,17 +215,12 @@ async def _confirm_majority(gateway: Gateway) -> None:
     await gateway.read("kv/range", {"key": to_base64("health")})
 
 
-async def _ask_peer(http: aiohttp.ClientSession, urls: Sequence[str]) -> list[ListedMember] | None:
+async def _ask_peer(http: aiohttp.ClientSession, url: str) -> list[ListedMember] | None:
     """Return a member's list. Unlike its client port, its peer port answers without a majority."""
-
-    async def ask(url: str) -> list[ListedMember] | None:
-        try:
-            async with asyncio.timeout(PEER_TIMEOUT_S), http.get(f"{url}/members") as response:
-                members = [parse_member(entry) for entry in await response.json()]
-        except (aiohttp.ClientError, OSError, ValueError, KeyError, TypeError, AttributeError):
-            return None
-        is_replaying_log = not members and "X-Etcd-Cluster-ID" in response.headers
-        return None if is_replaying_log else members
-
-    answers = await asyncio.gather(*map(ask, urls))
-    return next((members for members in answers if members is not None), None)
+    try:
+        async with asyncio.timeout(PEER_TIMEOUT_S), http.get(f"{url}/members") as response:
+            members = [parse_member(entry) for entry in await response.json()]
+    except (aiohttp.ClientError, OSError, ValueError, KeyError, TypeError, AttributeError):
+        return None
+    is_replaying_log = not members and "X-Etcd-Cluster-ID" in response.headers
+    return None if is_replaying_log else members

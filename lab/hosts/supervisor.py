@@ -40,6 +40,9 @@ POLL_INTERVAL_S = 0.1
 BACKOFF_MIN_S, BACKOFF_MAX_S = 1.0, 30.0
 """The delay before a restart doubles until a program has run for longer than the maximum."""
 
+ETCD_STUCK_S = 10.0
+"""Longer than an etcd that does change its network needs for that."""
+
 PR_SET_PDEATHSIG = 1
 LAST_LINE_BYTES_MAX = 1000
 
@@ -140,7 +143,17 @@ class EtcdChild(Child):
         await self._spawn(*await self._member.until_startable())
 
     async def keep_running(self) -> None:
-        await asyncio.gather(super().keep_running(), self._publish_peer_urls())
+        await asyncio.gather(
+            super().keep_running(), self._publish_peer_urls(), self._kill_when_stuck()
+        )
+
+    async def _kill_when_stuck(self) -> None:
+        while True:
+            await self._member.until_stuck(ETCD_STUCK_S)
+            if self._process is not None and self._process.returncode is None:
+                _log(f"{self.program.name} has not moved to a network that works")
+                self._process.kill()
+            await asyncio.sleep(BACKOFF_MAX_S)  # it needs time to restart and to catch up
 
     async def _publish_peer_urls(self) -> None:
         if await self._member.publish_peer_urls():

@@ -318,3 +318,17 @@ def test_an_etcd_on_one_network_gains_the_others_as_its_hosts_restart(machines, 
 
     after = etcd_members(machines, tmp_path, lambda member: len(member.peer_urls) == 3)
     assert [member.id for member in after] == [member.id for member in before]
+
+
+def test_a_member_without_a_majority_is_restarted_if_another_network_works(machines, tmp_path):
+    """A frozen member stands for one of etcd 3.5, which stays on the failed network."""
+    copy_folders(machines)
+    start_etcd(machines, "alpha", "beta", "gamma")
+    before = etcd_members(machines, tmp_path)
+    (member,) = (process for process in machines.processes("alpha") if process.name() == "etcd")
+
+    machines.set_network_cut(0, True)
+    member.suspend()
+
+    assert etcd_members(machines, tmp_path) == before
+    assert not member.is_running()
