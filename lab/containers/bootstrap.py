@@ -52,7 +52,19 @@ async def form_at(
     is_new = not await has_cluster(api) and await _create_cluster(provisioner)
     if (is_new or resume) and topology.members:
         await provisioner.provision()
+        if topology.hosts:
+            await _until_witness_counts(api)
     return is_new
+
+
+async def _until_witness_counts(api: Client) -> None:
+    """Until then, the cluster does not survive the loss of a host as its topology promises."""
+
+    async def counts() -> bool | None:
+        witness = (await api.get("/quorum"))["witness"]
+        return witness is None or not witness["votes"] or witness["counted"] or None
+
+    await until("the cluster is formed, but no node has acquired the witness", counts)
 
 
 async def form_once(url: str, topology: Topology, note: Note, progress: Path) -> None:
