@@ -35,11 +35,7 @@ RETRY_INTERVAL_S = 1.0
 
 START = "start"
 RESUME = "resume"
-NOTHING_TO_UNDO = (
-    ErrorCode.NODE_NOT_STOPPED,
-    ErrorCode.NODE_NOT_PAUSED,
-    ErrorCode.NODE_QUARANTINED,
-)
+NOTHING_TO_UNDO = (ErrorCode.NODE_NOT_STOPPED, ErrorCode.NODE_NOT_PAUSED)
 
 Report = Callable[[str], None]
 
@@ -78,25 +74,23 @@ class NodeService:
         if self._node:
             self._pending(START).touch()
 
-    async def rejoin(self) -> bool:
-        """Undo `leave`, and wait until the node is a member. Return False to be called again."""
+    async def rejoin(self) -> None:
+        """Undo `leave`, and wait until the node is a member. Raises CliError or LabError."""
         if not self._node or not any(self._pending(action).exists() for action in (START, RESUME)):
-            return True
-        try:
-            cluster = await self._cluster(await self._connect())
-            if cluster is not None and (await cluster.get("/cluster"))["state"] != "Running":
-                return False  # starting a node would start the cluster that an operator stopped
-            for action in (RESUME, START):
-                await self._undo(cluster, action)
-            if cluster is not None:
-                await self._until(cluster, "has not rejoined", lambda row: row["joined"])
-        except (CliError, LabError):
-            return False
-        return True
+            return
+        cluster = await self._cluster(await self._connect())
+        if cluster is not None and (await cluster.get("/cluster"))["state"] != "Running":
+            # Starting a node would start the cluster that an operator stopped.
+            raise LabError("the cluster is stopped: run hvlab cluster start")
+        for action in (RESUME, START):
+            await self._undo(cluster, action)
+        if cluster is not None:
+            await self._until(cluster, "did not become a member", lambda row: row["joined"])
 
     async def rejoin_eventually(self) -> None:
         while True:
-            if await self.rejoin():
+            with contextlib.suppress(CliError, LabError):
+                await self.rejoin()
                 return
             await asyncio.sleep(RETRY_INTERVAL_S)
 

@@ -20,6 +20,7 @@ from pathlib import Path
 
 import psutil
 
+from cli.errors import CliError
 from coordinator.history.io.log_rotator import rotating
 from hvlab._paths import child_environment
 from lab.deploy.etcd import find_executable
@@ -41,7 +42,7 @@ BACKOFF_MIN_S, BACKOFF_MAX_S = 1.0, 30.0
 """The delay before a restart doubles until a program has run for longer than the maximum."""
 
 ETCD_STUCK_S = 10.0
-"""Longer than an etcd that does change its network needs for that."""
+"""etcd 3.4 changes to another network by itself within this time."""
 
 PR_SET_PDEATHSIG = 1
 LAST_LINE_BYTES_MAX = 1000
@@ -55,10 +56,7 @@ class Child:
         self.log = folder / LOGS / f"{program.name}.log"
         self._argv = [*_executable(program.kind), *program.options_in(folder)]
         self._process: asyncio.subprocess.Process | None = None
-
-    @property
-    def is_started(self) -> bool:
-        return self._process is not None
+        self.started = asyncio.Event()
 
     async def start(self) -> None:
         await self._spawn()
@@ -80,6 +78,7 @@ class Child:
                 start_new_session=True,  # Ctrl-C reaches only the supervisor, which keeps the order
                 preexec_fn=_end_with_parent,
             )
+        self.started.set()
 
     def exit_report(self) -> str:
         """Return how the process ended, or "" while it runs."""
@@ -95,7 +94,7 @@ class Child:
 
     async def keep_running(self) -> None:
         delay_s = BACKOFF_MIN_S
-        is_due = not self.is_started
+        is_due = not self.started.is_set()
         while True:
             began = time.monotonic()
             try:
@@ -160,6 +159,40 @@ class EtcdChild(Child):
             _log(f"etcd has stored the new addresses of {self.program.name}")
 
 
+class EmptySanChild(Child):
+    """A SAN without state, which would create blank LUNs.
+
+    It waits for the host's etcd member, which does not start if the host has lost its disk.
+    """
+
+    def __init__(self, program: Program, folder: Path, member: EtcdChild, report: Report) -> None:
+        super().__init__(program, folder)
+        self._member = member
+        self._report = report
+
+    async def start(self) -> None:
+        if self._member.started.is_set():
+            await self._spawn()
+        else:
+            self._report(f"the SAN has no LUNs yet, and waits for {self._member.program.name}")
+
+    async def restart(self) -> None:
+        await self._member.started.wait()
+        await self._spawn()
+
+
+def _children(manifest: Manifest, folder: Path, report: Report) -> Iterator[Child]:
+    member = None
+    for program in manifest.programs:  # etcd comes first
+        if program.kind == "etcd":
+            member = EtcdChild(program, folder, report)
+            yield member
+        elif program.kind == "san" and member and not program.state_dir(folder).is_dir():
+            yield EmptySanChild(program, folder, member, report)
+        else:
+            yield Child(program, folder)
+
+
 async def supervise(
     folder: Path, on_started: Callable[[list[str]], None], *, only_etcd: bool = False
 ) -> None:
@@ -171,12 +204,7 @@ async def supervise(
     if only_etcd:
         manifest = manifest.with_only_etcd()
     notes: list[str] = []
-    children = [
-        EtcdChild(program, folder, notes.append)
-        if program.kind == "etcd"
-        else Child(program, folder)
-        for program in manifest.programs
-    ]
+    children = list(_children(manifest, folder, notes.append))
     service = NodeService(manifest, folder, _log)
     task = asyncio.current_task()
     assert task is not None
@@ -191,9 +219,11 @@ async def supervise(
         try:
             for child in children:
                 await child.start()
-            await _until_listening([child for child in children if child.is_started])
-            if not await service.rejoin():
-                notes.append("the node has not rejoined yet, and does so once the cluster runs")
+            await _until_listening([child for child in children if child.started.is_set()])
+            try:
+                await service.rejoin()
+            except (CliError, LabError) as exc:
+                notes.append(f"the node has not rejoined yet, and keeps trying: {exc}")
             names = ", ".join(child.program.name for child in children)
             _log("; ".join((f"started {names}", *notes)))
             on_started(notes)

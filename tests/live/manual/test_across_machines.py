@@ -290,6 +290,7 @@ def test_two_hosts_that_seem_empty_form_no_etcd_and_replace_no_member(machines, 
     machines.run("for host in beta gamma; do ssh $host mv $host/state unmounted; done")
 
     assert "e3 has no data yet, and waits for e1\n" in start_etcd(machines, "beta", "gamma")
+    assert "the SAN has no LUNs yet" in machines.run("ssh gamma hvlab hosts start gamma")
     stop(machines, "beta", "gamma")
     start_etcd(machines, "alpha")
     assert "e2 has run before" in start_etcd(machines, "beta", check=False)
