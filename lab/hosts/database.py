@@ -82,12 +82,12 @@ async def restore(manifest: Manifest, folder: Path, source: Path, *, force: bool
         await until("the leading coordinator has not stopped", is_election_open, ETCD_TIMEOUT_S)
         current = await etcd_backup.read_rows(store)
         await _check_stopped(manifest, current)  # nodes may have joined since the backup
-        if any(row.key == CLUSTER for row in current):
-            if not force:
-                raise LabError(
-                    f"etcd has a cluster database, which may be newer than {source}: pass --force "
-                    "to replace it"
-                )
+        if not force and any(row.key == CLUSTER for row in current):
+            raise LabError(
+                f"etcd has a cluster database, which may be newer than {source}: pass --force to "
+                "replace it"
+            )
+        if current:  # even a removed cluster leaves its history
             sqlite_backup.write_backup(current, unused_name(folder / STATE / "database.replaced"))
         await etcd_backup.replace_rows(store, rows)
     return info

@@ -20,7 +20,7 @@ from coordinator.store.interface import Row, pack, unpack
 from coordinator.store.io.sqlite import SCHEMA_STATEMENTS, STORE, lock_store
 from coordinator.store.io.sqlite_check import (
     FILE_SUFFIXES,
-    REMEDY,
+    DamagedStore,
     NewerStore,
     StoreInfo,
     check_store,
@@ -101,8 +101,8 @@ def _check_backup(source: Path) -> StoreInfo:
         )
     try:
         info = check_store(source)
-    except StoreError as exc:
-        raise type(exc)(exc.message.replace(REMEDY, "use another backup")) from exc
+    except DamagedStore as exc:
+        raise StoreError(f"{exc.problem}: use another backup") from exc
     if info is None:
         raise Refused(f"{source} contains no store: specify a file written by the backup command")
     return info

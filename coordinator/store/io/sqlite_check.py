@@ -30,6 +30,14 @@ REMEDY = (
 )
 
 
+class DamagedStore(StoreError):
+    """`problem` is the message without its remedy, which differs for a backup."""
+
+    def __init__(self, problem: str) -> None:
+        super().__init__(f"{problem}: {REMEDY}")
+        self.problem = problem
+
+
 class NewerStore(StoreError):
     """The store was written in a newer format than this program reads."""
 
@@ -82,7 +90,7 @@ def _translate_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except sqlite3.DatabaseError as exc:
-        raise StoreError(f"the store {path} cannot be read ({exc}): {REMEDY}") from exc
+        raise DamagedStore(f"the store {path} cannot be read ({exc})") from exc
     except OSError as exc:
         raise StoreError(f"the store {path} cannot be read ({exc.strerror})") from exc
 
@@ -100,7 +108,7 @@ def inspect_database(db: sqlite3.Connection, path: Path) -> StoreInfo | None:
     for (result,) in db.execute("PRAGMA quick_check(1)"):
         if result != "ok":
             damage = " ".join(str(result).split())
-            raise StoreError(f"the store {path} is damaged ({damage}): {REMEDY}")
+            raise DamagedStore(f"the store {path} is damaged ({damage})")
     return _inspect_rows(db.execute("SELECT key, value, revision FROM rows"), path)
 
 
@@ -115,7 +123,7 @@ def _inspect_rows(rows: Iterable[tuple[str, bytes | None, int]], path: Path) -> 
             term = int(value["term"]) if key == TERM_KEY else term
             cluster.update(value if key == CLUSTER else {})
         except (ValueError, KeyError, TypeError) as exc:
-            raise StoreError(f"the store {path} is damaged (row {key!r}): {REMEDY}") from exc
+            raise DamagedStore(f"the store {path} is damaged (row {key!r})") from exc
     return StoreInfo(str(cluster["id"]), str(cluster["name"]), term, newest)
 
 
