@@ -78,7 +78,8 @@ def find_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
     except NoSuchLab as exc:
         if name is not None or not os.environ.get("HVLAB_API") or home().running():
             raise
-        raise NoSuchLab(NOT_ON_THIS_MACHINE) from exc
+        local = f". On this machine, {exc}" if home().labs() else ""  # it names the stopped labs
+        raise NoSuchLab(NOT_ON_THIS_MACHINE + local) from exc
 
 
 def enter_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:

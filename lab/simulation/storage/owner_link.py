@@ -196,7 +196,7 @@ class SimOwnerLink:
             self._flush()
 
     def _check_drain(self, received: int) -> None:
-        """Stay on this network for now if its replies have stopped."""
+        """Put the failback off until a later probe if outstanding requests get no replies."""
         if received != self._received:
             self._later(SILENCE_TIMEOUT_S, self._check_drain, self._received)
             return
