@@ -120,6 +120,7 @@ async def pause_guest(machine: Machine, epoch: Epoch, holds: Hold = Hold.ATTEMPT
 
 async def stalled(machine: Machine, volume: ModelVolume) -> None:
     """Stall the volume and wait until the ledger's request ring is full."""
+    await more(machine, 1)  # a booting ledger waits for a single flush, and never fills the ring
     memory = pages(machine)
     queue = DiskQueue(memory)
     worker = machine.vms[VM].worker
