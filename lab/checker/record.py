@@ -48,6 +48,20 @@ class Lab(Line):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Span:
+    """An interval in which a copy ran without a break, by its worker's own timestamps.
+
+    A copy's spans are numbered from 0, and a later line may extend one. `holds` names the holds
+    that ended it. There are none if it goes on, or if the process froze or died.
+    """
+
+    number: int
+    began_s: float
+    ended_s: float
+    holds: Annotated[tuple[str, ...], FailFast()] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Guest(Line):
     """One copy of a VM: its state (`does`), since when, and when it was last known to run.
 
@@ -71,6 +85,18 @@ class Guest(Line):
     """A migration has paused the guest."""
 
     slowed: float = 0.0
+    spans: Annotated[tuple[Span, ...] | None, FailFast()] = None
+    """The last span of this copy's previous line, and all later ones."""
+
+    booted: bool | None = None
+    """This copy began with new memory, not with that of a migrated or saved guest."""
+
+    frozen: bool | None = None
+    starved_s: float | None = None
+    """How long the worker has waited for a processor of the host, in total."""
+
+    disk_since_s: float | None = None
+    """When the oldest unanswered disk request was submitted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -367,4 +393,5 @@ def serialize_line(line: Line) -> str:
         (line_field.name, getattr(line, line_field.name)) for line_field in dataclasses.fields(line)
     )
     data = {name: value for name, value in known if name != "number" and value is not None}
-    return json.dumps({"what": line.what, **data}, separators=(",", ":")) + "\n"
+    data = {"what": line.what, **data}
+    return json.dumps(data, separators=(",", ":"), default=dataclasses.asdict) + "\n"

@@ -7,7 +7,7 @@ guest.
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self, TypeVar
@@ -16,7 +16,7 @@ from agent.io.clock import ClockPage
 from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.deploy.clock_control import open_clock
 from lab.home import LabRecord
-from lab.process.procfs import Process, all_processes, descendants, is_running, stat
+from lab.process.procfs import Process, Stat, all_processes, descendants, is_running, stat
 
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _Shared = TypeVar("_Shared")
@@ -82,10 +82,12 @@ def workers(lab: LabRecord, vm: str) -> list[WorkerProbe]:
     return list(_find_workers(lab, vm))
 
 
-def all_workers(lab: LabRecord) -> dict[str, list[WorkerProbe]]:
-    """Return the probes of all workers by VM, from a single scan of the host's processes."""
+def all_workers(
+    lab: LabRecord, among: Sequence[Stat] | None = None
+) -> dict[str, list[WorkerProbe]]:
+    """Return the probes of all workers by VM, from `among` or one scan of all processes."""
     by_vm: dict[str, list[WorkerProbe]] = {}
-    for probe in _find_workers(lab):
+    for probe in _find_workers(lab, among=among):
         by_vm.setdefault(probe.vm, []).append(probe)
     return by_vm
 
@@ -140,8 +142,10 @@ def count_open_files(process: Process) -> int:
     return len(list(Path(f"/proc/{process.pid}/fd").iterdir()))
 
 
-def _find_workers(lab: LabRecord, vm: str | None = None) -> Iterator[WorkerProbe]:
-    machine = all_processes()
+def _find_workers(
+    lab: LabRecord, vm: str | None = None, among: Sequence[Stat] | None = None
+) -> Iterator[WorkerProbe]:
+    machine = all_processes() if among is None else among
     parents = {entry.process: entry.parent for entry in machine}
     for node in lab.nodes:
         for process in descendants(node.process, among=machine):

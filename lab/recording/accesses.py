@@ -28,6 +28,11 @@ class AccessRecorder:
         self._read_count += missed + len(accesses)
         self._write_accesses(accesses, now_s, missed)
 
+    def waiting_since_s(self) -> float | None:
+        """Return the wall-clock time of the oldest unanswered request, on any of the disks."""
+        began_ns = None if self._ring is None else self._ring.oldest_request_ns()
+        return None if began_ns is None else self._to_wall_s(began_ns)
+
     def end(self, now_s: float) -> None:
         """Record the remaining accesses, including those whose outcome is unknown, and close the
         ring.

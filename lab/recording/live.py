@@ -1,14 +1,17 @@
 """The recorder for a lab of real processes."""
 
 import asyncio
+import contextlib
 import time
 from collections.abc import Awaitable, Callable, Iterator
+
+import psutil
 
 from cli.errors import CliError
 from cli.io.client import Client
 from lab.checker.record import End, Keys, Line, Write
 from lab.home import LabRecord, read_record
-from lab.process.procfs import newest_pid
+from lab.process.procfs import Stat, newest_pid, stat
 from lab.recording.api import ApiRecorder, lab_line
 from lab.recording.file import ChangeFilter
 from lab.recording.programs import ProgramRecorder
@@ -19,8 +22,12 @@ from san.io.write_log import KeysEntry, keeping_write_log, read_write_log, write
 SAMPLE_INTERVAL_S = 0.01
 """A running guest updates its heartbeat at least this often."""
 
+FORK_INTERVAL_S = 0.03
+"""How often new processes are examined. A guest may leave its node 0.1 s after it has started."""
+
 DISCOVERY_INTERVAL_S = 0.2
 POLL_INTERVAL_S = 0.5
+CATCH_UP_TIMEOUT_S = 2.0
 
 FORK_SETTLE_S = 0.5
 """For this long after a fork, a process may still look like its parent."""
@@ -39,6 +46,11 @@ class LiveRecorder:
         self._workers = WorkerRecorder(write, self._wall_s)
         self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, self._now)
         self._newest_pid, self._search_until_s = 0, 0.0
+        self._pids = set(psutil.pids())
+        self._forks: dict[Stat, float] = {}
+        """The nodes' new processes, which may turn out to be workers, and when each appeared."""
+
+        self._poll_lock = asyncio.Lock()
 
     async def record(self) -> None:
         """Record until stopped.
@@ -47,23 +59,38 @@ class LiveRecorder:
         """
         with keeping_write_log(self.lab.write_log_dir):
             current_file = write_log_files(self.lab.write_log_dir)[-1:]
-            self._write(await lab_line(self._api, self.lab.name, self._now()))
+            first_line = await lab_line(self._api, self.lab.name, self._now())
             await self._api_recorder.begin()
+            self._write(first_line)
             await self._sample_until_stopped()
             for line in read_san_log(self.lab, self._began_s, self._wall_s):
                 self._write(line)
             is_missing = not all(path.exists() for path in current_file)
         self._write(End(at=self._now(), writes_missing=is_missing or None))
 
+    async def catch_up(self) -> End:
+        """Bring the record up to the present, and return the line that would end it now."""
+        with contextlib.suppress(TimeoutError):  # no coordinator answers
+            await asyncio.wait_for(self._poll_api(), CATCH_UP_TIMEOUT_S)
+        await self._sample_everything()
+        return End(at=self._now())
+
+    async def _sample_everything(self) -> None:
+        self._workers.sample(boottime())
+        self._search_until_s = boottime() + FORK_SETTLE_S  # a guest may have started just now
+        await self._discover()
+        self._workers.sample(boottime(), refresh=True)
+
     async def _sample_until_stopped(self) -> None:
         try:
+            await self._sample_everything()  # before whoever waits for the first line goes on
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._repeat(self._sample_workers, SAMPLE_INTERVAL_S))
                 group.create_task(self._repeat(self._discover, DISCOVERY_INTERVAL_S))
+                group.create_task(self._repeat(self._follow_forks, FORK_INTERVAL_S))
                 for sample in (self._sample_links, self._poll_api):  # these may block on a reply
                     group.create_task(self._repeat(sample, POLL_INTERVAL_S))
-            await self._discover()  # a guest may have started since the last search
-            await self._sample_workers()
+            await self._sample_everything()
         finally:
             self._workers.close()
 
@@ -78,6 +105,26 @@ class LiveRecorder:
     async def _sample_workers(self) -> None:
         self._workers.sample(boottime())
 
+    async def _follow_forks(self) -> None:
+        """Look for workers among the nodes' new processes, which costs far less than a scan."""
+        now_s = boottime()
+        if (newest := newest_pid()) != self._newest_pid:
+            self._newest_pid = newest
+            self._search_until_s = now_s + FORK_SETTLE_S
+            pids = set(psutil.pids())
+            sessions = {node.pid for node in self.lab.nodes}
+            for entry in filter(None, map(stat, pids - self._pids)):
+                if entry.session in sessions:
+                    self._forks[entry] = now_s
+            self._pids = pids
+        if self._forks:
+            self._workers.discover(self.lab, now_s, among=list(self._forks))
+            self._forks = {
+                entry: seen_s
+                for entry, seen_s in self._forks.items()
+                if now_s < seen_s + FORK_SETTLE_S and not self._workers.knows(entry.process)
+            }
+
     async def _discover(self) -> None:
         """Look for new workers and sample the programs.
 
@@ -87,9 +134,7 @@ class LiveRecorder:
         if not self.lab.is_running():
             self.stop.set()
             return
-        now_s, newest = boottime(), newest_pid()
-        if newest != self._newest_pid:
-            self._newest_pid, self._search_until_s = newest, now_s + FORK_SETTLE_S
+        now_s = boottime()
         if now_s < self._search_until_s:  # scanning all processes takes 10 ms
             self._workers.discover(self.lab, now_s)
         self._programs.sample(self.lab, self._now())
@@ -99,7 +144,8 @@ class LiveRecorder:
 
     async def _poll_api(self) -> None:
         try:
-            self._workers.ledgers = await self._api_recorder.poll()
+            async with self._poll_lock:
+                self._workers.ledgers = await self._api_recorder.poll()
         except CliError:  # no leader; the program lines show why
             self._api_recorder.on_no_answer()
 

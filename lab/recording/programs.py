@@ -34,7 +34,7 @@ class ProgramRecorder:
 
     def _read_states(self, lab: LabRecord, at: float) -> Iterator[Program | Witness]:
         for node in lab.nodes:
-            state = _process_state(node.process)
+            state = process_state(node.process)
             # The file is replaced atomically, so a partial write is never read.
             stored = read_record(lab.state_dir / "nodes" / node.name)
             if stored.votes is not None:
@@ -42,7 +42,7 @@ class ProgramRecorder:
             view = stored.view
             yield Program(at=at, name=node.name, does=state, term=stored.highest_term, view=view)
         for program in (*lab.coordinators, *lab.stores, *lab.sans, *lab.relays):
-            yield Program(at=at, name=program.name, does=_process_state(program.process))
+            yield Program(at=at, name=program.name, does=process_state(program.process))
         for path in {votes.witness.path for votes in self.votes.values() if votes.witness}:
             folder = WitnessFolder(lab.state_dir.joinpath(path))
             with contextlib.suppress(ClusterError):  # it is on a SAN disk, or unreachable
@@ -58,7 +58,7 @@ class ProgramRecorder:
         self._changes.write_if_changed("", Wires(at=now(), hurt=fault_count))
 
 
-def _process_state(process: Process) -> Literal["runs", "frozen", "gone"]:
+def process_state(process: Process) -> Literal["runs", "frozen", "gone"]:
     now = stat(process.pid)
     if now is None or now.process != process or now.state in "ZX":
         return "gone"

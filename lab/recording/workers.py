@@ -3,16 +3,17 @@ are dead or paused.
 """
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
 from agent.vm.io.control_block import LeasePage, WorkerState
-from lab.checker.record import Guest, Line
+from lab.checker.record import Guest, Line, Span
 from lab.deploy.worker_probe import WorkerProbe, all_workers, open_shared
 from lab.home import LabRecord
-from lab.process.procfs import Process, is_running
+from lab.process.procfs import Process, Stat, run_queue_wait_s, stat
 from lab.recording.accesses import AccessRecorder
+from lab.recording.programs import process_state
 from protocol.names import Hold
 
 REFRESH_INTERVAL_S = 0.25
@@ -31,6 +32,9 @@ class Copy:
     ran_s: float | None = None
     last_written: tuple[object, ...] = ()
     written_s: float = 0.0
+    last_span: int = 0
+    is_frozen: bool = False
+    starved_s: float = 0.0
 
 
 class WorkerRecorder:
@@ -48,23 +52,35 @@ class WorkerRecorder:
         self._leases: dict[Process, LeasePage] = {}
         self._agents: dict[str, Process] = {}
 
-    def discover(self, lab: LabRecord, now_s: float) -> None:
-        for copies in all_workers(lab).values():
-            for probe in copies:
-                if probe.process in self._copies:
-                    probe.close()
-                else:
-                    accesses = AccessRecorder(probe, self._write, self._wall_s)
-                    self._copies[probe.process] = Copy(probe, accesses, now_s)
+    def discover(self, lab: LabRecord, now_s: float, among: Sequence[Stat] | None = None) -> None:
+        """Look for new workers among these processes, or among all."""
+        probes = [probe for copies in all_workers(lab, among).values() for probe in copies]
+        pids = {process.pid for process in self._copies} | {probe.process.pid for probe in probes}
+        for probe in probes:
+            # A worker's child holds its descriptors until it calls exec.
+            entry = stat(probe.process.pid)
+            if probe.process in self._copies or entry is None or entry.parent in pids:
+                probe.close()
+            else:
+                accesses = AccessRecorder(probe, self._write, self._wall_s)
+                self._copies[probe.process] = Copy(probe, accesses, now_s)
         self._agents = {node.name: node.process for node in lab.nodes}
         for agent in self._agents.values():
             if agent not in self._leases and (page := _open_lease(agent)) is not None:
                 self._leases[agent] = page
 
-    def sample(self, now_s: float) -> None:
+    def knows(self, process: Process) -> bool:
+        return process in self._copies
+
+    def sample(self, now_s: float, *, refresh: bool = False) -> None:
+        """Write the guests that have changed, or with `refresh` all of them."""
         for process, copy in list(self._copies.items()):
+            if refresh:
+                copy.last_written = ()
+            state = process_state(process)
+            copy.is_frozen = state == "frozen"
             # A renamed guest ends here, and is discovered again under its new name.
-            if is_running(process) and copy.worker.control.new_name in ("", copy.worker.vm):
+            if state != "gone" and copy.worker.control.new_name in ("", copy.worker.vm):
                 copy.alive_s = now_s
                 self._sample_copy(copy, now_s)
                 copy.accesses.sample(now_s)
@@ -103,11 +119,13 @@ class WorkerRecorder:
     ) -> None:
         worker, control = copy.worker, copy.worker.control
         held, slowed = bool(control.command.holds & Hold.ATTEMPT), control.throttle
-        fields = (state, since_s if state != "gone" else 0.0, control.epoch, held, slowed)
+        fields = (state, since_s, control.epoch, held, slowed, control.span_count, copy.is_frozen)
         if fields == copy.last_written and now_s < copy.written_s + REFRESH_INTERVAL_S:
             return
         copy.last_written, copy.written_s = fields, now_s
         lease = self._leases.get(self._agents.get(worker.node, worker.process))
+        if state != "gone":
+            copy.starved_s = max(copy.starved_s, run_queue_wait_s(worker.process.pid))
         guest = Guest(
             at=now_s + self._wall_s,
             vm=worker.vm,
@@ -123,8 +141,29 @@ class WorkerRecorder:
             entries=control.steps if worker.vm in self.ledgers else None,
             held=held,
             slowed=slowed,
+            spans=self._read_spans(copy),
+            booted=control.is_boot,
+            frozen=copy.is_frozen or None,
+            starved_s=copy.starved_s,
+            disk_since_s=None if state == "gone" else copy.accesses.waiting_since_s(),
         )
         self._write(guest)
+
+    def _read_spans(self, copy: Copy) -> tuple[Span, ...] | None:
+        worker = copy.worker
+        spans = worker.control.read_spans(copy.last_span)
+        if not spans:
+            return () if copy.ran_s is None else None  # a worker of an older release logs none
+        copy.last_span = spans[-1].number
+        return tuple(
+            Span(
+                number=span.number,
+                began_s=worker.to_boottime_s(span.began_ns / 1e9) + self._wall_s,
+                ended_s=worker.to_boottime_s(span.ended_ns / 1e9) + self._wall_s,
+                holds=tuple(str(hold.name).lower() for hold in span.holds),
+            )
+            for span in spans
+        )
 
 
 def _open_lease(agent: Process) -> LeasePage | None:

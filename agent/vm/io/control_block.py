@@ -8,6 +8,7 @@ control block, one per VM, native byte order
          8  epoch      agent    epoch at which the guest may run; written before the command
         16  throttle   agent    millionths of the guest's running time that are taken away
         24  load       agent    1: the device state has arrived in the VM's memory; load it
+        32  boot       agent    1: the guest boots in this worker, with new memory
         48  presses    agent    number of times that the power button was pressed
         56  spec       agent    number of new specifications written so far
         64  reply      worker   sequence of the last applied command << 8 | state
@@ -21,7 +22,9 @@ control block, one per VM, native byte order
        128  tracked    worker   the process that `address` refers to; 0 for the worker itself
        136  pending    worker   1: the guest is paused, but its devices have not settled yet
        144  loaded     worker   1: the device state is loaded
+       152  spans      worker   number of spans so far, in each of which the guest ran unbroken
        248  applied    worker   the value of `spec` that it has applied
+       256  span log   worker   the newest 32 spans: start and end in ns, the holds that ended it
       1024  reason     worker   exit reason: a length word, then UTF-8
       2048  failure    worker   why the held guest's state is not in its memory; same format
       3072  new name   agent    the VM's name, if no longer that of its memfd; same format
@@ -51,6 +54,15 @@ _TRACKED_PID, _STATE_PENDING, _LOADED = range(16, 19)
 _SPEC, _SPEC_APPLIED = 7, 31
 _SPEC_SCHEMA = Schema(PROTOCOL_VERSION).serializer(VmSpec)
 _PRESSES = 6
+_BOOT = 4
+_SPAN_COUNT = 19
+_SPAN_LOG = 32
+_SPAN_WORDS = 3
+_SPAN_BEGAN, _SPAN_ENDED, _SPAN_HOLDS = range(_SPAN_WORDS)
+_SPANS_MAX = 32
+_SPAN_BREAK_NS = 100_000_000
+"""A running guest reports progress every 10 ms. After this long, it was frozen or blocked."""
+
 _REASON_BYTE, _PAUSE_FAILURE_BYTE, _NEW_NAME_BYTE = 1024, 2048, 3072
 _TEXT_BYTES_MAX = 1000
 _THROTTLE_UNITS = 1_000_000
@@ -81,6 +93,20 @@ class Reply:
     state: WorkerState
 
 
+@dataclass(frozen=True, slots=True)
+class RunSpan:
+    """An interval in which the guest ran without a break. `holds` are those that ended it."""
+
+    number: int
+    began_ns: int
+    ended_ns: int
+    holds: Hold
+
+
+def _span_word(number: int) -> int:
+    return _SPAN_LOG + number % _SPANS_MAX * _SPAN_WORDS
+
+
 class _SharedPage:
     """A mapped memfd. It owns `fd`, even if mapping fails."""
 
@@ -101,6 +127,7 @@ class ControlBlock(_SharedPage):
     def __init__(self, fd: int) -> None:
         super().__init__(fd, writable=True)
         self._words = self._bytes.cast("Q")
+        self._is_running = False  # kept only on the worker's side
 
     @classmethod
     def create(cls, name: str) -> "ControlBlock":
@@ -147,6 +174,9 @@ class ControlBlock(_SharedPage):
 
     def press_power_button(self) -> None:
         self._words[_PRESSES] += 1
+
+    def set_boot(self, is_boot: bool) -> None:
+        self._words[_BOOT] = is_boot
 
     def request_load(self) -> None:
         self._words[_LOAD] = 1
@@ -209,6 +239,28 @@ class ControlBlock(_SharedPage):
         start, length = offset + 8, min(self._words[offset // 8], _TEXT_BYTES_MAX)
         return bytes(self._bytes[start : start + length]).decode(errors="replace")
 
+    # For observers, which may look late or after the worker has died.
+
+    @property
+    def is_boot(self) -> bool:
+        return bool(self._words[_BOOT])
+
+    @property
+    def span_count(self) -> int:
+        return self._words[_SPAN_COUNT]
+
+    def read_spans(self, first: int) -> list[RunSpan]:
+        """Return the retained spans from number `first` on. The last one may still grow."""
+        count = self.span_count
+        spans = []
+        for number in range(max(first, count - _SPANS_MAX), count):
+            at = _span_word(number)
+            holds = Hold(self._words[at + _SPAN_HOLDS])
+            began_ns = self._words[at + _SPAN_BEGAN]
+            spans.append(RunSpan(number, began_ns, self._words[at + _SPAN_ENDED], holds))
+        overwritten = self.span_count - _SPANS_MAX  # perhaps while it was being read
+        return [span for span in spans if span.number > overwritten]
+
     # The worker's side.
 
     @property
@@ -246,14 +298,36 @@ class ControlBlock(_SharedPage):
         self._words[_TRACKED_PID] = pid
 
     def write_reply(self, sequence: int, state: WorkerState, epoch: Epoch, now_ns: int) -> None:
+        if state is WorkerState.RUNNING and not self._is_running:
+            self._begin_span(now_ns)
+        elif state is WorkerState.PAUSED and self._is_running:
+            at = _span_word(self.span_count - 1)
+            # QEMU may have stopped the guest before the last report of progress.
+            self._words[at + _SPAN_ENDED] = min(now_ns, self._words[at + _SPAN_ENDED])
+            # Without a hold, the worker has noticed by itself that the lease expired.
+            self._words[at + _SPAN_HOLDS] = (self.command.holds or Hold.LEASE).value
         self._words[_EPOCH] = epoch
         self._words[_CHANGED] = now_ns
         self._words[_REPLY] = sequence << 8 | state.value
+        self._is_running = state is WorkerState.RUNNING
 
     def write_progress(self, steps: int, bytes_written: int, now_ns: int) -> None:
         self._words[_STEPS] = steps
         self._words[_WRITTEN] = bytes_written
         self._words[_BEAT] = now_ns
+        if self._is_running:
+            ended = _span_word(self.span_count - 1) + _SPAN_ENDED
+            if now_ns - self._words[ended] > _SPAN_BREAK_NS:
+                self._begin_span(now_ns)
+            else:
+                self._words[ended] = now_ns
+
+    def _begin_span(self, now_ns: int) -> None:
+        at = _span_word(self.span_count)
+        self._words[at + _SPAN_BEGAN] = now_ns
+        self._words[at + _SPAN_ENDED] = now_ns
+        self._words[at + _SPAN_HOLDS] = Hold.NONE.value
+        self._words[_SPAN_COUNT] += 1
 
     def set_filled(self, filled_bytes: int) -> None:
         self._words[_FILLED] = filled_bytes

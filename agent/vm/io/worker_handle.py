@@ -68,6 +68,7 @@ class VmWorker:
         self._on_died = died
         self._idle = config.spec.workload.name == "idle"
         self._control = ControlBlock.create("vm")
+        self._control.set_boot(config.boot)
         marked = (config.tracker == MAP and not self._idle) or config.spec.guest is not None
         self._marks = DirtyMap.create("vm", memory.pages) if marked else None
         self.ring = Ring.create("vm") if config.disk_bytes else None

@@ -121,6 +121,11 @@ class Ring:
 
     # ---- observers
 
+    def oldest_request_ns(self) -> int | None:
+        """Return when the oldest unanswered request was submitted, or None if there is none."""
+        slots = [slot for slot in range(SLOTS) if self.state(slot) is SlotState.ASKED]
+        return min((self._words[slot * _SLOT_WORDS + _BEGAN] for slot in slots), default=None)
+
     def unfinished_writes(self) -> list[Access]:
         """Return the writes that an exited worker left in flight. They may have been applied."""
         slots = [slot for slot in range(SLOTS) if self.state(slot) is not SlotState.FREE]
