@@ -28,12 +28,12 @@ class Clients:
 
     @property
     def longest_wait_s(self) -> float:
-        """The longest time for which any client waited for a reply."""
+        """The longest time for which any client waited for a reply, also across a reconnection."""
         return float(self._read("gap")["max_s"])
 
     @property
     def errors(self) -> tuple[str, ...]:
-        """Why each dropped connection ended."""
+        """Why each dropped connection ended. Only a client's first connection counts."""
         return tuple(self._read("troubles"))
 
     @property

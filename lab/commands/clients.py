@@ -4,6 +4,7 @@ import asyncio
 import os
 import threading
 from collections.abc import Callable, Sequence
+from dataclasses import asdict
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
@@ -136,7 +137,9 @@ async def run_clients(
         ) from error
     note(f"Sending requests to {vm} for {seconds:g} s. Migrate it now.")
     try:
-        result = await asyncio.to_thread(run_load, clients, seconds, stop)
+        result = await asyncio.to_thread(
+            run_in_namespace, access.host, lambda: run_load(clients, seconds, stop)
+        )
     finally:
         close(clients)
     rows = [row for row in await api.attempts(vm=vm) if row["attempt"] not in earlier]
@@ -157,6 +160,7 @@ async def run_clients(
             {key: row[key] for key in ("attempt", "outcome", "blackout_s")} for row in rows
         ],
         "troubles": list(result.errors),
+        "outages": [asdict(outage) for outage in result.outages],
     }
 
 
@@ -170,7 +174,7 @@ def _open_clients(protocol: Protocol, access: VmAccess, count: int) -> "Sequence
     port = client_port(dialect.port) if access.is_proxied else dialect.port
     if protocol is Protocol.UDP:
         return open_udp_clients(access.address, count, port)
-    return open_tcp_clients(access.address, count, port, dialect)
+    return open_tcp_clients(access.address, count, port, dialect, reconnect=True)
 
 
 def summary_lines(result: Data) -> list[str]:
@@ -182,6 +186,8 @@ def summary_lines(result: Data) -> list[str]:
         f"Longest wait for a reply, by client: median {gap['p50_s'] * 1000:.0f} ms, 99th "
         f"percentile {gap['p99_s'] * 1000:.0f} ms, maximum {gap['max_s'] * 1000:.0f} ms.",
     ]
+    if not all(outage["has_ended"] for outage in result.get("outages", ())):
+        lines.append("A client was still waiting at the end, so the outage was longer than that.")
     if result["protocol"] == Protocol.UDP:
         lines.append(
             f"{plural(result['lost'], 'datagram')} got no reply in time, which UDP allows."

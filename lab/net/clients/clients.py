@@ -3,6 +3,7 @@
 import contextlib
 import heapq
 import itertools
+import math
 import resource
 import selectors
 import socket
@@ -15,6 +16,7 @@ from typing import Protocol
 
 from agent.guests.requests import ReceivedTotals
 from lab.net.clients.dialects import ANSWER_BYTES_MAX, LINES, Dialect
+from lab.net.clients.outages import Outage, OutageLog
 
 THINK_TIME_S = 0.01
 """A client's think time after a reply.
@@ -27,6 +29,9 @@ REQUESTS_PER_S_MAX = 5000
 
 REPLY_TIMEOUT_S = 10.0
 CONNECT_TIMEOUT_S = 5.0
+RECONNECT_INTERVAL_S = 0.2
+"""Below the kernel's first retransmission of a SYN, which would add seconds to a wait."""
+
 _TOTAL_RETRANS = slice(100, 104)
 """The bytes of TCP_INFO that hold `tcpi_total_retrans`."""
 
@@ -37,6 +42,9 @@ class ServiceClient(Protocol):
     sock: socket.socket
     timeout_s: float
     sent_at: float
+    silent_since: float | None
+    """When the oldest request since the last reply was made."""
+
     gap_s: float
     error: str
 
@@ -57,7 +65,10 @@ class ServiceClient(Protocol):
 
 @dataclass(slots=True, eq=False)
 class Client:
-    """One TCP connection: the totals that the guest must report for it, and its longest wait."""
+    """A TCP client: the totals that the guest must report for it, and its longest wait.
+
+    `peer` is the address to reconnect to. Without it, the client ends with its connection.
+    """
 
     sock: socket.socket
     dialect: Dialect = LINES
@@ -69,6 +80,11 @@ class Client:
     error: str = ""
     answers: int = 0
     lost: int = 0
+    silent_since: float | None = None
+    peer: tuple[str, int] | None = None
+    connecting_since: float | None = None
+    round_trip_s: float = 0.0
+    """The wait for the latest reply, up to a second. A handshake needs about as long."""
 
     @property
     def retransmits(self) -> int:
@@ -79,6 +95,8 @@ class Client:
     def send(self, now: float) -> None:
         request = self.dialect.request % (self.expected.requests + 1)
         self.expected, self.sent_at = self.expected.with_request(request), now
+        if self.silent_since is None:
+            self.silent_since = now
         with contextlib.suppress(OSError):  # `receive` will report the error
             self.sock.send(request)
 
@@ -100,7 +118,10 @@ class Client:
         self.received += data
         if not self.check_reply():
             return False
-        self.gap_s, self.received = max(self.gap_s, now - self.sent_at), b""
+        self._update_gap(now)
+        self.round_trip_s = min(now - self.sent_at, 1.0)
+        self.silent_since = None
+        self.received = b""
         self.answers += 1
         return True
 
@@ -117,8 +138,42 @@ class Client:
         return reported == self.expected
 
     def on_timeout(self, now: float) -> None:
-        self.gap_s = max(self.gap_s, now - self.sent_at)
+        self._update_gap(now)
         self.error = f"no reply for {self.timeout_s:g} s"
+
+    def reconnect(self, now: float) -> bool:
+        """Work on a new connection without blocking. Return whether it is ready for a request."""
+        assert self.peer is not None
+        if self.silent_since is None:
+            self.silent_since = now
+        self._update_gap(now)
+        if self.connecting_since is not None:
+            if _is_connected(self.sock):
+                self.connecting_since = None
+                self.expected = ReceivedTotals()
+                self.received = b""
+                self.error = ""
+                return True
+            if now < self.connecting_since + RECONNECT_INTERVAL_S + self.round_trip_s:
+                return False
+        self.sock.close()
+        self.sock = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.sock.connect_ex(self.peer)
+        self.connecting_since = now
+        return False
+
+    def _update_gap(self, now: float) -> None:
+        since = self.sent_at if self.silent_since is None else self.silent_since
+        self.gap_s = max(self.gap_s, now - since)
+
+
+def _is_connected(sock: socket.socket) -> bool:
+    try:
+        sock.getpeername()
+    except OSError:
+        return False
+    return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,13 +181,14 @@ class LoadResult:
     """The results of all clients.
 
     `gaps_s` has each client's longest wait for a reply, in ascending order. `lost` counts missing
-    replies that are not errors (UDP).
+    replies that are not errors (UDP). `errors` has the first error of each client that had one.
     """
 
     answers: int
     gaps_s: tuple[float, ...]
     errors: tuple[str, ...] = field(default=())
     lost: int = 0
+    outages: tuple[Outage, ...] = ()
 
     def gap_s(self, quantile: float) -> float:
         """Return the given quantile of the clients' longest waits."""
@@ -153,11 +209,16 @@ def connect(address: str, port: int) -> socket.socket:
 
 
 def open_tcp_clients(
-    address: str, count: int, port: int = LINES.port, words: Dialect = LINES
+    address: str,
+    count: int,
+    port: int = LINES.port,
+    words: Dialect = LINES,
+    *,
+    reconnect: bool = False,
 ) -> tuple[Client, ...]:
     """Open `count` connections, or raise OSError.
 
-    Call it in a namespace that can reach the guest.
+    Call it in a namespace that can reach the guest. With `reconnect`, call `run_load` there too.
     """
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each client needs a file descriptor
@@ -167,7 +228,7 @@ def open_tcp_clients(
             sock = connect(address, port)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setblocking(False)
-            clients.append(Client(sock, words))
+            clients.append(Client(sock, words, peer=(address, port) if reconnect else None))
     except OSError:
         close(clients)
         raise
@@ -180,46 +241,104 @@ def close(clients: Sequence[ServiceClient]) -> None:
 
 
 def run_load(
-    clients: Sequence[ServiceClient], seconds: float, stop: threading.Event | None = None
+    clients: Sequence[ServiceClient],
+    seconds: float,
+    stop: threading.Event | None = None,
+    *,
+    think_s: float = THINK_TIME_S,
 ) -> LoadResult:
     """Send requests for `seconds` or until `stop` is set, then wait for the outstanding replies."""
-    started = time.monotonic()
-    stop = stop or threading.Event()
-    think_s = max(THINK_TIME_S, len(clients) / REQUESTS_PER_S_MAX)
-    numbers = itertools.count()
-    due = [
-        (started + think_s * nth / len(clients), next(numbers), each_client)
-        for nth, each_client in enumerate(clients)
-    ]
-    waiting: dict[ServiceClient, None] = {}
-    """An ordered set, with the longest-waiting client first."""
-
+    think_s = max(think_s, len(clients) / REQUESTS_PER_S_MAX)
     with selectors.DefaultSelector() as selector:
-        for client in clients:
-            selector.register(client.sock, selectors.EVENT_READ, client)
-        while due or waiting:
-            now = time.monotonic()
-            while due and due[0][0] <= now:
-                client = heapq.heappop(due)[2]
-                if now < started + seconds and not stop.is_set() and not client.error:
-                    client.send(now)
-                    waiting[client] = None
-            while waiting and now > (client := next(iter(waiting))).sent_at + client.timeout_s:
-                client.on_timeout(now)
-                del waiting[client]
-                heapq.heappush(due, (now, next(numbers), client))
-            sleep_s = max(0.0, due[0][0] - now) if due else THINK_TIME_S
-            for key, _ in selector.select(min(sleep_s, THINK_TIME_S)):
-                now, client = time.monotonic(), key.data
-                if client.receive(now) and client in waiting:
-                    del waiting[client]
-                    heapq.heappush(due, (now + think_s, next(numbers), client))
-                if client.error:
-                    waiting.pop(client, None)
-                    selector.unregister(client.sock)
-    return LoadResult(
-        sum(each_client.answers for each_client in clients),
-        tuple(sorted(each_client.gap_s for each_client in clients)),
-        tuple(each_client.error for each_client in clients if each_client.error),
-        sum(each_client.lost for each_client in clients),
-    )
+        return _Load(clients, selector, think_s).run(seconds, stop or threading.Event())
+
+
+class _Load:
+    """One call of `run_load`. Until a client is done, it is either due or waiting."""
+
+    def __init__(
+        self, clients: Sequence[ServiceClient], selector: selectors.BaseSelector, think_s: float
+    ) -> None:
+        self._clients = clients
+        self._selector = selector
+        self._think_s = think_s
+        self._numbers = itertools.count()
+        self._due: list[tuple[float, int, ServiceClient]] = []
+        self._waiting: dict[ServiceClient, None] = {}
+        """An ordered set, with the longest-waiting client first."""
+
+        self._errors = {client: client.error for client in clients if client.error}
+        self._outages = OutageLog(wall_s=time.time() - time.monotonic())
+
+    def run(self, seconds: float, stop: threading.Event) -> LoadResult:
+        clients = self._clients
+        started = self._now()
+        for nth, client in enumerate(clients):
+            if not client.error:
+                self._selector.register(client.sock, selectors.EVENT_READ, client)
+                self._schedule(client, started + self._think_s * nth / len(clients))
+        while self._due or self._waiting:
+            now = self._now()
+            is_over = now >= started + seconds or stop.is_set()
+            while self._due and self._due[0][0] <= now:
+                self._take_turn(heapq.heappop(self._due)[2], now, is_over=is_over)
+            self._time_out(now)
+            sleep_s = max(0.0, self._due[0][0] - now) if self._due else math.inf
+            for key, _ in self._selector.select(min(sleep_s, THINK_TIME_S)):
+                self._receive(key.data, self._now())
+        return LoadResult(
+            answers=sum(client.answers for client in clients),
+            gaps_s=tuple(sorted(client.gap_s for client in clients)),
+            errors=tuple(self._errors[client] for client in clients if client in self._errors),
+            lost=sum(client.lost for client in clients),
+            outages=tuple(self._outages.outages),
+        )
+
+    def _now(self) -> float:
+        now = time.monotonic()
+        self._outages.tick(now)
+        return now
+
+    def _schedule(self, client: ServiceClient, at: float) -> None:
+        heapq.heappush(self._due, (at, next(self._numbers), client))
+
+    def _take_turn(self, client: ServiceClient, now: float, *, is_over: bool) -> None:
+        """Send the client's next request, reconnect it, or let it end."""
+        since = client.silent_since
+        # A request that was lost with its connection is outstanding until its timeout.
+        is_wanted = not is_over or (since is not None and now < since + client.timeout_s)
+        if client.error and is_wanted and isinstance(client, Client) and client.peer is not None:
+            if not client.reconnect(now):
+                self._schedule(client, now + self._think_s)
+                return
+            self._selector.register(client.sock, selectors.EVENT_READ, client)
+        elif client.error or is_over:
+            if since is not None:
+                self._outages.add(since, now, has_ended=False)
+            return
+        client.send(now)
+        self._waiting[client] = None
+
+    def _time_out(self, now: float) -> None:
+        while self._waiting:
+            client = next(iter(self._waiting))
+            if now <= client.sent_at + client.timeout_s:
+                return
+            client.on_timeout(now)
+            self._end_wait(client, now)
+
+    def _receive(self, client: ServiceClient, now: float) -> None:
+        since = client.silent_since
+        is_answered = client.receive(now)
+        if since is not None and client.silent_since is None:
+            self._outages.add(since, now)
+        if is_answered or client.error:
+            self._end_wait(client, now + self._think_s)
+
+    def _end_wait(self, client: ServiceClient, due: float) -> None:
+        if client.error:
+            self._errors.setdefault(client, client.error)
+            self._selector.unregister(client.sock)
+        if client in self._waiting:
+            del self._waiting[client]
+            self._schedule(client, due)

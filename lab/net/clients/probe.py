@@ -16,15 +16,12 @@ import time
 from collections.abc import Iterator
 
 from agent.network.tcp_state import REDIS_PORT
-from lab.net.clients.clients import Client
+from lab.net.clients.clients import RECONNECT_INTERVAL_S, Client
 from lab.process.namespaces import enter
 
 SAMPLE_S = 0.1
 THINK_TIME_S = 0.004
 RECONNECT_S = 0.05
-CONNECT_TIMEOUT_S = 0.2
-"""Below the kernel's first retransmission, which would add up to a second to a gap."""
-
 REPLY_TIMEOUT_S = 60.0
 
 
@@ -70,7 +67,7 @@ def exchanges(address: str, port: int) -> Iterator[tuple[float, bool, str]]:
 
 
 def _connect(address: str, port: int) -> socket.socket:
-    sock = socket.create_connection((address, port), CONNECT_TIMEOUT_S)
+    sock = socket.create_connection((address, port), RECONNECT_INTERVAL_S)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setblocking(False)
     return sock

@@ -1,28 +1,36 @@
 """Clients that send requests to a scenario's VMs and measure the gaps between replies."""
 
 import asyncio
+import math
 import threading
 from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from lab.checker.disruptions import Disruption
 from lab.cluster import Cluster
 from lab.net.clients.access import find_access
-from lab.net.clients.clients import LoadResult, close, run_load
+from lab.net.clients.clients import THINK_TIME_S, LoadResult, close, run_load
 from lab.net.clients.datagrams import DatagramClient, open_udp_clients
 from lab.net.clients.dialects import LINES
 from lab.process.namespaces import run_in_namespace
 from protocol.vm_switch import client_port
 
-MAX_DURATION_S = 3600.0
+VMS_MAX = 1000
 
 
 class LiveClients:
-    """One client per VM. The clients use UDP because connections do not survive a failover."""
+    """One client per VM. The clients use UDP because connections do not survive a failover.
 
-    def __init__(self, cluster: Cluster) -> None:
+    A client waits `think_s` after each reply, so it may notice an outage that much too late.
+    """
+
+    def __init__(self, cluster: Cluster, *, think_s: float = THINK_TIME_S) -> None:
+        self._think_s = think_s
+        self._threads = ThreadPoolExecutor(VMS_MAX)  # a few clients would fill asyncio's own pool
         self._cluster = cluster
         self._stop = threading.Event()
-        self._tasks: dict[str, asyncio.Task[LoadResult]] = {}
+        self._tasks: dict[str, asyncio.Future[LoadResult]] = {}
         self._clients: list[DatagramClient] = []
 
     async def add(self, vms: Iterable[str]) -> None:
@@ -35,8 +43,10 @@ class LiveClients:
                     route.host, partial(open_udp_clients, route.address, 1, port)
                 )
                 self._clients += clients
-                work = asyncio.to_thread(run_load, clients, MAX_DURATION_S, self._stop)
-                self._tasks[vm] = asyncio.create_task(work)
+                work = self._threads.submit(
+                    run_load, clients, math.inf, self._stop, think_s=self._think_s
+                )
+                self._tasks[vm] = asyncio.wrap_future(work)
 
     async def finish(self) -> float:
         """Stop the clients and return the longest time for which any of them got no reply."""
@@ -44,7 +54,17 @@ class LiveClients:
         results = await asyncio.gather(*self._tasks.values())
         return max((result.gap_s(1.0) for result in results), default=0.0)
 
+    async def disruptions(self) -> list[Disruption]:
+        """Stop the clients and return their outages, for `find_disruptions` to explain."""
+        await self.finish()
+        return [
+            Disruption(vm, "client-outage", each.at_s, each.length_s, has_ended=each.has_ended)
+            for vm, task in self._tasks.items()
+            for each in task.result().outages
+        ]
+
     async def aclose(self) -> None:
         self._stop.set()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        self._threads.shutdown()
         close(self._clients)

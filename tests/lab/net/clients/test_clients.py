@@ -1,3 +1,4 @@
+import select
 import socket
 import threading
 import zlib
@@ -9,7 +10,7 @@ from agent.guests.http_requests import parse_request
 from agent.guests.keys import KeyValueStore
 from agent.guests.pages import PAGE_WORDS
 from agent.guests.requests import ReceivedTotals, RequestContext
-from lab.net.clients.clients import Client, close, connect, run_load
+from lab.net.clients.clients import Client, close, connect, open_tcp_clients, run_load
 from lab.net.clients.dialects import LINES, WEB, Dialect
 
 
@@ -105,3 +106,30 @@ def test_connect_waits_for_a_port_that_opens_later() -> None:
         with connect(*server.getsockname()) as client:
             assert client.getpeername() == server.getsockname()
         opener.join()
+
+
+def test_wait_lasts_across_a_reconnection() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        (client,) = open_tcp_clients("127.0.0.1", 1, server.getsockname()[1], reconnect=True)
+        client.send(1.0)
+        server.accept()[0].close()
+        select.select([client.sock], [], [], 30)
+        assert not client.receive(2.0)
+        assert not client.reconnect(3.0)
+        with server.accept()[0] as guest, client.sock:
+            assert client.reconnect(4.0)
+            client.send(4.0)
+            guest.send(right(1, guest.recv(4096)))
+            select.select([client.sock], [], [], 30)
+            assert client.receive(6.0)
+    assert client.gap_s == 5.0
+
+
+def test_load_ends_with_one_error_if_the_guest_never_returns() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        clients = open_tcp_clients("127.0.0.1", 1, server.getsockname()[1], reconnect=True)
+        clients[0].timeout_s = 0.1
+        seen = run_load(clients, 0.5)
+    close(clients)
+    assert seen.errors == ("no reply for 0.1 s",)
+    assert not any(outage.has_ended for outage in seen.outages)
