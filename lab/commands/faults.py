@@ -273,7 +273,10 @@ def list_command(name: LabName = None, as_json: Json = False) -> None:
     faults = sorted(listing.faults, key=lambda listed: listed.id)
     if as_json:
         rows = [listed.public() for listed in faults]
-        print_json({"lab": record.name, "faults": rows, "history": listing.history})
+        missed = [{"id": fault_id, "fault": text} for fault_id, text in listing.missed.items()]
+        print_json(
+            {"lab": record.name, "faults": rows, "history": listing.history, "missed": missed}
+        )
         return
     typer.echo(f"{'ID':<4}{'STATE':<10}{'SINCE':<10}FAULT" if faults else "No fault is active.")
     for listed in faults:

@@ -46,8 +46,7 @@ class Interfaces:
             for network in self._topology.networks:
                 if interface := self._find(network):
                     self._shape(network, interface, cuts)
-            dropping = (cut for cut in cuts if not cut.slowdown)
-            wanted = tuple(filter(self._can_match, rules(dropping, DEFAULT_PORTS, self._address)))
+            wanted = tuple(filter(self._can_match, rules(cuts, DEFAULT_PORTS, self._address)))
             if wanted != self._rules:
                 nftables.replace_input(wanted)
                 self._rules = wanted
@@ -70,6 +69,10 @@ class Interfaces:
             for direction, device in (("out", name), ("in", _inbound_name(index)))
             if self._shapes.get((index, direction))
         }
+
+    def matched_flows(self) -> list[str]:
+        """Return the flows of which a packet has met a fault since the faults last changed."""
+        return nftables.matched_flows("", of_input=True) if self._rules else []
 
     def _can_match(self, rule: Rule) -> bool:
         return not rule.out_port or rule.out_port in self._own.values()

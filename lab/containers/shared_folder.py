@@ -33,6 +33,7 @@ FOLDER_VARIABLE = "HVLAB_LAB_FOLDER"
 HOST_VOLUMES = Path("/var/lib/hvlab-hosts")
 SECRET_LINK = "cluster-secret"
 REPLY_TIMEOUT_S = 15.0
+HITS_TIMEOUT_S = 3.0
 START_TIMEOUT_S = 150.0
 
 
@@ -116,6 +117,15 @@ def rewire(lab: LabRecord, before: "tuple[Cut, ...]", after: "tuple[Cut, ...]") 
             with contextlib.suppress(CliError, LabError):  # report the original error
                 send(name, before)
         raise
+
+
+def matched_flows(lab: LabRecord) -> set[str]:
+    """Return the flows that have met a link fault in any container that replies."""
+    flows: set[str] = set()
+    for program in lab.programs:
+        with contextlib.suppress(CliError, LabError):
+            flows.update(ask_supervisor(lab, program.name, {"do": "hits"}, HITS_TIMEOUT_S))
+    return flows
 
 
 def _project() -> str:

@@ -120,7 +120,9 @@ class Supervisor:
                 return run_in_thread(partial(self._interfaces.configure, cuts))
             case "counters":
                 return run_in_thread(partial(self._interfaces.counters, request["network"]))
-        raise ValueError("expected start, links or counters")
+            case "hits":
+                return self._interfaces.matched_flows()
+        raise ValueError("expected start, links, counters or hits")
 
 
 def _warn(text: str) -> None:

@@ -10,12 +10,14 @@ import json
 import os
 import time
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from functools import partial
 
 from cli.errors import Inconclusive
 from lab.errors import LabError
 from lab.faults import healing
 from lab.faults.effects import BlockedFile, Effect, Killed, Paused
 from lab.faults.fabric_ops import operations_for
+from lab.faults.hits import counted_hits, has_hit_locally
 from lab.faults.interface import Fault
 from lab.faults.listing import ListedFault, Listing, Options
 from lab.faults.observing import LOCAL_KINDS, SAN_KINDS, local_effects, san_effects
@@ -50,7 +52,19 @@ class ActiveFaults:
     async def current(self) -> Listing:
         """Return the list, after comparing it with the lab."""
         async with self._edit(asks_san=True) as listing:
+            await self._note_hits(listing)
             return listing
+
+    async def has_hit(self, fault_id: int) -> bool:
+        """Return whether anything has met the effects of a fault, which may have ended."""
+        return fault_id not in self.stored().missed or fault_id not in (await self.current()).missed
+
+    async def _note_hits(self, listing: Listing) -> None:
+        listing.note_hits(partial(has_hit_locally, self.lab))
+        waiting = [fault for fault in listing.faults if fault.id in listing.missed]
+        effects = [effect for fault in waiting for effect in fault.effects]
+        hits = await counted_hits(self.lab, effects)
+        listing.note_hits(lambda effect: effect in hits)
 
     # ---- injecting
 
@@ -90,6 +104,8 @@ class ActiveFaults:
                 listed.holder = None
 
     async def _apply(self, listing: Listing, listed: ListedFault, faults: Sequence[Fault]) -> None:
+        await self._note_hits(listing)
+        is_new = listed.since is None
         for fault in faults:
             began_at = time.time()
             fault.lab = self.lab
@@ -99,6 +115,9 @@ class ActiveFaults:
             finally:
                 await applying  # after Ctrl-C too, so that its effects can be healed
                 listing.activate(listed, fault.effects(), began_at)
+        if is_new and listed.effects:
+            listing.expect_hit(listed)
+        listing.note_hits(partial(has_hit_locally, self.lab))
 
     # ---- healing
 
@@ -119,6 +138,7 @@ class ActiveFaults:
     async def undo(self, selects: Callable[[ListedFault, Effect], bool]) -> None:
         """Undo the selected effects. A fault keeps its other effects."""
         async with self._edit() as listing:
+            await self._note_hits(listing)
             selected = [
                 effect
                 for fault in listing.faults

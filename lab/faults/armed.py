@@ -182,6 +182,14 @@ class ArmedFault:
 
     async def verify(self) -> str:
         """Return the evidence of the fault's effect. Raises Inconclusive if there is none."""
+        evidence = await self._verify_applied()
+        if not (waits_for := self._sample.waits_for):
+            return evidence
+        if not await self._active.has_hit(self.id):
+            raise Inconclusive(f"{self} had no effect: it hit no {waits_for}")
+        return evidence
+
+    async def _verify_applied(self) -> str:
         async with self._changing:
             if self.problem:
                 raise Inconclusive(self.problem)
@@ -255,12 +263,12 @@ class ArmedFault:
         self.id = await self._active.reserve(self.name, self._target, self._options)
 
     async def inject(self) -> str:
-        """Apply a fault that needs no holder, leave it listed, and return its evidence."""
+        """Apply a fault that needs no holder, leave it listed, and verify that it is in place."""
         assert not self.needs_holder
         await self._reserve()
         try:
             await self._apply({})
-            return await self.verify()
+            return await self._verify_applied()
         except BaseException:
             await self.end(heals=True)
             raise

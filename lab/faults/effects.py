@@ -3,6 +3,7 @@
 import functools
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from lab.net.netns.cuts import Cut, with_cut
 
@@ -56,6 +57,13 @@ class BlockedFile:
     path: str
     is_fatal: bool = False
     """The agent exits if it cannot write this file, so healing restarts it."""
+
+    def location(self, lab_folder: Path) -> Path:
+        return lab_folder / "nodes" / self.node / self.path
+
+    def failed_write(self, lab_folder: Path) -> Path:
+        """Return the temporary file that the node leaves when it cannot replace this one."""
+        return self.location(lab_folder).with_suffix(".new")
 
 
 Effect = (

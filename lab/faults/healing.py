@@ -83,7 +83,7 @@ def discard_faults(folder: Path) -> None:
 
 def _unblock(folder: Path, file: BlockedFile) -> None:
     with contextlib.suppress(FileNotFoundError):
-        (folder / "nodes" / file.node / file.path).rmdir()
+        file.location(folder).rmdir()
 
 
 async def _unpause(lab: LabRecord, program: str, left: Sequence[Effect]) -> None:

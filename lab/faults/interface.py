@@ -37,6 +37,9 @@ class Fault(abc.ABC):
     needs_holder: ClassVar[bool] = False
     """Whether a process must stay, to keep the fault going or to verify it later."""
 
+    waits_for: ClassVar[str] = ""
+    """What must meet the fault's effects before it counts as effective; see `hits`."""
+
     lab: LabRecord
     victim: str
     ending: asyncio.Event = field(default_factory=asyncio.Event, init=False, repr=False)
@@ -55,7 +58,8 @@ class Fault(abc.ABC):
     async def verify(self) -> str:
         """Describe the evidence that the fault took effect.
 
-        Raises Inconclusive if there is none, because such a test proves nothing.
+        Raises Inconclusive if there is none, because such a test proves nothing. With
+        `waits_for`, it shows only that the fault is in place: `ArmedFault.verify` adds the rest.
         """
 
     async def cycle(self, active: FaultList, fault_id: int) -> None:

@@ -80,6 +80,8 @@ class Listing:
     faults: list[ListedFault] = field(default_factory=list)
     last_id: int = 0
     history: list[dict[str, Any]] = field(default_factory=list)
+    missed: dict[int, str] = field(default_factory=dict)
+    """The faults, also ended ones, that have hit nothing so far, by id."""
 
     @property
     def effects(self) -> list[Effect]:
@@ -100,6 +102,16 @@ class Listing:
         if fault.since is None:
             fault.since = now
             self._note(fault, "detected" if fault.is_detected else "injected", now)
+
+    def expect_hit(self, fault: ListedFault) -> None:
+        self.missed[fault.id] = str(fault)
+        if len(self.missed) > HISTORY_MAX:
+            del self.missed[min(self.missed)]
+
+    def note_hits(self, has_hit: Callable[[Effect], bool]) -> None:
+        for fault in self.faults:
+            if fault.id in self.missed and any(map(has_hit, fault.effects)):
+                del self.missed[fault.id]
 
     def take(self, selects: Callable[[ListedFault, Effect], bool]) -> list[Effect]:
         """Remove the selected effects from their faults, and return them."""
@@ -145,7 +157,12 @@ class Listing:
             | {"effects": [[type(effect).__name__, asdict(effect)] for effect in fault.effects]}
             for fault in self.faults
         ]
-        return {"faults": faults, "last_id": self.last_id, "history": self.history}
+        return {
+            "faults": faults,
+            "last_id": self.last_id,
+            "history": self.history,
+            "missed": list(self.missed.items()),
+        }
 
     @classmethod
     def load(cls, data: Mapping[str, Any]) -> "Listing":
@@ -154,7 +171,7 @@ class Listing:
             effects = [EFFECT_TYPES[kind](**fields) for kind, fields in row["effects"]]
             holder = row["holder"] and Process(**row["holder"])
             faults.append(ListedFault(**{**row, "effects": effects, "holder": holder}))
-        return cls(faults, data["last_id"], data["history"])
+        return cls(faults, data["last_id"], data["history"], dict(data.get("missed", ())))
 
 
 def _cause_of(effect: Effect) -> tuple[str, str, Options]:

@@ -31,6 +31,8 @@ class LinkFault(Fault):
     Without a victim, the fault applies to every node of the network.
     """
 
+    waits_for = "packet or adapter"
+
     network: str | None = None
     peer: str | None = None
     direction: str = "both"
@@ -80,9 +82,10 @@ class LinkFault(Fault):
 
     async def verify(self) -> str:
         if not set(self.rules) <= set(records.cuts(self.lab.state_dir)):
-            raise Inconclusive(f"the drop rules of {self.victim} were changed during the fault")
+            raise Inconclusive(f"the link rules of {self.victim} were changed during the fault")
         networks = dict.fromkeys(cut.network for cut in self.rules)
-        return f"drop rules were in place on {', '.join(networks)}"
+        kinds = dict.fromkeys(cut.slowdown or "drop" for cut in self.rules)
+        return f"{' and '.join(kinds)} rules were in place on {', '.join(networks)}"
 
 
 class Partition(LinkFault):
@@ -112,6 +115,8 @@ class Partition(LinkFault):
 @dataclass
 class CutNetwork(Fault):
     """Cut every node's link to the network `victim`, or one node's, with the paths to the SAN."""
+
+    waits_for = LinkFault.waits_for
 
     node: str = ""
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator
+from typing import Any
 
 from cli.errors import CliError
 from lab.errors import LabError
@@ -29,14 +30,21 @@ def local_effects(lab: LabRecord) -> Iterator[Effect]:
         yield WitnessOffline()
 
 
-async def san_effects(lab: LabRecord) -> list[Effect] | None:
-    """Return the effects of `SAN_KINDS`, or None if the SAN is dead, paused or too busy."""
+async def ask_san(lab: LabRecord, command: str) -> dict[str, Any] | None:
+    """Return the SAN's reply, or None if it is dead, paused or too busy."""
     if not lab.sans or _is_paused(lab.san):
         return None
     try:
         async with asyncio.timeout(SAN_TIMEOUT_S):
-            status = await san_admin.send_command(lab, do="show")
+            return await san_admin.send_command(lab, do=command)
     except (LabError, CliError, OSError):
+        return None
+
+
+async def san_effects(lab: LabRecord) -> list[Effect] | None:
+    """Return the effects of `SAN_KINDS`, or None if the SAN does not reply."""
+    status = await ask_san(lab, "show")
+    if status is None:
         return None
     refused = {path["from"] for path in status["cut"]}
     effects: list[Effect] = [

@@ -17,10 +17,15 @@ from lab.topology.topology import load_topology
 from protocol.units import plural
 from protocol.vm_files import registration_name
 
+STATE_FILE = "node.msgpack.new"
+"""Where an agent writes its state, before it renames the file."""
+
 
 @dataclass
 class CutSan(Fault):
     """Reset a node's connections to the SAN and refuse new ones. No victim means all nodes."""
+
+    waits_for = "connection"
 
     network: str | None = None
     closed: int = 0
@@ -50,6 +55,8 @@ class CutSan(Fault):
 class SlowSan(Fault):
     """Delay every SAN command."""
 
+    waits_for = "read or write"
+
     delay_s: float = 0.2
 
     def check(self) -> None:
@@ -76,6 +83,8 @@ class PauseSan(Pause):
 @dataclass
 class WitnessDown(Fault):
     """Make a folder witness unreachable by renaming the folder."""
+
+    waits_for = "node that uses the witness"
 
     async def apply(self) -> None:
         witness_folders.take_offline(self.lab.state_dir)
@@ -111,15 +120,27 @@ class FullDisk(Fault):
 
     needs_holder = True
 
+    _was_running: bool = field(default=False, init=False)
+    _earlier_errors: int | None = field(default=None, init=False)
+
     def effects(self) -> Sequence[BlockedFile]:
-        return [BlockedFile(self.victim, "node.msgpack.new", is_fatal=True)]
+        return [BlockedFile(self.victim, STATE_FILE, is_fatal=True)]
 
     async def apply(self) -> None:
+        self._was_running = is_running(self.lab.node(self.victim).process)
+        self._earlier_errors = self._logged_errors()
         _block(self.lab, self.effects())
+
+    def _logged_errors(self) -> int | None:
+        """Return None in a Compose lab, whose logs only Docker has."""
+        log = self.lab.log_path(self.victim)
+        return log.read_bytes().count(f"/{STATE_FILE}".encode()) if log.exists() else None
 
     async def verify(self) -> str:
         """Check that the agent has exited, as it must when it cannot persist its state."""
-        if is_running(self.lab.node(self.victim).process):
+        errors = self._logged_errors()
+        is_cause = self._was_running if errors is None else errors != self._earlier_errors
+        if is_running(self.lab.node(self.victim).process) or not is_cause:
             raise Inconclusive(f"{self.victim} did not write its state during the fault")
         return f"{self.victim} exited because it could not write its state"
 
@@ -130,6 +151,8 @@ class StorageFails(Fault):
 
     That step writes the VM's configuration file on the target.
     """
+
+    waits_for = "migration"
 
     blocked: list[BlockedFile] = field(default_factory=list, init=False)
 
@@ -142,6 +165,9 @@ class StorageFails(Fault):
             path = f"vms/{registration_name(vm)}"
             if not (self.lab.state_dir / "nodes" / self.victim / path).is_file():
                 self.blocked.append(BlockedFile(self.victim, path))
+        for file in self.blocked:
+            if not file.location(self.lab.state_dir).is_dir():
+                file.failed_write(self.lab.state_dir).unlink(missing_ok=True)  # of an earlier fault
         _block(self.lab, self.blocked)
 
     def effects(self) -> Sequence[Effect]:
@@ -150,9 +176,9 @@ class StorageFails(Fault):
     async def verify(self) -> str:
         if not self.blocked:
             raise Inconclusive(f"no VM was running that {self.victim} could receive")
-        return f"{self.victim} could not register {plural(len(self.blocked), 'VM')}"
+        return f"{self.victim} was blocked from registering {plural(len(self.blocked), 'VM')}"
 
 
 def _block(lab: LabRecord, files: Sequence[BlockedFile]) -> None:
     for file in files:
-        (lab.state_dir / "nodes" / file.node / file.path).mkdir(0o700, parents=True, exist_ok=True)
+        file.location(lab.state_dir).mkdir(0o700, parents=True, exist_ok=True)

@@ -13,7 +13,7 @@ JsonObject = dict[str, Any]
 
 
 class AdminServer:
-    """Serves the commands `cut`, `heal`, `slow` and `show`, with one reply line per request."""
+    """Serves `cut`, `heal`, `slow`, `hits` and `show`, with one reply line per request."""
 
     def __init__(self, target: Target) -> None:
         self._target = target
@@ -42,13 +42,14 @@ class AdminServer:
             "cut": self._cut,
             "heal": self._heal,
             "slow": self._slow,
+            "hits": self._hits,
             "show": self._show,
         }
         try:
             request = json.loads(line)
             return handlers[request["do"]](request)
         except (ValueError, TypeError, KeyError) as error:
-            return {"error": f"invalid request ({error!r}): expected cut, heal, slow or show"}
+            return {"error": f"invalid request ({error!r}): expected cut, heal, slow, hits or show"}
 
     def _cut(self, request: JsonObject) -> JsonObject:
         source, portal = str(request["from"]), request.get("portal")
@@ -57,16 +58,22 @@ class AdminServer:
         for connection in list(self._target.connections.values()):
             if connection.peer == source and portal in (None, connection.portal):
                 connection.abort()
+                self._target.reset_sources.add(source)
                 closed += 1
         return {"closed": closed}
 
     def _heal(self, request: JsonObject) -> JsonObject:
         self._target.cut.discard((str(request["from"]), request.get("portal")))
+        self._target.reset_sources.discard(str(request["from"]))
         return {"closed": 0}
 
     def _slow(self, request: JsonObject) -> JsonObject:
         self._target.delay_s = max(0.0, float(request["delay_s"]))
+        self._target.has_delayed = False
         return {"delay_s": self._target.delay_s}
+
+    def _hits(self, request: JsonObject) -> JsonObject:
+        return {"reset": sorted(self._target.reset_sources), "delayed": self._target.has_delayed}
 
     def _show(self, request: JsonObject) -> JsonObject:
         initiators = dict(self._target.core.sessions)

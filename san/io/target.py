@@ -30,7 +30,10 @@ class Target:
         self.connections: dict[int, InitiatorConnection] = {}
         self.cut: set[tuple[str, str | None]] = set()
         """Source addresses (and portals) whose connections are reset, to simulate a cut link."""
+        self.reset_sources: set[str] = set()
+        """The addresses of `cut` that have lost a connection, or were refused one."""
         self.delay_s = 0.0
+        self.has_delayed = False
         self._media = dict(media)
         self._loop = asyncio.get_running_loop()
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="medium")
@@ -58,6 +61,7 @@ class Target:
 
     def on_opened(self, connection: InitiatorConnection) -> None:
         if {(connection.peer, None), (connection.peer, connection.portal)} & self.cut:
+            self.reset_sources.add(connection.peer)
             connection.abort()
             return
         self.connections[connection.number] = connection
@@ -147,6 +151,7 @@ class Target:
         """Run one operation in a pool thread."""
         event: Event
         if self.delay_s:
+            self.has_delayed = True
             time.sleep(self.delay_s)
         try:
             event = OperationDone(action.work, medium.execute(action.operation, action.nexus))

@@ -3,6 +3,7 @@
 They are applied as kernel rules on the netns and container fabrics, and in the relay on loopback.
 """
 
+import itertools
 import json
 from collections.abc import Callable
 from dataclasses import asdict, replace
@@ -10,7 +11,7 @@ from pathlib import Path
 
 from lab.containers import shared_folder
 from lab.errors import LabError, UnknownNode
-from lab.home import LabRecord, locked
+from lab.home import Home, LabRecord, locked
 from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
@@ -130,6 +131,23 @@ def heal(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
 def replace_all(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
     """Put exactly these rules in force."""
     _update_cuts(record, lambda _active: cuts)
+
+
+def matched_flows(record: LabRecord) -> set[str]:
+    """Return the `Cut.flows` of which a packet has met a rule since the rules last changed."""
+    if record.fabric == SUPERVISED:
+        return shared_folder.matched_flows(record)
+    if _has_rules(record):
+        from lab.net.netns import nftables  # deferred: it loads the netlink library
+
+        allocation = records.find_by_lab(Home.containing(record), record.name)
+        return set(nftables.matched_flows(allocation.names.switch if allocation else ""))
+    known = listeners(record)
+    with locked(_lock_path(record)):
+        cuts = records.cuts(record.state_dir)
+        counts = request_relay(record, {"do": "hits"})["hits"]
+    flows = [flow for cut in cuts if any(faults_of(cut, known)) for flow in cut.flows.values()]
+    return set(itertools.compress(flows, counts))
 
 
 def _has_rules(record: LabRecord) -> bool:

@@ -4,8 +4,9 @@ A cut applies to one host's link: outbound, inbound or both; for all peers or on
 one traffic class or one port.
 """
 
+import hashlib
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from lab.net.fabric.layout import Ports
@@ -41,6 +42,21 @@ class Cut:
         """The kind of slowdown: "rate", "delay", or empty if the cut drops packets."""
         return "rate" if self.rate_bytes_per_s else "delay" if self.delay_s else ""
 
+    @property
+    def is_unplugged(self) -> bool:
+        """Whether it drops everything on the link, like a pulled cable."""
+        return self == Cut(host=self.host, network=self.network)
+
+    @property
+    def flows(self) -> dict[str, str]:
+        """For each of its directions, an id of the matching traffic that fits a rule's comment."""
+        ends = {"out": (self.host, self.peer), "in": (self.peer, self.host)}
+        return {
+            way: _digest(f"{self.network} {sender} {receiver} {self.kind} {self.port}")
+            for way, (sender, receiver) in ends.items()
+            if self.way in ("both", way)
+        }
+
     @classmethod
     def from_dict(cls, data: dict[str, Any]) -> "Cut":
         return cls(**data)
@@ -69,6 +85,13 @@ class Rule:
     mark: int = 0
     """The mark that diverts the packet to the relay and identifies its path; 0 to drop it."""
 
+    flow: str = field(default="", compare=False)
+    """The id under which the kernel counts the matching packets; see `Cut.flows`."""
+
+
+def _digest(text: str) -> str:
+    return hashlib.blake2s(text.encode(), digest_size=8).hexdigest()
+
 
 def with_cut(cuts: Iterable[Cut], cut: Cut) -> tuple[Cut, ...]:
     """Return `cuts` plus `cut`, which overrides those of the same kind that it covers.
@@ -87,9 +110,9 @@ def without_covered(cuts: Iterable[Cut], heal: Cut) -> tuple[Cut, ...]:
 
 
 def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortLookup) -> tuple[Rule, ...]:
-    """Return the rules for `cuts`, highest drop probability first."""
-    in_order = sorted(cuts, key=lambda cut: -cut.share)
-    return tuple(rule for cut in in_order for rule in _rules(cut, ports, port_of))
+    """Return the rules for `cuts`, highest drop probability first. A slowdown's only count."""
+    unordered = (rule for cut in cuts for rule in _rules(cut, ports, port_of))
+    return tuple(sorted(unordered, key=lambda rule: -rule.share))
 
 
 def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
@@ -107,7 +130,8 @@ def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
                     transport=transport,
                     source_port=source,
                     target_port=target,
-                    share=cut.share,
+                    share=0.0 if cut.slowdown else cut.share,
+                    flow=cut.flows[direction],
                 )
 
 

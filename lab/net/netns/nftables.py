@@ -68,7 +68,10 @@ def replace(switch: str, rules: tuple[Rule, ...]) -> int:
     def swap() -> int:
         location = [("NFTA_RULE_TABLE", TABLE), ("NFTA_RULE_CHAIN", CHAIN)]
         delete_all = _message(NFPROTO_BRIDGE, nft_rule_msg, NFT_MSG_DELRULE, NLM_F_ACK, location)
-        added = [_new_rule_message(NFPROTO_BRIDGE, location, _expressions(rule)) for rule in rules]
+        added = [
+            _new_rule_message(NFPROTO_BRIDGE, location, _expressions(rule), rule.flow)
+            for rule in rules
+        ]
         with _nftables() as nftables:
             _commit(nftables, delete_all, *added)
             installed = nftables.get_rules()
@@ -91,11 +94,28 @@ def replace_input(rules: Sequence[Rule]) -> None:
                 load = {"dreg": REGISTER, "base": NETWORK_HEADER, "offset": offset, "len": 4}
                 items += [genex("payload", load), _compare(EQUAL, socket.inet_aton(address))]
         items += _expressions(dataclasses.replace(rule, in_port="", out_port=""))
-        messages.append(_new_rule_message(NFPROTO_IPV4, location, items))
+        messages.append(_new_rule_message(NFPROTO_IPV4, location, items, rule.flow))
     with NFTables(nfgen_family=NFPROTO_IPV4) as nftables:
         nftables.table("add", name=TABLE)
         nftables.chain("add", table=TABLE, name=CHAIN, hook="input", type="filter", policy=ACCEPT)
         _commit(nftables, *messages)
+
+
+def matched_flows(namespace: str, *, of_input: bool = False) -> list[str]:
+    """Return the flows of the rules that have matched a packet since they were installed."""
+
+    def read() -> list[str]:
+        with NFTables(nfgen_family=NFPROTO_IPV4 if of_input else NFPROTO_BRIDGE) as nftables:
+            return [
+                rule.get_attr("NFTA_RULE_USERDATA")
+                for rule in nftables.get_rules()
+                if rule.get_attr("NFTA_RULE_TABLE") == TABLE
+                for item in rule.get_attr("NFTA_RULE_EXPRESSIONS")
+                if item.get_attr("NFTA_EXPR_NAME") == "counter"
+                if item.get_attr("NFTA_EXPR_DATA").get_attr("NFTA_COUNTER_PACKETS")
+            ]
+
+    return run_in_namespace(namespace, read)
 
 
 def divert(ports: Sequence[str], towards: int) -> None:
@@ -148,9 +168,13 @@ def _commit(nftables: Any, *messages: Any) -> None:
     core.event_loop.run_until_complete(send())
 
 
-def _new_rule_message(family: int, location: list[tuple[str, str]], expressions: list[Any]) -> Any:
+def _new_rule_message(
+    family: int, location: list[tuple[str, str]], expressions: list[Any], comment: str = ""
+) -> Any:
     flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_APPEND
     items = [*location, ("NFTA_RULE_EXPRESSIONS", expressions)]
+    if comment:
+        items.append(("NFTA_RULE_USERDATA", comment))
     return _message(family, nft_rule_msg, NFT_MSG_NEWRULE, flags, items)
 
 
@@ -185,6 +209,10 @@ def _expressions(rule: Rule) -> list[Any]:
         if port:
             load = {"dreg": REGISTER, "base": TRANSPORT_HEADER, "offset": offset, "len": 2}
             items += [genex("payload", load), _compare(EQUAL, struct.pack(">H", port))]
+    if rule.flow:
+        items.append(genex("counter", {"packets": 0}))
+    if not rule.share:
+        return items
     if rule.share < 1.0:
         # The comparison is bytewise, but byte order does not matter for a random number.
         items += _meta(META_RANDOM, LESS, struct.pack(">I", int(rule.share * 2**32)))

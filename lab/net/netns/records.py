@@ -83,7 +83,7 @@ def cuts(state_dir: Path) -> tuple[Cut, ...]:
 def write_cuts(state_dir: Path, active: tuple[Cut, ...]) -> None:
     """Record the link faults, and tell each node on which networks all its traffic is cut."""
     _write_atomically(state_dir / "cuts.json", [dataclasses.asdict(cut) for cut in active])
-    unplugged = [cut for cut in active if cut == Cut(host=cut.host, network=cut.network)]
+    unplugged = [cut for cut in active if cut.is_unplugged]
     for node in state_dir.glob("nodes/*/"):
         write_no_carrier(node, [cut.network for cut in unplugged if cut.host == node.name])
 

@@ -45,10 +45,10 @@ def link_config(
 ) -> LinkConfig:
     cuts = tuple(cuts)
     relayed = relayed_paths(topology, cuts, ports)
-    dropped = (*(cut for cut in cuts if not cut.slowdown), *losses(net_plan))
+    filtered = (*cuts, *losses(net_plan))
     return LinkConfig(
         rules=(
-            *rules(dropped, ports, lambda host, network: port_of(topology, host, network)),
+            *rules(filtered, ports, lambda host, network: port_of(topology, host, network)),
             *detour_rules(topology, relayed),
         ),
         shapes=dict(_shapes(topology, net_plan, cuts, ports)),

@@ -212,6 +212,16 @@ class NetworkModel:
         self._impairment_cache.clear()
         return len(wanted)
 
+    def packets_matching(self, fault: Fault) -> int:
+        """Return a running count of the packets that an active fault matches."""
+        return sum(
+            counters.offered
+            for path, link in self._fault_links.items()
+            if fault.matches(path)
+            for kind, counters in link.counters.items()
+            if not fault.kinds or kind in fault.kinds
+        )
+
     def paths(self) -> Iterator[NetworkPath]:
         """Yield the path between every ordered pair of hosts on each network."""
         for network in self._topology.networks:

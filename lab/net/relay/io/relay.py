@@ -1,7 +1,8 @@
 """The relay server: its listeners, its network model and its control socket.
 
 Requests and replies are single lines of JSON. `{"do": "hurt", "faults": [...]}` replaces the active
-faults, and `{"do": "counters"}` returns the packet counters.
+faults, `{"do": "hits"}` returns how many packets each has matched since, and `{"do": "counters"}`
+returns the packet counters.
 """
 
 import asyncio
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from lab.net.fabric.layout import VmNetwork
 from lab.net.netns.relayed import relay_topology
-from lab.net.relay.faults import load
+from lab.net.relay.faults import Fault, load
 from lab.net.relay.io.datagrams import UdpProxy
 from lab.net.relay.io.frames import FrameForwarder
 from lab.net.relay.io.streams import TcpAcceptor
@@ -63,6 +64,8 @@ class Relay:
             ]
         self._vm_ports = [VmPorts(network) for network in vm_networks]
         self._server: asyncio.Server | None = None
+        self._baselines: list[tuple[Fault, int]] = []
+        """Each active fault, with its count of packets when it was set."""
 
     async def open(self, control: Path) -> None:
         if self._frames is not None:
@@ -102,16 +105,20 @@ class Relay:
             return {"error": f"invalid relay request: {exc}"}
 
     def _dispatch(self, request: dict[str, Any]) -> dict[str, Any]:
+        count = self.switch.wires.packets_matching
         match request["do"]:
             case "hurt":
                 faults = load(request["faults"])
                 path_count = self.switch.wires.set_faults(faults, self.switch.now())
+                self._baselines = [(fault, count(fault)) for fault in faults]
                 self.switch.deliver_due()
                 return {"ways": path_count}
+            case "hits":
+                return {"hits": [count(fault) - before for fault, before in self._baselines]}
             case "counters":
                 return {"wires": self._counter_rows()}
             case other:
-                raise ValueError(f"unknown operation {other!r}: expected hurt or counters")
+                raise ValueError(f"unknown operation {other!r}: expected hits, hurt or counters")
 
     def _counter_rows(self) -> list[dict[str, Any]]:
         return [
