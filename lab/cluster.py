@@ -35,6 +35,12 @@ POLL_INTERVAL_S = 0.02
 TIMEOUT_S = 30.0
 LOG_PAGE = 1000
 
+THREE_NETWORKS = """\
+  management: {subnet: 10.0.1.0/24, gateway: true}
+  migration: {subnet: 10.0.2.0/24}
+  csv: {subnet: 10.0.3.0/24, metric: 900}
+"""
+
 
 def make_topology(
     nodes: int,
@@ -46,6 +52,7 @@ def make_topology(
     kept: str = "",
     switch: str = "",
     clock: str = "",
+    networks: str = THREE_NETWORKS,
     more: str = "",
 ) -> Topology:
     """Build a topology with `nodes` nodes on the three networks of the live migration guide.
@@ -62,10 +69,7 @@ def make_topology(
     return parse_topology(
         f"name: {name}\n"
         f"timing: {{delay: {delay}, threshold: {threshold}}}\n"
-        "networks:\n"
-        "  management: {subnet: 10.0.1.0/24, gateway: true}\n"
-        "  migration: {subnet: 10.0.2.0/24}\n"
-        "  csv: {subnet: 10.0.3.0/24, metric: 900}\n"
+        f"networks:\n{networks}"
         f"nodes: {{{names}}}\n"
         f"{more}"
     )

@@ -31,6 +31,7 @@ from hvlab.io.client import RETRY_TIMEOUT_S
 from protocol.naming import escape_controls
 
 INTERRUPTED = 130
+INTERNAL_ERROR = "internal error"
 
 FindApi = Callable[[str | None], str]
 """Returns the API URL of the named lab, or of the only running one. Raises if there is none."""
@@ -186,7 +187,7 @@ def invoke(
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
-        message = f"internal error ({type(exc).__name__}: {exc})"
+        message = f"{INTERNAL_ERROR} ({type(exc).__name__}: {exc})"
         hint = "set HVLAB_DEBUG=1 for a traceback"
         return _report_error(
             runner, args, CliError(f"{' '.join(message.split())}: {hint}"), EXIT_FAILED

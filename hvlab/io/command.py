@@ -67,17 +67,21 @@ class Command:
             self._process = _spawn(self._argv, self.env)
         return self._process
 
-    def ask(self, *words: str) -> Any:
-        """Run `hvlab WORDS --json` and return the parsed output; a list if it has several lines."""
+    def run(self, *words: str) -> tuple[int, Any]:
+        """Run `hvlab WORDS --json`, and return its exit code and parsed output."""
         line = shlex.join(words)
         if set(line) & set("\r\n\0"):
             raise ValueError(f"a command's arguments cannot have line breaks or NUL: {line!r}")
         with self._lock:
             try:
-                code, answer = _send_command(self.start(), line)
+                return _send_command(self.start(), line)
             except BaseException:  # including Ctrl-C, or the next command would read this reply
                 self._end()
                 raise
+
+    def ask(self, *words: str) -> Any:
+        """Run `hvlab WORDS --json` and return the parsed output; a list if it has several lines."""
+        code, answer = self.run(*words)
         match answer:
             case {"error": {"code": str(error_code), "message": str(message)}}:
                 kind = Failed if error_code in FAILURE_CODES else ERRORS.get(code, Refused)

@@ -11,15 +11,21 @@ from pathlib import Path
 
 from cli.errors import UsageError
 from cli.io.runner import run
+from cli.pwsh.io.install import find_pwsh
 from lab.chaos import live_runs, simulated
+from lab.chaos.episodes import generate_schedule
+from lab.chaos.live_actions import Need
 from lab.chaos.live_runs import LiveEnvironment, Progress
 from lab.chaos.replay import Replay
 from lab.chaos.result import ChaosResult
 from lab.chaos.schedule import Schedule, as_timed_lines, parse_schedule
-from lab.chaos.shrinking import shrink_schedule
+from lab.chaos.shrinking import shrink_episodes, shrink_schedule
+from lab.deploy.etcd import installed_executable
+from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.scenarios.conditions import StepReached
-from lab.scenarios.execution import load_script, read_script, script_file
+from lab.scenarios.execution import load_script, read_script, refuse_live_lines, script_file
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD
+from lab.scenarios.live_commands import RECOVER
 from lab.scenarios.triggers import Trigger
 from lab.simulation.cluster import SimConfig
 from lab.simulation.seed_pool import map_seeds
@@ -61,9 +67,7 @@ async def run_live_campaign(
                 duration_s = min(remaining_s, live_runs.RUN_DURATION_S)
                 number = next(seeds)
                 note = env.note if at_once == 1 else partial(_note_with_seed, env.note, number)
-                head = live_runs.initial_schedule(number, is_linux=is_linux)
-                source = live_runs.generator_for(head, number, duration_s)
-                result = live_runs.run_live_chaos(number, head, source, replace(env, note=note))
+                result = _run_seed(number, duration_s, replace(env, note=note), is_linux=is_linux)
                 pending.add(asyncio.create_task(result))
                 remaining_s -= duration_s
             finished, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
@@ -79,6 +83,34 @@ async def run_live_campaign(
     return results
 
 
+async def _run_seed(
+    seed: int, duration_s: float, env: LiveEnvironment, *, is_linux: bool
+) -> ChaosResult:
+    # These containers cannot slow their links, and Linux guests are too large for slow ones.
+    if is_linux or env.fabric.name == COMPOSE:
+        head = live_runs.initial_schedule(seed, is_linux=is_linux)
+        source = live_runs.generator_for(head, seed, duration_s)
+        return await live_runs.run_live_chaos(seed, head, source, env)
+    installed = []
+    for need, program, path in (
+        (Need.STANDBY, "etcd", installed_executable()),
+        (Need.POWERSHELL, "PowerShell", find_pwsh()),
+    ):
+        if path:
+            installed.append(need)
+        else:
+            env.note(f"{program} is not installed, so the faults that need it are left out")
+    schedule = generate_schedule(seed, duration_s, installed)
+    env.note(schedule.head[-1])
+    return await live_runs.run_judged(seed, schedule, env, duration_s)
+
+
+async def _replay_live(seed: int, schedule: Schedule, env: LiveEnvironment) -> ChaosResult:
+    if schedule.script().first_live_line is None:
+        return await live_runs.run_live_chaos(seed, schedule, Replay(schedule), env)
+    return await live_runs.run_judged(seed, schedule, env)
+
+
 def _note_with_seed(note: Progress, seed: int, text: str) -> None:
     """Report progress, prefixed with the seed of the run."""
     note(f"seed {seed} {text}")
@@ -90,24 +122,30 @@ def replay_schedule(
     """Replay a schedule on a live lab, or in simulation if `env` is None."""
     if env is None:
         return simulated.replay(schedule, seed)
-    result: ChaosResult = run(
-        env.interruptible(live_runs.run_live_chaos(seed or 0, schedule, Replay(schedule), env))
-    )
+    result: ChaosResult = run(env.interruptible(_replay_live(seed or 0, schedule, env)))
     return result
 
 
-def load_schedule(path: Path, *, is_live: bool) -> Schedule:
+def load_schedule(path: Path, fabric: Fabric | None) -> Schedule:
     """Load a schedule from a script file. Raises a usage error if a line cannot be replayed."""
-    for line in load_script(path).lines:
+    script = load_script(path)
+    if fabric is None or fabric.name == COMPOSE:
+        refuse_live_lines(script, path)
+    for line in script.lines:
         match line.when:
             case float() | Trigger((StepReached(),)):
                 continue
-            case _ if is_live:
+            case _ if script.first_live_line is not None:
+                raise UsageError(
+                    f"{script_file(path)}, line {line.number}: line {script.first_live_line} makes "
+                    "this script run by the clock: use a time, and at=STEP for a fault at a step"
+                )
+            case _ if fabric is not None:
                 raise UsageError(
                     f"{script_file(path)}, line {line.number}: on a live lab, chaos can replay "
                     "only timed lines and triggers on migration steps: use hvlab play"
                 )
-    return parse_schedule(read_script(path))
+    return replace(parse_schedule(read_script(path)), folder=script_file(path).parent)
 
 
 def until_failure(results: Iterable[ChaosResult]) -> Iterator[ChaosResult]:
@@ -136,16 +174,20 @@ async def shrink_failure(
 
     async def on_a_lab(schedule: Schedule) -> str:
         assert env is not None
-        return (
-            await live_runs.run_live_chaos(result.seed, schedule, Replay(schedule), env)
-        ).failure
+        return (await _replay_live(result.seed, schedule, env)).failure
 
+    script = parse_schedule(result.schedule).script()
     where = ""
     if env is None:
         shrunk = await shrink_schedule(
             result, in_simulation, tries or SIMULATED_TRIES, SEEDS_PER_CANDIDATE
         )
-    elif (reproduced := _reproduce_in_simulation(result)) is not None:
+    elif script.has_command(RECOVER):
+        shrunk = await shrink_episodes(result, on_a_lab, tries or LIVE_TRIES)
+    elif (
+        script.first_live_line is None
+        and (reproduced := _reproduce_in_simulation(result)) is not None
+    ):
         shrunk = await shrink_schedule(
             reproduced, in_simulation, tries or SIMULATED_TRIES, SEEDS_PER_CANDIDATE
         )

@@ -1,12 +1,14 @@
 """Chaos on a live lab: executes faults and operator commands while the record is checked online."""
 
 import asyncio
+import math
 import time
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from cli.errors import CliError, Inconclusive
 from coordinator.requests import Request
+from lab.chaos.judged_run import JudgedRun
 from lab.chaos.live_state import REQUEST_TIMEOUT_S, fetch_snapshot, health_problems
 from lab.chaos.result import UNHEALTHY
 from lab.chaos.schedule import parse_schedule_line, with_fire_time
@@ -22,6 +24,7 @@ from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST, guest_for
 from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live.operations import send_request
+from lab.scenarios.live_commands import Recover, parse_live_command
 from lab.scenarios.requests import RequestContext, build_request
 from lab.scenarios.script import Script
 from protocol.io.clock import boottime
@@ -29,6 +32,7 @@ from protocol.names import AttemptId
 
 POLL_INTERVAL_S = 0.1
 RECOVERY_TIMEOUT_S = 60.0
+HARMLESS_VERBS = ("vm", "start", "migrate", "move", "redirect", "direct", "sync")
 SLOW_MIGRATION = (("rate_bytes_per_s", 40_000_000),)
 """Slows the first round to 0.4 s, long enough to inject a fault during it."""
 
@@ -93,6 +97,9 @@ class LiveChaos:
         self.unverified: list[str] = []
         """Faults that could not be verified to have taken effect."""
 
+        self.refused: list[tuple[str, str]] = []
+        """The commands that were skipped or refused, each with the reason."""
+
         self._healthy_at_s: float | None = None
         self._faults = LiveFaults(cluster, REQUEST_TIMEOUT_S)
         self._began_s, self.began_wall_s = boottime(), time.time()
@@ -123,9 +130,7 @@ class LiveChaos:
                 await self._run_due_commands()
                 await self._track_recovery()
         finally:
-            for task in self._requests:
-                task.cancel()
-            await asyncio.gather(*self._requests, return_exceptions=True)
+            await self._cancel_requests()
         await self._wait_until_healthy()
         if self._request_context.spec.guest is not None:
             try:
@@ -164,17 +169,29 @@ class LiveChaos:
 
     async def _execute_all(self, lines: Iterable[str]) -> None:
         for text in lines:
-            command = parse_schedule_line(text).text
-            self.schedule.append(with_fire_time(text, self.now_s))
-            self.commands.append(ExecutedCommand(self.now_s, command))
-            self.note(f"{self.now_s:8.3f} {command}")
-            request = build_request(command.split(), self._request_context)
-            if request is None:
-                await self._inject(command)
-            else:
-                task = asyncio.create_task(self._send(command, request))
-                self._requests.add(task)
-                task.add_done_callback(self._requests.discard)
+            await self._execute(self._log(text, self.now_s))
+
+    def _log(self, line: str, at_s: float) -> str:
+        """Note that a line runs now, which is `at_s` in the schedule. Return its command."""
+        command = parse_schedule_line(line).text
+        self.schedule.append(with_fire_time(line, at_s))
+        self.commands.append(ExecutedCommand(self.now_s, command))
+        self.note(f"{self.now_s:8.3f} {command}")
+        return command
+
+    async def _execute(self, command: str) -> None:
+        request = build_request(command.split(), self._request_context)
+        if request is None:
+            await self._inject(command)
+        else:
+            task = asyncio.create_task(self._send(command, request))
+            self._requests.add(task)
+            task.add_done_callback(self._requests.discard)
+
+    async def _cancel_requests(self) -> None:
+        for task in self._requests:
+            task.cancel()
+        await asyncio.gather(*self._requests, return_exceptions=True)
 
     def _newest_attempt(self) -> AttemptId:
         return AttemptId(
@@ -188,6 +205,7 @@ class LiveChaos:
         except Inconclusive as exc:
             self.unverified.append(f"{command}: {exc}")
         except LabError as exc:
+            self.refused.append((command, str(exc)))
             self.note(f"         {command} was skipped: {exc}")
 
     async def _send(self, command: str, request: Request) -> None:
@@ -195,4 +213,69 @@ class LiveChaos:
         try:
             await send_request(self.cluster.api, command.split(), request)
         except CliError as exc:
+            self.refused.append((command, str(exc)))
             self.note(f"         {command} was refused: {exc}")
+
+
+class JudgedChaos(LiveChaos):
+    """Runs a script with live commands. Its clock stands still during each `recover`."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        script: Script,
+        source: CommandSource,
+        checker: OnlineChecker,
+        note: Callable[[str], None],
+        duration_s: float = math.inf,
+    ) -> None:
+        """The run ends at the first `recover` after `duration_s`."""
+        super().__init__(cluster, script, source, checker, note)
+        self.judged = JudgedRun(cluster, script, checker.lines, note)
+        self._script = script
+        self._duration_s = duration_s
+        self._recovering_s = 0.0
+        self._recoveries = 0
+
+    async def run(self) -> None:
+        try:
+            await self._run_lines()
+        finally:
+            await self._cancel_requests()
+        if self.judged.failures or self.judged.is_stuck:
+            return
+        await self.judged.finish()
+        if not self._script.ends_settled:
+            await self._wait_until_healthy()
+
+    async def _run_lines(self) -> None:
+        while not self.source.is_over:
+            self.checker.check()
+            if self._script.triggers or self._script.verb_counts["cancel"]:
+                self._snapshot = await fetch_snapshot(self.cluster, self._snapshot, full=False)
+            at_s = self.now_s - self._recovering_s
+            lines = self.source.step_lines(at_s, self._snapshot)
+            for text in [*lines, *self.source.due_lines(at_s, self._snapshot)]:
+                if not await self._execute_line(text, at_s):
+                    return
+            await asyncio.sleep(POLL_INTERVAL_S)
+        await asyncio.gather(*self._requests)
+
+    async def _execute_line(self, text: str, at_s: float) -> bool:
+        """Return whether the run goes on."""
+        began_s = self.now_s
+        words = self._log(text, at_s)
+        command = parse_live_command(words)
+        if command is None:
+            if words.split()[0] not in HARMLESS_VERBS:
+                self.judged.allow_anything()
+            await self._execute(words)
+            return True
+        await self.judged.execute(command, number=len(self.commands) - 1)
+        if not isinstance(command, Recover):
+            return True
+        self._recovering_s += self.now_s - began_s
+        self._recoveries += 1
+        # The first `recover` only ends the creation of the VMs.
+        is_time_up = self._recoveries > 1 and self.now_s >= self._duration_s
+        return not (is_time_up or self.judged.failures or self.judged.is_stuck)

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import math
 import secrets
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from dataclasses import asdict, dataclass, field, replace
@@ -9,25 +10,31 @@ from random import Random
 from typing import Any
 
 from lab.chaos.generator import ChaosConfig, ChaosGenerator
-from lab.chaos.live import CommandSource, InvariantViolated, LiveChaos, OnlineChecker
+from lab.chaos.live import CommandSource, InvariantViolated, JudgedChaos, LiveChaos, OnlineChecker
+from lab.chaos.live_state import leader_following_client
+from lab.chaos.monitors import LoadMonitor
+from lab.chaos.replay import Replay
 from lab.chaos.result import ChaosResult, RunStats, compute_stats
 from lab.chaos.schedule import Schedule, new_schedule
 from lab.checker.copies import find_runs
 from lab.checker.invariants import check_record
-from lab.checker.record import Event, Record, serialize_line
+from lab.checker.record import Event, Record, View, serialize_line
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.form_cluster import keep_logs
+from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.recording.live import LiveRecorder
 from lab.scenarios.history import History, Span, build_history
 from lab.scenarios.lab_state import LabState
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD, topology_for
+from lab.scenarios.live.observe import LabObserver
+from lab.scenarios.script import Script
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.topology import Topology
 from protocol.names import QuorumMode
 
-RUN_DURATION_S = 300.0
+RUN_DURATION_S = 120.0
 """The maximum duration of one run."""
 
 STEPS = ("S5", "S6")
@@ -102,13 +109,18 @@ class CheckedLab:
     inconclusive: list[str] = field(default_factory=list)
     """Reasons why the run is inconclusive."""
 
+    load: LoadMonitor = field(default_factory=LoadMonitor)
     keeps_logs: bool = False
     """Keep the logs and the run record even if there is no failure."""
 
 
 @contextlib.asynccontextmanager
 async def checked_lab(
-    topology: Topology, env: LiveEnvironment, *, check_liveness: bool = True
+    topology: Topology,
+    env: LiveEnvironment,
+    *,
+    check_liveness: bool = True,
+    script: Script | None = None,
 ) -> AsyncIterator[CheckedLab]:
     """Start a lab, record it while the block runs, check the record and stop the lab.
 
@@ -117,20 +129,34 @@ async def checked_lab(
     folder. Without `check_liveness`, only the safety invariants (ids that begin with I) count.
     """
     env.register(topology.name)
-    async with running_cluster(topology, env.home, fabric=env.fabric) as cluster:
+    async with running_cluster(
+        topology,
+        env.home,
+        fabric=env.fabric,
+        spares=script.spares if script else (),
+        has_vms=bool(script and script.topology),
+    ) as cluster:
+        if len(cluster.lab.coordinators) > 1:
+            cluster.api = leader_following_client(cluster.lab)
         lab = CheckedLab(cluster)
         async with recording(cluster, lab.checker):
             yield lab
         lines = lab.checker.lines
         report = check_record(Record(replace(line, number=at) for at, line in enumerate(lines, 1)))
-        violations = [
-            f"{finding.invariant.id}: {violation.text}"
-            for finding in report.findings
-            if check_liveness or finding.invariant.id.startswith("I")
-            for violation in finding.counterexamples
-        ]
-        lab.failures = list(dict.fromkeys([*lab.failures, *violations]))
-        if report.inconclusive_reason:
+        for finding in report.findings:
+            is_safety = finding.invariant.id.startswith("I")
+            for violation in finding.counterexamples if is_safety or check_liveness else ():
+                text = f"{finding.invariant.id}: {violation.text}"
+                times = [lines[number - 1].at for number in violation.lines]
+                if not is_safety and (overload := lab.load.overload((min(times), max(times)))):
+                    lab.inconclusive.append(f"{text}, but the machine was overloaded ({overload})")
+                elif text not in lab.failures:
+                    lab.failures.append(text)
+        # The record's check of I1 ends where quorum is forced, but the online check goes on.
+        was_forced = any(isinstance(line, View) and line.forced for line in lines)
+        if was_forced and lab.checker.violation is not None:
+            lab.failures.append(f"I1: {lab.checker.violation.text}")
+        elif report.inconclusive_reason and not was_forced:
             lab.inconclusive.append(report.inconclusive_reason)
         if lab.failures or lab.keeps_logs:
             keep_logs(cluster.lab, env.home)
@@ -162,6 +188,72 @@ async def run_live_chaos(
         failure="; ".join(lab.failures),
         inconclusive_reason="; ".join(lab.inconclusive),
         stats=stats,
+    )
+
+
+async def run_judged(
+    seed: int, schedule: Schedule, env: LiveEnvironment, duration_s: float = math.inf
+) -> ChaosResult:
+    """Run a schedule with live commands on a new lab, until the `recover` after `duration_s`."""
+    script = schedule.script()
+    topology = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
+    rates = clock_rates(script.seed, topology.nodes)
+    clocks = {name: node.clock or rates[name] for name, node in topology.nodes.items()}
+    history = None
+    stats = RunStats()
+    async with checked_lab(topology.with_clocks(clocks), env, script=script) as lab:
+        await apply_faults(lab.cluster.lab, topology)
+        chaos = JudgedChaos(
+            lab.cluster, script, Replay(schedule), lab.checker, env.note, duration_s
+        )
+        judged = chaos.judged
+        lab.load = judged.load
+        async with contextlib.aclosing(judged):
+            try:
+                await chaos.run()
+            except InvariantViolated as exc:
+                judged.failures.append(str(exc))
+            if not judged.failures and not judged.is_stuck:
+                history = await _full_history(chaos)
+                stats = replace(
+                    compute_stats(history, settled_s=0.0),
+                    failovers_s=judged.failovers_s(),
+                    settled_s=tuple(judged.recoveries_s),
+                )
+        lab.failures += judged.failures
+        lab.inconclusive += [*judged.inconclusive, *chaos.unverified]
+        lab.keeps_logs = bool(lab.inconclusive)
+    reasons = judged.activities.ineffective
+    return ChaosResult(
+        seed=seed,
+        fabric=env.fabric.name,
+        schedule=schedule.with_lines(chaos.schedule).text(),
+        duration_s=chaos.now_s,
+        failure="; ".join(lab.failures),
+        inconclusive_reason="; ".join(lab.inconclusive),
+        stats=stats,
+        history=history,
+        ineffective=(
+            *((chaos.commands[number].text, reason) for number, reason in reasons.items()),
+            *chaos.refused,
+        ),
+    )
+
+
+async def _full_history(chaos: JudgedChaos) -> History:
+    """Add what expectations need to the history, and leave out the commands without an effect."""
+    observer = LabObserver(chaos.cluster)
+    stored, _ = await observer.fetch_stored_state()
+    began_s = chaos.began_wall_s
+    events = [event for event in await chaos.cluster.events() if event["at"] >= began_s]
+    ineffective = chaos.judged.activities.ineffective
+    return replace(
+        await _history(chaos),
+        end=replace(observer.sample_guests(), stored=stored),
+        events=tuple({**event, "at": event["at"] - began_s} for event in events),
+        commands=tuple(
+            command for number, command in enumerate(chaos.commands) if number not in ineffective
+        ),
     )
 
 

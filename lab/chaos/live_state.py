@@ -5,15 +5,21 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 
 from cli.errors import CliError
+from cli.io.client import Client
 from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.cluster import Cluster
 from lab.deploy import worker_probe
+from lab.home import LabRecord
 from protocol.api.attempts import Attempt
 
 REQUEST_TIMEOUT_S = 1.0
 """Short, because the coordinator may be paused."""
 
 OFF_STATES = ("Offline", "Failed")
+
+
+def leader_following_client(lab: LabRecord) -> Client:
+    return Client(",".join(coordinator.api for coordinator in lab.coordinators))
 
 
 async def fetch_snapshot(

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.history import History, Interruption, find_interruptions
+from lab.scenarios.live_commands import SINGLE_WORD_COMMANDS
 from protocol.names import Outcome
 
 UNHEALTHY = "not healthy"
@@ -66,6 +67,10 @@ def compute_stats(history: History, settled_s: float) -> RunStats:
 def _count_key(text: str) -> str:
     """Return the key under which `hvlab chaos --json` counts a command: its verb's old spelling."""
     verb, *arguments = text.split()
+    if verb == "run":
+        return " ".join(arguments[: 1 if arguments[0] in SINGLE_WORD_COMMANDS else 2])
+    if verb == "fault":
+        verb, *arguments = arguments
     if verb == "pause" and arguments in (["coordinator"], ["san"]):
         return "freeze"
     return next((old for old, new in OLD_VERBS.items() if new == verb), verb)
@@ -111,6 +116,11 @@ class ChaosResult:
 
     stats: RunStats = field(default_factory=RunStats)
     log: tuple[str, ...] = ()
+    history: History | None = None
+    """Of a live run that has ended."""
+
+    ineffective: tuple[tuple[str, str], ...] = ()
+    """Each fault that hit nothing and each command that was refused, with the reason."""
 
     @property
     def verdict(self) -> Verdict:

@@ -2,11 +2,14 @@
 incrementally and shrunk.
 """
 
+import itertools
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 from lab.scenarios.history import undo_commands
+from lab.scenarios.live_commands import RECOVER
 from lab.scenarios.script import Line, Script, parse, parse_line
 from protocol.names import QuorumMode
 
@@ -21,6 +24,8 @@ class Schedule:
 
     head: tuple[str, ...]
     lines: tuple[str, ...] = ()
+    folder: Path = Path()
+    """The folder to which the file of `with topology` is relative."""
 
     def with_lines(self, lines: Iterable[str]) -> "Schedule":
         return replace(self, lines=tuple(lines))
@@ -33,7 +38,7 @@ class Schedule:
         return "\n".join([*self.head, *self.lines, ""])
 
     def script(self) -> Script:
-        return parse(self.text())
+        return parse(self.text(), self.folder)
 
 
 def new_schedule(nodes: int, mode: QuorumMode, volumes: int, extra_settings: str) -> Schedule:
@@ -100,7 +105,7 @@ def group_with_undo(lines: Sequence[str]) -> Iterator[tuple[int, ...]]:
         if index in taken:
             continue
         undos = undo_commands(command)
-        later = range(index + 1, len(words))
+        later = itertools.takewhile(lambda at: words[at] != RECOVER, range(index + 1, len(words)))
         end = next((at for at in later if at not in taken and words[at] in undos), None)
         group = (index,) if end is None else (index, end)
         taken.update(group)
@@ -116,3 +121,29 @@ def with_heal_commands(lines: Sequence[str], at_s: float) -> Iterator[str]:
     for group in group_with_undo(lines):
         if len(group) == 1 and (undos := undo_commands(parse_schedule_line(lines[group[0]]).text)):
             yield f"{at_s:.3f} {undos[0]}"
+
+
+def split_episodes(lines: Iterable[str]) -> list[list[str]]:
+    """Split timed lines after each `recover`, and leave that out. Each part's times start at 0."""
+    episodes: list[list[str]] = [[]]
+    began_s = 0.0
+    for text in lines:
+        when, command = text.split(maxsplit=1)
+        if command == RECOVER:
+            episodes.append([])
+            began_s = float(when)
+        else:
+            episodes[-1].append(f"{float(when) - began_s:.3f} {command}")
+    return [episode for episode in episodes if episode]
+
+
+def join_episodes(episodes: Iterable[Sequence[str]]) -> Iterator[str]:
+    """Yield the episodes one after another, with a `recover` after the last line of each."""
+    at_s = 0.0
+    for episode in episodes:
+        began_s = at_s
+        for text in episode:
+            when, command = text.split(maxsplit=1)
+            at_s = began_s + float(when)
+            yield f"{at_s:.3f} {command}"
+        yield f"{at_s:.3f} {RECOVER}"

@@ -1,5 +1,6 @@
 """Shrinking of a failing schedule to the few commands that cause the failure."""
 
+import itertools
 import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
@@ -9,7 +10,9 @@ from lab.chaos.schedule import (
     Schedule,
     as_timed_lines,
     group_with_undo,
+    join_episodes,
     parse_schedule,
+    split_episodes,
     with_heal_commands,
 )
 from lab.scenarios.script_checks import find_error
@@ -82,9 +85,43 @@ async def shrink_schedule(
     if not await fails(as_timed_lines(schedule.lines)) and not await fails(schedule.lines):
         return None
     lines = schedule.lines
-
-    def of(groups: Iterable[tuple[int, ...]]) -> Iterable[str]:
-        return [lines[index] for index in sorted(index for group in groups for index in group)]
-
-    await minimize([*group_with_undo(lines)], lambda groups: fails(of(groups)))
+    await minimize([*group_with_undo(lines)], lambda groups: fails(_select(lines, groups)))
     return schedule
+
+
+async def shrink_episodes(result: ChaosResult, replay: Replayer, tries: int) -> Schedule | None:
+    """As `shrink_schedule`, for a schedule of episodes. The first creates the VMs, and stays.
+
+    A run is judged after each episode, so the last one alone usually fails.
+    """
+    schedule = parse_schedule(result.schedule)
+    set_up, *episodes = split_episodes(as_timed_lines(schedule.lines))
+    smallest = None
+    replays = itertools.count(1)
+
+    async def fails(kept: Iterable[Sequence[str]]) -> bool:
+        nonlocal smallest
+        candidate = schedule.with_lines(join_episodes([set_up, *kept]))
+        if next(replays) > tries:
+            return False
+        is_same = failure_kind(await replay(candidate)) == failure_kind(result.failure)
+        smallest = candidate if is_same else smallest
+        return is_same
+
+    if not episodes:
+        return schedule
+    *earlier, last = episodes
+    if await fails([last]):
+        earlier = []
+    elif earlier and await fails(episodes):
+        earlier = list(await minimize(earlier, lambda kept: fails([*kept, last])))
+    else:
+        return None
+    await minimize(
+        [*group_with_undo(last)], lambda groups: fails([*earlier, _select(last, groups)])
+    )
+    return smallest
+
+
+def _select(lines: Sequence[str], groups: Iterable[tuple[int, ...]]) -> list[str]:
+    return [lines[index] for index in sorted(index for group in groups for index in group)]

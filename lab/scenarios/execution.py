@@ -100,6 +100,14 @@ def load_script(path: Path) -> Script:
     return script
 
 
+def refuse_live_lines(script: Script, path: Path) -> None:
+    if script.first_live_line is not None:
+        raise UsageError(
+            f"{script_file(path)}, line {script.first_live_line}: this line needs a lab of "
+            "processes: use --fabric loopback or netns"
+        )
+
+
 def run_simulated(
     path: Path, seed: int | None = None, watched: ClusterHook = no_hook
 ) -> SimulatedRun:
@@ -107,7 +115,9 @@ def run_simulated(
 
     Raises a usage error if the script is invalid.
     """
-    runner = SimScenarioRunner(load_script(path), seed)
+    script = load_script(path)
+    refuse_live_lines(script, path)
+    runner = SimScenarioRunner(script, seed)
     watched(runner.cluster)
     result = play(runner, str(path))
     return SimulatedRun(path, result, runner.states, tuple(runner.executed), runner.seed)

@@ -11,6 +11,7 @@ from typing import Any
 from lab.scenarios.aliases import LINK_CUTS, NAMED_CUTS, spellings, standard_form
 from lab.scenarios.conditions import Observation
 from lab.scenarios.lab_state import LabState
+from lab.scenarios.live_commands import RECOVER
 from protocol.api.attempts import AttemptRecord
 from protocol.event_ids import EventId
 
@@ -201,7 +202,7 @@ def find_fault_periods(history: History) -> Iterator[FaultPeriod]:
             later = (
                 following.at_s
                 for following in history.commands[number:]
-                if _standardize(following.text) in undo
+                if _standardize(following.text) in (*undo, RECOVER)
             )
             yield FaultPeriod(executed.text, hosts, executed.at_s, next(later, history.duration_s))
 
@@ -238,6 +239,9 @@ def _fault_hosts_and_undo(command: Sequence[str]) -> tuple[tuple[str, ...], tupl
     Both are empty for other commands.
     """
     match command:
+        case ["fault", name, *arguments]:
+            hosts = ",".join(word for word in arguments if "=" not in word) or name
+            return tuple(hosts.split(",")), (f"heal {' '.join(command)}",)
         case ["kill", target]:
             return (target,), (f"restart {target}",)
         case ["pause" | "pause-agent", target]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from lab.errors import TopologyError
 from lab.scenarios.aliases import standard_form, standard_setting
 from lab.scenarios.expectations import Expectation, parse_expectation
+from lab.scenarios.live_commands import is_live_command
 from lab.scenarios.triggers import Trigger, parse_trigger
 from lab.topology.san import volume_names
 from lab.topology.topology import Topology, find_topology
@@ -22,6 +23,7 @@ from protocol.names import STEPS_BY_NAME, Step, VolumeName
 from protocol.windows.personalities import Personality
 
 STEPS = {step.value: step for step in Step} | STEPS_BY_NAME
+LIVE_SETTINGS = ("links", "coordinators")
 SETTING_KEYS = (
     "nodes",
     "volumes",
@@ -37,10 +39,13 @@ SETTING_KEYS = (
     "until",
     "speed",
     "events",
+    *LIVE_SETTINGS,
 )
 
 QUOTED_CHARS_MAX = 16_384
 """The limit of a line's settings or conditions: shlex takes quadratic time in a token's length."""
+
+CREATES_VM = re.compile(r"(?:vm|run\s+vm\s+create) \s*(\S+)")
 
 WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
 """Matches `CONDITIONS: COMMAND`. A colon inside quotes does not end the conditions."""
@@ -115,8 +120,15 @@ class Script:
     @cached_property
     def vms(self) -> tuple[str, ...]:
         """The topology's VMs, and those that the script creates."""
-        created = (line.text.split()[1] for line in self.lines if line.text.startswith("vm "))
+        created = (match[1] for line in self.lines if (match := CREATES_VM.match(line.text)))
         return (*(self.topology.vms if self.topology else ()), *created)
+
+    @cached_property
+    def first_live_line(self) -> int | None:
+        """The number of the first line that the simulation cannot run, if there is one."""
+        settings = [number for key, number in self.setting_lines.items() if key in LIVE_SETTINGS]
+        commands = [line.number for line in self.lines if is_live_command(line.text)]
+        return min([*settings, *commands], default=None)
 
     @property
     def creates_linux_vms(self) -> bool:

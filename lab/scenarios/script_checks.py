@@ -25,6 +25,15 @@ from lab.scenarios.conditions import (
     RunsOn,
     StepReached,
 )
+from lab.scenarios.live_commands import (
+    VERBS,
+    HealFault,
+    InjectFault,
+    Recover,
+    RunCommands,
+    is_live_command,
+    parse_live_command,
+)
 from lab.scenarios.requests import OPERATOR_COMMANDS, matches, parse_setting
 from lab.scenarios.script import Line, Script, ScriptError
 from lab.scenarios.triggers import Trigger
@@ -32,7 +41,7 @@ from lab.topology.constants import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.parts import WITNESS_KINDS
 from lab.topology.san import SAN
-from lab.topology.values import check_name
+from lab.topology.values import check_name, parse_link_rate
 from protocol.names import QuorumMode
 from protocol.suggestions import closest_match
 from protocol.units import plural
@@ -84,6 +93,7 @@ class _CheckState:
     faulted: dict[str, str] = field(default_factory=dict)
     """For each program that is currently killed or paused, the verb that did it."""
 
+    live_faults: list[InjectFault] = field(default_factory=list)
     time_s: float = 0.0
 
     def valid_values(self, placeholder: str) -> Collection[str]:
@@ -147,6 +157,12 @@ def _check_settings(script: Script) -> Iterator[tuple[str, str]]:
         return
     choices = {"mode": MODES, "personality": PERSONALITIES, "noise": NOISE, "until": ENDS}
     choices |= {"events": NOISE, "strict": NOISE, "speed": SPEEDS, "guest": GUESTS}
+    choices["coordinators"] = ("1", "2", "3")
+    if "links" in settings:
+        try:
+            parse_link_rate(settings["links"])
+        except ValueError as error:
+            yield "links", str(error)
     if "speed" in settings and script.topology is None:
         yield (
             "speed",
@@ -179,14 +195,36 @@ def _check_when(line: Line, state: _CheckState) -> Iterator[str]:
             state.time_s = max(state.time_s, when_s)
 
 
+def _check_live_command(text: str, state: _CheckState) -> Iterator[str]:
+    try:
+        command = parse_live_command(text)
+    except ValueError as error:
+        yield str(error)
+        return
+    match command:
+        case InjectFault():
+            state.live_faults.append(command)
+        case HealFault(fault) if fault in state.live_faults:
+            state.live_faults.remove(fault)
+        case HealFault():
+            yield "no such fault is active: repeat the words of an earlier fault line"
+        case RunCommands([("vm", "create", name, *_), *_]):
+            state.vms[name] = None
+        case Recover():
+            state.live_faults.clear()
+
+
 def _check_command(command: str, state: _CheckState) -> Iterator[str]:
+    if is_live_command(command):
+        yield from (f"{command!r}: {message}" for message in _check_live_command(command, state))
+        return
     tokens = standard_form(command.split())
     forms = [form.split() for form in (*COMMANDS, *SHORTHANDS)]
     candidates = [form for form in forms if form[0] == tokens[0]]
     form = next((form for form in candidates if matches(form, tokens)), None)
     if not candidates:
         verbs = dict.fromkeys(form[0] for form in forms)
-        typo = closest_match(tokens[0], [*verbs, *SYNONYMS, *OLD_VERBS])
+        typo = closest_match(tokens[0], [*verbs, *VERBS, *SYNONYMS, *OLD_VERBS])
         hint = did_you_mean(tokens[0], [typo] if typo else verbs)
         yield f"unknown command {command!r}: {hint}"
     elif form is None:
@@ -277,6 +315,8 @@ def _check_satisfiable(condition: Condition, script: Script) -> str:
             for name, known in ((vm, script.vm_names), (node, script.node_names)):
                 if name not in known:
                     return f"unknown name {name!r}: {did_you_mean(name, known)}"
+        case _ if verbs["run"] or verbs["cmdlet"]:
+            pass  # they may start any number of migrations and VMs
         case AttemptEnded(attempt) if not verbs["drain"] and not 1 <= attempt <= migrations:
             return (
                 f"there is no attempt {attempt}: the script requests "

@@ -142,9 +142,7 @@ def chaos(
     if not save.is_dir():
         raise UsageError(f"folder {save} does not exist: pass an existing folder to --save")
     backend = find_fabric(SIMULATED if fabric is None else fabric)
-    schedule = (
-        None if replay is None else campaign.load_schedule(replay, is_live=backend is not None)
-    )
+    schedule = None if replay is None else campaign.load_schedule(replay, backend)
     is_linux = _prepare_guests(guest, schedule, backend, note)
     if seed is None and schedule is None:
         note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")

@@ -4,7 +4,7 @@ import contextlib
 import shlex
 import sys
 from collections import Counter
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -112,23 +112,29 @@ def run_scripts(
 
     All are validated before the first one runs.
     """
+    from lab.chaos.campaign import load_schedule
+    from lab.chaos.live_runs import LiveEnvironment
+    from lab.chaos.playing import play_judged
     from lab.cluster import prepare_linux_guests
     from lab.deploy.reaper import reaping
     from lab.net.fabric.layout import COMPOSE
     from lab.scenarios import execution as playing  # deferred: slow to import
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)
-    for path in scripts:
-        playing.load_script(path)
-    simulations: Iterable[playing.SimulatedRun] = (
-        playing.run_simulated(path, seed, watched) for path in scripts
-    )
+    loaded = {path: playing.load_script(path) for path in scripts}
+    schedules = {
+        path: load_schedule(path, backend)
+        for path, script in loaded.items()
+        if script.first_live_line is not None
+    }
+    simulations: dict[Path, playing.SimulatedRun] = {}
     if backend is not None:
-        note(f"Running {plural(len(scripts), 'scenario')} in simulated time first")
-        simulations = list(simulations)
-        for simulation in simulations:
-            playing.require_live_support(simulation, backend)
-        if any(simulation.script.creates_linux_vms for simulation in simulations):
+        if simulated := [path for path in scripts if path not in schedules]:
+            note(f"Running {plural(len(simulated), 'scenario')} in simulated time first")
+        for path in simulated:
+            simulations[path] = playing.run_simulated(path, seed, watched)
+            playing.require_live_support(simulations[path], backend)
+        if any(script.creates_linux_vms for script in loaded.values()):
             prepare_linux_guests(note)
     with contextlib.ExitStack() as process:
         if fabric == COMPOSE:
@@ -136,14 +142,17 @@ def run_scripts(
 
             process.enter_context(ready_engine(note))
         reaper = None if backend is None else process.enter_context(reaping(home()))
-        for simulation in simulations:
-            note(f"{simulation.path}: {simulation.script.description}")
+        for path in scripts:
+            note(f"{path}: {loaded[path].description}")
             if backend is None or reaper is None:
-                note(simulation.result.log.rstrip())
-                outcome = simulation.result
+                outcome = playing.run_simulated(path, seed, watched).result
+                note(outcome.log.rstrip())
+            elif path in schedules:
+                env = LiveEnvironment(home(), backend, reaper.register, note, cancel_on_signals)
+                outcome = run(cancel_on_signals(play_judged(path, schedules[path], env)))
             else:
                 reaper.register(name := playing.new_lab_name())
-                on_lab = playing.run_and_check_live(simulation, home(), backend, note, name)
+                on_lab = playing.run_and_check_live(simulations[path], home(), backend, note, name)
                 outcome = run(cancel_on_signals(on_lab))
             for checked in outcome.expectations:
                 note(f"{checked.verdict.value:>12} {checked.text}: {checked.observed}")

@@ -6,7 +6,7 @@ import math
 from dataclasses import replace
 from typing import Any
 
-from lab.cluster import make_topology
+from lab.cluster import THREE_NETWORKS, make_topology
 from lab.errors import LabError
 from lab.scenarios.aliases import LINK_CUTS
 from lab.scenarios.live.speed import faster_topology
@@ -23,9 +23,18 @@ DELAY_S = 0.2
 THRESHOLD = 5
 """Fast heartbeats keep runs short: a lease lasts one second."""
 
+GUIDE_NETWORKS = """\
+  management: {{subnet: 10.0.1.0/24, gateway: true, role: Cluster, rate: {rate}}}
+  migration: {{subnet: 10.0.2.0/24, rate: {rate}}}
+  csv: {{subnet: 10.0.3.0/24, metric: 900, rate: {rate}}}
+  vm-network: {{subnet: 10.0.4.0/24, role: ClusterAndClient, rate: {rate}}}
+  storage: {{subnet: 10.0.8.0/24, role: None, rate: {rate}}}
+"""
+GUIDE_DELAY_S = 0.5
+"""The heartbeat delay of `with links`, where heartbeats wait behind other traffic."""
+
 MIB = 2**20
 WITNESS = "witness"
-TWO_COORDINATORS = "coordinators: 2\nstore: etcd"
 WITNESS_LUN = f"{{name: {WITNESS}, size: 16MiB}}"
 """A witness on a SAN LUN, for `cut-witness`.
 
@@ -93,6 +102,8 @@ def check_live_support(script: Script) -> ScriptError | None:
         return ScriptError(script.setting_lines["topology"], "client-gap needs the script's VMs")
     if script.creates_linux_vms and script.needs_clients:
         return ScriptError(script.setting_lines["guest"], "client-gap needs synthetic guests")
+    if script.first_live_line is not None and script.needs_clients:
+        return ScriptError(script.first_live_line, "client-gap cannot be combined with this line")
     for line in script.lines:
         if script.creates_linux_vms and not _suits_linux(line):
             reason = "only S4 and S5 of a Linux guest's migration last long enough to trigger on"
@@ -175,6 +186,9 @@ def topology_for(
     if script.topology is not None:
         return _observable(script, faster_topology(script.topology.with_name(name), script.speed))
     settings = script.settings
+    rate = settings.get("links")
+    if rate:
+        delay_s = GUIDE_DELAY_S
     grace_s = script.grace_s * delay_s
     mode = settings.get("mode", QuorumMode.NODE_MAJORITY.value)
     kind = witness_kind(script)
@@ -190,16 +204,18 @@ def topology_for(
         f"relay: {'true' if any(map(script.has_command, CUTS)) else 'false'}",
     ]
     sections += ["strict: true"] if script.is_strict else []
-    sections += [TWO_COORDINATORS] if script.has_command("takeover") else []
+    coordinators = settings.get("coordinators", "2" if script.has_command("takeover") else "1")
+    sections += [f"coordinators: {coordinators}", "store: etcd"] if coordinators != "1" else []
     luns = [VOLUME_LUN.format(number) for number, _ in enumerate(script.volumes, 1)]
-    luns += [WITNESS_LUN] if script.has_command("cut-witness") else []
+    luns += [WITNESS_LUN] if script.has_command("cut-witness") or (rate and kind == "disk") else []
     sections += [f"san: {{luns: [{', '.join(luns)}]}}"] if luns else []
     return make_topology(
         len(script.nodes) + len(script.spares),
         name=name,
         delay=f"{round(delay_s * 1000)}ms",
         threshold=threshold,
-        switch=SWITCH if script.needs_clients else "",
+        switch=SWITCH if script.needs_clients or rate else "",
+        networks=GUIDE_NETWORKS.format(rate=rate) if rate else THREE_NETWORKS,
         clock="1.0" if script.has_command("clock") else "",
         more="\n".join(sections) + "\n",
     )

@@ -1,0 +1,166 @@
+"""Generates the schedule of a run on the guide's cluster, from its seed alone.
+
+A schedule is a series of episodes, and each ends with `recover`. Most have one failure or none:
+where everything fails at once, every disruption has an excuse, and only safety can be judged.
+"""
+
+import itertools
+import math
+import re
+from collections.abc import Collection, Iterator, Sequence
+from random import Random
+
+from lab.chaos.live_actions import (
+    FAILURES,
+    MIGRATE,
+    OPERATIONS,
+    SHUTDOWNS,
+    SLOWDOWNS,
+    VMS,
+    LiveAction,
+    Need,
+)
+from lab.chaos.schedule import Schedule, join_episodes, new_schedule
+from lab.scenarios.live.lab import WITNESS, witness_kind
+from lab.scenarios.live_commands import LAB_FOLDER
+from lab.scenarios.script import Script
+from protocol.names import QuorumMode
+
+EPISODE_S = 12.0
+FAILURE_LENGTHS_S = ((0.2, 1.5), (1.5, 4.0), (4.0, 12.0), (4.0, 12.0))
+"""Too short to be detected, about one lease, and long enough for a failover."""
+
+OPERATION_INTERVAL_S = (0.5, 4.0)
+ARMING_S = 0.5
+FAILURE_COUNTS = (0, 0, 0, 1, 1, 1, 1, 1, 2, 3)
+SHUTDOWN_FRACTION = 0.15
+FORCED_QUORUM_FRACTION = 0.03
+
+CLUSTERS = (
+    (2, QuorumMode.NODE_AND_DISK),
+    (2, QuorumMode.NODE_AND_SHARE),
+    (3, QuorumMode.NODE_MAJORITY),
+    (3, QuorumMode.NODE_MAJORITY),
+    (4, QuorumMode.NODE_AND_DISK),
+    (4, QuorumMode.NODE_AND_SHARE),
+)
+RATES = ("30Mbit/s", "100Mbit/s", "100Mbit/s", "1Gbit/s")
+PERSONALITIES = ("2008r2", "2012r2", "2022")
+STANDBY_FRACTION = 0.4
+NETWORKS = ("csv", "csv", "csv", "migration", "migration", "management", "vm-network", "storage")
+"""Weighted by how much of the cluster's own traffic has to leave a network that fails."""
+
+CHOICE = re.compile(r"\(([^()]+)\)")
+PLACEHOLDER = re.compile(r"\b(NODE|PEER|VM|VOLUME|NETWORK|NEW|QUORUM)\b")
+
+TimedCommand = tuple[float, str]
+
+
+def generate_schedule(seed: int, duration_s: float, installed: Collection[Need]) -> Schedule:
+    """`installed` says whether this machine can run standby coordinators and PowerShell."""
+    random = Random(f"{seed}/episodes")
+    nodes, mode = random.choice(CLUSTERS)
+    has_standby = random.random() < STANDBY_FRACTION and Need.STANDBY in installed
+    settings = (
+        f"links {random.choice(RATES)} personality {random.choice(PERSONALITIES)} "
+        f"coordinators {3 if has_standby else 1} seed {seed}"
+    )
+    schedule = new_schedule(nodes, mode, volumes=2, extra_settings=settings)
+    script = schedule.script()
+    lab_has = {
+        Need.WITNESS_DISK: mode is QuorumMode.NODE_AND_DISK,
+        Need.WITNESS_SHARE: mode is QuorumMode.NODE_AND_SHARE,
+        Need.STANDBY: has_standby,
+        Need.POWERSHELL: Need.POWERSHELL in installed,
+        Need.THREE_NODES: nodes > 2,
+    }
+    missing = {need for need, is_met in lab_has.items() if not is_met}
+    episodes = _Episodes(random, script, missing, min(EPISODE_S, duration_s))
+    parts = [[f"0 {command}" for command in _set_up(script.nodes)]]
+    for _ in range(math.ceil(duration_s / (EPISODE_S / 2))):  # more than the time has room for
+        commands = sorted(episodes.draw(), key=lambda timed: timed[0])
+        parts.append([f"{at_s:.3f} {command}" for at_s, command in commands])
+    return schedule.with_lines(join_episodes(parts))
+
+
+def _set_up(nodes: Sequence[str]) -> Iterator[str]:
+    for (vm, options), node in zip(VMS.items(), itertools.cycle(nodes)):
+        checkpoint = f" && checkpoint create {vm}" if "--dynamic-disks" in options else ""
+        yield f"run vm create {vm} --node {node} {options}{checkpoint}"
+
+
+class _Episodes:
+    def __init__(
+        self, random: Random, script: Script, missing: Collection[Need], length_s: float
+    ) -> None:
+        self._random = random
+        self._script = script
+        self._missing = missing
+        self._length_s = length_s
+        self._numbers = itertools.count(1)
+
+    def draw(self) -> Iterator[TimedCommand]:
+        """Yield the commands of one episode, with times from its start."""
+        random = self._random
+        if random.random() < FORCED_QUORUM_FRACTION and Need.THREE_NODES not in self._missing:
+            yield from self._force_quorum()
+            return
+        failures = random.choice(FAILURE_COUNTS)
+        # Slowdowns last until `recover`, which first lets the operations end.
+        for _ in range(random.randint(0, 1) if failures else random.randint(1, 2)):
+            yield from self._inject(self._choose(SLOWDOWNS), at_s=0.0)
+        for _ in range(failures):
+            at_s = random.uniform(0.1, 0.5) * self._length_s
+            if random.random() < SHUTDOWN_FRACTION:
+                yield at_s, self._fill(self._choose(SHUTDOWNS).template)
+            else:
+                action = self._choose(FAILURES)
+                lasts_s = action.lasts_s or random.uniform(*random.choice(FAILURE_LENGTHS_S))
+                yield from self._inject(action, at_s, lasts_s)
+        at_s = ARMING_S
+        yield at_s, self._fill(MIGRATE)
+        while (at_s := at_s + random.uniform(*OPERATION_INTERVAL_S)) < self._length_s:
+            yield at_s, self._fill(self._choose(OPERATIONS).template)
+
+    def _inject(
+        self, action: LiveAction, at_s: float, lasts_s: float | None = None
+    ) -> Iterator[TimedCommand]:
+        fault, operation = self._fill(f"fault {action.template};{action.hits}").split(";")
+        yield at_s, fault
+        if operation:
+            yield at_s + ARMING_S, operation
+        if lasts_s is not None:
+            waits_s = self._length_s / 3 if operation else 0.0
+            yield at_s + waits_s + lasts_s, f"heal {fault}"
+
+    def _force_quorum(self) -> Iterator[TimedCommand]:
+        survivor, *lost = self._random.sample(self._script.nodes, len(self._script.nodes))
+        for node in lost:
+            yield ARMING_S, f"fault kill {node}"
+        yield EPISODE_S / 2, f"run quorum force {survivor} --confirm 'no other node runs'"
+        for node in lost:
+            yield EPISODE_S + self._random.uniform(*OPERATION_INTERVAL_S), f"heal fault kill {node}"
+
+    def _choose(self, actions: Sequence[LiveAction]) -> LiveAction:
+        possible = [action for action in actions if action.need not in self._missing]
+        return self._random.choices(possible, [action.weight for action in possible])[0]
+
+    def _fill(self, template: str) -> str:
+        random = self._random
+        node, peer = random.sample(self._script.nodes, 2)
+        witnesses = {
+            "": "",
+            "disk": " --witness 'Cluster Disk 2'",
+            "share": f" --witness {LAB_FOLDER}/witness/{WITNESS}",
+        }
+        values = {
+            "NODE": node,
+            "PEER": peer,
+            "VM": random.choice(list(VMS)),
+            "VOLUME": random.choice(self._script.volumes),
+            "NETWORK": random.choice(NETWORKS),
+            "NEW": f"new{next(self._numbers)}",
+            "QUORUM": self._script.settings["mode"] + witnesses[witness_kind(self._script)],
+        }
+        chosen = CHOICE.sub(lambda match: random.choice(match[1].split("|")), template)
+        return PLACEHOLDER.sub(lambda match: values[match[0]], chosen)

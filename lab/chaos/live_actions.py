@@ -1,0 +1,154 @@
+"""The faults and operations from which chaos on the guide's cluster chooses.
+
+Each is a template in scenario syntax. An upper-case word is a placeholder, which has one value
+throughout a template, and `a|b` in parentheses is a choice.
+"""
+
+import enum
+from dataclasses import dataclass
+
+
+class Need(enum.Enum):
+    """What a lab must have for an action."""
+
+    WITNESS_DISK = enum.auto()
+    WITNESS_SHARE = enum.auto()
+    STANDBY = enum.auto()
+    POWERSHELL = enum.auto()
+    THREE_NODES = enum.auto()
+
+
+@dataclass(frozen=True, slots=True)
+class LiveAction:
+    template: str
+    weight: int = 1
+    need: Need | None = None
+    hits: str = ""
+    """An operation that follows a fault, which would otherwise hit nothing."""
+
+    lasts_s: float | None = None
+    """The length of a fault, if it is not random."""
+
+
+MIGRATE = "run migrate VM"
+RESTART_NODE = "run power restart NODE"
+AT_STEP = "at=(S4|S5|S8|S9|S10|S11|S12|S13)"
+
+SLOWDOWNS = (
+    LiveAction("limit-bandwidth NODE rate=(10|20|50)Mbit/s", weight=4),
+    LiveAction("limit-bandwidth owner:VOLUME rate=(10|20|50)Mbit/s", weight=4),
+    LiveAction("delay NODE delay=(2|5|20)ms", weight=4),
+    LiveAction("packet-loss NODE fraction=(0.1|1)%", weight=2),
+    LiveAction("slow-san delay=(5|20)ms", weight=2),
+    LiveAction("migration-crawls", hits=MIGRATE),
+    LiveAction("fast-clock NODE"),
+    LiveAction("slow-clock NODE"),
+    LiveAction("oscillating-clock NODE"),
+    LiveAction("stalled-readers"),
+)
+"""Faults under which every operation must complete, and no guest may stand."""
+
+FAILURES = (
+    LiveAction("kill (NODE|owner:VOLUME)", weight=2),
+    LiveAction(f"kill (source|target|leader|owner:VOLUME) {AT_STEP}", weight=3, hits=MIGRATE),
+    LiveAction("pause (NODE|owner:VOLUME)"),
+    LiveAction(f"pause (source|target|leader) {AT_STEP}", weight=2, hits=MIGRATE),
+    LiveAction("pause-agent (NODE|owner:VOLUME)"),
+    LiveAction("starve-cpu NODE"),
+    LiveAction("kill-guest VM"),
+    LiveAction("full-disk NODE", hits="run node weight PEER 0 && node weight PEER 1"),
+    LiveAction("kill-coordinator"),
+    LiveAction("pause-coordinator"),
+    LiveAction("(kill|pause) leader", weight=20, need=Need.STANDBY, lasts_s=22.0),
+    LiveAction("isolate (NODE|owner:VOLUME|leader)"),
+    LiveAction(f"isolate (source|target) {AT_STEP}", hits=MIGRATE),
+    LiveAction("drop-outbound NODE"),
+    LiveAction("drop-inbound NODE"),
+    LiveAction("cut NODE peer=PEER"),
+    LiveAction("cut NODE network=NETWORK", weight=8),
+    LiveAction(f"cut (source|target) network=NETWORK {AT_STEP}", weight=2, hits=MIGRATE),
+    LiveAction("partition minority"),
+    LiveAction("cut-network NETWORK", weight=2),
+    LiveAction("cut-network NETWORK node=NODE", weight=4),
+    LiveAction("flap NODE network=NETWORK period=(1|4)s", weight=2),
+    LiveAction("flap NODE period=(1|4)s"),
+    LiveAction("packet-loss NODE network=NETWORK fraction=(5|20)%", weight=2),
+    LiveAction("witness-down", weight=3, need=Need.WITNESS_SHARE),
+    LiveAction("cut-witness NODE", weight=2, need=Need.WITNESS_DISK),
+    LiveAction("cut-san (NODE|owner:VOLUME)", weight=3),
+    LiveAction("kill-san"),
+    LiveAction("pause-san"),
+    LiveAction("slow-san"),
+    LiveAction("storage-fails NODE", hits="run migrate VM --to NODE"),
+    LiveAction(
+        "call-fails at=Get-ClusterNode", need=Need.POWERSHELL, hits="cmdlet Get-ClusterNode"
+    ),
+    LiveAction(
+        "reply-lost at=Start-ClusterGroup",
+        need=Need.POWERSHELL,
+        hits="cmdlet Start-ClusterGroup VM",
+    ),
+    LiveAction("migration-fails at=(S5|S8|S9)", hits=MIGRATE),
+    LiveAction("job-fails", hits="run checkpoint create VM"),
+    LiveAction("stays-down", hits=RESTART_NODE),
+    LiveAction("cancel at=(S5|S8|S9|S10)", hits=MIGRATE),
+    LiveAction("cancel-twice at=(S5|S8|S9|S10)", hits=MIGRATE),
+)
+
+LIVE_FAULT_ACTIONS = (*SLOWDOWNS, *FAILURES)
+
+OPERATIONS = (
+    LiveAction(MIGRATE, weight=10),
+    LiveAction("run drain NODE && resume NODE"),
+    LiveAction("run group move VM", weight=2),
+    LiveAction("run vm save VM && vm start VM", weight=3),
+    LiveAction("run vm stop VM && vm start VM"),
+    LiveAction("run vm pause VM && vm resume VM"),
+    LiveAction("run checkpoint create VM", weight=2),
+    LiveAction("run checkpoint create VM NEW && checkpoint apply VM NEW"),
+    LiveAction("run checkpoint create VM NEW && checkpoint export VM NEW {lab}/NEW"),
+    LiveAction("run checkpoint delete VM --all", weight=3),
+    LiveAction("run vm move-storage VM --to VOLUME", weight=4),
+    LiveAction("run vm save VM && vm export VM {lab}/NEW && vm start VM"),
+    LiveAction(
+        "run vhd create VOLUME/NEW.vhd 8MiB && vhd resize VOLUME/NEW.vhd 16MiB"
+        " && vhd convert VOLUME/NEW.vhd VOLUME/NEW.vhdx --dynamic && vhd compact VOLUME/NEW.vhdx"
+        " && vhd delete VOLUME/NEW.vhd && vhd delete VOLUME/NEW.vhdx"
+    ),
+    LiveAction(
+        "run vhd create VOLUME/NEW.vhd 8MiB --dynamic"
+        " && vhd create VOLUME/NEW-child.vhd --parent VOLUME/NEW.vhd"
+        " && vhd merge VOLUME/NEW-child.vhd && vhd copy VOLUME/NEW.vhd Volume1/NEW-copy.vhd"
+        " && vhd move Volume1/NEW-copy.vhd Volume2/NEW-copy.vhd"
+    ),
+    LiveAction("run csv move VOLUME", weight=3),
+    LiveAction("run csv redirect VOLUME on", weight=2),
+    LiveAction("run csv check VOLUME"),
+    LiveAction("run node weight NODE 0 && node weight NODE 1", need=Need.THREE_NODES),
+    LiveAction("run quorum set NodeMajority && quorum set QUORUM"),
+    LiveAction(
+        "run quorum set NodeAndFileShareMajority --witness {lab}/share && quorum set QUORUM"
+    ),
+)
+"""Operations that disturb at most the VM that they name."""
+
+SHUTDOWNS = (
+    LiveAction("run node stop NODE && node start NODE", weight=2),
+    LiveAction(RESTART_NODE, weight=2),
+    LiveAction("run drain NODE && node evict NODE --yes", need=Need.THREE_NODES),
+    LiveAction("run cluster stop && cluster start"),
+    LiveAction("run csv maintenance VOLUME on && csv maintenance VOLUME off"),
+)
+"""Operations that take a node, a volume or the cluster out of service."""
+
+VMS = {
+    "vm1": "--memory 4MiB --volume Volume1 --disk 4MiB --workload ledger:rate=10/s",
+    "vm2": (
+        "--memory 4MiB --volume Volume1 --disk 8MiB --dynamic-disks"
+        " --workload ledger:rate=40KiB/s,entry=4096"
+    ),
+    "vm3": "--memory 4MiB --volume Volume2 --disk 4MiB --workload database:rate=20KiB/s,set=256KiB",
+    "vm4": "--memory 4MiB --volume Volume2 --workload service --switch external",
+    "vm5": "--memory 16MiB --volume Volume1 --workload wave:rate=100KB/s",
+}
+"""The options of each VM. Together they write a tenth of what the slowest link carries."""
