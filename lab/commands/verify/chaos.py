@@ -104,10 +104,10 @@ def chaos(
 ) -> None:
     """Inject random faults into clusters under load, and check the invariants throughout.
 
-    The faults stay within what a cluster must survive. A failing run is shrunk and saved as a
-    scenario for hvlab play.
+    On real labs, a guest must also not restart or stand without a cause. A failing run is shrunk
+    and saved as a scenario for hvlab play.
 
-    Exit codes: 0 all invariants held, 1 one was violated, 4 a fault may not have taken effect.
+    Exit codes: 0 all invariants held, 1 one was violated, 4 the run was inconclusive.
     """
     from lab.chaos import campaign  # deferred: slow to import
     from lab.chaos.summary import format_summary, summarize

@@ -25,13 +25,26 @@ def test_short_chaos_run_passes_and_reports_its_activity(tmp_path: Path) -> None
     assert cli.home.labs() == ()
 
 
+def test_live_only_scenario_of_the_reference_passes(tmp_path):
+    page = (ROOT / "docs/reference/scenarios.md").read_text()
+    script = tmp_path / "script"
+    script.write_text(
+        page.partition("### Live-only commands")[2].split("```")[1].removeprefix("text\n")
+    )
+
+    result = Cli(tmp_path, "").data("play", str(script), "--fabric", "loopback", apart=True)
+
+    assert result["verdict"] == "pass"
+    assert result["played"][0]["expected"][-1]["words"] == "db on node2"
+
+
 def test_killing_the_runner_removes_its_lab(tmp_path: Path) -> None:
     cli = Cli(tmp_path, "")
     with subprocess.Popen(
         cli.argv(*WORDS), cwd=ROOT, env=cli.env, stderr=subprocess.PIPE, text=True
     ) as runner:
         assert runner.stderr is not None
-        assert next(line for line in runner.stderr if "vm vm1 on node1" in line)
+        assert next(line for line in runner.stderr if "vm create vm1" in line)
         (lab,) = cli.home.labs()
         assert any(is_running(process) for process in lab.processes)
         runner.send_signal(signal.SIGKILL)
