@@ -11,14 +11,14 @@ StoredStates = dict[str, Program | Witness]
 
 def check_view_quorum(record: Record) -> Iterator[Counterexample]:
     """I7: a view is committed only with a majority in its own vote configuration and in the
-    previous one.
+    previous one, unless it was forced.
     """
     before: View | None = None
     for view in _committed_views(record):
         disks = _stored_states(record, view.at + record.lab.late_s)
         for config in (view,) if before is None or before.votes == view.votes else (view, before):
             have, total = _count_votes(config, disks, view.view)
-            if not config.forced and 2 * have <= total:
+            if not (view.forced or config.forced) and 2 * have <= total:
                 text = f"view {view.view} was committed with {have} of {total} votes"
                 yield counterexample(text, view, *disks.values())
         before = view

@@ -12,6 +12,14 @@ def test_witness_vote_counts_if_it_has_the_view_or_is_unobserved() -> None:
     assert not list(check_view_quorum(record(*ALONE)))
 
 
+def test_forced_view_needs_no_quorum_of_the_old_votes() -> None:
+    forced = view(5.0, 2, ["node1"], votes={"node1": 1}, forced=True)
+
+    alone = record(*knows(1.0, 1), view(2.0, 1), *knows(4.0, 2, ["node1"]), forced)
+
+    assert not list(check_view_quorum(alone))
+
+
 def test_changed_votes_need_a_quorum_of_the_old_ones_too() -> None:
     few = view(5.0, 2, ["node1"], votes={"node1": 1})
 
