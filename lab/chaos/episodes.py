@@ -51,7 +51,7 @@ NETWORKS = ("csv", "csv", "csv", "migration", "migration", "management", "vm-net
 """Weighted by how much of the cluster's own traffic has to leave a network that fails."""
 
 CHOICE = re.compile(r"\(([^()]+)\)")
-PLACEHOLDER = re.compile(r"\b(NODE|PEER|VM|VOLUME|NETWORK|NEW|QUORUM)\b")
+PLACEHOLDER = re.compile(r"\b(NODE|PEER|VM|VOLUME|OTHER_VOLUME|NETWORK|NEW|QUORUM)\b")
 
 TimedCommand = tuple[float, str]
 
@@ -98,6 +98,7 @@ class _Episodes:
         self._missing = missing
         self._length_s = length_s
         self._numbers = itertools.count(1)
+        self._on_first_volume = {vm for vm, options in VMS.items() if "Volume1" in options}
 
     def draw(self) -> Iterator[TimedCommand]:
         """Yield the commands of one episode, with times from its start."""
@@ -148,6 +149,9 @@ class _Episodes:
     def _fill(self, template: str) -> str:
         random = self._random
         node, peer = random.sample(self._script.nodes, 2)
+        vm = random.choice(list(VMS))
+        if "OTHER_VOLUME" in template:
+            self._on_first_volume ^= {vm}
         witnesses = {
             "": "",
             "disk": " --witness 'Cluster Disk 2'",
@@ -156,7 +160,8 @@ class _Episodes:
         values = {
             "NODE": node,
             "PEER": peer,
-            "VM": random.choice(list(VMS)),
+            "VM": vm,
+            "OTHER_VOLUME": "Volume1" if vm in self._on_first_volume else "Volume2",
             "VOLUME": random.choice(self._script.volumes),
             "NETWORK": random.choice(NETWORKS),
             "NEW": f"new{next(self._numbers)}",

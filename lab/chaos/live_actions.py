@@ -30,7 +30,7 @@ class LiveAction:
     """The length of a fault, if it is not random."""
 
 
-MIGRATE = "run migrate VM"
+MIGRATE = "run migrate VM --queue"
 RESTART_NODE = "run power restart NODE"
 AT_STEP = "at=(S4|S5|S8|S9|S10|S11|S12|S13)"
 
@@ -108,7 +108,7 @@ OPERATIONS = (
     LiveAction("run checkpoint create VM NEW && checkpoint apply VM NEW"),
     LiveAction("run checkpoint create VM NEW && checkpoint export VM NEW {lab}/NEW"),
     LiveAction("run checkpoint delete VM --all", weight=3),
-    LiveAction("run vm move-storage VM --to VOLUME", weight=4),
+    LiveAction("run vm move-storage VM --to OTHER_VOLUME", weight=4),
     LiveAction("run vm save VM && vm export VM {lab}/NEW && vm start VM"),
     LiveAction(
         "run vhd create VOLUME/NEW.vhd 8MiB && vhd resize VOLUME/NEW.vhd 16MiB"
