@@ -68,7 +68,15 @@ class StateFolder:
 
     def save(self, record: NodeRecord) -> None:
         """Replace the record atomically. Both the file and the folder are fsynced on return."""
-        content = msgpack.packb(_record_to_dict(record))
+        try:
+            self._replace(msgpack.packb(_record_to_dict(record)))
+        except OSError as error:
+            raise Refused(
+                f"{error.filename or self.path} cannot be written ({error.strerror}); repair the "
+                "state folder or free space on its disk, then restart the agent"
+            ) from error
+
+    def _replace(self, content: bytes) -> None:
         temporary = self.path / "node.msgpack.new"
         try:
             _overwrite(temporary, content)

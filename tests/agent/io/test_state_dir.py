@@ -96,3 +96,14 @@ def keep_for_ever(path: Path, tells: int, number: int) -> None:
                 tells = -1
     finally:
         os._exit(1)
+
+
+def test_record_that_cannot_be_written_names_the_folder_and_the_remedy(tmp_path):
+    folder = StateFolder(tmp_path)
+    (tmp_path / "node.msgpack.new").mkdir()
+
+    with pytest.raises(Refused, match="restart the agent") as refusal:
+        folder.save(NodeRecord())
+
+    assert str(tmp_path) in str(refusal.value)
+    folder.close()
