@@ -30,6 +30,7 @@ from hvlab.remoting import (
 from hvlab.state import (
     ClusterState,
     DiskIo,
+    Disruption,
     Drain,
     Event,
     Migration,
@@ -50,6 +51,7 @@ __all__ = [
     "CommandFailed",
     "CommandResult",
     "DiskIo",
+    "Disruption",
     "Drain",
     "ErrorRecord",
     "Event",

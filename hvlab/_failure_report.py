@@ -1,4 +1,4 @@
-"""What pytest shows about a lab when a test fails: scripts, calls and a time line."""
+"""What pytest shows about a lab when a test fails: scripts, calls, disruptions, a time line."""
 
 import asyncio
 import textwrap
@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+from hvlab._disruptions import read_account
 from hvlab.errors import LabError
 from hvlab.io.calls import read_calls
 from hvlab.lab import Lab
@@ -32,13 +33,28 @@ def sections(lab: Lab) -> Iterator[tuple[str, str]]:
     if lab._has_folder and (calls := read_calls(lab.logs.parent)):
         lines = [f"{_clock(call.at)} {call}" for call in calls]
         yield f"last calls of {lab.name}", _tail(lines, LOG_LINES)
+    if lab._checker is not None and (lines := _disruption_lines(lab)):
+        yield f"disruptions in {lab.name}", _tail(lines, len(lines))
     with ThreadPoolExecutor(1) as thread:  # this thread's event loop belongs to the tests
         entries = thread.submit(asyncio.run, _time_line(lab)).result()
     lines = [
-        f"{_clock(at)}.{int(at % 1 * 1000):03} {kind:<9} {text}"
+        f"{_precise_clock(at)} {kind:<9} {text}"
         for at, kind, text in sorted(entries, key=lambda entry: entry[0])
     ]
     yield f"time line of {lab.name}", _tail(lines, len(lines))
+
+
+def _disruption_lines(lab: Lab) -> list[str]:
+    try:
+        account = read_account(lab._checker, lab._client_results)
+    except LabError as error:
+        return [f"The disruptions cannot be read: {error}."]
+    ranked = sorted(account.disruptions, key=lambda each: (each.kind != "restart", -each.length_s))
+    shown = sorted(ranked[:TIME_LINE_ROWS], key=lambda each: each.at_s)
+    lines = [f"{_precise_clock(each.at_s)} {each}" for each in shown]
+    if len(ranked) > len(shown):
+        lines.append(f"... and {len(ranked) - len(shown)} more")
+    return lines + [f"{vm} may have had more: {why}" for vm, why in account.unobserved.items()]
 
 
 async def _time_line(lab: Lab) -> list[Entry]:
@@ -74,6 +90,10 @@ def _unreadable(subject: str, error: Exception) -> Entry:
 
 def _clock(at: float) -> str:
     return time.strftime("%T", time.localtime(at))
+
+
+def _precise_clock(at: float) -> str:
+    return f"{_clock(at)}.{int(at % 1 * 1000):03}"
 
 
 def _tail(lines: Sequence[str], count: int) -> str:

@@ -16,6 +16,7 @@ from types import TracebackType
 from typing import Any, Self, Unpack, get_args
 from urllib.parse import quote
 
+from hvlab._disruptions import read_account
 from hvlab.calls import Call
 from hvlab.clients import Clients
 from hvlab.errors import (
@@ -47,7 +48,7 @@ from hvlab.io.site import Site, find_site
 from hvlab.io.ssh import run_ssh
 from hvlab.options import MigrateOptions, VmOptions
 from hvlab.remoting import CommandFailed, CommandResult, ScriptFailed, ScriptResult, WinrmEndpoint
-from hvlab.state import ClusterState, Event, Migration, Vm, cluster_state, read
+from hvlab.state import ClusterState, Disruption, Event, Migration, Vm, cluster_state, read
 
 __tracebackhide__ = is_expected
 
@@ -138,6 +139,7 @@ class Lab:
         self._checks = check
         self._checker: Command | None = None
         self._is_checking = False
+        self._client_results: list[Mapping[str, Any]] = []
         self._faults = HeldFaults()
         self._injected: list[Fault] = []
         """The handles of this object's faults that need no process."""
@@ -752,11 +754,28 @@ class Lab:
             with _python_terms():
                 await in_thread(lambda: observer.ask("clients", vm, str(connections)))
             yield clients
-            clients._result = await in_thread(lambda: observer.ask("stop"))
+            result = await in_thread(lambda: observer.ask("stop"))
+            clients._result = result
+            self._client_results.append(result)
         finally:
             observer.kill()
         if not clients.replies and not clients.dropped:
             raise Inconclusive(f"the block ended before {vm} had replied to any client")
+
+    async def disruptions(
+        self, vm: str | None = None, *, longer_than_s: float = 0.0
+    ) -> list[Disruption]:
+        """Return the pauses, restarts, disk stalls and clients' outages so far, oldest first.
+
+        The lab needs `check`. Restarts, and what has not ended, count whatever their length. Raises
+        `Inconclusive` if a VM could not be observed.
+
+        ```python
+        assert await lab.disruptions(longer_than_s=0.2) == []
+        ```
+        """
+        account = await in_thread(lambda: read_account(self._checker, self._client_results))
+        return account.select(vm, longer_than_s)
 
     async def events(self, *, after: int = 0, **filters: str | int) -> list[Event]:
         """Return the events after index `after`, oldest first.

@@ -36,6 +36,29 @@ class DiskIo:
 
 
 @dataclass(frozen=True, slots=True)
+class Disruption:
+    """A time in which a VM did not serve, as its guest or its clients saw it."""
+
+    vm: str
+    kind: Literal["pause", "restart", "disk-stall", "client-outage"]
+    at_s: float
+    """When it began, in seconds since 1970."""
+
+    length_s: float
+    cause: str | None
+    node: str | None
+    """Where the VM ran when it began."""
+
+    has_ended: bool
+    """If not, `length_s` is its length so far."""
+
+    def __str__(self) -> str:
+        node = f" on {self.node}" if self.node else ""
+        length = f"{self.length_s:.3f} s{'' if self.has_ended else ' so far'}"
+        return f"{self.vm}{node}: {self.kind} of {length} ({self.cause or 'cause unknown'})"
+
+
+@dataclass(frozen=True, slots=True)
 class Node:
     """A member of the cluster."""
 

@@ -8,8 +8,8 @@ An empty account proves nothing about a VM that `find_unobserved` names.
 import bisect
 import itertools
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from typing import Literal
+from dataclasses import asdict, dataclass, replace
+from typing import Any, Literal
 
 from lab.checker.record import Access, Event, Guest, L, Program, Record, Span, Status, Wires
 
@@ -106,6 +106,13 @@ def find_unobserved(record: Record) -> dict[str, str]:
     return reasons
 
 
+def account_as_data(record: Record, outages: Iterable[Disruption] = ()) -> dict[str, Any]:
+    return {
+        "disruptions": [asdict(each) for each in find_disruptions(record, outages)],
+        "unobserved": find_unobserved(record),
+    }
+
+
 def _spans(record: Record, vm: str) -> list[_CopySpan]:
     spans = []
     for lines in record.copies.get(vm, ()):
@@ -128,12 +135,16 @@ def _missed_arrivals(record: Record, vm: str) -> list[Event]:
     copies = record.copies.get(vm, ())
     epochs = {line.epoch for lines in copies for line in lines}
     # A migration's target that has not resumed the guest may still have an earlier epoch.
-    waiting = [lines for lines in copies if not lines[-1].spans]
+    waiting = [lines for lines in copies if not lines[-1].spans and not lines[-1].booted]
     return [
         event
         for event in _arrivals(record)
         if event.vm == vm and event.epoch is not None and event.epoch not in epochs
-        if not any(lines[0].at <= event.at <= lines[-1].at + record.lab.late_s for lines in waiting)
+        if not any(
+            lines[0].at <= event.at <= lines[-1].at + record.lab.late_s
+            for lines in waiting
+            if lines[0].node == event.node
+        )
     ]
 
 
@@ -159,13 +170,9 @@ def _find_stops(record: Record, vm: str, end_s: float) -> Iterator[Disruption]:
                 at_s = max(stop.at_s, start_s)
                 cause = _stop_cause(record, stop, last)
                 yield replace(stop, at_s=at_s, length_s=stop.until_s - at_s, cause=cause)
-        if after is not None and (after.span.number == 0 or not _is_replaced(after, last)):
+        # A copy that wakes for a moment after its VM has failed over does not end the new span.
+        if after is not None and after.span.ended_s >= last.span.ended_s:
             last = after
-
-
-def _is_replaced(span: _CopySpan, by: _CopySpan) -> bool:
-    """Return whether `span` is of an older copy, which woke after the VM had failed over."""
-    return span.copy.epoch < by.copy.epoch and span.span.ended_s <= by.span.ended_s
 
 
 def _aliases(record: Record, copy: Guest) -> Iterator[Guest]:

@@ -6,17 +6,19 @@ with the result.
 """
 
 import asyncio
+import json
 import math
 import shlex
 import sys
 import threading
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import replace
 from typing import Any
 
 from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
+from lab.checker.disruptions import Disruption, account_as_data
 from lab.checker.invariants import check_record
 from lab.checker.record import Line, Record, Status
 from lab.commands.clients import run_clients
@@ -46,7 +48,10 @@ def safety_verdict(lines: Sequence[Line]) -> Data:
     return {"violations": violations, "doubt": doubt}
 
 
-async def _observe(lab: LabRecord, words: Sequence[str]) -> Data:
+async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> Data:
+    """Carry out one request. `lines` keeps the record of the latest check."""
+    if words[0] == "disruptions":
+        return _account(lines, words[1])
     url = ",".join(coordinator.api for coordinator in lab.coordinators)
     begun = asyncio.Event()
     if words[0] == "clients":
@@ -56,34 +61,57 @@ async def _observe(lab: LabRecord, words: Sequence[str]) -> Data:
         )
         result: Data = await _until_next_line(clients, begun, stop.set)
         return result
-    lines: list[Line] = []
+    lines.clear()
+
+    async def account(outages: str) -> Data:
+        end = await recorder.catch_up()
+        return _account([*lines, end], outages)
 
     def keep(line: Line) -> None:
         lines.append(line)
         begun.set()
 
     recorder = LiveRecorder(lab, Client(url), keep)
-    await _until_next_line(recorder.record(), begun, recorder.stop.set)
+    await _until_next_line(recorder.record(), begun, recorder.stop.set, account)
     return safety_verdict(lines)
 
 
 async def _until_next_line(
-    work: Coroutine[Any, Any, Any], begun: asyncio.Event, stop: Callable[[], None]
+    work: Coroutine[Any, Any, Any],
+    begun: asyncio.Event,
+    stop: Callable[[], None],
+    account: Callable[[str], Awaitable[Data]] | None = None,
 ) -> Any:
+    """Run `work` until the next line, other than `disruptions OUTAGES`, which `account` answers."""
     task = asyncio.create_task(work)
     task.add_done_callback(lambda _task: begun.set())
     await begun.wait()
     if not task.done():
         print_reply(0, {})
-        await asyncio.to_thread(sys.stdin.readline)
+        while words := shlex.split(await asyncio.to_thread(sys.stdin.readline)):
+            if account is None or words[0] != "disruptions":
+                break
+            if task.done():
+                print_failure(LabError("the checker has stopped recording: is the lab running?"))
+            else:
+                print_reply(0, await account(words[1]))
         stop()
     return await task
 
 
+def _account(lines: Sequence[Line], outages: str) -> Data:
+    """Return the VMs' disruptions. `outages` is a JSON list of their clients' outages."""
+    record = Record(lines)
+    known = (Disruption(kind="client-outage", **row) for row in json.loads(outages))
+    recent = [outage for outage in known if outage.until_s > record.lab.at]
+    return account_as_data(record, recent) | {"vms": list(record.copies)}
+
+
 def main(name: str) -> None:
+    lines: list[Line] = []
     while line := sys.stdin.readline():
         try:
-            print_reply(0, run(_observe(reach_lab(name or None), shlex.split(line))))
+            print_reply(0, run(_observe(reach_lab(name or None), shlex.split(line), lines)))
         except (CliError, LabError) as error:
             print_failure(error)
 

@@ -74,19 +74,21 @@ def check(
     Exit codes: 0 no invariant is violated, 1 one is violated, 4 the record shows too little to
     decide.
     """
+    from lab.checker.disruptions import account_as_data
     from lab.checker.invariants import check_record  # deferred: slow to import
     from lab.checker.record import RECORD_BYTES_MAX, InvalidRecord, read_record
     from lab.checker.report import as_data, format_report
 
     try:
         text = re.findall(r"[^\n]*\n|[^\n]+", read_text_file(file, RECORD_BYTES_MAX))
-        result = check_record(read_record(text))
+        run_record = read_record(text)
+        result = check_record(run_record)
     except OSError as exc:
         raise UsageError(f"cannot read {file}: {exc.strerror}") from exc
     except InvalidRecord as exc:
         raise UsageError(f"{file} is not a valid record: {exc}") from exc
     if as_json:
-        print_json(as_data(result, text))
+        print_json(as_data(result, text) | account_as_data(run_record))
     else:
         typer.echo("\n".join(format_report(result, text)))
     code_if_valid = EXIT_INCONCLUSIVE if result.inconclusive_reason else EXIT_OK
