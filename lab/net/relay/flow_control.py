@@ -37,6 +37,19 @@ MATHIS_CONSTANT = math.sqrt(3 / 2)
 ROUND_TRIP_MIN_S = 0.0002
 """The round trip of a LAN, for paths without a delay."""
 
+TIMEOUT_MIN_S = 0.2
+"""What Linux adds to the round trip for its retransmission timeout."""
+
+TIMEOUT_MAX_S = 3.2
+"""The limit of the backoff. It is below the kernel's, so that a healed link soon works again."""
+
+TIMEOUT_FACTOR = 2.5
+"""Fitted to Linux's Reno on the netns fabric, at 5 to 20 % loss in one direction and in both."""
+
+STALL_MAX_S = 0.5
+INITIAL_WINDOW_BYTES = 10 * SEGMENT_BYTES
+"""A message up to this size leaves at once, so the pace of a bulk transfer does not apply to it."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FlowLimits:
@@ -52,6 +65,14 @@ class FlowLimits:
     pace_bytes_per_s: float
     """The payload rate that the path's loss allows; infinite without loss."""
 
+    loss: float
+    timeout_s: float
+    """The first retransmission timeout."""
+
+    def resent_bytes(self, size_bytes: int) -> int:
+        """Return the mean size of a chunk's first and second retransmissions."""
+        return round(size_bytes * (self.loss + self.loss**2))
+
     def chunks_per_read(self, in_flight_bytes: int) -> int:
         """Return how many chunks to join, for a stream that has waited for its window.
 
@@ -61,14 +82,16 @@ class FlowLimits:
         return min(max(free_chunks // 2, 1), JOINED_CHUNKS_MAX)
 
 
-def flow_limits(path: Impairment, return_delay_s: float) -> FlowLimits:
-    """Return the limits of a stream on `path`, whose acknowledgements take `return_delay_s`."""
+def flow_limits(path: Impairment, return_delay_s: float, return_loss: float = 0.0) -> FlowLimits:
+    """Return the limits of a stream on `path`, given the delay and loss of its return path."""
     pace = math.inf
     in_flight_s = QUEUE_S + path.delay_s + path.jitter_s
+    round_trip_s = max(path.delay_s + return_delay_s, ROUND_TRIP_MIN_S)
+    timeout_s = TIMEOUT_MIN_S + round_trip_s
     if path.loss:
-        # Reno's rate under random loss, by Mathis's formula.
-        round_trip_s = max(path.delay_s + return_delay_s, ROUND_TRIP_MIN_S)
-        pace = MATHIS_CONSTANT * SEGMENT_BYTES / (round_trip_s * math.sqrt(path.loss))
+        # Reno's time for a segment under random loss: Mathis's formula, plus timeouts.
+        segment_s = round_trip_s * math.sqrt(path.loss) / MATHIS_CONSTANT
+        pace = SEGMENT_BYTES / (segment_s + _stall_s(path.loss, return_loss, timeout_s))
         in_flight_s += retransmit_delay_s(path)
     rate = min(path.rate_bytes_per_s or RATE_BYTES_PER_S_MAX, pace)
     chunk_segments = int(rate * CHUNK_S) // SEGMENT_BYTES
@@ -82,4 +105,18 @@ def flow_limits(path: Impairment, return_delay_s: float) -> FlowLimits:
         window_bytes=min(window_bytes, WINDOW_BYTES_MAX),
         receive_buffer_bytes=receive_buffer_bytes,
         pace_bytes_per_s=pace,
+        loss=path.loss,
+        timeout_s=timeout_s,
     )
+
+
+def _stall_s(loss: float, return_loss: float, timeout_s: float) -> float:
+    """Return the mean time that a bulk transfer spends in timeouts, for each segment.
+
+    This is the timeout term of Padhye et al., but fewer losses end in a timeout than they assume.
+    With SACK and loss probes, that takes about two more failed round trips.
+    """
+    round_trip_loss = 1 - (1 - loss) * (1 - return_loss)
+    timeout_share = min(1.0, TIMEOUT_FACTOR * round_trip_loss**2)
+    backoff = 1 + 32 * round_trip_loss**2
+    return min(loss * timeout_share * timeout_s * backoff, STALL_MAX_S)

@@ -70,3 +70,11 @@ def test_loss_slows_a_stream(fabric):
     with FABRICS[fabric]({"rate": "100Mbit/s", "delay": "10ms"}, nodes) as wire:
         traffic = run_traffic(wire, [MIGRATION, lossless], 1.5)
     assert traffic.share(MIGRATION) < 0.25
+
+
+@pytest.mark.parametrize("fabric", WITH_DELAY)
+def test_heavy_loss_all_but_stops_a_stream_on_a_lan(fabric):
+    """Timeouts leave about 0.1 Mbit/s. Without them, the stream would fill the link."""
+    with FABRICS[fabric]({"rate": "100Mbit/s", "loss": "20%"}) as wire:
+        traffic = run_traffic(wire, [MIGRATION], 2, warm_up_s=0)
+    assert traffic.received_bytes[MIGRATION] * 8e-6 / traffic.seconds < 20

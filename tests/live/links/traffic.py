@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 BEAT_EVERY_S = 0.005
+CONNECT_RETRIES = 4
 STAMP = struct.Struct("d")
 ZEROS = bytes(1 << 18)
 
@@ -80,6 +81,16 @@ def _receive_beat(sock):
 
 
 def _connect(wire, flow, stack):
+    """Try again, because at 20 % loss the kernel gives up one ARP lookup in twenty."""
+    for _ in range(CONNECT_RETRIES):
+        with contextlib.suppress(OSError), contextlib.ExitStack() as attempt:
+            pair = _connect_once(wire, flow, attempt)
+            stack.push(attempt.pop_all())
+            return pair
+    return _connect_once(wire, flow, stack)
+
+
+def _connect_once(wire, flow, stack):
     port = wire.ports[flow.kind]
     with wire.bind(flow.receiver, socket.SOCK_STREAM, port) as listener:
         listener.listen()

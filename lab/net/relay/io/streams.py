@@ -9,6 +9,7 @@ import asyncio
 import collections
 import collections.abc
 import contextlib
+import random
 import socket
 import struct
 from dataclasses import dataclass
@@ -16,7 +17,13 @@ from dataclasses import dataclass
 from lab.net.links.link import Delivery
 from lab.net.links.randomness import SEGMENT_BYTES
 from lab.net.relay.faults import NetworkPath
-from lab.net.relay.flow_control import QUEUE_S, FlowLimits, flow_limits
+from lab.net.relay.flow_control import (
+    INITIAL_WINDOW_BYTES,
+    QUEUE_S,
+    TIMEOUT_MAX_S,
+    FlowLimits,
+    flow_limits,
+)
 from lab.net.relay.io.splicing import Splice, wait_readable, wait_writable
 from lab.net.relay.io.switch import Switch
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
@@ -74,6 +81,8 @@ class Pump:
         self._receive_buffer_bytes: int | None = None
         self._paced_until_s = 0.0
         self._chunks_per_read = 1
+        self._burst_bytes = 0
+        """What has been read since the stream was last idle."""
 
     async def run(self) -> None:
         """Forward until the source reaches EOF and all data has been delivered."""
@@ -115,16 +124,35 @@ class Pump:
         except BlockingIOError:
             self._chunks_per_read = 1
             await wait_readable(self._source)
+            if not self._in_flight_bytes:
+                self._burst_bytes = 0
             return True
         if content:
-            self._offer(content)
-            await self._pace(len(content) / limits.pace_bytes_per_s)
+            await self._wait_out_tail_loss(limits)
+            self._offer(content, limits.resent_bytes(len(content)))
+            self._burst_bytes += len(content)
+            if self._burst_bytes > INITIAL_WINDOW_BYTES:
+                await self._pace(len(content) / limits.pace_bytes_per_s)
         return bool(content)
+
+    async def _wait_out_tail_loss(self, limits: FlowLimits) -> None:
+        """Delay a chunk whose last segment is lost, until a timeout or later data reveals that."""
+        timeout_s = limits.timeout_s
+        while random.random() < limits.loss:
+            if limits.loss == 1:  # later data is lost too
+                await asyncio.sleep(timeout_s)
+            else:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(timeout_s):
+                        await wait_readable(self._source)
+                    return
+            timeout_s = min(2 * timeout_s, TIMEOUT_MAX_S)
+            limits = self._limits()
 
     def _limits(self) -> FlowLimits:
         wires = self._switch.wires
-        return_delay_s = wires.path_impairment(self._return_path, self._kind).delay_s
-        return flow_limits(wires.path_impairment(self.path, self._kind), return_delay_s)
+        back = wires.path_impairment(self._return_path, self._kind)
+        return flow_limits(wires.path_impairment(self.path, self._kind), back.delay_s, back.loss)
 
     def _set_receive_buffer(self, size_bytes: int | None) -> None:
         """Bound what the source's socket accepts ahead of the link, or with None lift the bound."""
@@ -144,11 +172,11 @@ class Pump:
         if self._paced_until_s > now:
             await asyncio.sleep(self._paced_until_s - now)
 
-    def _offer(self, content: bytes) -> None:
+    def _offer(self, content: bytes, resent_bytes: int = 0) -> None:
         self._in_flight_bytes += len(content)
-        headers_bytes = SEGMENT_HEADERS_BYTES * -(-len(content) // SEGMENT_BYTES)
+        overhead_bytes = resent_bytes + SEGMENT_HEADERS_BYTES * -(-len(content) // SEGMENT_BYTES)
         self._switch.send(
-            self.path, content, self, headers_bytes, kind=self._kind, flow=self, is_stream=True
+            self.path, content, self, overhead_bytes, kind=self._kind, flow=self, is_stream=True
         )
 
     def on_delivery(self, content: bytes, delivery: Delivery) -> None:

@@ -21,3 +21,12 @@ def test_chunks_are_joined_only_when_the_window_has_drained():
     limits = flow_limits(Impairment(12.5e6), 0.0)
     assert limits.chunks_per_read(limits.window_bytes - 3 * limits.chunk_bytes) == 1
     assert limits.chunks_per_read(0) == 3
+
+
+@pytest.mark.parametrize(
+    ("loss", "return_loss", "netns_mbit"),
+    [(0.05, 0.05, 39), (0.1, 0.1, 3.9), (0.15, 0.15, 0.65), (0.2, 0.2, 0.1), (0.2, 0, 1.9)],
+)
+def test_pace_under_heavy_loss_is_near_the_measured_rate_of_linux(loss, return_loss, netns_mbit):
+    limits = flow_limits(Impairment(loss=loss), 0.0, return_loss)
+    assert netns_mbit / 2 < limits.pace_bytes_per_s * 8e-6 < netns_mbit * 2
