@@ -27,15 +27,15 @@ class Account:
                 raise Inconclusive(f"the disruptions of {name} are not known: {reason}")
         if not any(vm in (None, name) for name in self.vms):
             raise Inconclusive(f"the checker has not seen {vm or 'any VM'} running")
-        found = [
+        selected = [
             each
             for each in self.disruptions
             if vm in (None, each.vm)
             if each.kind == "restart" or each.length_s > longer_than_s or not each.has_ended
         ]
-        if longer_than_s and found and all(each.cause == "host-overload" for each in found):
-            raise Inconclusive(f"this machine was too busy to run the guests: {found[0]}")
-        return found
+        if longer_than_s and selected and all(each.cause == "host-overload" for each in selected):
+            raise Inconclusive(f"this machine was too busy to run the guests: {selected[0]}")
+        return selected
 
 
 def read_account(checker: Command | None, clients: Sequence[Mapping[str, Any]]) -> Account:

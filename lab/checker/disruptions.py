@@ -80,12 +80,12 @@ def find_disruptions(record: Record, outages: Iterable[Disruption] = ()) -> list
     disruption that explains them.
     """
     end_s = max((line.at for line in record.lines), default=0.0)
-    found: list[Disruption] = []
+    account: list[Disruption] = []
     for vm in record.copies:
-        found += _find_stops(record, vm, end_s)
-        found += _find_disk_stalls(record, vm)
-    found += [_explain_outage(outage, found) for outage in outages]
-    return sorted(found, key=lambda disruption: (disruption.at_s, disruption.vm))
+        account += _find_stops(record, vm, end_s)
+        account += _find_disk_stalls(record, vm)
+    account += [_explain_outage(outage, account) for outage in outages]
+    return sorted(account, key=lambda disruption: (disruption.at_s, disruption.vm))
 
 
 def find_unobserved(record: Record) -> dict[str, str]:
@@ -318,8 +318,8 @@ def _stall_cause(record: Record, stall: Disruption) -> str | None:
     return None
 
 
-def _explain_outage(outage: Disruption, found: Iterable[Disruption]) -> Disruption:
-    during = [other for other in found if other.vm == outage.vm and outage.overlap_s(other)]
+def _explain_outage(outage: Disruption, account: Iterable[Disruption]) -> Disruption:
+    during = [other for other in account if other.vm == outage.vm and outage.overlap_s(other)]
     if not during:
         return outage
     longest = max(during, key=outage.overlap_s)

@@ -118,6 +118,8 @@ class WorkerRecorder:
         self, copy: Copy, state: Literal["runs", "stands", "gone"], since_s: float, now_s: float
     ) -> None:
         worker, control = copy.worker, copy.worker.control
+        if control.is_boot and not control.beat_ns and not control.span_count:
+            return  # it only fills memory so far, and an idle guest's worker never does more
         held, slowed = bool(control.command.holds & Hold.ATTEMPT), control.throttle
         fields = (state, since_s, control.epoch, held, slowed, control.span_count, copy.is_frozen)
         if fields == copy.last_written and now_s < copy.written_s + REFRESH_INTERVAL_S:
