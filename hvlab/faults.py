@@ -3,10 +3,11 @@
 import asyncio
 import contextlib
 import json
+import os
 import subprocess
 import threading
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Literal, Self, TypedDict
+from typing import Any, Literal, Self, TypedDict
 
 from hvlab.errors import Inconclusive, LabError, Refused, is_expected
 from hvlab.io.command import ERRORS, HVLAB, in_thread, kill_group
@@ -207,10 +208,11 @@ class ArmedFault(Fault):
 
 
 class HeldFaults:
-    """The processes that hold faults for one lab."""
+    """The processes that hold faults for one lab, and the other faults that await a verdict."""
 
     def __init__(self) -> None:
         self.all: list[ArmedFault] = []
+        self.awaiting_hit: set[int] = set()
 
     @property
     def active(self) -> list[ArmedFault]:
@@ -227,8 +229,9 @@ class HeldFaults:
             raise
         return fault
 
-    def conclude(self) -> bool:
-        """Heal the faults, and return whether that worked. Raises if one had no effect."""
+    def conclude(self, list_faults: Callable[[], Any]) -> bool:
+        """Heal the held faults, and return whether that worked. Raises if any had no effect."""
+        self._require_hits(list_faults)
         faults = self.active
         for fault in reversed(faults):
             fault._release()
@@ -236,7 +239,21 @@ class HeldFaults:
             fault._require("verified")
         return all("healed" in fault._text_by_state for fault in faults)
 
+    def _require_hits(self, list_faults: Callable[[], Any]) -> None:
+        ids = self.awaiting_hit
+        self.awaiting_hit = set()
+        if not ids or "PYTEST_CURRENT_TEST" not in os.environ:
+            return  # a program that is not a test may inject what it likes
+        try:
+            rows = list_faults()["missed"]
+        except Refused:
+            return  # the test has stopped its lab, and the evidence went with it
+        if missed := [f"{row['fault']} hit nothing" for row in rows if row["id"] in ids]:
+            remedy = "keep a fault until the traffic or the operation that it is meant for has run"
+            raise Inconclusive(f"{'; '.join(missed)}: {remedy}", "inconclusive")
+
     def abandon(self) -> None:
         """End the processes without a verdict, because the lab is about to be removed."""
+        self.awaiting_hit.clear()
         for fault in self.active:
             fault._release(heals=False)

@@ -304,13 +304,14 @@ class Lab:
                 raise Violated("\n".join(verdict["violations"]))
             if verdict["doubt"]:
                 raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
-        return self._faults.conclude()
+        return self._faults.conclude(lambda: self._find_site().ask("fault", "list"))
 
     def _heal_own_faults(self) -> None:
         for held in reversed(self._faults.active):
             held._release()
         ids = [f"--id={fault.id}" for fault in self._injected if not fault._is_released]
         self._injected.clear()
+        self._faults.awaiting_hit.clear()
         if ids:
             self._find_site().ask("fault", "heal", *ids)
 
@@ -455,13 +456,15 @@ class Lab:
         is_command = kind in get_args(FaultCommand)
         if kind in HELD_FAULTS or (not is_command and options.keys() & {"at", "for", "for_"}):
             return await self._hold(kind, target, options)
-        has_subcommand = is_command or (kind in UNDO_COMMANDS and target != "minority")
+        has_subcommand = is_command or kind in UNDO_COMMANDS
         words = [kind] if has_subcommand else ["add", kind]
         with _python_terms():
             reply = await self.run("fault", *words, *filter(None, [target]), *_options(options))
         fault = Fault(kind, target, reply.get("id", 0), self._heal_listed)
         if fault.id:
             self._injected.append(fault)
+        if reply.get("awaits_hit"):
+            self._faults.awaiting_hit.add(fault.id)
         return fault
 
     async def faults(self) -> list[Fault]:
@@ -521,17 +524,19 @@ class Lab:
             await fault.heal()
         if own:
             return
-        if UNDO_COMMANDS.get(kind) in ("restart", "unpause") or (kind, target) == ("cut", "san"):
-            await self.fault(UNDO_COMMANDS[kind], target)
-            return
+        is_san = (kind, target) == ("cut", "san")
         kinds = CUTS if kind in ("cut", "isolate") else (kind,)
         listed = [
             row["id"]
             for row in (await self.run("fault", "list"))["faults"]
-            if row["fault"] in kinds and row["target"].casefold() == target.casefold()
+            if (row["fault"] in kinds and row["target"].casefold() == target.casefold())
+            or (is_san and row["fault"] == "cut-san")
         ]
+        if not listed and UNDO_COMMANDS.get(kind) in ("restart", "unpause"):
+            await self.fault(UNDO_COMMANDS[kind], target)
+            return
         is_node = target.casefold() in map(str.casefold, self.nodes)
-        if not listed and not (kind in UNDO_COMMANDS and is_node):
+        if not listed and not is_san and not (kind in UNDO_COMMANDS and is_node):
             name = f"{kind} {target}".strip()
             raise Refused(f"there is no fault {name!r} to heal: see await lab.faults()")
         for fault_id in listed:

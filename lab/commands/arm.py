@@ -15,17 +15,16 @@ import typer
 from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
+from lab.commands.fault_adding import add_fault, print_result, summarize
 from lab.commands.fault_options import EFFECT_OPTIONS, TIMING_OPTIONS, FaultName, with_options
 from lab.commands.faults import fault
 from lab.commands.inject import prepare_fault
-from lab.commands.labs import HVLAB, LabName, print_json
-from lab.home import LabRecord
+from lab.commands.labs import LabName, print_json
 
 if TYPE_CHECKING:
     from lab.faults.armed import ArmedFault
 
 Report = Callable[[str, str], None]
-HOLDER_TIMEOUT_S = 120.0
 TARGET_HELP = "A host or a role; for some faults a VM, a network, or groups such as 'a,b c'."
 
 
@@ -43,39 +42,19 @@ def add(
     """Inject any fault of hvlab fault --list, and leave it until it is healed.
 
     The word add is optional, as in hvlab fault witness-down. Exits with 4, and heals the fault, if
-    its effect cannot be verified. For a fault that acts later, only hvlab fault arm tells that.
+    it cannot be put in place. To require that it hits something, use hvlab fault arm.
     """
-    from lab.faults.listing import option_words  # deferred: slow to import
-    from lab.faults.options import parse_lifetime
+    from lab.faults.options import parse_lifetime  # deferred: slow to import
 
     target = " ".join(targets or ())
-    lifetime_s = parse_lifetime(options)
+    parse_lifetime(options)  # a mistake is reported even if no lab runs
     chosen, record = prepare_fault("add", name, target, options, lab)
-    if chosen.needs_holder or lifetime_s is not None:
-        run(chosen.check())
-        fault_id = run(_start_holder(record, [chosen.name, target, *option_words(options)]))
-    else:
-        run(chosen.inject())
-        fault_id = chosen.id
-        target = ",".join(chosen.victims)
-    if as_json:
-        print_json({"fault": chosen.name, "target": target, "lab": record.name, "id": fault_id})
-        return
+    added = add_fault(record, chosen, target, options)
+    if chosen.fired.is_set():
+        target = added["target"]
     evidence = "".join(f"; {text}" for text in dict.fromkeys(chosen.evidence.values()))
-    typer.echo(f"{'Armed' if chosen.trigger else 'Injected'} fault {fault_id}: {chosen}{evidence}.")
-
-
-async def _start_holder(record: LabRecord, words: Sequence[str]) -> int:
-    """Run `hvlab fault arm` in the background until its fault ends. Return the fault's id."""
-    from lab.process.spawn import kill, spawn, wait_until_ready  # deferred: slow to import
-
-    argv = [*HVLAB, "fault", "arm", *words, "--name", record.name]
-    holder = spawn("the fault's process", argv, record.log_path("faults"))
-    try:
-        return int((await wait_until_ready(holder, HOLDER_TIMEOUT_S))["id"])
-    except BaseException:
-        await kill([holder.process])
-        raise
+    text = f"{'Armed' if chosen.trigger else 'Injected'} fault {added['id']}: {chosen}{evidence}."
+    print_result(record, {"fault": chosen.name, "target": target, "id": added["id"]}, text, as_json)
 
 
 @with_options(TIMING_OPTIONS, EFFECT_OPTIONS)
@@ -124,7 +103,7 @@ def arm(
         if argv:
             return await _run(argv, as_json=as_json)
         if ready_fd is not None:
-            os.write(ready_fd, f"ready {json.dumps({'id': chosen.id})}\n".encode())
+            os.write(ready_fd, f"ready {json.dumps(summarize(chosen))}\n".encode())
         waits_for_signal = ready_fd is None and lifetime_s is None
         await (asyncio.Event() if waits_for_signal else chosen.ended).wait()
         return EXIT_OK

@@ -84,6 +84,16 @@ TIMING_OPTIONS: OptionTable = {
     "for": _text("--for", "Heal the fault this long after it has fired, such as 30s.", "TIME"),
 }
 
+LINK_OPTIONS: OptionTable = {
+    name: EFFECT_OPTIONS[name] for name in ("network", "peer", "direction", "class", "port")
+}
+ONE_WAY_OPTIONS: OptionTable = {
+    name: option for name, option in LINK_OPTIONS.items() if name != "direction"
+}
+ALIAS_TIMING_OPTIONS: OptionTable = {
+    name: option for name, option in TIMING_OPTIONS.items() if name != "times"
+}
+
 RESERVED_WORDS = {"class": "kind", "for": "lasts"}
 """The parameters of the options whose names Python reserves."""
 

@@ -1,9 +1,12 @@
-"""`hvlab fault`: kill, pause and restart a lab's processes; cut, slow and heal its links."""
+"""`hvlab fault`: kill, pause and restart a lab's processes; cut, slow and heal its links.
+
+The subcommands that inject are aliases of `hvlab fault add`, with output of their own.
+"""
 
 import random
 import time
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from typer.core import TyperGroup
@@ -14,14 +17,14 @@ from cli.io.client import Client
 from cli.io.runner import LiveRunner, run
 from cli.paths import path
 from cli.session import CommonOptions, Json, examples
+from lab.commands.fault_adding import Added, add_fault, choose_fault, print_result, spelt_as_in_lab
 from lab.commands.fault_options import (
+    ALIAS_TIMING_OPTIONS,
+    LINK_OPTIONS,
+    ONE_WAY_OPTIONS,
     AgentOnly,
-    ClassOption,
-    DirectionOption,
-    NetworkOption,
-    Peer,
-    Port,
     given,
+    with_options,
 )
 from lab.commands.labs import (
     LabName,
@@ -36,6 +39,11 @@ from lab.home import FAULT_LIST, LabRecord
 from protocol.naming import same_name
 from protocol.units import plural
 
+if TYPE_CHECKING:
+    from lab.faults.scope import HealScope
+    from lab.net.netns.cuts import Cut
+
+Options = Mapping[str, Any]
 Target = Annotated[
     str,
     typer.Argument(
@@ -80,90 +88,132 @@ PROCESS_RESULTS = {
 NO_CLUSTER_TRAFFIC = 0
 """The role of a storage network."""
 
-LINK_WORDS = {"packet-loss": "lose", "limit-bandwidth": "slow", "delay": "slow", "heal": "heal"}
+LINK_WORDS = {"packet-loss": "lose", "limit-bandwidth": "slow", "delay": "slow"}
 """The field `fault` of the JSON output, where it is not `cut`."""
 
-LINK_RESULTS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
+LINK_RESULTS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow"}
+
+
+def _add(record: LabRecord, fault_name: str, target: str, options: Options, as_json: bool) -> Added:
+    """Do what `hvlab fault add` does. With --at, also print what it prints, and exit."""
+    chosen = choose_fault(record, fault_name, target, options)
+    # These commands have always accepted paths to the SAN that no connection uses yet.
+    added = add_fault(record, chosen, target, options, verifies=False)
+    if chosen.trigger is None:
+        return added
+    data = {"fault": fault_name, "target": target, "id": added["id"]}
+    print_result(record, data, f"Armed fault {added['id']}: {chosen}.", as_json)
+    raise typer.Exit
+
+
+def _lab_of_process(word: str, target: str, name: str | None) -> LabRecord:
+    if project := unreachable_compose_project():
+        raise docker_commands.process_fault(project, word, target).error()
+    return reach_lab(name, may_be_stopped=word == "restart")  # all processes may be killed
 
 
 def process_fault(
-    word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False
+    fault_name: str, target: str, options: Options, name: str | None, as_json: bool
 ) -> None:
-    if project := unreachable_compose_project():
-        raise docker_commands.process_fault(project, word, target).error()
-    record = reach_lab(name, may_be_stopped=word == "restart")  # all processes may be killed
+    word = fault_name.removesuffix("-agent")
+    record = _lab_of_process(word, target, name)
+    from lab.faults.process_ops import find_program  # deferred: slow to import
+
+    if not _is_role(record, target):
+        find_program(record, as_in_lab(record, target))  # an unknown name is a usage error
+    added = _add(record, fault_name, target, options, as_json)
+    data = {"fault": word, "target": added["target"], "id": added["id"], "pids": added["pids"]}
+    _print_processes(record, data, as_json)
+
+
+def revive(word: str, target: str, name: str | None, as_json: bool) -> None:
+    record = _lab_of_process(word, target, name)
     from lab.faults.active import ActiveFaults  # deferred: slow to import
-    from lab.faults.programs import Kill, Pause
 
     target = _find_program(record, target)
-    active = ActiveFaults(record)
-    data: dict[str, Any] = {"fault": word, "target": target, "lab": record.name}
-    if word in ("kill", "pause"):
-        chosen = (Kill if word == "kill" else Pause)(record, target, agent_only=agent_only)
-        listed_as = "pause-agent" if word == "pause" and agent_only else word
-        options = given({"agent-only": agent_only and word == "kill"})
-        data["id"] = run(active.inject(listed_as, target, [chosen], options))
-        processes = chosen.processes
-    else:
-        processes = run(active.revive(word, target))
-    pids = data["pids"] = [process.pid for process in processes]
-    if as_json:
-        print_json(data)
-    else:
-        typer.echo(f"{target} {PROCESS_RESULTS[word]} (pid {', '.join(map(str, pids))}).")
+    pids = [process.pid for process in run(ActiveFaults(record).revive(word, target))]
+    _print_processes(record, {"fault": word, "target": target, "pids": pids}, as_json)
+
+
+def _print_processes(record: LabRecord, data: Mapping[str, Any], as_json: bool) -> None:
+    pids = ", ".join(map(str, data["pids"]))
+    text = f"{data['target']} {PROCESS_RESULTS[data['fault']]} (pid {pids})."
+    print_result(record, data, text, as_json)
+
+
+def _is_role(record: LabRecord, target: str) -> bool:
+    target = as_in_lab(record, target)
+    if any(program.name == target for program in record.programs):
+        return False
+    from lab.faults.roles import is_role  # deferred: slow to import
+
+    return is_role(target) or target == "coordinator"
 
 
 def _find_program(record: LabRecord, target: str) -> str:
     """Return the program with this name or role. An unknown name is left to the fault to refuse."""
     target = as_in_lab(record, target)
-    if any(program.name == target for program in record.programs):
+    if not _is_role(record, target):
         return target
-    from lab.faults.roles import is_role, resolve_targets  # deferred: slow to import
+    from lab.faults.roles import resolve_targets  # deferred: slow to import
 
     if target == "minority":
-        raise UsageError("minority may be several nodes: use hvlab fault add")
-    if not is_role(target) and target != "coordinator":
-        return target
+        raise UsageError("minority is chosen at random: name a node, or heal the fault with --id")
     api = Client(",".join(coordinator.api for coordinator in record.coordinators))
     return str(run(resolve_targets(record, target, api, random.Random()))[0])
 
 
 @fault.command("kill", epilog=examples("hvlab fault kill node2", "hvlab fault kill coordinator"))
+@with_options(ALIAS_TIMING_OPTIONS)
 def kill_command(
-    target: Target, agent_only: AgentOnly = False, name: LabName = None, as_json: Json = False
+    target: Target,
+    agent_only: AgentOnly = False,
+    *,
+    options: Options,
+    name: LabName = None,
+    as_json: Json = False,
 ) -> None:
     """Kill a node, a coordinator or the SAN with SIGKILL, and wait until it has exited.
 
     A node consists of its agent, fork server and guest processes.
     """
-    process_fault("kill", target, name, as_json, agent_only)
+    process_fault("kill", target, given({"agent-only": agent_only, **options}), name, as_json)
 
 
 @fault.command("pause", epilog=examples("hvlab fault pause node2 --agent-only"))
+@with_options(ALIAS_TIMING_OPTIONS)
 def pause_command(
-    target: Target, agent_only: AgentOnly = False, name: LabName = None, as_json: Json = False
+    target: Target,
+    agent_only: AgentOnly = False,
+    *,
+    options: Options,
+    name: LabName = None,
+    as_json: Json = False,
 ) -> None:
     """Freeze a node, a coordinator or the SAN with SIGSTOP. Undo with unpause."""
-    process_fault("pause", target, name, as_json, agent_only)
+    process_fault("pause-agent" if agent_only else "pause", target, options, name, as_json)
 
 
 @fault.command("pause-agent", epilog=examples("hvlab fault pause-agent node2"))
-def pause_agent_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+@with_options(ALIAS_TIMING_OPTIONS)
+def pause_agent_command(
+    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+) -> None:
     """Freeze a node's agent with SIGSTOP, but not its guests. Same as pause --agent-only."""
-    process_fault("pause", target, name, as_json, agent_only=True)
+    process_fault("pause-agent", target, options, name, as_json)
 
 
 @fault.command("unpause", epilog=examples("hvlab fault unpause node2"))
 @fault.command("resume", epilog=examples("hvlab fault unpause node2"), hidden=True)
 def resume_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
     """Resume a paused process with SIGCONT. Alias: resume."""
-    process_fault("resume", target, name, as_json)
+    revive("resume", target, name, as_json)
 
 
 @fault.command("restart", epilog=examples("hvlab fault restart node2"))
 def restart_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
     """Restart a killed process with its previous state."""
-    process_fault("restart", target, name, as_json)
+    revive("restart", target, name, as_json)
 
 
 @fault.command(
@@ -174,14 +224,12 @@ def restart_command(target: Target, name: LabName = None, as_json: Json = False)
         "hvlab fault cut node1 --peer node2 --direction out --class heartbeat",
     ),
 )
+@with_options(LINK_OPTIONS, ALIAS_TIMING_OPTIONS)
 def cut_command(
     target: LinkTarget,
     node: NodeOption = None,
-    network: NetworkOption = None,
-    peer: Peer = None,
-    way: DirectionOption = "both",
-    kind: ClassOption = None,
-    port: Port = None,
+    *,
+    options: Options,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
@@ -190,36 +238,46 @@ def cut_command(
     Cutting a host's links needs the netns fabric, or loopback with hvlab up --relay.
     """
     if same_name(target, "san"):
-        reject_link_options("cut", peer, kind, port)
-        san_path_fault("cut", node, network, name, as_json)
+        cut_san(node, options, name, as_json)
     else:
         reject_path_options(node)
-        link_fault("cut", target, link_scope(network, peer, way, kind, port), name, as_json)
+        link_fault("cut", target, options, name, as_json)
 
 
-def _cut_host(fault_name: str, target: str, name: str | None, as_json: bool) -> None:
+def _cut_host(
+    fault_name: str, target: str, options: Options, name: str | None, as_json: bool
+) -> None:
     if same_name(target, "san"):
-        san_path_fault("cut", None, None, name, as_json)
+        cut_san(None, options, name, as_json)
     else:
-        link_fault(fault_name, target, {}, name, as_json)
+        link_fault(fault_name, target, options, name, as_json)
 
 
 @fault.command("isolate", epilog=examples("hvlab fault isolate node1"))
-def isolate_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+@with_options(LINK_OPTIONS, ALIAS_TIMING_OPTIONS)
+def isolate_command(
+    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+) -> None:
     """Drop all packets to and from a node until healed. Same as cut NODE."""
-    _cut_host("isolate", target, name, as_json)
+    _cut_host("isolate", target, options, name, as_json)
 
 
 @fault.command("drop-outbound", epilog=examples("hvlab fault drop-outbound node1"))
-def drop_outbound_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+@with_options(ONE_WAY_OPTIONS, ALIAS_TIMING_OPTIONS)
+def drop_outbound_command(
+    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+) -> None:
     """Drop all packets that a node sends until healed. Same as cut --direction out."""
-    _cut_host("drop-outbound", target, name, as_json)
+    _cut_host("drop-outbound", target, options, name, as_json)
 
 
 @fault.command("drop-inbound", epilog=examples("hvlab fault drop-inbound node1"))
-def drop_inbound_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
+@with_options(ONE_WAY_OPTIONS, ALIAS_TIMING_OPTIONS)
+def drop_inbound_command(
+    target: Node, *, options: Options, name: LabName = None, as_json: Json = False
+) -> None:
     """Drop all packets sent to a node until healed. Same as cut --direction in."""
-    _cut_host("drop-inbound", target, name, as_json)
+    _cut_host("drop-inbound", target, options, name, as_json)
 
 
 PACKET_LOSS_EXAMPLES = examples("hvlab fault packet-loss node1 --network csv --fraction 20%")
@@ -227,6 +285,7 @@ PACKET_LOSS_EXAMPLES = examples("hvlab fault packet-loss node1 --network csv --f
 
 @fault.command("packet-loss", epilog=PACKET_LOSS_EXAMPLES)
 @fault.command("lose", epilog=PACKET_LOSS_EXAMPLES, hidden=True)
+@with_options(LINK_OPTIONS, ALIAS_TIMING_OPTIONS)
 def lose_command(
     target: LinkTarget,
     share: Annotated[
@@ -235,11 +294,8 @@ def lose_command(
             "--fraction", "--share", help="Fraction of packets to drop, such as 20% or 0.2."
         ),
     ] = "20%",
-    network: NetworkOption = None,
-    peer: Peer = None,
-    way: DirectionOption = "both",
-    kind: ClassOption = None,
-    port: Port = None,
+    *,
+    options: Options,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
@@ -256,8 +312,7 @@ def lose_command(
         raise typer.BadParameter(str(exc)) from exc
     if not lost:
         raise typer.BadParameter("--fraction 0 drops nothing: choose a larger value, such as 20%")
-    scope = link_scope(network, peer, way, kind, port)
-    link_fault("packet-loss", target, scope | {"fraction": share}, name, as_json)
+    link_fault("packet-loss", target, {**options, "fraction": share}, name, as_json)
 
 
 @fault.command("list", epilog=examples("hvlab fault list", "hvlab fault list --json"))
@@ -298,6 +353,7 @@ def _running_lab(name: str | None) -> LabRecord:
         "hvlab fault heal san --node node2", "hvlab fault heal node1", "hvlab fault heal --all"
     ),
 )
+@with_options(LINK_OPTIONS)
 def heal_command(
     target: LinkTarget = "",
     ids: Annotated[
@@ -306,26 +362,25 @@ def heal_command(
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="Heal every fault.")] = False,
     node: NodeOption = None,
-    network: NetworkOption = None,
-    peer: Peer = None,
-    way: DirectionOption = "both",
-    kind: ClassOption = None,
-    port: Port = None,
+    *,
+    options: Options,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
-    """Heal one fault, all faults, or a host's links and SAN paths that match the options."""
-    scope = link_scope(network, peer, way, kind, port)
+    """Heal one fault, all faults, or the faults of a host's links that match the options.
+
+    With san, heal its paths and its delay. Faults that still affect the host are listed.
+    """
+    scope = _without_empty_peer(options)
     if [bool(target), bool(ids), everything].count(True) != 1 or (not target and (scope or node)):
         raise UsageError("pass either a host with its options, or --id, or --all")
     if not target:
         heal_listed(ids or None, name, as_json)
     elif same_name(target, "san"):
-        reject_link_options("heal", peer, kind, port)
-        san_path_fault("heal", node, network, name, as_json)
+        heal_san(node, scope, name, as_json)
     else:
         reject_path_options(node)
-        link_fault("heal", target, scope, name, as_json)
+        heal_host(target, scope, name, as_json)
 
 
 def heal_listed(ids: list[int] | None, name: str | None, as_json: bool) -> None:
@@ -341,8 +396,8 @@ def heal_listed(ids: list[int] | None, name: str | None, as_json: bool) -> None:
     typer.echo("\n".join(lines) or "Nothing was left to heal.")
 
 
-def reject_link_options(word: str, peer: str | None, kind: str | None, port: int | None) -> None:
-    if peer or kind or port:
+def reject_link_options(word: str, options: Options) -> None:
+    if any(map(options.get, ("peer", "class", "port"))):
         raise typer.BadParameter(
             f"fault {word} san applies to whole paths: omit --peer, --class and --port"
         )
@@ -355,65 +410,104 @@ def reject_path_options(node: str | None) -> None:
         )
 
 
-def link_scope(
-    network: str | None, peer: str | None, way: str, kind: str | None, port: int | None
-) -> dict[str, Any]:
-    peer = peer or None
-    return given({"network": network, "peer": peer, "direction": way, "class": kind, "port": port})
+def _without_empty_peer(options: Options) -> Options:
+    return {option: value for option, value in options.items() if value or option != "peer"}
 
 
-def spelt_as_in_lab(record: LabRecord, options: Mapping[str, Any]) -> dict[str, Any]:
-    return {
-        option: as_in_lab(record, value) if option in ("network", "node", "peer") else value
-        for option, value in options.items()
-    }
+def _timing(options: Options) -> Options:
+    return {option: value for option, value in options.items() if option in ALIAS_TIMING_OPTIONS}
+
+
+def _links_of(record: LabRecord, host: str, options: Options) -> "tuple[Cut, ...]":
+    """Return the host's links that the options select. An unknown host is a usage error."""
+    from lab.faults.live import create_fault  # deferred: slow to import
+    from lab.faults.network import LinkFault
+    from lab.faults.options import parse_options
+
+    if not host or (host.isdecimal() and all(known.name != host for known in record.programs)):
+        raise UsageError(f"{host!r} is not a host: name one, or heal a listed fault with --id")
+    parameters = parse_options(spelt_as_in_lab(record, options))
+    links = create_fault(record, "cut", as_in_lab(record, host), **parameters)
+    assert isinstance(links, LinkFault)
+    return links.rules
 
 
 def link_fault(
-    fault_name: str, target: str, options: Mapping[str, Any], name: str | None, as_json: bool
+    fault_name: str, target: str, options: Options, name: str | None, as_json: bool
 ) -> None:
-    """Apply a link fault or, with the name `heal`, remove every rule that a cut would cover."""
-    from lab.faults.active import ActiveFaults  # deferred: slow to import
-    from lab.faults.live import create_fault
-    from lab.faults.network import LinkFault
-    from lab.faults.options import parse_options
-    from lab.faults.wires.faults import cuts_as_data, describe_cut
+    from lab.faults.wires.faults import cuts_as_data  # deferred: slow to import
     from lab.net.netns import records
+
+    options = _without_empty_peer(options)
+    if fault_name in ("cut", "isolate") and options.keys() <= {"network"}:
+        refuse_in_container(fault_name, target, options.get("network"), storage=False)
+    record = reach_lab(name)
+    if not _is_role(record, target):
+        _links_of(record, target, options)
+    added = _add(record, fault_name, target, options, as_json)
+    word = LINK_WORDS.get(fault_name, "cut")
+    cuts = cuts_as_data(records.cuts(record.state_dir))
+    data = {"fault": word, "target": added["target"], "id": added["id"], "cuts": cuts}
+    print_result(record, data, f"{LINK_RESULTS[word]}: {'; '.join(added['rules'])}.", as_json)
+
+
+def heal_host(target: str, options: Options, name: str | None, as_json: bool) -> None:
+    from lab.faults.scope import HealScope  # deferred: slow to import
+    from lab.faults.wires.faults import describe_cut
+
+    if options.keys() <= {"network"}:
+        refuse_in_container("heal", target, options.get("network"), storage=False)
+    record = reach_lab(name)
+    host = _find_program(record, target)
+    scope = HealScope(host, _links_of(record, host, options), is_whole=not options)
+    _heal_within(record, scope, "; ".join(map(describe_cut, scope.links)), {}, as_json)
+
+
+def heal_san(node: str | None, options: Options, name: str | None, as_json: bool) -> None:
+    from lab.faults.scope import HealScope  # deferred: slow to import
     from lab.net.netns.cuts import Cut
 
-    if fault_name in ("cut", "isolate", "heal") and options.keys() <= {"network"}:
-        refuse_in_container(fault_name, target, options.get("network"), storage=False)
-    word = LINK_WORDS.get(fault_name, "cut")
-    record = reach_lab(name)
-    if not target or (target.isdecimal() and all(host.name != target for host in record.programs)):
-        raise UsageError(f"{target!r} is not a host: name one, or heal a listed fault with --id")
-    target = _find_program(record, target)
-    options = spelt_as_in_lab(record, options)
-    kind = "cut" if word == "heal" else fault_name
-    chosen = create_fault(record, kind, target, **parse_options(options))
-    assert isinstance(chosen, LinkFault)
-    requested = chosen.rules
+    record, sources = _san_paths("heal", node, options, name)
+    network = spelt_as_in_lab(record, options).get("network")
+    peer = as_in_lab(record, node) if node else ""
+    networks = [network] if network else record.san.addresses
+    links = [Cut(host="san", network=on, peer=peer) for on in networks]
+    scope = HealScope("san", links, is_whole=not node and not network)
+    subject = f"{plural(len(sources), 'path')} to the SAN"
+    _heal_within(record, scope, subject, {"from": sources}, as_json)
+
+
+def _heal_within(
+    record: LabRecord, scope: "HealScope", subject: str, more: Mapping[str, Any], as_json: bool
+) -> None:
+    """Heal the scope, and call it healed only if no fault affects it any more."""
+    from lab.faults.active import ActiveFaults  # deferred: slow to import
+    from lab.faults.wires.faults import cuts_as_data, describe_cut
+    from lab.net.netns import records
+
     active = ActiveFaults(record)
-    data: dict[str, Any] = {"fault": word, "target": target, "lab": record.name}
-
-    def is_covered(_fault: object, effect: object) -> bool:
-        return isinstance(effect, Cut) and any(rule.covers(effect) for rule in requested)
-
-    if word == "heal":
-        run(active.undo(is_covered))
-    else:
-        data["id"] = run(active.inject(fault_name, target, [chosen], options))
+    had_fault, remaining = run(active.heal_within(scope))
     cuts = records.cuts(record.state_dir)
-    if as_json:
-        print_json({**data, "cuts": cuts_as_data(cuts)})
-        return
-    typer.echo(f"{LINK_RESULTS[word]}: {'; '.join(map(describe_cut, requested))}.")
-    if word == "heal":
-        for cut in cuts:
-            typer.echo(f"Still active: {describe_cut(cut)}.")
-        for listed in active.stored().faults:
-            if listed.holder is not None:
-                typer.echo(f"Still {listed.state}: {listed}. Heal it with --id {listed.id}.")
+    is_san = scope.host == "san"
+    if remaining:
+        lines = [f"{'Partly' if had_fault else 'Not'} healed: {subject}."]
+    else:
+        lines = [f"Restored {subject}." if is_san else f"Healed: {subject}."]
+    shown = remaining
+    if not is_san:
+        lines += [f"Still active: {describe_cut(cut)}." for cut in cuts]
+        shown = [
+            listed for listed in active.stored().faults if listed.holder or listed in remaining
+        ]
+    lines += [f"Still {listed.state}: {listed}. Heal it with --id {listed.id}." for listed in shown]
+    data = {
+        "fault": "heal",
+        "target": scope.host,
+        "cuts": cuts_as_data(cuts),
+        "remaining": [listed.public() for listed in remaining],
+        **more,
+    }
+    print_result(record, data, "\n".join(lines), as_json)
 
 
 @fault.command(
@@ -423,6 +517,7 @@ def link_fault(
         "hvlab fault slow node1 --network migration --rate 100Mbit/s --delay 20ms",
     ),
 )
+@with_options(LINK_OPTIONS, ALIAS_TIMING_OPTIONS)
 def slow_command(
     target: LinkTarget,
     delay: Annotated[
@@ -435,28 +530,24 @@ def slow_command(
         str | None,
         typer.Option("--rate", metavar="RATE", help="Bandwidth limit, such as 100Mbit/s."),
     ] = None,
-    network: NetworkOption = None,
-    peer: Peer = None,
-    way: DirectionOption = "both",
-    kind: ClassOption = None,
-    port: Port = None,
+    *,
+    options: Options,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
     """Limit or delay a host's links until healed, or delay every command to the SAN."""
     slower = parse_slowdown(rate, delay)
     if same_name(target, "san"):
-        reject_link_options("slow", peer, kind, port)
-        if delay is None or rate or network:
+        reject_link_options("slow", options)
+        if delay is None or rate or options.get("network"):
             raise typer.BadParameter(
                 "fault slow san needs --delay, and takes neither --rate nor --network"
             )
-        slow_san(slower[1], name, as_json)
+        slow_san(slower[1], _timing(options), name, as_json)
         return
     if not any(slower):
         raise typer.BadParameter("pass --rate (such as 100Mbit/s), --delay (such as 20ms) or both")
-    scope = link_scope(network, peer, way, kind, port)
-    scope |= given({"rate": rate or None, "delay": delay if slower[1] else None})
+    scope = given({**options, "rate": rate or None, "delay": delay if slower[1] else None})
     link_fault("limit-bandwidth" if rate else "delay", target, scope, name, as_json)
 
 
@@ -472,61 +563,54 @@ def parse_slowdown(rate: str | None, delay: str | None) -> tuple[int, float]:
         raise typer.BadParameter(str(exc)) from exc
 
 
-def slow_san(delay_s: float, name: str | None, as_json: bool) -> None:
+def slow_san(delay_s: float, timing: Options, name: str | None, as_json: bool) -> None:
     from lab.faults.active import ActiveFaults  # deferred: slow to import
-    from lab.faults.effects import SanDelay
-    from lab.faults.storage import SlowSan
 
     record = _lab_with_san(name)
-    active = ActiveFaults(record)
-    data = {"fault": "slow", "target": "san", "lab": record.name, "delay_s": delay_s}
+    data = {"fault": "slow", "target": "san", "delay_s": delay_s}
     if delay_s:
-        chosen = SlowSan(record, "san", delay_s=delay_s)
-        data["id"] = run(active.inject("slow-san", "", [chosen], {"delay": f"{delay_s:g}s"}))
+        seconds = f"{delay_s:.12f}".rstrip("0").rstrip(".")  # a time cannot have an exponent
+        data["id"] = _add(record, "slow-san", "", {"delay": f"{seconds}s", **timing}, as_json)["id"]
+    elif timing:
+        raise UsageError("--delay 0 removes the delay at once: leave out --for and --at")
     else:
-        run(active.current())  # detects a delay that is not listed
-        run(active.undo(lambda _fault, effect: isinstance(effect, SanDelay)))
-    if as_json:
-        print_json(data)
-    else:
-        typer.echo(f"Every command to the SAN is now delayed by {delay_s:g} s.")
+        active = ActiveFaults(record)
+        faults = run(active.current()).faults
+        run(
+            active.heal(
+                [listed.id for listed in faults if listed.name == "slow-san" and listed.effects]
+            )
+        )
+    print_result(
+        record, data, f"Every command to the SAN is now delayed by {delay_s:g} s.", as_json
+    )
 
 
-def san_path_fault(
-    word: str,
-    node: str | None,
-    network: str | None,
-    name: str | None,
-    as_json: bool,
-) -> None:
-    from lab.faults import san_admin
-    from lab.faults.active import ActiveFaults
-    from lab.faults.storage import CutSan
+def _san_paths(
+    word: str, node: str | None, options: Options, name: str | None
+) -> tuple[LabRecord, list[str]]:
+    """Return the lab, and the nodes' addresses on the selected paths."""
+    from lab.faults.san_admin import source_addresses  # deferred: slow to import
 
+    reject_link_options(word, options)
+    network = options.get("network")
     if node is not None:
         refuse_in_container(word, node, network, storage=True)
     record = _lab_with_san(name)
-    node, network = node and as_in_lab(record, node), network and as_in_lab(record, network)
-    sources = san_admin.source_addresses(record, node, network)
-    chosen = CutSan(record, node or "", network=network)
-    active = ActiveFaults(record)
-    data: dict[str, Any] = {"fault": word, "target": "san", "lab": record.name, "from": sources}
-    if word == "cut":
-        options = given({"network": network})
-        data["id"] = run(active.inject("cut-san", node or "", [chosen], options))
-    else:
-        run(active.current())  # detects a cut that is not listed
-        run(active.undo(lambda _fault, effect: effect in chosen.effects()))
-    closed = chosen.closed
-    if as_json:
-        print_json({**data, "closed": closed} if word == "cut" else data)
-    elif word == "cut":
-        typer.echo(
-            f"Cut {plural(len(sources), 'path')} to the SAN and reset "
-            f"{plural(closed, 'connection')}."
-        )
-    else:
-        typer.echo(f"Restored {plural(len(sources), 'path')} to the SAN.")
+    node = node and as_in_lab(record, node)
+    return record, source_addresses(record, node, network and as_in_lab(record, network))
+
+
+def cut_san(node: str | None, options: Options, name: str | None, as_json: bool) -> None:
+    record, sources = _san_paths("cut", node, options, name)
+    options = given({"network": options.get("network"), **_timing(options)})
+    added = _add(record, "cut-san", node or "", options, as_json)
+    closed = added["closed"]
+    data = {"fault": "cut", "target": "san", "from": sources, "id": added["id"], "closed": closed}
+    text = (
+        f"Cut {plural(len(sources), 'path')} to the SAN and reset {plural(closed, 'connection')}."
+    )
+    print_result(record, data, text, as_json)
 
 
 def refuse_in_container(word: str, node: str, network: str | None, *, storage: bool) -> None:

@@ -11,8 +11,9 @@ from cli.errors import UsageError
 from cli.io.runner import run
 from cli.io.terminal import Terminal
 from cli.session import Json, examples
+from lab.commands.fault_adding import choose_fault
 from lab.commands.fault_options import EFFECT_OPTIONS, FaultName, with_options
-from lab.commands.faults import fault, spelt_as_in_lab
+from lab.commands.faults import fault
 from lab.commands.labs import LabName, as_in_lab, find_api, print_json, progress_printer, reach_lab
 from lab.faults.catalog import CATALOG, FaultType, find
 from lab.home import LabRecord
@@ -159,26 +160,15 @@ def prepare_fault(
     seed: int | None = None,
 ) -> tuple["ArmedFault", LabRecord]:
     """Return the fault that a command line describes, and its lab. Nothing is applied yet."""
-    from lab.faults.armed import ArmedFault  # deferred: slow to import
-    from lab.faults.options import parse_options, parse_trigger
+    from lab.faults.options import parse_options, parse_trigger  # deferred: slow to import
 
     name = live_fault_name(name, command)
-    trigger = parse_trigger(options)
+    parse_trigger(options)
     parse_options(options)  # a mistake is reported even if no lab runs
     record = reach_lab(lab)
     if not record.is_running() or not record.api:
         find_api(lab)  # raises an error with the remedy
-    options = spelt_as_in_lab(record, options)
-    chosen = ArmedFault(
-        record,
-        name,
-        as_in_lab(record, target),
-        trigger,
-        parameters=parse_options(options),
-        options=options,
-        seed=seed,
-    )
-    return chosen, record
+    return choose_fault(record, name, target, options, seed), record
 
 
 def clock(

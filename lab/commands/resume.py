@@ -164,8 +164,7 @@ async def _restart_exited(record: LabRecord, note: Note) -> LabRecord:
     if names := exited():
         note(f"{record.name}: restarting {', '.join(sorted(names))}")
     if any(relay.name in exited() for relay in record.relays):
-        # Healing nothing applies the active link faults again.
-        network_faults.heal(await supervisor.restart_relay(record), ())
+        network_faults.reapply(await supervisor.restart_relay(record))
     # Together, because an etcd member is ready only once a majority runs.
     stores = [supervisor.restart_store(record, s.name) for s in record.stores if s.name in exited()]
     for result in await asyncio.gather(*stores, return_exceptions=True):

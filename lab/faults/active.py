@@ -21,6 +21,7 @@ from lab.faults.hits import counted_hits, has_hit_locally
 from lab.faults.interface import Fault
 from lab.faults.listing import ListedFault, Listing, Options
 from lab.faults.observing import LOCAL_KINDS, SAN_KINDS, local_effects, san_effects
+from lab.faults.scope import HealScope
 from lab.home import FAULT_LIST, LabRecord, find_record, locked
 from lab.polling import Poll
 from lab.process.procfs import Process, boot_id, is_running, stat
@@ -84,6 +85,8 @@ class ActiveFaults:
         async with self._edit() as listing:
             listed = listing.add(name, target, options)
             listed.holder = _own_process()
+            if "at" in options:
+                listing.expect_hit(listed)
         return listed.id
 
     async def apply(self, fault_id: int, faults: Sequence[Fault], target: str = "") -> None:
@@ -117,6 +120,8 @@ class ActiveFaults:
                 listing.activate(listed, fault.effects(), began_at)
         if is_new and listed.effects:
             listing.expect_hit(listed)
+        elif is_new:
+            listing.missed.pop(listed.id, None)  # such a fault has the evidence itself
         listing.note_hits(partial(has_hit_locally, self.lab))
 
     # ---- healing
@@ -161,9 +166,24 @@ class ActiveFaults:
         if programs := _programs_to_restart(selected, listing):
             await self._restart(programs)
 
+    async def heal_within(self, scope: HealScope) -> tuple[bool, list[ListedFault]]:
+        """Heal a host's links. Return whether any had a fault, and what still affects the host."""
+        before = (await self.current()).faults
+        had_fault = any(
+            scope.selects(fault, effect) for fault in before for effect in fault.effects
+        )
+        await self.undo(scope.selects)
+        return had_fault, list(filter(scope.is_affected_by, self.stored().faults))
+
     async def revive(self, operation: str, program: str) -> tuple[Process, ...]:
         """`restart` or `resume` a program, whatever stopped it. Return its processes."""
-        processes = await operations_for(self.lab)[operation](self.lab, program, False)
+        run = operations_for(self.lab)[operation]
+        if operation == "restart" and program == SAN:
+            async with self._edit() as listing:  # or the SAN could be seen without its faults
+                processes = await run(self.lab, SAN, False)
+                await healing.reapply_to_san(self.lab, listing.effects)
+        else:
+            processes = await run(self.lab, program, False)
         async with self._edit():
             return processes
 
@@ -171,9 +191,7 @@ class ActiveFaults:
         """Restart without the lock, which would hold other faults up for seconds."""
         restart = operations_for(self.lab)["restart"]
         if SAN in programs:
-            async with self._edit() as listing:  # or the SAN could be seen without its faults
-                await restart(self.lab, SAN, False)
-                await healing.reapply_to_san(self.lab, listing.effects)
+            await self.revive("restart", SAN)
         # An etcd member is ready only once a majority runs, and coordinators need etcd.
         for records in (self.lab.stores, (*self.lab.coordinators, *self.lab.nodes)):
             starts = [

@@ -60,6 +60,7 @@ class ArmedFault:
         self.ended = asyncio.Event()
         self.matches = Matches()
         self.problem = ""
+        self.faults: list[Fault] = []
         self.evidence: dict[str, str] = {}
         """By victim."""
 
@@ -69,7 +70,6 @@ class ArmedFault:
         self._random = random.Random(seed)
         self._row = LIVE_FAULTS[name]
         self._target = self._row.role or target
-        self._faults: list[Fault] = []
         self._cycles: list[asyncio.Task[None]] = []
         self._changing = asyncio.Lock()
         if unknown := self._parameters.keys() - inspect.signature(self._row.make).parameters.keys():
@@ -83,7 +83,7 @@ class ArmedFault:
 
     @property
     def victims(self) -> tuple[str, ...]:
-        return tuple(fault.victim for fault in self._faults if fault.victim)
+        return tuple(fault.victim for fault in self.faults if fault.victim)
 
     @property
     def needs_holder(self) -> bool:
@@ -103,7 +103,7 @@ class ArmedFault:
                 raise UsageError(f"{trigger.point} is too late for {name}: use {last} or earlier")
         if self._active.lab.fabric == SUPERVISED and trigger is not None and not trigger.is_step:
             raise UsageError("a Compose lab does not see cmdlet calls: use a lab of hvlab up")
-        if not self._target and self._row.target_kind is not TargetKind.ALL:
+        if not self._target and self._row.needs_target:
             roles = f", or one of the roles {', '.join(ROLES)}" if self._row.takes_roles else ""
             raise UsageError(f"{name} needs a target: name {self._row.target_kind.value}{roles}")
         # A role's node and a VM may not exist before the trigger.
@@ -125,6 +125,8 @@ class ArmedFault:
         api = Client(",".join(coordinator.api for coordinator in lab.coordinators) or lab.api)
         if kind is TargetKind.VM:
             return ((await api.vm(target))["name"],)
+        if not self._row.role and any(program.name == target for program in lab.programs):
+            return (target,)  # also a lone coordinator, which does not lead while it is paused
         victims = await resolve_targets(lab, target, api, self._random)
         return (",".join(victims),) if kind is TargetKind.GROUPS else victims
 
@@ -141,9 +143,9 @@ class ArmedFault:
         return faults
 
     async def _apply(self, hit: Hit) -> None:
-        self._faults = await self._create_faults(hit)
-        await self._active.apply(self.id, self._faults, ",".join(self.victims))
-        held = (fault for fault in self._faults if fault.needs_holder)
+        self.faults = await self._create_faults(hit)
+        await self._active.apply(self.id, self.faults, ",".join(self.victims))
+        held = (fault for fault in self.faults if fault.needs_holder)
         self._cycles = [asyncio.create_task(self._repeat_cycles(fault)) for fault in held]
         await self._take_evidence()  # now, because a script may undo the fault
         if time.time() > hit.get("held_until", math.inf):
@@ -158,7 +160,7 @@ class ArmedFault:
             self.problem = f"{self} ended early: {error}"
 
     async def _take_evidence(self) -> None:
-        for fault in self._faults:
+        for fault in self.faults:
             if fault.needs_holder or fault.victim not in self.evidence:
                 with contextlib.suppress(Inconclusive):
                     self.evidence[fault.victim] = await fault.verify()
@@ -175,7 +177,7 @@ class ArmedFault:
                 self.fired.set()
                 return None
         reply = {"fault": " ".join((self.name, *self.victims))}
-        for fault in self._faults:
+        for fault in self.faults:
             if isinstance(fault, OperationFault):  # its own listener came too late for this hit
                 reply.update(await fault.on_hit(hit) or {})
         return reply
@@ -183,9 +185,8 @@ class ArmedFault:
     async def verify(self) -> str:
         """Return the evidence of the fault's effect. Raises Inconclusive if there is none."""
         evidence = await self._verify_applied()
-        if not (waits_for := self._sample.waits_for):
-            return evidence
-        if not await self._active.has_hit(self.id):
+        waits_for = self._sample.waits_for
+        if waits_for and not await self._active.has_hit(self.id):
             raise Inconclusive(f"{self} had no effect: it hit no {waits_for}")
         return evidence
 
@@ -199,7 +200,7 @@ class ArmedFault:
         await self._take_evidence()
         try:
             return "; ".join(
-                [self.evidence.get(fault.victim) or await fault.verify() for fault in self._faults]
+                [self.evidence.get(fault.victim) or await fault.verify() for fault in self.faults]
             )
         except Inconclusive as error:
             raise Inconclusive(f"{self} had no effect: {error}") from None
@@ -219,11 +220,11 @@ class ArmedFault:
                 self.ended.set()
 
     async def _end(self, *, heals: bool) -> None:
-        for fault in self._faults:
+        for fault in self.faults:
             fault.ending.set()
         try:
             await asyncio.gather(*self._cycles)
-            for fault in reversed(self._faults):
+            for fault in reversed(self.faults):
                 await fault.close(heals=heals)
             # No program is started in a lab that is about to be removed.
             await self._active.undo(
@@ -262,13 +263,13 @@ class ArmedFault:
         await self.check()
         self.id = await self._active.reserve(self.name, self._target, self._options)
 
-    async def inject(self) -> str:
+    async def inject(self, *, verifies: bool = True) -> str:
         """Apply a fault that needs no holder, leave it listed, and verify that it is in place."""
         assert not self.needs_holder
         await self._reserve()
         try:
             await self._apply({})
-            return await self._verify_applied()
+            return await self._verify_applied() if verifies else ""
         except BaseException:
             await self.end(heals=True)
             raise

@@ -55,6 +55,8 @@ async def counted_hits(lab: LabRecord, effects: Collection[Effect]) -> set[Effec
 
 def _uses_folder_witness(lab: LabRecord, node: str) -> bool:
     from agent.io.state_dir import read_record  # deferred: slow to import
+    from protocol.disks import witness_disk
 
     votes = read_record(lab.state_dir / "nodes" / node).votes
-    return votes is not None and votes.witness is not None and votes.witness.path.startswith("/")
+    witness = None if votes is None else votes.witness
+    return witness is not None and witness_disk(witness.path) is None

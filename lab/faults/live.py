@@ -61,6 +61,11 @@ class LiveFault:
     works_in_compose: bool = True
 
     @property
+    def needs_target(self) -> bool:
+        """Without one, `cut-san` cuts the paths of all nodes."""
+        return self.target_kind is not TargetKind.ALL and self.kind is not storage.CutSan
+
+    @property
     def takes_roles(self) -> bool:
         return self.target_kind not in (TargetKind.VM, TargetKind.NETWORK)
 
@@ -287,7 +292,8 @@ def create_fault(lab: LabRecord, name: str, victim: str, **parameters: object) -
     fault = LIVE_FAULTS[name]
     # Coordinators and the SAN have links too.
     needs_node = fault.target_kind is TargetKind.NODE and fault.needs != RELAY
-    if needs_node and victim not in [node.name for node in lab.nodes]:
+    means_all = not victim and not fault.needs_target
+    if needs_node and not means_all and victim not in [node.name for node in lab.nodes]:
         raise LabError(
             f"{name} applies to nodes, and {victim} is not one: name a node, or a role that "
             "selects one"

@@ -31,7 +31,7 @@ class LinkFault(Fault):
     Without a victim, the fault applies to every node of the network.
     """
 
-    waits_for = "packet or adapter"
+    waits_for = "packet"
 
     network: str | None = None
     peer: str | None = None

@@ -47,7 +47,7 @@ class CutSan(Fault):
 
     async def verify(self) -> str:
         if not self.closed:
-            raise Inconclusive(f"{self.victim} had no connection to the SAN to cut")
+            raise Inconclusive(f"{self.victim or 'the nodes'} had no connection to the SAN to cut")
         return f"reset {plural(self.closed, 'connection')}"
 
 

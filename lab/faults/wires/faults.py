@@ -15,7 +15,7 @@ from lab.home import Home, LabRecord, locked
 from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
-from lab.net.netns.cuts import Cut, Direction, with_cut, without_covered
+from lab.net.netns.cuts import Cut, Direction, with_cut
 from lab.net.netns.plan import hosts
 from lab.net.netns.shaping import RATE_MIN
 from lab.net.relay.client import request_relay
@@ -117,15 +117,9 @@ def cut(record: LabRecord, added: tuple[Cut, ...]) -> tuple[Cut, ...]:
     return _update_cuts(record, change)
 
 
-def heal(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
-    """Remove faults, and return all that are still active."""
-
-    def change(active: tuple[Cut, ...]) -> tuple[Cut, ...]:
-        for cut in removed:
-            active = without_covered(active, cut)
-        return active
-
-    return _update_cuts(record, change)
+def reapply(record: LabRecord) -> None:
+    """Give a restarted relay the rules that are in force."""
+    _update_cuts(record, lambda active: active)
 
 
 def replace_all(record: LabRecord, cuts: tuple[Cut, ...]) -> None:

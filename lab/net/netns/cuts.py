@@ -6,7 +6,7 @@ one traffic class or one port.
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from lab.net.fabric.layout import Ports
@@ -62,13 +62,35 @@ class Cut:
         return cls(**data)
 
     def covers(self, other: "Cut") -> bool:
-        """Return whether healing this cut also heals `other`. Unset fields match anything."""
+        """Return whether this matches all traffic of `other`, a cut of the same host."""
         return (
             (self.host, self.network) == (other.host, other.network)
             and self.peer in ("", other.peer)
             and self.way in ("both", other.way)
             and self.kind in ("", other.kind)
             and self.port in (0, other.port)
+        )
+
+    def from_peer(self) -> "Cut":
+        """Return the same cut as seen from the other end. Without a peer, its host is empty."""
+        opposite: dict[Direction, Direction] = {"both": "both", "out": "in", "in": "out"}
+        return replace(self, host=self.peer, peer=self.host, way=opposite[self.way])
+
+    def overlaps(self, other: "Cut") -> bool:
+        """Return whether some traffic may match both cuts."""
+
+        def agree(first: object, second: object) -> bool:
+            return not first or not second or first == second
+
+        return any(
+            self.network == seen.network
+            and agree(self.host, seen.host)
+            and agree(self.peer, seen.peer)
+            and (self.host or seen.host) != (self.peer or seen.peer)
+            and {self.way, seen.way} != {"out", "in"}
+            and agree(self.kind, seen.kind)
+            and agree(self.port, seen.port)
+            for seen in (other, other.from_peer())
         )
 
 
@@ -103,10 +125,6 @@ def with_cut(cuts: Iterable[Cut], cut: Cut) -> tuple[Cut, ...]:
         return old.slowdown == cut.slowdown and cut.covers(old) and not cut.share < 1 <= old.share
 
     return (*(old for old in cuts if not is_overridden(old)), cut)
-
-
-def without_covered(cuts: Iterable[Cut], heal: Cut) -> tuple[Cut, ...]:
-    return tuple(cut for cut in cuts if not heal.covers(cut))
 
 
 def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortLookup) -> tuple[Rule, ...]:

@@ -81,6 +81,12 @@ def test_roles_and_requirements_are_listed():
     assert with_needs == {name for name, fault in LIVE_FAULTS.items() if fault.needs}
 
 
+def test_every_live_fault_has_its_evidence_listed():
+    listed = [name for cell in pairs("## Evidence") for name in cell.split(", ")]
+
+    assert sorted(listed) == sorted(LIVE_FAULTS)
+
+
 def test_every_subcommand_is_listed(subcommands):
     rows = table("## Lasting faults on a running lab")
     listed = {name for cell in rows for name in cell.split(", ")}

@@ -38,6 +38,7 @@ def shared(tmp_path_factory):
 async def lab(shared):
     yield shared
     await shared.heal_all()
+    shared._faults.awaiting_hit.clear()  # these tests are about the list, and wait for no traffic
     assert await shared.faults() == []
 
 
@@ -120,6 +121,40 @@ async def test_fault_ends_after_its_time(lab):
     await lab.expect(is_empty, within_s=90)
 
 
+@pytest.mark.parametrize(
+    ("command", "field"),
+    [
+        ("pause node2", "pids"),
+        ("isolate node2 --class migration", "id"),
+        ("cut san", "from"),
+        ("slow san --delay 0.01ms", "delay_s"),
+    ],
+)
+async def test_alias_takes_a_time_and_keeps_its_output(lab, command, field):
+    async def is_empty(_state):
+        return not await lab.faults()
+
+    assert (await lab.run("fault", *command.split(), for_="100ms"))[field]
+    await lab.expect(is_empty, within_s=90)
+
+
+async def test_alias_takes_a_trigger(lab):
+    added = await lab.run("fault", "kill", "target", at="copy")
+
+    (row,) = (await lab.run("fault", "list"))["faults"]
+    assert row["state"] == "armed"
+    assert added["awaits_hit"]
+
+
+async def test_healing_the_paths_by_name_leaves_the_delay(lab):
+    await lab.run("fault", "cut", "san")
+    await lab.run("fault", "slow", "san", delay="1ms")
+
+    await lab.heal("cut", "san")
+
+    assert await listed(lab) == ["slow-san"]
+
+
 async def test_fault_of_another_process_is_healed_even_if_that_was_killed(lab):
     for node in ("node1", "node2"):
         await lab.run("fault", "flap", node, network="csv", period="900s")
@@ -136,7 +171,7 @@ async def test_connected_lab_heals_only_its_own_faults(lab):
     await lab.fault("cut", "node1", network="csv")
 
     async with Lab.connect(lab.api) as connected:
-        await connected.fault("cut", "node2", class_="migration")
+        await connected.fault("cut", "node2", network="csv")
         assert await listed(lab) == ["cut node1", "cut node2"]
 
     assert await listed(lab) == ["cut node1"]

@@ -7,11 +7,13 @@ import pytest
 
 from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
+from lab.faults.active import ActiveFaults
 from lab.faults.armed import armed
 from lab.faults.roles import resolve_targets
 from lab.faults.wires import faults as network_faults
 from lab.home import Home
 from lab.net.netns import records
+from lab.polling import Poll
 
 STRIKES = ("fast-clock", "oscillating-clock", "starve-cpu", "pause-agent", "stalled-readers")
 """None of them lasts as long as a lease, or hurts whoever has one."""
@@ -45,6 +47,9 @@ async def test_drop_faults_cut_one_direction_and_restore_earlier_faults(tmp_path
         network_faults.cut(lab, lossy)
         for name, way in (("drop-outbound", "out"), ("drop-inbound", "in"), ("isolate", "both")):
             async with armed(lab, name, "node2") as fault:
+                async for _ in Poll(60):  # until the next heartbeat
+                    if await ActiveFaults(lab).has_hit(fault.id):
+                        break
                 assert await fault.verify()
                 assert {cut.way for cut in records.cuts(lab.state_dir) if cut.share == 1} == {way}
 

@@ -1,5 +1,5 @@
 from lab.net.fabric.layout import DEFAULT_PORTS
-from lab.net.netns.cuts import Cut, Rule, rules, with_cut, without_covered
+from lab.net.netns.cuts import Cut, Rule, rules, with_cut
 from lab.net.netns.shaping import TCP, UDP
 
 WHOLE = Cut(host="n1", network="csv")
@@ -56,10 +56,18 @@ def test_new_cut_replaces_only_the_cuts_it_covers() -> None:
 def test_healing_removes_only_the_cuts_it_covers() -> None:
     beats = Cut(host="n1", network="csv", kind="heartbeat")
     pages = Cut(host="n1", network="csv", kind="migration")
-    assert without_covered((beats, pages), beats) == (pages,)
-    assert without_covered((beats, pages), WHOLE) == ()
-    assert without_covered((WHOLE,), beats) == (WHOLE,)
-    assert without_covered((WHOLE,), Cut(host="n1", network="migration")) == (WHOLE,)
+    assert beats.covers(beats)
+    assert not beats.covers(pages)
+    assert WHOLE.covers(beats)
+    assert not beats.covers(WHOLE)
+    assert not Cut(host="n1", network="migration").covers(WHOLE)
+
+
+def test_slowdown_has_rules_that_count_and_drop_nothing() -> None:
+    delay = Cut(host="n1", network="csv", way="out", delay_s=0.1)
+    (rule,) = of(delay)
+    assert rule.share == 0
+    assert rule.flow == delay.flows["out"]
 
 
 def test_cut_is_built_from_a_dict() -> None:
