@@ -280,7 +280,7 @@ async def test_invalid_control_requests_get_an_error_naming_the_problem(tmp_path
     (fault,) = dump([Fault("lan", "a", "", Impairment())])
     async with running_relay(tmp_path) as made:
         for request, fragment in (
-            ({"do": "dance"}, "expected hurt or counters"),
+            ({"do": "dance"}, "expected hits, hurt or counters"),
             ({"do": "hurt", "faults": [{**fault, "impairment": {"loss": 2}}]}, "between 0 and 1"),
             ({"do": "hurt", "faults": [{**fault, "impairment": {"lost": 1}}]}, "lost"),
             ({"do": "hurt", "faults": [{**fault, "kinds": ["all"]}]}, "all"),
