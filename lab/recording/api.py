@@ -62,6 +62,7 @@ class ApiRecorder:
     ) -> None:
         self._api, self._changes, self._votes, self._now = api, changes, votes, now
         self._last_index, self._began_at = 0, 0.0
+        self._epochs: dict[str, int] = {}
 
     async def begin(self) -> None:
         """Mark the start of the record. Earlier events and finished migrations are left out."""
@@ -100,8 +101,10 @@ class ApiRecorder:
             "", Leader(at=at, name=status["leader"], term=status["term"])
         )
         for row in (*status["groups"], *status.get("unclustered", ())):
-            # A VM that is off changes its owner without a new epoch.
-            if row["state"] not in ("Offline", "Failed", "PartialOnline"):
+            # A VM that is off changes its owner without a new epoch, even if it is due to start.
+            waits = row["state"] == "Pending" and row["epoch"] == self._epochs.get(row["name"])
+            self._epochs[row["name"]] = row["epoch"]
+            if not waits and row["state"] not in ("Offline", "Failed", "PartialOnline"):
                 self._record_owner("vm", row)
         if (view := status["view"]) is None:
             return

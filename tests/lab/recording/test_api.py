@@ -1,5 +1,7 @@
 from typing import Any
 
+import pytest
+
 from cli.io.client import Client
 from lab.checker.record import Line, Networks, Owner, Status, View
 from lab.recording.api import ApiRecorder
@@ -36,7 +38,8 @@ async def test_lines_are_timestamped_at_the_response_not_the_request() -> None:
     assert seen[View] == seen[Networks] == seen[Status] == 100.0 + RESTART_S
 
 
-async def test_vm_that_is_moved_while_off_gets_no_second_owner_at_its_epoch():
+@pytest.mark.parametrize("off", ["Offline", "Pending"])
+async def test_vm_that_is_moved_while_off_gets_no_second_owner_at_its_epoch(off):
     class Moving(Client):
         group = None
 
@@ -47,7 +50,7 @@ async def test_vm_that_is_moved_while_off_gets_no_second_owner_at_its_epoch():
     lines, api = list[Line](), Moving("http://127.0.0.1")
     recorder = ApiRecorder(api, ChangeFilter(lines.append), {}, lambda: 0.0)
 
-    for state, owner, epoch in (("Online", "a", 1), ("Offline", "b", 1), ("Online", "b", 2)):
+    for state, owner, epoch in (("Online", "a", 1), (off, "b", 1), ("Online", "b", 2)):
         api.group = {"name": "vm", "state": state, "owner": owner, "epoch": epoch}
         await recorder.poll()
 
