@@ -146,11 +146,8 @@ class Exchange:
         for part in (request, h11.Data(data=body), h11.EndOfMessage()):
             self._writer.write(self._http.send(part) or b"")
         while True:
-            match await self._next_event():
-                case h11.Response(status_code=status):
-                    return status
-                case h11.ConnectionClosed():
-                    raise ConnectionResetError("connection closed without a response")
+            if isinstance(event := await self._next_event(), h11.Response):
+                return event.status_code
 
     async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the response body as it arrives."""
@@ -163,7 +160,10 @@ class Exchange:
     async def _next_event(self) -> object:
         while (event := self._http.next_event()) is h11.NEED_DATA:
             async with asyncio.timeout(self._idle_timeout_s):
-                self._http.receive_data(await self._reader.read(CHUNK_BYTES))
+                data = await self._reader.read(CHUNK_BYTES)
+            if not data and self._http.their_state is h11.SEND_RESPONSE:
+                raise ConnectionResetError("connection closed without a response")
+            self._http.receive_data(data)
         return event
 
 

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from cli.io.client import Client
 from hvlab._client_errors import Inconclusive, NoApi, RequestRefused
 from hvlab.io.client import ApiClient
 from tests.support.virtual_time import advance
@@ -115,3 +116,15 @@ async def test_a_leader_that_is_only_slow_is_kept():
     assert (await client.get("/vms"))["from"] == "c1"
     await client.post("/vms")
     assert coordinators.writes == ["c1"]
+
+
+async def test_coordinator_that_dies_during_a_request_is_reported_in_plain_words():
+    async def close_after_request(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(close_after_request, "127.0.0.1", 0) as server:
+        client = Client(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+
+        with pytest.raises(Inconclusive, match="closed without a response"):
+            await client.post("/vms/a/start")
