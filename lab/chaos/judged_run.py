@@ -14,7 +14,7 @@ from lab.chaos.live_state import health_problems, leader_following_client
 from lab.chaos.monitors import ApiMonitor, LoadMonitor
 from lab.chaos.result import UNHEALTHY
 from lab.chaos.verdicts import Activity, Move, Problem, find_problems, was_requested
-from lab.checker.disruptions import find_disruptions
+from lab.checker.disruptions import find_disruptions, find_unobserved
 from lab.checker.record import Attempt, Line, Record
 from lab.cluster import Cluster
 from lab.faults.active import ActiveFaults
@@ -85,6 +85,8 @@ class JudgedRun:
         await self._wait_for_commands()
         await self.activities.take_evidence()
         await self._judge()
+        for vm, reason in find_unobserved(Record(self._lines)).items():
+            self.inconclusive.append(f"the disruptions of {vm} are not all known: {reason}")
 
     def failovers_s(self) -> tuple[float, ...]:
         return tuple(
