@@ -215,10 +215,12 @@ class DestroyVm:
     """Stop the worker and free the memory. Completes with `VmDestroyed`.
 
     `moved`: the VM now runs on another node, so its memory image may be cached for its return.
+    `checks_memory`: hash the memory before it is freed.
     """
 
     vm: VmName
     moved: bool = False
+    checks_memory: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -331,6 +333,9 @@ class Reserve:
     token: str
     certificate: bytes = b""
     """The source's certificate; empty if the migration is not encrypted."""
+
+    checks_memory: bool = False
+    """Hash the pages as they arrive, for `RoundArrived` and `PostcopyDone`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -242,6 +242,8 @@ class VmDestroyed:
     """The worker has exited and the memory is released."""
 
     vm: VmName
+    digest: bytes = b""
+    """The digest of the memory, if `DestroyVm` asked for it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -359,6 +361,8 @@ class RoundArrived:
     attempt: AttemptId
     round: int
     pages: int
+    digest: bytes = b""
+    """The digest of the memory so far, if `Reserve` asked for it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -205,6 +205,7 @@ _TABLE = (
     ),
     Property("MigrationKeptPages", 0, 0, 1, "", "1: skip pages that the target still has cached"),
     Property("MigrationEncryption", 0, 0, 1, "", "1: encrypt pages in transit"),
+    Property("MigrationMemoryCheck", 0, 0, 1, "", "1: compare the memory after each migration"),
     Property("MigrationRate", 0, 0, 100_000, "MB/s", "rate limit per migration; 0 for no limit"),
     Property(
         "MigrationDowntime", 0, 0, 3_600_000, "ms", "target downtime; 0 uses the node's default"

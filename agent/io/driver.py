@@ -385,8 +385,8 @@ class Driver:
                 self._vms.press_power_button(vm)
             case actions.SetThrottle(vm, share):
                 self._vms.set_throttle(vm, share)
-            case actions.DestroyVm(vm, moved):
-                self._spawn(self._destroy(vm, moved, self._closing.pop(vm, [])))
+            case actions.DestroyVm(vm):
+                self._spawn(self._destroy(action, self._closing.pop(vm, [])))
             case actions.ObserveGuests():
                 self._feed_batch(list(self._vms.observe(skip_unchanged=True)))
             case actions.SampleWrites():
@@ -511,9 +511,9 @@ class Driver:
             self._closing.pop(vm, None)
             malloc.trim()
 
-    async def _destroy(self, vm: VmName, moved: bool, closing: list[asyncio.Task[None]]) -> None:
+    async def _destroy(self, order: actions.DestroyVm, closing: list[asyncio.Task[None]]) -> None:
         await asyncio.gather(*closing, return_exceptions=True)
-        await self._vms.destroy(vm, moved)
+        await self._vms.destroy(order.vm, order.moved, checks_memory=order.checks_memory)
 
     # ---- Shutdown
 

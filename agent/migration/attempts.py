@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from agent.actions import Action, DestroyVm, ObserveGuests, SendToCoordinator, SetHolds
 from agent.config import Limits
-from agent.events import GuestResumed, PauseFailed
+from agent.events import GuestResumed, PauseFailed, RoundArrived
 from agent.migration import source, source_states, target, target_states
 from agent.migration.context import LeaderConnected, NodeContext, VmLost, build_ended, build_gave_up
 from agent.migration.postcopy.events import LoseVm, PeerLeft, Superseded
@@ -43,6 +43,7 @@ class TargetSide:
 
     order: Reserve
     state: target_states.State
+    arrived_digest: bytes = b""
 
 
 Side = SourceSide | TargetSide
@@ -261,6 +262,10 @@ class Attempts:
                     side.state, actions = source.step(state, event, order, context, now)
                 case TargetSide(order, target_state):
                     assert isinstance(event, target_states.Event)
+                    if order.checks_memory:
+                        if isinstance(event, RoundArrived):
+                            side.arrived_digest = event.digest
+                        context = replace(context, arrived_digest=side.arrived_digest)
                     side.state, actions = target.step(target_state, event, order, context, now)
         except AssertionError as bug:
             bug.add_note("\n".join(map(str, self.history)))

@@ -39,6 +39,9 @@ class NodeContext:
     has_device_state: bool = False
     """The target must load the guest's device state from the last pages before the commit."""
 
+    arrived_digest: bytes = b""
+    """On a target, the digest of the latest `RoundArrived`."""
+
     def can_prepare_early(self, verify: Verify) -> bool:
         """Return whether the target may do S10 before the last pages have arrived."""
         return verify is Verify.OFF and not (self.has_files or self.has_device_state)

@@ -326,8 +326,10 @@ def _step_after_commit_request(
                 return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
             if switchover.precopy.post_copy:
                 return on_committed(switchover, ended, served, order, context)
-            return CleaningUp(ended), (CloseAttempt(order.attempt), DestroyVm(order.vm, moved=True))
-        case CleaningUp(ended), VmDestroyed():
+            destroy = DestroyVm(order.vm, moved=True, checks_memory=order.checks_memory)
+            return CleaningUp(ended), (CloseAttempt(order.attempt), destroy)
+        case CleaningUp(ended), VmDestroyed(_, digest):
+            ended = replace(ended, digest=digest)
             return Done(ended), (SendToCoordinator(replace(ended, term=context.term)),)
         case AbortedLocally(report), LeaderConnected():
             return state, (SendToCoordinator(replace(report, term=context.term)),)

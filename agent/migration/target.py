@@ -133,6 +133,7 @@ def begin(order: Reserve, context: NodeContext) -> StepResult:
         context.incarnation,
         order.token,
         order.source_certificate,
+        checks_memory=order.checks_memory,
     )
     return Reserving(), (reserve,)
 
@@ -272,6 +273,8 @@ def _step_after_prepared(
             if decided.decision is Decision.ABORTED:
                 return _roll_back(decided, order, context, opened=True, cleared=lost)
             ended = build_ended(decided, context, False)
+            if missing is None:
+                ended = replace(ended, digest=context.arrived_digest)
             if lost:
                 ended = replace(ended, stop_reason="The guest failed before it could resume.")
                 return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))

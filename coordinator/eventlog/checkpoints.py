@@ -29,6 +29,11 @@ def job_ended(vm: VmName, job: Job, ended: EndedJob) -> LogEntry:
     return LogEntry(EventId.CHECKPOINT_JOB_COMPLETED, "info", text, vm=vm)
 
 
+def disks_reverted(vm: VmName, job: Job) -> LogEntry:
+    text = f"The disks of VM {vm} were reverted to checkpoint {job.subject.name!r}."
+    return LogEntry(EventId.DISKS_REVERTED, "info", text, vm=vm)
+
+
 def merged(vm: VmName) -> LogEntry:
     return LogEntry(EventId.MERGE_COMPLETED, "info", f"The disks of VM {vm} were merged.", vm=vm)
 

@@ -670,6 +670,19 @@ def migration_completed(
     return LogEntry(EventId.MIGRATION_COMPLETED, "info", text, source, vm, attempt=attempt)
 
 
+def migration_lost_guest(vm: VmName, attempt: AttemptId, source: NodeName, cause: str) -> LogEntry:
+    text = f"Live migration of {vm} was committed, but its memory was lost. {cause}"
+    return LogEntry(EventId.MIGRATION_LOST_GUEST, "error", text, source, vm, attempt=attempt)
+
+
+def migration_memory_differs(vm: VmName, attempt: AttemptId, source: NodeName) -> LogEntry:
+    text = (
+        f"Live migration of {vm} was committed, but the target's memory differs from the source's: "
+        "restart the VM."
+    )
+    return LogEntry(EventId.MIGRATION_MEMORY_DIFFERS, "error", text, source, vm, attempt=attempt)
+
+
 def migration_failed(
     vm: VmName, attempt: AttemptId, source: NodeName, epoch: Epoch, reason: str, cause: str = ""
 ) -> LogEntry:

@@ -251,15 +251,20 @@ class Measurements:
     predicted: Prediction | None = None
     steps: tuple[tuple[str, float], ...] = ()
     memory_lost: str = ""
+    source_digest: bytes = b""
+    target_digest: bytes = b""
 
     def merge_into(self, row: AttemptRow) -> AttemptRow:
         rounds = merge_rounds(row.rounds, self.rounds)
+        verified = row.verified if self.verified is None else self.verified
+        if self.source_digest and self.target_digest:
+            verified = self.source_digest == self.target_digest
         return replace(
             row,
             network=self.network or row.network,
             rounds=rounds,
             parts=merge_parts(row.parts, self.parts),
-            verified=row.verified if self.verified is None else self.verified,
+            verified=verified,
             reason=row.reason or self.reason,
             waited_s=max(row.waited_s, self.waited_s),
             predicted=self.predicted or row.predicted,
@@ -442,13 +447,20 @@ class Close(InternalPlan):
         vm = core_state.cache.vms.get(row.vm)
         if vm is not None and vm.attempt == row.id:
             puts.append((vm_key(vm.name), replace(vm, attempt=None).data()))
-        if row.decision is not Decision.COMMITTED or closed.blackout_s is None:
-            return WriteSet(puts=tuple(puts))
-        notes = migration_notes(attempt_record(closed))
-        log_entry = entries.migration_completed(
-            row.vm, row.id, row.source, closed.blackout_s, notes
-        )
-        return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
+        return WriteSet(puts=tuple(puts), log_entries=_closing_entries(closed))
+
+
+def _closing_entries(row: AttemptRow) -> tuple[entries.LogEntry, ...]:
+    if row.decision is not Decision.COMMITTED:
+        return ()
+    if row.memory_lost:
+        return (entries.migration_lost_guest(row.vm, row.id, row.source, row.memory_lost),)
+    if row.verified is False:
+        return (entries.migration_memory_differs(row.vm, row.id, row.source),)
+    if row.blackout_s is None:
+        return ()
+    notes = migration_notes(attempt_record(row))
+    return (entries.migration_completed(row.vm, row.id, row.source, row.blackout_s, notes),)
 
 
 def _loss_on_target(state: CoreState, row: AttemptRow) -> str:

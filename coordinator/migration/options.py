@@ -31,6 +31,10 @@ def defaults(cache: StoreCache, vm: VmName | None = None) -> MigrationOptions:
     )
 
 
+def checks_memory(cache: StoreCache) -> bool:
+    return bool(properties.number(cache, "MigrationMemoryCheck"))
+
+
 def _own_setting(cache: StoreCache, node: NodeName | None, name: str) -> Any:
     return dict(cache.nodes[node].settings).get(name) if node in cache.nodes else None
 

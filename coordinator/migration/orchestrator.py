@@ -10,7 +10,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.groups import migration_slots
 from coordinator.groups.ownership import FailOver
 from coordinator.membership.views import CommitView
-from coordinator.migration import machine, orphans
+from coordinator.migration import machine, options, orphans
 from coordinator.migration.attempts import (
     Abort,
     Close,
@@ -257,6 +257,8 @@ class Orchestrator(Component):
             reason=(ended.is_source and ended.stop_reason) or measurements.reason,
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
             waited_s=max(measurements.waited_s, ended.waited_s),
+            source_digest=ended.digest if ended.is_source else measurements.source_digest,
+            target_digest=measurements.target_digest if ended.is_source else ended.digest,
         )
 
     def _record_step(self, active: ActiveAttempt, step: Step) -> None:
@@ -441,6 +443,7 @@ class Orchestrator(Component):
             migration_slots.slots_per_node(state.cache, target.node),
             self._certificate(source) if row.travel.encrypted else b"",
             is_paused=vm.paused,
+            checks_memory=options.checks_memory(state.cache),
         )
         self._context.send(target, message)
 
@@ -468,6 +471,7 @@ class Orchestrator(Component):
             row.rates,
             migration_slots.slots_per_node(state.cache, source.node),
             self._certificate(target) if row.travel.encrypted else b"",
+            checks_memory=options.checks_memory(state.cache),
         )
         self._context.send(source, message)
 

@@ -196,6 +196,9 @@ class Reserve(Header):
     is_paused: bool = field(default=False, metadata={"optional": True})
     """The guest keeps the hold `SUSPEND` on the target."""
 
+    checks_memory: bool = field(default=False, metadata=added_in(4, advisory=True))
+    """Report the digest of the memory in `Ended`."""
+
 
 @dataclass(frozen=True, slots=True)
 class Migrate(Header):
@@ -217,6 +220,8 @@ class Migrate(Header):
     rates: tuple[tuple[NetworkName, int], ...] = ()
     max_concurrent: int = 1
     target_certificate: bytes = b""
+    checks_memory: bool = field(default=False, metadata=added_in(4, advisory=True))
+    """Report the digest of the memory in `Ended`."""
 
     def rate_on(self, network: NetworkName) -> int:
         """Return the rate limit for all streams together on `network`, or 0 for none."""

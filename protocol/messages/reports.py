@@ -404,3 +404,5 @@ class Ended(Header):
     rounds: tuple[RoundRecord, ...] = ()
     stop_reason: str = ""
     waited_s: float = 0.0
+    digest: bytes = field(default=b"", metadata=added_in(4, advisory=True))
+    """The digest of all the memory that this side handed over or received, if that was ordered."""

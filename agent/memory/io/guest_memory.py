@@ -12,6 +12,7 @@ from agent.guests import Pages
 from agent.memory.contents import dense_digest, sparse_digest
 from agent.memory.io.mapping import HUGE_BYTES, map_file
 from agent.memory.io.pages_in_use import allocated_bytes, find_allocated
+from agent.memory.io.running_digest import digest_at_once
 from agent.memory.io.uffd_missing import punch_holes
 from agent.memory.page_runs import Runs, all_pages, batches, intersect, minus, no_runs
 from protocol.errors import NoMemory, Refused
@@ -215,6 +216,10 @@ class VmMemory:
         """
         digest = dense_digest if dense else sparse_digest
         return digest(self.array, self.in_use(), no_runs() if missing is None else missing, sampled)
+
+    def final_digest(self) -> bytes:
+        """Return the digest to compare with a target's `RunningDigest`."""
+        return digest_at_once(self.array, self.in_use())
 
     def close(self) -> None:
         """Free the pages immediately, even if views of them still exist."""

@@ -11,6 +11,7 @@ import socket
 from dataclasses import dataclass, field
 
 from agent.actions import Reserve
+from agent.memory.io.running_digest import RunningDigest
 from agent.memory.page_runs import PageMap
 from agent.migration.io import handshake, kept_pages
 from agent.migration.io.control_stream import ControlStream
@@ -84,6 +85,7 @@ class IncomingMigration:
     `teardown`: the task that stops a broken generation. While it is set, the source may reconnect.
     `load_job`: the task that has the worker load the device state, and then sets `is_loaded`.
     `written`: the pages that may be non-zero. `is_sparse`: the source sent its pages in use.
+    `digest`: that of the pages that have arrived, if the memory is checked.
     """
 
     order: Reserve
@@ -94,6 +96,7 @@ class IncomingMigration:
     resume_point: ResumePoint | None = None
     written: PageMap | None = None
     is_sparse: bool = False
+    digest: RunningDigest | None = None
     postcopy: PostcopyTarget | None = None
     load_job: asyncio.Task[None] | None = None
     is_loaded: bool = False

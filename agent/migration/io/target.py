@@ -23,6 +23,7 @@ from agent.events import (
 )
 from agent.io.clock import boottime
 from agent.io.log import Logger
+from agent.memory.io.running_digest import RunningDigest
 from agent.memory.page_runs import Runs, all_pages
 from agent.migration.io import handshake, kept_pages, used_pages
 from agent.migration.io.acceptor import (
@@ -264,6 +265,7 @@ class Target:
                 stream_no=greeting.stream,
                 first_round=current.round,
                 decoder=create_decoder(memory.array if incoming.vm.has_cached_image else None),
+                digest=incoming.digest,
             )
         if current.is_complete:
             current.is_established, incoming.teardown = True, None
@@ -352,7 +354,10 @@ class Target:
                 streams = current.round_pages.setdefault(number, [])
                 streams.append(pages)
                 if len(streams) == current.streams:
-                    self._feed(RoundArrived(attempt, number, sum(current.round_pages.pop(number))))
+                    total = sum(current.round_pages.pop(number))
+                    running = self._attempts[attempt].digest
+                    digest = b"" if running is None else running.value
+                    self._feed(RoundArrived(attempt, number, total, digest))
             case StreamFailed(error=PeerUnreachable() as error):
                 self._feed(ConnectionBroken(attempt, str(error)))
             case StreamFailed(error=error):
@@ -379,6 +384,8 @@ class Target:
             return
         vm.create_task = None
         incoming.written = np.zeros(order.spec.pages, np.bool_)
+        if order.checks_memory:
+            incoming.digest = RunningDigest(order.spec.pages)
         if vm.has_cached_image and vm.memory is not None:
             incoming.written[vm.memory.in_use().numbers()] = True
         self._feed(ReserveDone(order.attempt))
@@ -406,7 +413,9 @@ class Target:
     def _get_postcopy(self, attempt: AttemptId) -> PostcopyTarget:
         incoming = self._attempts[attempt]
         if incoming.postcopy is None:
-            incoming.postcopy = PostcopyTarget(attempt, incoming.vm, self._feed, self._spawn)
+            incoming.postcopy = PostcopyTarget(
+                attempt, incoming.vm, self._feed, self._spawn, incoming.digest
+            )
         return incoming.postcopy
 
     def digest(self, order: DigestMemory) -> None:

@@ -171,6 +171,8 @@ class PostcopyDone:
     """Target: all pages have arrived."""
 
     attempt: AttemptId
+    digest: bytes = b""
+    """The digest of the pages as they arrived, if `Reserve` asked for it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -156,4 +156,5 @@ def _on_served(
 
 
 def _clean_up(state: ServingPages, order: Migrate) -> StepResult:
-    return CleaningUp(state.ended), (CloseAttempt(order.attempt), DestroyVm(order.vm, moved=True))
+    destroy = DestroyVm(order.vm, moved=True, checks_memory=order.checks_memory)
+    return CleaningUp(state.ended), (CloseAttempt(order.attempt), destroy)

@@ -82,10 +82,11 @@ def step_fetching(
     match event:
         case LatePagesArrived(_, pages) if isinstance(state, Resuming) and fetch.awaits_late:
             return _on_late_pages(state, pages, order, context, now)
-        case PostcopyDone() if isinstance(state, Resuming):
-            return replace(state, fetch=replace(fetch, is_done=True)), ()
-        case PostcopyDone():
-            return _finish(ended, order)
+        case PostcopyDone(_, digest) if isinstance(state, Resuming):
+            ended = replace(state.ended, digest=digest)
+            return replace(state, ended=ended, fetch=replace(fetch, is_done=True)), ()
+        case PostcopyDone(_, digest):
+            return _finish(replace(ended, digest=digest), order)
         case PostcopyConnected():
             return replace(state, fetch=replace(fetch, broken_s=None)), ()
         case PostcopyDisconnected(_, reason, is_final, left):

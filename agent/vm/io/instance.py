@@ -50,6 +50,9 @@ class VmInstance:
 
     is_destroy_requested: bool = False
     is_moved: bool = False
+    final_digest: bytes = b""
+    """The digest of the memory that a guest left here when it moved, if that was requested."""
+
     image: Hashes | None = None
     """Page hashes of a cached memory image, until they are sent to the source or not needed."""
 

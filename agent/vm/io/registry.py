@@ -241,13 +241,22 @@ class VmManager:
         vm.use(job)
         return await asyncio.shield(job)
 
-    async def destroy(self, name: VmName, moved: bool = False) -> None:
+    async def destroy(
+        self, name: VmName, moved: bool = False, *, checks_memory: bool = False
+    ) -> None:
         """Destroy a VM. Completes with `VmDestroyed`, even if it does not exist."""
         vm = self._vms.get(name)
         if vm is not None:
             vm.is_destroy_requested, vm.is_moved = True, moved
+            if checks_memory and not vm.is_ending:
+                vm.use(asyncio.create_task(self._hash_left_memory(vm)))
             await self._teardown(name, vm)
-        self._feed(VmDestroyed(name))
+        self._feed(VmDestroyed(name, b"" if vm is None else vm.final_digest))
+
+    async def _hash_left_memory(self, vm: VmInstance) -> None:
+        await asyncio.sleep(LINGER_S)  # a target on this machine is resuming the guest
+        if vm.memory is not None:
+            vm.final_digest = await asyncio.to_thread(vm.memory.final_digest)
 
     async def discard(self, name: VmName, vm: VmInstance) -> None:
         """Release the VM's resources and forget it, e.g. after `provision` has failed."""

@@ -140,6 +140,8 @@ class RecordJobEnded(InternalPlan):
     def _log_entries(self, old: VmRow, new: VmRow, job: Job, ended: EndedJob) -> list[LogEntry]:
         before, after = old.checkpoints.tree, new.checkpoints.tree
         log_entries = [] if job.kind is JobKind.MERGE else [entries.job_ended(old.name, job, ended)]
+        if job.kind is JobKind.APPLY and after.revision == job.number and new.spec.disks:
+            log_entries.insert(0, entries.disks_reverted(old.name, job))
         if after.revision not in (before.revision, job.number):
             log_entries.append(
                 reconciliation.vm_corrected(old.name, "its checkpoints have changed")

@@ -431,3 +431,27 @@ def test_new_leader_resumes_pending_disk_handover() -> None:
         led.orchestrator.on_agent_connected(agent)
     led.orchestrator.tick()
     assert led.plans() == [HandOverDisks(FIRST)]
+
+
+@pytest.mark.parametrize(
+    ("of_target", "verified", "event_id"),
+    [
+        ({"digest": b"same"}, True, 20415),
+        ({"digest": b"other"}, False, 9043),
+        ({}, None, 20415),
+        ({"stop_reason": "The guest failed."}, None, 9042),
+    ],
+)
+def test_final_reports_decide_the_comparison_and_the_event(of_target, verified, event_id):
+    led = Led().travelling()
+    led.harness.write(Commit(FIRST))
+    led.orchestrator.on_decided(FIRST)
+    parts = (BlackoutPart("pause", 0.001),)
+
+    led.says("a", Ended(*led.head("a"), FIRST, True, Decision.COMMITTED, parts, digest=b"same"))
+    led.says("b", Ended(*led.head("b"), FIRST, False, Decision.COMMITTED, (), **of_target))
+
+    (close,) = led.plans()
+    assert [entry.id for entry in close.prepare(led.harness.state).log_entries] == [event_id]
+    led.harness.write(close)
+    assert led.harness.state.cache.attempts[FIRST].verified is verified

@@ -18,6 +18,7 @@ from agent.events import Event
 from agent.io.log import Logger
 from agent.memory.io import uffd_missing
 from agent.memory.io.compare_tracker import COMPARE
+from agent.memory.io.running_digest import RunningDigest
 from agent.memory.io.uffd_missing import FaultHandler
 from agent.memory.page_runs import Pages, Runs, marked_among, no_runs, runs_from_numbers, union
 from agent.memory.quantiles import quantiles
@@ -56,6 +57,7 @@ class PostcopyTarget:
         vm: VmInstance,
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
+        digest: RunningDigest | None = None,
     ) -> None:
         assert vm.memory is not None, "the memory is not reserved"
         self._attempt = attempt
@@ -64,6 +66,7 @@ class PostcopyTarget:
         self._array = vm.memory.array
         self._feed = feed
         self._spawn = spawn
+        self._digest = digest
         self._log = Logger(part="target", attempt=attempt)
         self._loop = asyncio.get_running_loop()
         self._discard_lock = asyncio.Lock()
@@ -269,7 +272,8 @@ class PostcopyTarget:
             if self._faults is not None:
                 with contextlib.suppress(OSError):  # the worker is gone, which is reported
                     self._faults.set_blocking(False)
-            self._post_event(PostcopyDone(self._attempt))
+            digest = b"" if self._digest is None else self._digest.value
+            self._post_event(PostcopyDone(self._attempt, digest))
 
     def _receive(self, sock: socket.socket) -> None:
         """Receive batches on one connection until it ends or no page is missing."""
@@ -330,6 +334,8 @@ class PostcopyTarget:
                 raise BadBatch("received late pages before the discard bitmap")
             if kind is wire.Kind.LATE:
                 self._array[numbers] = content
+                if self._digest is not None:
+                    self._digest.update(numbers, content)
             elif kind is wire.Kind.ABSENT:
                 new = numbers[~self._missing[numbers]]
                 self._vm.has_missing_pages = True
@@ -352,6 +358,9 @@ class PostcopyTarget:
         else:
             self._faults.install_runs(runs_from_numbers(numbers), content)
         now = time.monotonic()
+        if self._digest is not None:  # not from the memory, to which the guest may have written
+            installed = self._missing[numbers]
+            self._digest.update(numbers[installed], content[installed])
         with self._lock:
             self._missing_count -= int(np.count_nonzero(self._missing[numbers]))
             self._missing[numbers] = False

@@ -10,6 +10,7 @@ import numpy as np
 import xxhash
 
 from agent.memory import page_runs
+from agent.memory.io.running_digest import RunningDigest
 from agent.memory.page_runs import Content, PageMap, Pages, Runs
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
@@ -78,7 +79,7 @@ class PageReceiver:
     `written` marks the pages that are no longer zero, and is shared by all streams
     of the attempt. `on_arrival` is called in the receiver's thread, and never after `close`. The
     stream fails if it stalls for `progress_timeout_s` within a round; between rounds it may be
-    idle.
+    idle. `digest` is updated from the memory after each batch.
     """
 
     def __init__(
@@ -93,6 +94,7 @@ class PageReceiver:
         first_round: int = 0,
         decoder: Decoder | None = None,
         progress_timeout_s: float = 10.0,
+        digest: RunningDigest | None = None,
     ) -> None:
         assert len(written) == store.pages, "written needs one entry per page"
         self._stream = create_stream(sock, progress_timeout_s)
@@ -102,6 +104,7 @@ class PageReceiver:
         self._written = written
         self._stream_no = stream_no
         self._decoder = decoder
+        self._digest = digest
         self._header = memoryview(bytearray(batches.HEADER_BYTES))
         self._runs = memoryview(bytearray(batches.RUNS_MAX * batches.RUN_BYTES))
         self._buffer: Content = np.empty((0, 512), np.uint64)
@@ -179,6 +182,9 @@ class PageReceiver:
                 self._decode(header, runs)
             else:
                 self._receive_raw(header, runs)
+            if self._digest is not None:
+                numbers = runs.numbers()  # reading one that was never written would allocate it
+                self._digest.read(self._array, numbers[self._written[numbers]])
             self._batches += 1
 
     def _receive_header(self, round_no: int) -> Header:
