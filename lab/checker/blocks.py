@@ -21,10 +21,8 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.record import Access, Event, Guest, Record
-
-DELETED = 9031
-"""The event id for a VM that was deleted together with its disk."""
+from lab.checker.record import Access, Guest, Record
+from lab.checker.rollbacks import Rollbacks
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,12 +58,10 @@ def check_linearizability(record: Record) -> Iterator[Counterexample]:
         raise NotCheckable("the record has no disk accesses")
     replaced_s = replacement_times(accesses)
     missed = {line.vm for line in accesses if line.missed} | vms_with_unseen_copies(record)
-    deleted = [event for event in record.lines_of(Event) if event.id == DELETED]
+    rollbacks = Rollbacks(record)
     blocks: defaultdict[tuple[str, int, int], list[Access]] = defaultdict(list)
     for line in accesses:
-        # A new VM with the name of a deleted one has a different disk.
-        disk = sum(event.vm == line.vm and event.at < line.began_s for event in deleted)
-        blocks[line.vm, disk, line.block].append(line)
+        blocks[line.vm, rollbacks.history_at(line.vm, line.began_s), line.block].append(line)
     checked = 0
     for (vm, _, block), seen in blocks.items():
         zones = [*find_zones(seen, replaced_s, is_complete=vm not in missed)]

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Guest, Record
+from lab.checker.rollbacks import Rollbacks
 
 
 @dataclass(slots=True)
@@ -119,15 +120,18 @@ def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
     """I4: every new copy of a ledger guest finds all entries that were acknowledged before.
 
     A ledger counts an entry once the disk has acknowledged it, strictly in order, so comparing
-    counts is enough.
+    counts is enough. The count begins again after a rollback that was requested.
     """
     ledger_lines = [line for line in record.lines_of(Guest) if line.entries is not None]
     if not ledger_lines:
         raise NotCheckable("the record has no ledger guests")
-    highest: dict[str, Guest] = {}
+    rollbacks = Rollbacks(record)
+    highest: dict[tuple[str, int], Guest] = {}
     started = set[str]()
     for line in ledger_lines:
-        entries, known = line.entries or 0, highest.get(line.vm)
+        ledger = (line.vm, rollbacks.history_at(line.vm, line.ran_s or line.since_s))
+        entries = line.entries or 0
+        known = highest.get(ledger)
         if not entries or line.does != "runs":
             continue  # it is still reading its disk, or its memory is still being transferred
         acknowledged = 0 if known is None else known.entries or 0
@@ -140,4 +144,4 @@ def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
             )
         started.add(line.copy)
         if entries >= acknowledged:
-            highest[line.vm] = line
+            highest[ledger] = line
