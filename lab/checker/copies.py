@@ -128,12 +128,15 @@ def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
     rollbacks = Rollbacks(record)
     highest: dict[tuple[str, int], Guest] = {}
     started = set[str]()
+    with_steps = {line.copy for line in ledger_lines if line.steps is not None}
     for line in ledger_lines:
         ledger = (line.vm, rollbacks.history_at(line.vm, line.ran_s or line.since_s))
         entries = line.entries or 0
         known = highest.get(ledger)
         if not entries or line.does != "runs":
             continue  # it is still reading its disk, or its memory is still being transferred
+        if line.steps is None and line.copy in with_steps:
+            continue  # before its first step, a target shows the count of its cached image
         acknowledged = 0 if known is None else known.entries or 0
         if known is not None and entries < acknowledged and line.copy not in started:
             yield counterexample(

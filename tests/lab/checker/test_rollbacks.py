@@ -1,5 +1,7 @@
 """A requested rollback is no lost write, and excuses no other loss."""
 
+from dataclasses import replace
+
 import pytest
 
 from lab.checker.finding import Verdict
@@ -34,3 +36,12 @@ def test_only_a_rollback_of_that_vm_in_between_excuses_a_loss(lines, event, expe
 
 def test_removing_the_role_of_a_running_vm_excuses_no_loss():
     assert verdict("I4", [*LEDGER_GOES_BACK, Event(at=3.0, id=9031, vm="vm1")]) is Verdict.BROKEN
+
+
+@pytest.mark.parametrize(("found", "expected"), [(90, Verdict.KEPT), (89, Verdict.BROKEN)])
+def test_count_of_a_target_is_judged_from_its_first_step(found, expected):
+    source = runs("node1", 1.0, 5.0, entries=90, steps=90)
+    resumed, *later = runs("node2", 6.0, 7.0, entries=found, steps=found)
+    of_cached_image = replace(resumed, entries=20, steps=None)
+
+    assert verdict("I4", [*source, of_cached_image, *later]) is expected
