@@ -38,7 +38,8 @@ class Unreachable(LabError):
 class Inconclusive(LabError):
     """The response was lost or timed out, so the operation may have happened.
 
-    Also raised for an armed fault that never fired, because the test then proves nothing.
+    Also raised for an armed fault that never fired or a call that was never awaited, because the
+    test then proves nothing.
     """
 
     definite = False

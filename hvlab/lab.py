@@ -17,6 +17,8 @@ from typing import Any, Self, Unpack, get_args
 from urllib.parse import quote
 
 from hvlab._disruptions import read_account
+from hvlab._new_vm import RESOURCE_PREFIXES, NewVm, translate
+from hvlab._unawaited import UnawaitedCalls
 from hvlab.calls import Call
 from hvlab.clients import Clients
 from hvlab.errors import (
@@ -61,6 +63,9 @@ CUTS = ("cut", "isolate", "drop-outbound", "drop-inbound")
 SITE_COMMANDS = ("fault", "power", "client")
 """The commands that need more of a lab than its API."""
 
+_UNCHECKED: deque[str] = deque(maxlen=1000)
+"""What the checkers of this process's labs could not check. The pytest plugin takes it."""
+
 Argument = str | float | os.PathLike[str]
 Option = Argument | bool | None
 
@@ -97,7 +102,8 @@ class Lab:
     version also where hvlab is otherwise lenient.
 
     With `check`, the invariant checker watches the lab. Leaving the context then raises `Violated`
-    if, for example, a VM ran twice or an acknowledged write was lost.
+    if, for example, a VM ran twice, an acknowledged write was lost, or a migration changed a
+    guest's memory. `compare_memory=False` leaves out the last, and its cost in processor time.
     """
 
     def __init__(
@@ -111,6 +117,7 @@ class Lab:
         relay: bool = False,
         winrm: bool = False,
         check: bool = False,
+        compare_memory: bool = True,
         _command: Command | None = None,
     ) -> None:
         if nodes is not None and topology is not None:
@@ -137,6 +144,9 @@ class Lab:
         self._site_pool = self._pool
         self._site_lock = threading.Lock()
         self._checks = check
+        self._compares_memory = compare_memory
+        self._unawaited = UnawaitedCalls()
+        self._unawaited.watch(self)
         self._checker: Command | None = None
         self._is_checking = False
         self._client_results: list[Mapping[str, Any]] = []
@@ -169,7 +179,9 @@ class Lab:
         self._is_connected = False
 
     @classmethod
-    def connect(cls, api: str | None = None, *, check: bool = False) -> Self:
+    def connect(
+        cls, api: str | None = None, *, check: bool = False, compare_memory: bool = True
+    ) -> Self:
         """Use a cluster that is already running, such as one across machines, and leave it running.
 
         `api` has the URL of each coordinator, separated by commas; the default is `HVLAB_API`.
@@ -181,7 +193,7 @@ class Lab:
             await lab.migrate("sql01")
         ```
         """
-        lab = cls(check=check)
+        lab = cls(check=check, compare_memory=compare_memory)
         lab.api, lab._is_connected = api or os.environ.get("HVLAB_API", ""), True
         if not lab.api:
             raise ValueError("no API given: pass its URL, or set HVLAB_API")
@@ -221,6 +233,9 @@ class Lab:
             try:
                 if self._is_connected:
                     self._heal_own_faults()
+                    if self._checker is not None and self._is_checking:
+                        with contextlib.suppress(LabError):
+                            self._checker.ask("stop")  # which restores the cluster's property
             finally:
                 self._stop()
 
@@ -292,14 +307,18 @@ class Lab:
     def _begin_check(self) -> None:
         if self._checks and not self._is_checking:
             self._checker = self._checker or self._find_site().observer()
-            self._checker.ask("check")
+            words = ["memory"] if self._compares_memory else []
+            words += ["restore"] if self._is_connected else []
+            self._checker.ask("check", *words)
             self._is_checking = True
 
     def _conclude(self) -> bool:
         """Give the verdicts of the checker and the armed faults. Return whether those healed."""
+        self._unawaited.conclude()
         if self._checker is not None and self._is_checking:
             self._is_checking = False
             verdict = self._checker.ask("stop")
+            _UNCHECKED.extend(verdict.get("unchecked", ()))  # an older container has none
             if verdict["violations"]:
                 raise Violated("\n".join(verdict["violations"]))
             if verdict["doubt"]:
@@ -317,6 +336,7 @@ class Lab:
 
     def _abandon(self) -> None:
         """End the armed faults and the checker without their verdicts."""
+        self._unawaited.forget()
         self._faults.abandon()
         self._is_checking = False
         if self._checker is not None:
@@ -465,7 +485,7 @@ class Lab:
             self._injected.append(fault)
         if reply.get("awaits_hit"):
             self._faults.awaiting_hit.add(fault.id)
-        return fault
+        return self._unawaited.watch(fault)
 
     async def faults(self) -> list[Fault]:
         """Return the lab's active and armed faults, whoever injected them.
@@ -477,7 +497,10 @@ class Lab:
         rows = (await self.run("fault", "list"))["faults"]
         own = {fault.id: fault for fault in (*self._injected, *self._faults.active)}
         return [
-            own.get(row["id"]) or Fault(row["fault"], row["target"], row["id"], self._heal_listed)
+            own.get(row["id"])
+            or self._unawaited.watch(
+                Fault(row["fault"], row["target"], row["id"], self._heal_listed)
+            )
             for row in rows
         ]
 
@@ -560,7 +583,7 @@ class Lab:
         words = [*site.selector, *_options(options)]
         fault = ArmedFault(kind, target, words, site.env, site.module("lab"))
         with _python_terms():
-            return await self._faults.add(fault)
+            return await self._faults.add(self._unawaited.watch(fault))
 
     def _require_local(self, feature: str) -> None:
         if not self._has_folder:
@@ -584,24 +607,62 @@ class Lab:
 
         By default it has 16 MiB and a synthetic guest that writes 1 MB/s. With `guest="linux"` it
         has 256 MiB, and is online before Linux has booted; `ssh` waits for that. `more` holds
-        further fields of `POST /vms`; see docs/reference/api.md.
+        a VM's keys in a topology, options of `hvlab vm create`, or fields of `POST /vms`. With
+        `start=False` or `no_wait=True`, it does not wait.
 
         ```python
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")
-        await lab.create_vm("web01", guest="linux", disks=["64MiB"])
+        await lab.create_vm("web01", guest="linux", disk="64MiB")
         ```
         """
-        fields: dict[str, Any] = dict(more)
-        for key in ("kernel", "initrd", "disk_image"):
-            if fields.get(key):
-                fields[key] = os.path.abspath(fields[key])  # noqa: PTH100, ASYNC240 - reads no file
+        new = translate(more)
         if guest != "linux":
             memory, workload = memory or "16MiB", workload or "uniform:rate=1MB/s"
         elif not more.get("kernel") and more.get("boot") != "disk":
             await self._pool.ask("image", "build")
-        body = {"name": name, "memory": memory or "256MiB", "node": node, "workload": workload}
-        body |= {"guest": guest, **fields}
-        await self._api.post("/vms", {key: x for key, x in body.items() if x is not None})
+        body: dict[str, Any] = {
+            "name": name,
+            "memory": memory or "256MiB",
+            "node": node,
+            "workload": workload,
+        }
+        body |= {"guest": guest, **new.fields}
+        if new.is_completed_later:
+            body["start"] = False
+        row = await self._api.post("/vms", {key: x for key, x in body.items() if x is not None})
+        if new.is_completed_later:
+            await self._complete_vm(name, row["node"], new)
+        waits = new.starts and new.waits
+        vm = await (self._until_online(name, within_s) if waits else self.vm(name))
+        for checkpoint in new.checkpoints:
+            await self._pool.ask("checkpoint", "create", name, checkpoint, *self._selector)
+        return vm
+
+    async def _complete_vm(self, name: str, node: str, new: NewVm) -> None:
+        """Give a VM that was created off its further disks and its role, as a topology does."""
+        quoted = quote(name, safe="")
+        role = dict(new.role)
+        has_role = new.fields.get("ha", True) and not new.fields.get("local")
+        for disk in new.later_disks:
+            body = dict(disk)
+            if body.pop("local", False) and has_role:
+                role["resource"] = {**role.get("resource", {}), "PossibleOwners": [node]}
+            await self._api.post(f"/vms/{quoted}/disks", body)
+        for key, prefix in RESOURCE_PREFIXES.items():
+            if key in role:
+                resource = quote(f"{prefix} {name}", safe="")
+                await self._api.patch(f"/resources/{resource}", {"settings": dict(role[key])})
+        group = dict(role.get("group", {}))
+        persistent_state = group.pop("PersistentState", None)
+        if group:
+            await self._api.patch(f"/groups/{quoted}", {"settings": group})
+        if new.starts:
+            await self._api.post(f"/vms/{quoted}/start", {})
+        if persistent_state is not None:  # last, because a start sets it
+            settings = {"PersistentState": persistent_state}
+            await self._api.patch(f"/groups/{quoted}", {"settings": settings})
+
+    async def _until_online(self, name: str, within_s: float) -> Vm:
         seen = await self.expect(
             lambda cluster: cluster.vms[name].state in ("Online", "Failed"), within_s
         )
@@ -627,9 +688,9 @@ class Lab:
         within_s: float = 120.0,
         **how: Unpack[MigrateOptions],
     ) -> Migration:
-        """Live-migrate a VM and return the result, even if the migration failed.
+        """Live-migrate a VM and return the result, also if it failed before its commit.
 
-        Raises `Refused` if it cannot start, `Failed` if the guest is lost after the switchover, and
+        Raises `Refused` if it cannot start, `Failed` if the guest is lost after the commit, and
         `Inconclusive` if it is still running after `within_s`. `how` holds further fields of
         `POST /vms/{vm}/migrate`; see docs/reference/api.md.
 

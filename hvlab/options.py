@@ -108,3 +108,14 @@ class VmOptions(TypedDict, total=False):
     console_mode: str | None
     pause_after_boot_failure: bool | None
     scsi_controllers: int | str | None
+    # The names of topologies and of `hvlab vm create`
+    disk: str | int | Sequence[str | int] | None
+    dynamic_disks: bool | None
+    parent: str | Sequence[str] | None
+    no_ha: bool | None
+    off: bool | None
+    no_wait: bool | None
+    group: Mapping[str, Any] | None
+    resource: Mapping[str, Any] | None
+    configuration: Mapping[str, Any] | None
+    checkpoints: Sequence[str] | None

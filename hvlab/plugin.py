@@ -18,13 +18,13 @@ from hvlab.errors import Inconclusive, LabError, Violated, is_expected
 from hvlab.gaps import Gap
 from hvlab.io.command import Command
 from hvlab.io.journal import JournalReader
-from hvlab.lab import Lab
+from hvlab.lab import _UNCHECKED, Lab
 
 __tracebackhide__ = is_expected
 
 MARKER = (
     "hvlab(nodes=3, topology=..., personality=..., strict=False, fabric=..., relay=False, "
-    "winrm=False, check=False): configure the `lab` and `cluster` fixtures"
+    "winrm=False, check=False, compare_memory=True): configure the `lab` and `cluster` fixtures"
 )
 USED = pytest.StashKey[list[tuple[Lab, pytest.TempPathFactory]]]()
 FAILED = pytest.StashKey[bool]()
@@ -32,6 +32,7 @@ SEEN_LINES = pytest.StashKey[set[str]]()
 GAP_READERS = pytest.StashKey[dict[Path, JournalReader]]()
 GAP = "hvlab gap"
 HIDDEN = "hvlab hidden marker"
+UNCHECKED = "hvlab not checked"
 IGNORED = "hvlab ignored"
 IGNORED_EVENT = re.compile(r'^.* text=("(?:[^"\\]|\\.)*") id=9160 .*$', re.MULTILINE)
 
@@ -50,15 +51,23 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
-    """Fail a test that passed although an invariant was violated or a fault never fired."""
+    """Fail a test that passed despite a violation, an unfired fault or a call never awaited."""
     yield
-    for lab, _ in item.stash.get(USED, []):
-        try:
+    try:
+        for lab in _labs_among_fixtures(item):
+            lab._unawaited.conclude()
+        for lab, _ in item.stash.get(USED, []):
             if not lab._conclude():
                 item.stash[FAILED] = True  # the next test must not get a lab that is still broken
-        except (Inconclusive, Violated) as error:
-            message = f"{type(error).__name__}: {error}"
-            raise pytest.fail.Exception(message, pytrace=False) from None
+    except (Inconclusive, Violated) as error:
+        message = f"{type(error).__name__}: {error}"
+        raise pytest.fail.Exception(message, pytrace=False) from None
+
+
+def _labs_among_fixtures(item: pytest.Item) -> list[Lab]:
+    """Return the test's labs, including those of the user's own fixtures."""
+    values = (getattr(item, "funcargs", None) or {}).values()
+    return [value for value in values if isinstance(value, Lab)]
 
 
 @pytest.hookimpl(wrapper=True)
@@ -69,11 +78,16 @@ def pytest_runtest_makereport(
     report = yield
     for lab, _ in item.stash.get(USED, []):
         report.user_properties += _gap_properties(lab, item.config.stash)
+    while _UNCHECKED:
+        report.user_properties.append((UNCHECKED, _UNCHECKED.popleft()))
+    if not report.passed:
+        for lab in _labs_among_fixtures(item):
+            lab._unawaited.forget()  # or the next test of a shared lab would be blamed
     if report.failed:
         item.stash[FAILED] = True
-        for value in (getattr(item, "funcargs", None) or {}).values():  # also a user's own fixture
-            if isinstance(value, Lab) and value.api and value.logs.is_dir():
-                report.sections.extend(sections(value))
+        for lab in _labs_among_fixtures(item):
+            if lab.api and lab.logs.is_dir():
+                report.sections.extend(sections(lab))
         for lab, folders in item.stash.get(USED, []):
             if lab.logs.is_dir():  # otherwise it has stopped, and its logs were saved earlier
                 lab._fetch_logs()
@@ -110,6 +124,7 @@ def _ignored_settings(lab: Lab, seen: set[str]) -> Iterator[str]:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     _summarize(terminalreporter, GAP, "gaps between hvlab and Windows")
+    _summarize(terminalreporter, UNCHECKED, "what hvlab could not check")
     _summarize(terminalreporter, HIDDEN, "warning: one hvlab marker hides another")
 
 

@@ -33,6 +33,9 @@ class Api:
     async def post(self, path: str, body: Mapping[str, Any]) -> Any:
         return await _with_public_errors(self._client.post(path, dict(body)))
 
+    async def patch(self, path: str, body: Mapping[str, Any]) -> Any:
+        return await _with_public_errors(self._client.patch(path, dict(body)))
+
 
 async def _with_public_errors(request: Awaitable[Any]) -> Any:
     try:

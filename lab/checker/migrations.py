@@ -93,7 +93,10 @@ def was_removed(record: Record, last: Attempt, node: str) -> bool:
 
 
 def check_memory_verified(record: Record) -> Iterator[Counterexample]:
-    """I5: memory that was verified at switchover was identical on source and target."""
+    """I5: memory that was compared was identical on source and target.
+
+    A difference counts even if it aborted the migration: no fault excuses it.
+    """
     compared = [
         migration.last
         for migration in find_migrations(record)
@@ -106,6 +109,9 @@ def check_memory_verified(record: Record) -> Iterator[Counterexample]:
             yield counterexample(
                 f"{line.vm} was handed over although its memory failed verification", line
             )
+        elif not line.verified:
+            text = f"migration {line.attempt} of {line.vm} was aborted because the memory differed"
+            yield counterexample(text, line)
 
 
 def check_abort_cleanup(record: Record) -> Iterator[Counterexample]:

@@ -5,6 +5,7 @@ from typing import Any
 
 from lab.checker.finding import Counterexample, Verdict
 from lab.checker.invariants import CheckResult, Finding
+from lab.checker.record import Access, Attempt, End, Record, Status
 
 VERDICT_LABELS = {
     Verdict.KEPT: "holds",
@@ -53,6 +54,34 @@ def _format_counterexamples(finding: Finding, text: Sequence[str]) -> Iterator[s
 
 def _quoted_lines(example: Counterexample, text: Sequence[str]) -> dict[int, str]:
     return {number: text[number - 1].rstrip() for number in example.lines}
+
+
+def unchecked_parts(record: Record, result: CheckResult) -> Iterator[str]:
+    """Yield what happened in the record and could not be checked for safety.
+
+    An invariant that had no occasion, such as I6 without an aborted migration, is left out.
+    """
+    online = {
+        vm
+        for status in record.lines_of(Status)
+        for vm, state in status.vms.items()
+        if state == "Online"
+    }
+    for vm in sorted(online - record.copies.keys()):
+        yield f"I1: whether {vm} ran twice, because its guest is idle or ran too briefly to be seen"
+    has_occasion = {
+        "I3": any(end.writes_missing for end in record.lines_of(End)),
+        "I4": bool(record.lines_of(Access)),
+    }
+    for finding in result.findings:
+        if finding.verdict is Verdict.NOT_JUDGED and has_occasion.get(finding.invariant.id):
+            yield f"{finding.invariant.id}: the writes to disks, because {finding.reason}"
+    for line in {line.attempt: line for line in record.lines_of(Attempt)}.values():
+        if line.decision != "aborted" and line.verified is None:
+            cause = "a node reported no digest: it was lost, is too old, or the comparison is off"
+            if line.ended_s is None:
+                cause = "the migration had not ended"
+            yield f"I5: the memory of {line.vm} in migration {line.attempt}, because {cause}"
 
 
 def as_data(result: CheckResult, text: Sequence[str]) -> dict[str, Any]:

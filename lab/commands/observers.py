@@ -2,10 +2,12 @@
 
 `python -m lab.commands.observers LAB` speaks the protocol of `hvlab batch --json`. The line `check`
 or `clients VM COUNT` is answered once the work has begun. The next line stops it, and is answered
-with the result.
+with the result. `check memory` has the cluster compare the memory of migrations, and with the
+further word `restore` only until then.
 """
 
 import asyncio
+import contextlib
 import json
 import math
 import shlex
@@ -20,15 +22,22 @@ from cli.io.client import Client
 from cli.io.runner import run
 from lab.checker.disruptions import Disruption, account_as_data
 from lab.checker.invariants import check_record
-from lab.checker.record import Line, Record, Status
+from lab.checker.record import Attempt, Line, Record, Status
+from lab.checker.report import unchecked_parts
 from lab.commands.clients import run_clients
 from lab.commands.labs import reach_lab
 from lab.commands.replies import print_failure, print_reply
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.polling import Poll
 from lab.recording.live import LiveRecorder
 
 Data = dict[str, Any]
+
+MEMORY_CHECK = "MigrationMemoryCheck"
+REQUEST_TIMEOUT_S = 3.0
+CLEANUP_WAIT_S = 1.0
+"""How long to wait for a committed migration to end. Only then is its memory compared."""
 
 
 def safety_verdict(lines: Sequence[Line]) -> Data:
@@ -45,7 +54,8 @@ def safety_verdict(lines: Sequence[Line]) -> Data:
     doubt = result.inconclusive_reason if ran_vms else ""
     if doubt and not record.copies:
         doubt += ". An idle guest has no process to watch: give a VM another workload"
-    return {"violations": violations, "doubt": doubt}
+    unchecked = list(unchecked_parts(record, result))
+    return {"violations": violations, "doubt": doubt, "unchecked": unchecked}
 
 
 async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> Data:
@@ -71,9 +81,41 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
         lines.append(line)
         begun.set()
 
-    recorder = LiveRecorder(lab, Client(url), keep)
+    api = Client(url)
+    recorder = LiveRecorder(lab, api, keep)
+    has_enabled = "memory" in words and await _enable_memory_check(api)
     await _until_next_line(recorder.record(), begun, recorder.stop.set, account)
-    return safety_verdict(lines)
+    is_current = False
+    with contextlib.suppress(CliError, TimeoutError):  # the test may have left no leader
+        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            is_current = await _record_last_migrations(recorder, lines)
+            if has_enabled and "restore" in words:
+                await api.patch("/cluster/properties", {MEMORY_CHECK: 0})
+    verdict = safety_verdict(lines)
+    if not is_current:
+        verdict["unchecked"].append("I5: the last migrations, if any, because the API was down")
+    return verdict
+
+
+async def _enable_memory_check(api: Client) -> bool:
+    """Return whether that changed the property. If it fails, migrations count as unchecked."""
+    with contextlib.suppress(CliError):
+        values = {row["name"]: row["value"] for row in await api.get("/cluster/properties")}
+        if values.get(MEMORY_CHECK) == 0:
+            await api.patch("/cluster/properties", {MEMORY_CHECK: 1})
+            return True
+    return False
+
+
+async def _record_last_migrations(recorder: LiveRecorder, lines: Sequence[Line]) -> bool:
+    """Poll again, as a test may end right after a migration. Return whether the API answered."""
+    async for _ in Poll(CLEANUP_WAIT_S, 0.05):
+        await recorder._poll_api()
+        attempts = {line.attempt: line for line in lines if isinstance(line, Attempt)}
+        if all(line.ended_s or line.decision != "committed" for line in attempts.values()):
+            break
+    status = next(line for line in reversed(lines) if isinstance(line, Status))
+    return status.has_quorum is not None
 
 
 async def _until_next_line(

@@ -67,3 +67,40 @@ def test_summary_names_the_arguments_that_a_marker_hides(tmp_path):
     )
 
     assert "so strict had no effect" in run.stdout
+
+
+UNCHECKED = """
+import asyncio
+import pytest
+
+pytestmark = pytest.mark.hvlab(check=True, compare_memory=False)
+
+def test_unchecked(cluster):
+    asyncio.run(cluster.create_vm("busy"))
+    asyncio.run(cluster.create_vm("sleepy", workload="idle"))
+    asyncio.run(cluster.migrate("busy"))
+
+def test_forgetful(cluster):
+    assert cluster.expect(lambda now: False)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_what_was_not_tested_is_reported_from_a_worker_of_xdist(tmp_path):
+    (tmp_path / "test_unchecked.py").write_text(UNCHECKED)
+
+    run = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "-n", "1", "--basetemp", tmp_path / "pytest"],
+        cwd=tmp_path,
+        env={**os.environ, "HVLAB_HOME": str(tmp_path / "home")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert "1 failed, 1 passed" in run.stdout
+    assert "test_unchecked.py:13: expect() was never awaited" in run.stdout
+    summary = run.stdout.partition("what hvlab could not check")[2]
+    assert "I1: whether sleepy" in summary
+    assert "I5: the memory of busy" in summary

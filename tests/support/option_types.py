@@ -24,6 +24,19 @@ TYPES = {
 }
 WITH_UNITS = ("delta", "rate", "downtime")
 FILES = ("kernel", "initrd", "disk_image")
+OTHER_VM_NAMES = """\
+    # The names of topologies and of `hvlab vm create`
+    disk: str | int | Sequence[str | int] | None
+    dynamic_disks: bool | None
+    parent: str | Sequence[str] | None
+    no_ha: bool | None
+    off: bool | None
+    no_wait: bool | None
+    group: Mapping[str, Any] | None
+    resource: Mapping[str, Any] | None
+    configuration: Mapping[str, Any] | None
+    checkpoints: Sequence[str] | None
+"""
 
 
 def annotation(name, schema):
@@ -50,7 +63,7 @@ def typed_dict(name, model, positional):
 def text():
     migrate = typed_dict("MigrateOptions", MigrateBody, ["to"])
     create = typed_dict("VmOptions", CreateBody, ["name", "memory", "node", "workload", "guest"])
-    return HEAD + migrate + create
+    return HEAD + migrate + create + OTHER_VM_NAMES
 
 
 if __name__ == "__main__":

@@ -187,3 +187,7 @@ def test_target_removed_in_an_unobserved_view_may_keep_its_copy() -> None:
     assert verdict("I6", [*aborted, *asleep, *views, replace(removed, node="node3")]) is (
         Verdict.BROKEN
     )
+
+
+def test_memory_that_differs_is_a_violation_even_if_the_migration_was_aborted():
+    assert verdict("I5", moved(1.0, 3.0, "aborted", verified=False)) is Verdict.BROKEN
