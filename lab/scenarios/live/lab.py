@@ -194,6 +194,8 @@ def topology_for(
     kind = witness_kind(script)
     witness = f", witness: {{{kind}: {WITNESS}}}" if kind else ""
     properties = [f"QuorumGraceTime: {math.ceil(grace_s)}"]
+    if script.first_live_line is not None:  # other scripts verify in their migrate commands
+        properties.append("MigrationMemoryCheck: 1")
     if script.has_command("drain") and (options := dict(migration_options_for(script))):
         # A drain takes no migration options, so set the rate for the whole cluster.
         properties.append(f"MigrationRate: {options['rate_bytes_per_s'] // 10**6}")
