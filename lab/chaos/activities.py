@@ -41,6 +41,7 @@ class Activities:
         """Why a command had no effect, by its number."""
 
         self._lab = lab
+        self._sole_networks = _sole_networks(lab)
         self._seed = seed
         self._note = note
         self._faults: dict[asyncio.Task[None], _HeldFault] = {}
@@ -132,14 +133,11 @@ class Activities:
             held.activity.impact = self._impact(held.command, fault.victims)
 
     def _impact(self, command: InjectFault, victims: Sequence[str]) -> Impact:
-        networks = load_topology(self._lab.topology_path).networks
-        to_san = list(self._lab.san.addresses) if self._lab.sans else []
-        others = [network for network in networks if network not in to_san]
         return fault_impact(
             command,
             victims,
             coordinators=[coordinator.name for coordinator in self._lab.coordinators],
-            sole_networks=[group[0] for group in (to_san, others) if len(group) == 1],
+            sole_networks=self._sole_networks,
         )
 
     # ---- commands
@@ -188,6 +186,13 @@ class Activities:
         process = Command(PLAIN_BATCH, {**child_environment(), "HVLAB_HOME": str(home.root)})
         self._processes.append(process)
         return process
+
+
+def _sole_networks(lab: LabRecord) -> list[str]:
+    """Return the only network to the SAN and the only other one, if the lab has just one."""
+    to_san = list(lab.san.addresses) if lab.sans else []
+    others = [name for name in load_topology(lab.topology_path).networks if name not in to_san]
+    return [group[0] for group in (to_san, others) if len(group) == 1]
 
 
 def _subjects(line: RunCommands) -> frozenset[str]:

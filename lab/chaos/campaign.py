@@ -61,6 +61,7 @@ async def run_live_campaign(
     """
     remaining_s, seeds = minutes * MINUTE_S, itertools.count(seed)
     results, pending = list[ChaosResult](), set[asyncio.Task[ChaosResult]]()
+    planned_s: dict[int, float] = {}
     try:
         while remaining_s > 0 or pending:
             while remaining_s > 0 and len(pending) < at_once:
@@ -68,12 +69,15 @@ async def run_live_campaign(
                 number = next(seeds)
                 note = env.note if at_once == 1 else partial(_note_with_seed, env.note, number)
                 result = _run_seed(number, duration_s, replace(env, note=note), is_linux=is_linux)
+                planned_s[number] = duration_s
                 pending.add(asyncio.create_task(result))
                 remaining_s -= duration_s
             finished, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
             results += sorted(
                 (task.result() for task in finished), key=lambda result: bool(result.failure)
             )
+            for ended in results[-len(finished) :]:  # a run finishes its last episode
+                remaining_s -= max(0.0, ended.duration_s - planned_s[ended.seed])
             if results[-1].failure:
                 break
     finally:

@@ -32,12 +32,13 @@ class LiveAction:
 
 MIGRATE = "run migrate VM --queue"
 RESTART_NODE = "run power restart NODE"
+BULK_WRITE = "run (group move vm5|checkpoint create vm5|vm save VM && vm start VM)"
 AT_STEP = "at=(S4|S5|S8|S9|S10|S11|S12|S13)"
 
 SLOWDOWNS = (
     LiveAction("limit-bandwidth NODE rate=(10|20|50)Mbit/s", weight=4),
-    LiveAction("limit-bandwidth owner:VOLUME rate=(10|20|50)Mbit/s", weight=4),
-    LiveAction("delay NODE delay=(2|5|20)ms", weight=4),
+    LiveAction("limit-bandwidth (san|owner:VOLUME) rate=(10|20)Mbit/s", weight=6, hits=BULK_WRITE),
+    LiveAction("delay (NODE|NODE|san) delay=(2|5|20)ms", weight=4),
     LiveAction("packet-loss NODE fraction=(0.1|1)%", weight=2),
     LiveAction("slow-san delay=(5|20)ms", weight=2),
     LiveAction("migration-crawls", hits=MIGRATE),
@@ -149,6 +150,6 @@ VMS = {
     ),
     "vm3": "--memory 4MiB --volume Volume2 --disk 4MiB --workload database:rate=20KiB/s,set=256KiB",
     "vm4": "--memory 4MiB --volume Volume2 --workload service --switch external",
-    "vm5": "--memory 16MiB --volume Volume1 --workload wave:rate=100KB/s",
+    "vm5": "--memory 24MiB --volume Volume1 --workload wave:rate=100KB/s",
 }
 """The options of each VM. Together they write a tenth of what the slowest link carries."""

@@ -264,6 +264,7 @@ async def recording(cluster: Cluster, checker: OnlineChecker) -> AsyncIterator[N
     task = asyncio.create_task(recorder.record())
     try:
         yield
+        await recorder.catch_up()
     finally:
         recorder.stop.set()
         await task

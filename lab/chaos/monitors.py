@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import time
 
+import psutil
+
 from agent.validation.io.load import read_overload
 from cli.errors import CliError
 from cli.io.client import Client
@@ -11,6 +13,7 @@ from hvlab.io.leader import leads
 from lab.chaos.verdicts import STAND_MAX_S, Interval
 
 INTERVAL_S = 0.25
+IDLE_MIN_S = INTERVAL_S / 5
 LATE_MAX_S = 1.0
 """A timer that is this late shows that the machine stood still, whatever its load."""
 
@@ -24,9 +27,13 @@ class LoadMonitor:
 
     async def run(self) -> None:
         while True:
-            due_s = time.monotonic() + INTERVAL_S
+            began_s = time.monotonic()
+            idle_before_s = psutil.cpu_times().idle
             await asyncio.sleep(INTERVAL_S)
-            self.add(time.time(), read_overload(), late_s=time.monotonic() - due_s)
+            late_s = time.monotonic() - began_s - INTERVAL_S
+            # The load average stays high for minutes after the processors have time again.
+            had_time = psutil.cpu_times().idle - idle_before_s > IDLE_MIN_S
+            self.add(time.time(), "" if had_time else read_overload(), late_s=late_s)
 
     def add(self, at_s: float, overload: str, *, late_s: float) -> None:
         self._samples.append((at_s, overload, late_s))

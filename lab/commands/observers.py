@@ -110,7 +110,7 @@ async def _enable_memory_check(api: Client) -> bool:
 async def _record_last_migrations(recorder: LiveRecorder, lines: Sequence[Line]) -> bool:
     """Poll again, as a test may end right after a migration. Return whether the API answered."""
     async for _ in Poll(CLEANUP_WAIT_S, 0.05):
-        await recorder._poll_api()
+        await recorder.poll_api()
         attempts = {line.attempt: line for line in lines if isinstance(line, Attempt)}
         if all(line.ended_s or line.decision != "committed" for line in attempts.values()):
             break

@@ -71,7 +71,7 @@ class LiveRecorder:
     async def catch_up(self) -> End:
         """Bring the record up to the present, and return the line that would end it now."""
         with contextlib.suppress(TimeoutError):  # no coordinator answers
-            await asyncio.wait_for(self._poll_api(), CATCH_UP_TIMEOUT_S)
+            await asyncio.wait_for(self.poll_api(), CATCH_UP_TIMEOUT_S)
         await self._sample_everything()
         return End(at=self._now())
 
@@ -88,7 +88,7 @@ class LiveRecorder:
                 group.create_task(self._repeat(self._sample_workers, SAMPLE_INTERVAL_S))
                 group.create_task(self._repeat(self._discover, DISCOVERY_INTERVAL_S))
                 group.create_task(self._repeat(self._follow_forks, FORK_INTERVAL_S))
-                for sample in (self._sample_links, self._poll_api):  # these may block on a reply
+                for sample in (self._sample_links, self.poll_api):  # these may block on a reply
                     group.create_task(self._repeat(sample, POLL_INTERVAL_S))
             await self._sample_everything()
         finally:
@@ -142,7 +142,7 @@ class LiveRecorder:
     async def _sample_links(self) -> None:
         await self._programs.sample_links(self.lab, self._now)
 
-    async def _poll_api(self) -> None:
+    async def poll_api(self) -> None:
         try:
             async with self._poll_lock:
                 self._workers.ledgers = await self._api_recorder.poll()
