@@ -1,14 +1,16 @@
 """A virtual disk that can be mirrored to a new location while the guest uses it.
 
 While mirrored, a write completes once both replicas have it, and the source is copied to the
-destination, several chunks at a time. A chunk copy and a guest write to the same range never
-overlap. The caller decides the outcome, with `abort_mirror` or `switch`.
+destination, several chunks at a time. A chunk takes seconds on a slow link, so a guest write within
+it goes to the source alone, and is copied afterwards. A copy and a guest write never overlap on the
+destination. The caller decides the outcome, with `abort_mirror` or `switch`.
 """
 
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
+from agent.storage.io.concurrency import complete_all
 from agent.storage.io.progress import ProgressWatch
 from agent.storage.vdisk.io.interface import VirtualDisk
 from agent.storage.vhd.blocks import merge_ranges, overlaps, split_range
@@ -82,6 +84,9 @@ class MirroredDisk:
         self._copying: list[range] = []
         """The byte ranges being copied."""
 
+        self._rewritten: dict[range, list[range]] = {}
+        """For each chunk that the guest may write to during its copy, what it has written."""
+
         self._waiters: set[asyncio.Future[None]] = set()
 
     @property
@@ -114,14 +119,29 @@ class MirroredDisk:
         Overlapping writes are serialised, or the replicas could diverge.
         """
         byte_range = range(offset, offset + sum(memoryview(buffer).nbytes for buffer in buffers))
-        while any(overlaps(byte_range, other) for other in self._copying + self._writing):
+        while self._must_wait(byte_range):
             await self._wait_for_change()
         self._writing.append(byte_range)
         try:
-            await self._run_on_replicas(lambda disk: disk.write(offset, buffers, fua))
+            if chunk := self._writable_chunk(byte_range):
+                self._rewritten[chunk].append(byte_range)
+                await self._run_unmirrored(self._main, self.disk.write(offset, buffers, fua))
+            else:
+                await self._run_on_replicas(lambda disk: disk.write(offset, buffers, fua))
         finally:
             self._writing.remove(byte_range)
             self._notify()
+
+    def _must_wait(self, write: range) -> bool:
+        copying = [] if self._writable_chunk(write) else self._copying
+        return any(overlaps(write, other) for other in copying + self._writing)
+
+    def _writable_chunk(self, write: range) -> range | None:
+        """Return the chunk that holds all of a write and will copy it again, if there is one."""
+        for chunk in self._rewritten:
+            if chunk.start <= write.start and write.stop <= chunk.stop:
+                return chunk
+        return None
 
     async def flush(self) -> None:
         await self._run_on_replicas(lambda disk: disk.flush())
@@ -207,28 +227,42 @@ class MirroredDisk:
                 await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _copy_chunk(self, part: range) -> bool:
-        """Copy one chunk with guest writes to it blocked. Return False if it must be retried."""
-        offset = part.start
-        chunk = memoryview(bytearray(len(part)))
+        """Copy one chunk. Return False if it must be retried."""
         self._copying.append(part)
         try:
-            while any(overlaps(part, other) for other in self._writing):
-                await self._wait_for_change()
-            try:
-                await self._main.disk.read_into(offset, chunk)
-            except (ClusterError, OSError):
-                return False  # the guest's own requests report errors on the source
-            if chunk.tobytes() == ZERO_CHUNK[: len(chunk)]:
-                # Skip writing zeros if possible: unwritten blocks of a new file are read without
-                # disk I/O.
-                existing = memoryview(bytearray(len(part)))
-                read = await self._run_on_mirror(lambda disk: disk.read_into(offset, existing))
-                if read and existing.tobytes() == chunk.tobytes():
-                    return True
-            return await self._run_on_mirror(lambda disk: disk.write(offset, (chunk,)))
+            await self._wait_for_writes(part)
+            self._rewritten[part] = []
+            self._notify()
+            if not await self._copy_range(part):
+                return False
+            # From here on the guest's writes wait, so the second pass is the last.
+            rewritten = merge_ranges(self._rewritten.pop(part))
+            await self._wait_for_writes(part)
+            return all(await complete_all(self._copy_range(each) for each in rewritten))
         finally:
+            self._rewritten.pop(part, None)
             self._copying.remove(part)
             self._notify()
+
+    async def _wait_for_writes(self, part: range) -> None:
+        while any(overlaps(part, other) for other in self._writing):
+            await self._wait_for_change()
+
+    async def _copy_range(self, part: range) -> bool:
+        offset = part.start
+        data = memoryview(bytearray(len(part)))
+        try:
+            await self._main.disk.read_into(offset, data)
+        except (ClusterError, OSError):
+            return False  # the guest's own requests report errors on the source
+        if data.tobytes() == ZERO_CHUNK[: len(data)]:
+            # Skip writing zeros if possible: unwritten blocks of a new file are read without
+            # disk I/O.
+            existing = memoryview(bytearray(len(part)))
+            read = await self._run_on_mirror(lambda disk: disk.read_into(offset, existing))
+            if read and existing.tobytes() == data.tobytes():
+                return True
+        return await self._run_on_mirror(lambda disk: disk.write(offset, (data,)))
 
     async def _run_on_mirror(self, operation: Callable[[VirtualDisk], Work]) -> bool:
         """Run `operation` on the destination. Return False on failure, and report any error."""

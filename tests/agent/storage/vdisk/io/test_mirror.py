@@ -307,3 +307,21 @@ async def test_old_disk_gets_no_writes_after_switch() -> None:
     assert old.is_closed
     assert old.cached[:5] == bytes(5)
     assert new.stable[:5] == b"later"
+
+
+async def test_write_does_not_wait_for_the_copy_of_its_chunk():
+    old = Blocks(random.Random(1))
+    new = Blocks(random.Random(2), hangs=asyncio.Event())
+    disk = MirroredDisk(old)
+    disk.mirror(new, pytest.fail)
+    copying = asyncio.create_task(disk.copy(lambda length: None))
+    await turns(100)
+    data = b"x" * SECTOR
+
+    writing = asyncio.create_task(disk.write(0, (memoryview(data),), fua=True))
+    await turns(100)
+
+    assert writing.done()
+    new.hangs.set()
+    await copying
+    assert new.stable[:SECTOR] == data
