@@ -46,7 +46,7 @@ CLUSTERS = (
 )
 RATES = ("30Mbit/s", "100Mbit/s", "100Mbit/s", "1Gbit/s")
 PERSONALITIES = ("2008r2", "2012r2", "2022")
-STANDBY_FRACTION = 0.4
+STANDBY_FRACTION = 0.5
 NETWORKS = ("csv", "csv", "csv", "migration", "migration", "management", "vm-network", "storage")
 """Weighted by how much of the cluster's own traffic has to leave a network that fails."""
 

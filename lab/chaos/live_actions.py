@@ -60,13 +60,14 @@ FAILURES = (
     LiveAction("full-disk NODE", hits="run node weight PEER 0 && node weight PEER 1"),
     LiveAction("kill-coordinator"),
     LiveAction("pause-coordinator"),
-    LiveAction("(kill|pause) leader", weight=20, need=Need.STANDBY, lasts_s=22.0),
+    LiveAction("(kill|pause|pause) leader", weight=30, need=Need.STANDBY, lasts_s=22.0),
     LiveAction("isolate (NODE|owner:VOLUME|leader)"),
     LiveAction(f"isolate (source|target) {AT_STEP}", hits=MIGRATE),
     LiveAction("drop-outbound NODE"),
     LiveAction("drop-inbound NODE"),
     LiveAction("cut NODE peer=PEER"),
-    LiveAction("cut NODE network=NETWORK", weight=8),
+    LiveAction("cut NODE network=NETWORK", weight=2),
+    LiveAction("cut NODE network=(csv|csv|NETWORK)", weight=20, lasts_s=8.0),
     LiveAction(f"cut (source|target) network=NETWORK {AT_STEP}", weight=2, hits=MIGRATE),
     LiveAction("partition minority"),
     LiveAction("cut-network NETWORK", weight=2),
@@ -95,6 +96,7 @@ FAILURES = (
     LiveAction("cancel at=(S5|S8|S9|S10)", hits=MIGRATE),
     LiveAction("cancel-twice at=(S5|S8|S9|S10)", hits=MIGRATE),
 )
+"""Those that redundancy should hide weigh most, because their verdicts are the strictest."""
 
 LIVE_FAULT_ACTIONS = (*SLOWDOWNS, *FAILURES)
 
