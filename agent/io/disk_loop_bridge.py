@@ -110,6 +110,10 @@ class DiskLoopBridge:
         node_disks = self._node_disks
         return [] if node_disks is None else node_disks.sample_io()
 
+    def fail_requests(self) -> None:
+        """Fail all requests of this incarnation to volumes, also those that wait for an owner."""
+        self.thread.call_soon(self._fail_requests)
+
     async def end_incarnation(self) -> None:
         """End the incarnation. Afterwards it issues no disk I/O and delivers no events."""
         self._incarnation = None
@@ -164,6 +168,11 @@ class DiskLoopBridge:
             self._local.execute(action)
         if self._node_disks is not None and not is_local:
             self._node_disks.execute(action)
+
+    def _fail_requests(self) -> None:
+        for storage in (self._local, self._node_disks):
+            if storage is not None:
+                storage.fail_requests()
 
     async def _end(self) -> None:
         if self.witnesses is not None:

@@ -72,6 +72,9 @@ from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 if TYPE_CHECKING:
     from agent.io.disk_loop_bridge import DiskLoopBridge
 
+JOB_GRACE_S = 5.0
+"""How long the jobs of an incarnation that has ended may use the volumes, to clean up."""
+
 CARRIER_POLL_S = 2.0
 FORK_SERVER_EXITED = "The fork server for VM workers has exited: this node can no longer run VMs."
 
@@ -523,13 +526,23 @@ class Driver:
         self._set_lease(0.0)
         self._transfers.stop_all()
         self._checkpoints.stop_all()
-        await self._source.close_all()
-        await self._target.close_all()
-        await self._vms.destroy_all(kept)
+        # A VM ends after its save or checkpoint, which may wait for an owner that will never
+        # serve this incarnation again.
+        deadline = asyncio.get_running_loop().call_later(JOB_GRACE_S, self._fail_disk_requests)
+        try:
+            await self._source.close_all()
+            await self._target.close_all()
+            await self._vms.destroy_all(kept)
+        finally:
+            deadline.cancel()
         if self._disks is not None:
             await self._disks.end_incarnation()
         while remaining := {job for job in self._jobs if job is not asyncio.current_task()}:
             await asyncio.wait(remaining)
+
+    def _fail_disk_requests(self) -> None:
+        if self._disks is not None:
+            self._disks.fail_requests()
 
     async def _rejoin(self, config: AgentConfig, ended: actions.Rejoin) -> None:
         await self._end_incarnation({guest.vm for guest in ended.kept})

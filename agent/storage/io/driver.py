@@ -96,6 +96,10 @@ class StorageDriver:
         self._on_luns_changed()
         self._spawn(self._report_usage())
 
+    def fail_requests(self) -> None:
+        for attached in self._volumes.values():
+            attached.driver.fail_requests()
+
     async def stop(self) -> None:
         """Stop all I/O. Afterwards this incarnation sends nothing to any disk."""
         self._feed = lambda _: None

@@ -46,6 +46,7 @@ from protocol.names import Epoch, Incarnation, NetworkName, VmName
 TRANSIENT_CODES = {NOT_OWNER, NO_LEASE, NOT_REDIRECTED, FENCED}
 """Denials that are not about the request itself: the owner changed, or the client must reattach."""
 
+STOPPED = "This node no longer uses the volume."
 OUT_OF_SERVICE = (VolumeAccess.MAINTENANCE, VolumeAccess.OFFLINE)
 
 
@@ -82,6 +83,7 @@ class ClientDriver:
         self._request_ids = itertools.count(1)
         self._preallocators: dict[int, Preallocator] = {}
         self._tasks: set[asyncio.Task[None]] = set()
+        self._is_stopped = False
         self._returning = 0
         self._unreturned: list[int] = []
         """The grants of files that were closed while the volume was out of service."""
@@ -178,11 +180,23 @@ class ClientDriver:
         self._disconnect()
         for task in tasks:
             task.cancel()
-        for waiter in self._waiters:
-            if not waiter.done():
-                waiter.set_exception(PathLost("This node no longer uses the volume."))
+        self.fail_requests()
         if tasks:
             await asyncio.wait(tasks)
+
+    def fail_requests(self) -> None:
+        """Fail the I/O that waits, and all later I/O, such as a failed job's clean-up."""
+        self._is_stopped = True
+        for waiter in self._waiters:
+            if not waiter.done():
+                waiter.set_exception(PathLost(STOPPED))
+
+    def _route(
+        self, handle: int, offset: int, length: int, *, writes: bool
+    ) -> client_events.IoRoute:
+        if self._is_stopped:
+            raise PathLost(STOPPED)
+        return self.client.route(handle, offset, length, writes=writes)
 
     # ---- requests to the owner
 
@@ -349,7 +363,7 @@ class ClientDriver:
     async def _refresh(self, handle: int) -> None:
         """Fetch an open file's current size and extents."""
         while True:
-            route = self.client.route(handle, 0, 0, writes=False)
+            route = self._route(handle, 0, 0, writes=False)
             link, epoch = self._link, self.client.epoch
             if not isinstance(route, client_events.DirectIo | client_events.RedirectedIo):
                 await self._wait_or_raise(route)
@@ -373,7 +387,7 @@ class ClientDriver:
         began_at = self._meter.begin()
         try:
             while True:
-                route = self.client.route(handle, offset, len(target), writes=False)
+                route = self._route(handle, offset, len(target), writes=False)
                 match route:
                     case client_events.DirectIo(mode_seq, runs):
                         if await self._direct_io(
@@ -398,7 +412,7 @@ class ClientDriver:
         began_at = self._meter.begin()
         try:
             while True:
-                route = self.client.route(handle, offset, length, writes=True)
+                route = self._route(handle, offset, length, writes=True)
                 match route:
                     case client_events.DirectIo(mode_seq, runs):
                         if await self._direct_io(
@@ -425,7 +439,7 @@ class ClientDriver:
         began_at = self._meter.begin()
         try:
             while True:
-                route = self.client.route(handle, 0, 0, writes=False)
+                route = self._route(handle, 0, 0, writes=False)
                 match route:
                     case client_events.DirectIo(mode_seq, _):
                         if await self._direct_io(mode_seq, lambda lun: lun.flush()):
@@ -456,6 +470,8 @@ class ClientDriver:
         await self._wait_for_wake()
 
     async def _wait_for_wake(self) -> None:
+        if self._is_stopped:
+            raise PathLost(STOPPED)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters.append(waiter)
         await waiter
@@ -508,7 +524,7 @@ class ClientDriver:
 
     async def prepare_write(self, handle: int, offset: int, length: int) -> None:
         """Have a range converted with one request, before it is written in pieces."""
-        route = self.client.route(handle, offset, length, writes=True)
+        route = self._route(handle, offset, length, writes=True)
         if isinstance(route, client_events.ConvertFirst):
             await self._convert(handle, route.mode_seq, route.grant, offset, length)
 

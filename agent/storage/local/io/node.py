@@ -74,6 +74,10 @@ class LocalStorage:
             case events.RemoveFolder() if action not in self._removals:
                 self._removals[action] = self._spawn(self._remove(action))
 
+    def fail_requests(self) -> None:
+        for client in self._clients.values():
+            client.fail_requests()
+
     async def stop(self) -> None:
         """Stop all I/O and close all files."""
         for removal in self._removals.values():
