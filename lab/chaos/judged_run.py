@@ -28,6 +28,7 @@ COMMAND_TIMEOUT_S = 180.0
 RECOVERY_TIMEOUT_S = 90.0
 """Longer than a flapping CSV network is avoided, and than AddEvictDelay."""
 
+QUEUE_CHECK_S = 10.0
 POLL_INTERVAL_S = 0.5
 CLIENT_INTERVAL_S = 0.05
 TRACEBACK = b"Traceback (most recent call last)"
@@ -97,7 +98,7 @@ class JudgedRun:
 
     async def _recover(self) -> None:
         await self.activities.heal_all(keeps_slowdowns=True)
-        await self._wait_for_commands()
+        await self._wait_for_commands(repairs=True)
         await self.activities.heal_all()
         await self._heal_remaining_faults()
         await self._wait_until_healthy()
@@ -107,12 +108,19 @@ class JudgedRun:
         if not self.is_stuck:
             await self._clients.add(self._services)
 
-    async def _wait_for_commands(self) -> None:
+    async def _wait_for_commands(self, *, repairs: bool = False) -> None:
         began_s = time.time()
-        if pending := await self.activities.wait_for_commands(COMMAND_TIMEOUT_S):
-            self.is_stuck = True
-            text = f"an operation did not end: {', '.join(pending)}"
-            self._report(Problem(text, (began_s, time.time())))
+        pending: list[str] = []
+        async for _ in Poll(COMMAND_TIMEOUT_S):
+            pending = await self.activities.wait_for_commands(QUEUE_CHECK_S)
+            if not pending:
+                return
+            if repairs and all("--queue" in command for command in pending):
+                with contextlib.suppress(CliError):  # they may wait for a node that was stopped
+                    await self._repair()
+        self.is_stuck = True
+        text = f"an operation did not end: {', '.join(pending)}"
+        self._report(Problem(text, (began_s, time.time())))
 
     async def _heal_remaining_faults(self) -> None:
         """Heal what could not be healed earlier, such as a path to a SAN that was dead."""
