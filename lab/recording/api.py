@@ -130,7 +130,8 @@ class ApiRecorder:
             return
         if row["ended_at"] is not None and row["ended_at"] < self._began_at:
             return
-        began_s = row["asked_at"] + row["queued_s"]
+        # An attempt gets its network, and a new `asked_at`, when it leaves the queue to start.
+        began_s = row["asked_at"] + (0.0 if row["network"] else row["queued_s"])
         attempt = Attempt(
             at=self._now(),
             attempt=row["attempt"],

@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 
 from cli.io.client import Client
-from lab.checker.record import Line, Networks, Owner, Status, View
+from lab.checker.record import Attempt, Line, Networks, Owner, Status, View
 from lab.recording.api import ApiRecorder
 from lab.recording.file import ChangeFilter
 
@@ -56,3 +56,20 @@ async def test_vm_that_is_moved_while_off_gets_no_second_owner_at_its_epoch(off)
 
     owners = [(line.node, line.epoch) for line in lines if isinstance(line, Owner)]
     assert owners == [("a", 1), ("b", 2)]
+
+
+async def test_migration_that_was_queued_begins_when_it_starts():
+    row = {"attempt": 1, "vm": "vm", "source": "a", "target": "b", "state": "Running"}
+    row |= {"outcome": None, "decision": "open", "network": "csv", "verified": None}
+    row |= {"asked_at": 10.0, "queued_s": 4.0, "ended_at": None}
+
+    class Migrating(Client):
+        async def get(self, path, **query):
+            return [row] if path == "/attempts" else ANSWERS.get(path, [])
+
+    lines = list[Line]()
+    api = Migrating("http://127.0.0.1")
+
+    await ApiRecorder(api, ChangeFilter(lines.append), {}, lambda: 11.0).poll()
+
+    assert [line.began_s for line in lines if isinstance(line, Attempt)] == [10.0]
