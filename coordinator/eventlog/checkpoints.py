@@ -18,13 +18,14 @@ _DONE = {
 
 def job_ended(vm: VmName, job: Job, ended: EndedJob) -> LogEntry:
     subject = plural(len(job.ids), "checkpoint")
+    verb = "was" if len(job.ids) == 1 else "were"
     if len(job.ids) <= 1 and job.checkpoint is not None:
+        verb = "was"
         subject = f"Checkpoint {job.checkpoint.name!r}"
     if ended.reason:
         outcome = "was only partly" if ended.changes else "could not be"
         text = f"{subject} of VM {vm} {outcome} {_DONE[job.kind]}: {ended.explanation.rstrip('.')}."
         return LogEntry(EventId.CHECKPOINT_JOB_FAILED, "error", text, vm=vm)
-    verb = "were" if len(job.ids) > 1 else "was"
     text = f"{subject} of VM {vm} {verb} {_DONE[job.kind]}."
     return LogEntry(EventId.CHECKPOINT_JOB_COMPLETED, "info", text, vm=vm)
 

@@ -69,7 +69,8 @@ COMMAND_IMPACTS = {
     **dict.fromkeys(("vm stop", "vm shut-down", "vm delete", "checkpoint apply"), STOPS_VM),
     **dict.fromkeys(("vm discard-state", "group stop"), STOPS_VM),
     **dict.fromkeys(("drain", "resume", "node", "network", "job cancel"), FAILS_OPERATIONS),
-    **dict.fromkeys(("node stop", "node evict", "power"), LOSES_NODE),
+    **dict.fromkeys(("node stop", "power"), STALLS),
+    "node evict": LOSES_NODE,
     **dict.fromkeys(("cluster stop", "quorum force", "csv maintenance", "resource"), LOSES_ANY),
 }
 """By the first two words of a command, or else by its first. The default is `USES_VM`."""

@@ -127,7 +127,7 @@ class JudgedRun:
         active = ActiveFaults(self._cluster.lab)
         for fault in await active.heal():
             is_accounted_for = any(
-                fault.target in activity.names and activity.impact.restarts
+                fault.target in activity.names and activity.impact.stalls
                 for activity in self.activities.all
                 if activity.recovered_s == math.inf
             )

@@ -15,6 +15,7 @@ from lab.faults.breakpoints import BOOT
 from lab.faults.fabric_ops import operations_for
 from lab.home import LabRecord
 from lab.polling import Poll, until
+from protocol.error_codes import ErrorCode
 from protocol.io.breakpoints import FOLDER, report_hit
 
 SERVICE_STOP_TIMEOUT_S = 300.0
@@ -135,11 +136,15 @@ class NodePower:
             async for _ in Poll(DRAIN_TIMEOUT_S, POLL_INTERVAL_S):
                 if not (await cluster.node(self.node))["draining"]:
                     break
-        try:
-            await cluster.post(f"{where}/stop")  # the drain may be stuck or have been cancelled
-        except RequestRefused:
-            if not (await cluster.node(self.node))["stopped"]:
-                raise
+        async for _ in Poll(DRAIN_TIMEOUT_S, POLL_INTERVAL_S):
+            try:
+                await cluster.post(f"{where}/stop")  # the drain may be stuck or have been cancelled
+            except RequestRefused as refusal:
+                if refusal.code == ErrorCode.NODE_BUSY:
+                    continue  # in a migration; to go down now would lose the node's VMs
+                if not (await cluster.node(self.node))["stopped"]:
+                    raise
+            break
         async for _ in Poll(SERVICE_STOP_TIMEOUT_S, POLL_INTERVAL_S):
             if (await cluster.node(self.node))["state"] == "Down":
                 break
