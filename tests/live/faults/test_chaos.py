@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from cli.errors import EXIT_OK, EXIT_USAGE
-from lab.process.procfs import is_running
+from lab.deploy.worker_probe import workers
+from lab.process.procfs import is_running, send_signal
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 WORDS = ("chaos", "--fabric", "loopback", "--seed", "1")
@@ -36,6 +37,29 @@ def test_live_only_scenario_of_the_reference_passes(tmp_path):
 
     assert result["verdict"] == "pass"
     assert result["played"][0]["expected"][-1]["words"] == "db on node2"
+
+
+def test_restart_that_the_script_did_not_cause_is_reported(tmp_path):
+    script = tmp_path / "script"
+    script.write_text(
+        "with nodes 1\n"
+        "0 run vm create db --memory 4MiB --workload wave:rate=100KB/s\n"
+        "0 recover\n"
+        "0 run status\n"
+        "5 recover\n"
+    )
+    cli = Cli(tmp_path, "")
+    argv = cli.argv("play", str(script), "--fabric", "loopback")
+    with subprocess.Popen(argv, env=cli.env, stderr=subprocess.PIPE, text=True) as runner:
+        assert next(line for line in runner.stderr if "run status" in line)
+        (lab,) = cli.home.labs()
+        (guest,) = workers(lab, "db")
+        with guest:
+            send_signal(guest.process, signal.SIGKILL)
+        output = runner.stderr.read()
+
+    assert runner.returncode != EXIT_OK
+    assert "db lost its memory without need" in output
 
 
 def test_killing_the_runner_removes_its_lab(tmp_path: Path) -> None:
