@@ -130,8 +130,9 @@ class ApiRecorder:
             return
         if row["ended_at"] is not None and row["ended_at"] < self._began_at:
             return
-        # An attempt gets its network, and a new `asked_at`, when it leaves the queue to start.
-        began_s = row["asked_at"] + (0.0 if row["network"] else row["queued_s"])
+        # `asked_at` is set anew when an attempt starts, but not if it ends in the queue.
+        has_started = row["ended_at"] is None or row["network"] is not None
+        began_s = row["asked_at"] + (0.0 if has_started else row["queued_s"])
         attempt = Attempt(
             at=self._now(),
             attempt=row["attempt"],
