@@ -194,9 +194,10 @@ class ClientDriver:
     def _route(
         self, handle: int, offset: int, length: int, *, writes: bool
     ) -> client_events.IoRoute:
-        if self._is_stopped:
+        route = self.client.route(handle, offset, length, writes=writes)
+        if self._is_stopped and not isinstance(route, client_events.PermanentFailure):
             raise PathLost(STOPPED)
-        return self.client.route(handle, offset, length, writes=writes)
+        return route
 
     # ---- requests to the owner
 
