@@ -22,7 +22,8 @@ def test_every_option_of_the_command_is_known():
     parameters = typer.main.get_command(vm).commands["create"].params
     names = {parameter.opts[0].removeprefix("--").replace("-", "_") for parameter in parameters}
 
-    assert names - KNOWN == {"api", "json"}
+    # The command has --help-all only once this process has built the whole program.
+    assert names - KNOWN - {"help_all"} == {"api", "json"}
 
 
 @pytest.mark.parametrize(
