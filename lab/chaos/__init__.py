@@ -1,6 +1,7 @@
-"""`hvlab chaos`: random faults within a quorum budget, mixed with operator commands.
+"""`hvlab chaos`: random faults, mixed with operator commands.
 
-Start with `campaign.py`. `generator.py` chooses the commands, `simulated.py` and `live.py` execute
-them, and `shrinking.py` minimizes a failing schedule. `storage/` is `hvlab chaos --storage`.
-See also docs/how-to/run-chaos-tests.md.
+Start with `campaign.py`. On the guide's cluster, `episodes.py` chooses the commands,
+`judged_run.py` executes them and `verdicts.py` judges what followed. Elsewhere `generator.py`
+chooses them, for `simulated.py` and `live.py`. `shrinking.py` minimizes a failing schedule.
+`storage/` is `hvlab chaos --storage`. See also docs/how-to/run-chaos-tests.md.
 """

@@ -1,4 +1,4 @@
-"""The faults and operator commands from which chaos chooses.
+"""The faults and commands of chaos in simulation, in containers and with Linux guests.
 
 Each is a template in scenario syntax (docs/reference/scenarios.md), so any script command can be
 added.

@@ -271,6 +271,8 @@ class JudgedChaos(LiveChaos):
                 self.judged.allow_anything()
             await self._execute(words)
             return True
+        if isinstance(command, Recover):
+            await asyncio.gather(*self._requests)
         await self.judged.execute(command, number=len(self.commands) - 1)
         if not isinstance(command, Recover):
             return True

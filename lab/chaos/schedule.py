@@ -129,7 +129,7 @@ def split_episodes(lines: Iterable[str]) -> list[list[str]]:
     began_s = 0.0
     for text in lines:
         when, command = text.split(maxsplit=1)
-        if command == RECOVER:
+        if parse_schedule_line(text).text == RECOVER:
             episodes.append([])
             began_s = float(when)
         else:

@@ -121,23 +121,18 @@ def was_requested(restart: Disruption, activities: Sequence[Activity]) -> bool:
 def _double_faults(activities: Sequence[Activity]) -> Iterator[Activity]:
     """Two outages at once may take quorum or the last path away, and so account for anything."""
     outages = [
-        replace(activity, impact=LOSES_ANY, error=None)
-        if activity.is_fault
-        else replace(activity, impact=LOSES_ANY, error=None, ended_s=_out_of_service_s(activity))
+        replace(activity, impact=LOSES_ANY)
         for activity in activities
         if activity.impact.stalls is Scope.ALL
     ]
     for first, second in itertools.combinations(outages, 2):
         if _overlap(first.window, second.window):
-            yield replace(
-                first,
+            yield Activity(
+                impact=LOSES_ANY,
+                names=frozenset(),
                 began_s=min(first.began_s, second.began_s),
-                ended_s=max(first.ended_s, second.ended_s),
+                recovered_s=min(max(first.window[1], second.window[1]), first.recovered_s),
             )
-
-
-def _out_of_service_s(request: Activity) -> float:
-    return math.inf if request.error else request.ended_s
 
 
 def _check_restarts(
