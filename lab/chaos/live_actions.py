@@ -30,6 +30,9 @@ class LiveAction:
     """The length of a fault, if it is not random."""
 
 
+SPARE_WITNESS = "spare"
+"""A witness folder that each lab has, beside the one that it may use."""
+
 MIGRATE = "run migrate VM --queue"
 RESTART_NODE = "run power restart NODE"
 BULK_WRITE = "run (group move vm5|checkpoint create vm5|vm save VM && vm start VM)"
@@ -130,7 +133,8 @@ OPERATIONS = (
     LiveAction("run node weight NODE 0 && node weight NODE 1", need=Need.THREE_NODES),
     LiveAction("run quorum set NodeMajority && quorum set QUORUM"),
     LiveAction(
-        "run quorum set NodeAndFileShareMajority --witness {lab}/share && quorum set QUORUM"
+        f"run quorum set NodeAndFileShareMajority --witness {{lab}}/witness/{SPARE_WITNESS}"
+        " && quorum set QUORUM"
     ),
 )
 """Operations that disturb at most the VM that they name."""

@@ -11,6 +11,7 @@ from typing import Any
 
 from lab.chaos.generator import ChaosConfig, ChaosGenerator
 from lab.chaos.live import CommandSource, InvariantViolated, JudgedChaos, LiveChaos, OnlineChecker
+from lab.chaos.live_actions import SPARE_WITNESS
 from lab.chaos.live_state import leader_following_client
 from lab.chaos.monitors import LoadMonitor
 from lab.chaos.replay import Replay
@@ -202,6 +203,7 @@ async def run_judged(
     history = None
     stats = RunStats()
     async with checked_lab(topology.with_clocks(clocks), env, script=script) as lab:
+        lab.cluster.lab.witness_path(SPARE_WITNESS).mkdir(0o700, parents=True, exist_ok=True)
         await apply_faults(lab.cluster.lab, topology)
         chaos = JudgedChaos(
             lab.cluster, script, Replay(schedule), lab.checker, env.note, duration_s
