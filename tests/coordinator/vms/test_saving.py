@@ -8,6 +8,7 @@ from coordinator.events import RequestId
 from coordinator.groups.ownership import FailOver, PlaceVm
 from coordinator.groups.processors import with_host_processor
 from coordinator.storage.vm.memory import saves_on_stop
+from coordinator.storage.vm.requirements import check_source
 from coordinator.store.rows import VmRow, node_key
 from coordinator.vms.group_operations import ConfigureResource, MoveGroup, MoveGroupPlan
 from coordinator.vms.lifecycle import (
@@ -122,6 +123,16 @@ def test_failed_save_leaves_vm_running() -> None:
 
     assert (harness.row().on, harness.row().live, harness.row().saves) == (True, True, None)
     assert ids_of(write_set) == [9035]
+
+
+def test_vm_that_a_stopping_node_saves_does_not_migrate() -> None:
+    harness = PlanHarness()
+    harness.vm()
+    assert check_source(harness.state, harness.row()) is None
+
+    harness.node("a", stopped=True)
+
+    assert check_source(harness.state, harness.row()).code == "vm-pending"
 
 
 def test_failed_save_on_stopping_node_turns_vm_off() -> None:
