@@ -48,6 +48,9 @@ class VmInstance:
     Reading a missing page in this process would turn it into a zero page.
     """
 
+    releasing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """A worker's death and an order to destroy its VM can both release it."""
+
     is_destroy_requested: bool = False
     is_moved: bool = False
     final_digest: bytes = b""

@@ -260,7 +260,8 @@ class VmManager:
 
     async def discard(self, name: VmName, vm: VmInstance) -> None:
         """Release the VM's resources and forget it, e.g. after `provision` has failed."""
-        await self._release(name, vm)
+        async with vm.releasing:
+            await self._release(name, vm)
         self._forget(name, vm)
 
     async def destroy_all(self, kept: Collection[VmName] = ()) -> None:

@@ -1,5 +1,7 @@
 """A paused guest whose disk requests complete slowly reports each step."""
 
+import asyncio
+
 from agent.events import GuestIoDrained, GuestPaused
 from agent.guests.disk_queue import SLOTS
 from protocol.names import Hold
@@ -21,3 +23,12 @@ async def test_pause_is_reported_again_when_a_request_completes(tmp_path):
         assert (await here.wait_for(GuestPaused)).unanswered
         unstall(here, volume)
         await here.wait_for(GuestIoDrained)
+
+
+async def test_vm_with_a_disk_can_be_destroyed_twice_at_once(tmp_path):
+    async with nodes(tmp_path) as (here, _, volume):
+        await with_guest(here, LEDGER)
+
+        await asyncio.gather(here.vms.destroy(VM), here.vms.destroy(VM))
+
+        assert volume.open_count == 0
