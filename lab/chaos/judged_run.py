@@ -141,6 +141,7 @@ class JudgedRun:
             checked_s = time.time()
             try:
                 problems = await self._repair() or await self._find_differences()
+                problems = problems or await self._repair()  # a VM may have failed meanwhile
             except CliError as error:
                 problems = [f"the coordinator does not respond: {error}"]
             if not problems:
