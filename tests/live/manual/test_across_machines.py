@@ -191,7 +191,10 @@ class Operator:
         assert "while these run: node1, node2" in await self.run(too_early, check=False)
         await self.run(RESTORE)
         await self.until_healthy()
-        assert list((await self.lab.state()).vms) == ["books"]
+        # If the hosts stop so slowly that a node is removed, the witness has the newer database.
+        ids = {event.id for event in await self.lab.events()}
+        expected = ["books", "later"] if EventId.DATABASE_RESTORED in ids else ["books"]
+        assert list((await self.lab.state()).vms) == expected
 
     async def run_ssh_test(self):
         script = f"printf %s {shlex.quote(SSH_TEST)} > test_books.py; python -m pytest -q"

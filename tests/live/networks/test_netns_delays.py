@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.faults.wires.faults import build_cuts, build_slowdowns, cut, heal
+from lab.faults.wires.faults import build_cuts, build_slowdowns, cut, replace_all
 from lab.home import Home, LabRecord, read_record
 from lab.net.fabric.layout import DEFAULT_PORTS, Layout
 from lab.net.netns.fabric import NetnsFabric
@@ -87,7 +87,7 @@ async def test_connection_survives_adding_and_removing_link_slowdowns(
         assert there_and_back(PIECE_BYTES) >= 0.1 + 0.8 * PIECE_BYTES / 1_000_000
         assert queues(lab) != before
 
-        assert heal(lab, where) == ()
+        replace_all(lab, ())
         until(there_and_back, below=0.05)
         assert queues(lab) == before
     now = read_record(lab.state_dir)
