@@ -8,6 +8,7 @@ import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from cli.errors import UsageError
 from lab.chaos.impacts import LOSES_ANY, Impact, Scope
 from lab.checker.disruptions import Disruption
 from protocol.error_codes import ErrorCode
@@ -182,6 +183,8 @@ def _check_errors(causes: Sequence[Activity]) -> Iterator[Problem]:
         if error.code == ErrorCode.INTERNAL:
             text = f"a request ended in an internal error: {detail}"
             yield Problem(text, error.during, depends_on_time=False)
+        elif error.code == UsageError.code:
+            yield Problem(f"a command is invalid: {detail}", error.during, depends_on_time=False)
         elif not any(
             _may_fail(other, activity) and _overlap(other.window, error.during) for other in causes
         ):

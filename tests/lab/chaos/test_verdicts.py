@@ -104,6 +104,7 @@ def test_outage_of_a_guest_that_stood_is_not_reported_twice():
         (fault("delay node1 delay=20ms"), "vm-busy", 0),
         (fault("kill node1"), "migration-failed", 0),
         (fault("kill node1"), "internal", 1),
+        (fault("kill node1"), "bad-words", 1),
         (request("vm stop vm1"), "migration-failed", 0),
         (request("vm stop vm2"), "migration-failed", 1),
     ],
