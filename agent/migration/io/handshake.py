@@ -43,6 +43,12 @@ class ConnectionRejected(PeerUnreachable):
     """The peer is reachable but refused the connection."""
 
 
+class UnknownAttempt(ConnectionRejected):
+    """The target has dropped the attempt, or never had it."""
+
+    REASON = "unknown attempt"
+
+
 def channel(sock: socket.socket, address: str) -> Channel:
     """Return the socket to the host `address` as the authenticator needs it."""
     # The proof and the greeting are consecutive small writes, which must not wait for an ACK.
@@ -126,7 +132,8 @@ async def connect(
         on_round_trip(time.monotonic() - greeted_s)
         auth.check_reply(answer, node, remote[0])
         if isinstance(answer, Abandoned):
-            raise ConnectionRejected(f"{node} refused: {answer.reason}")
+            kind = UnknownAttempt if answer.reason == UnknownAttempt.REASON else ConnectionRejected
+            raise kind(f"{node} refused: {answer.reason}")
         opened.pop_all()
         return sock, answer
 

@@ -174,7 +174,7 @@ class Target:
                     await handshake.send_message(sock, refused)
                     return
                 incoming = self._attempts.get(greeting.attempt)
-                refusal = "unknown attempt" if incoming is None else None
+                refusal = handshake.UnknownAttempt.REASON if incoming is None else None
                 if incoming is not None:
                     await self._advance_generation(greeting, incoming)
                     refusal = check_certificate(sock, incoming) or check_hello(greeting, incoming)

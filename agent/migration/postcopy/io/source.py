@@ -149,6 +149,11 @@ class PostcopySource:
                 self._sock, rate = await self._connect()
             except ClusterError as error:
                 self._last_error = str(error)
+                if isinstance(error, handshake.UnknownAttempt) and self._first_connected.is_set():
+                    # The target's last message was lost with the connection.
+                    reason = f"the target has finished or aborted: {error}"
+                    self._feed(PostcopyDisconnected(attempt, reason, is_final=True))
+                    return
                 await asyncio.sleep(RETRY_INTERVAL_S)
                 continue
             with self._sock:
@@ -187,6 +192,8 @@ class PostcopySource:
                     # The next call means that this network has failed, so it is tried last.
                     self._networks = reconnect_order(self._networks, network)
                     return sock, self._rates.get(network, 0)
+            except handshake.UnknownAttempt:
+                raise
             except (ClusterError, TimeoutError) as error:
                 failures.append(f"{network}: {str(error) or 'timed out'}")
         raise PeerUnreachable("; ".join(failures) or "no network to try")

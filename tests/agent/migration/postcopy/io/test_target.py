@@ -194,12 +194,15 @@ async def test_guest_blocked_on_missing_page_exits_with_its_agent(tmp_path: Path
 
 
 @needs_kernel
-async def test_target_abort_is_reported_to_source_as_final(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_message_lost", [False, True])
+async def test_target_abort_is_reported_to_source_as_final(tmp_path, is_message_lost):
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(256 << 20, Workload("wave", 400_000_000)))
         await switched(here, there)
         there.target.fetch_pages(A)
         await there.wait_for(PostcopyConnected)
+        if is_message_lost:
+            there.target._attempts[A].postcopy._shutdown_socket()
         closing = there.target.close(A)
         assert closing is not None
         await closing
