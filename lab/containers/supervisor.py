@@ -41,6 +41,7 @@ from protocol.io.unix_server import start_unix_server
 STOP_TIMEOUT_S = 8.0
 """Docker kills a container 10 s after it has asked it to stop."""
 
+EXIT_POLL_INTERVAL_S = 0.25
 REQUEST_BYTES_MAX = 2**20
 PR_SET_KEEPCAPS = 8
 CAP_NET_ADMIN = 12
@@ -56,6 +57,7 @@ class Supervisor:
         self._child: subprocess.Popen[bytes] | None = None
         self._process: Process | None = None
         self._starting = asyncio.Lock()
+        self._watcher: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
         """Serve until cancelled. Raises LabError if the program's first start fails."""
@@ -69,6 +71,8 @@ class Supervisor:
             await asyncio.Event().wait()
         finally:
             server.close()
+            if self._watcher is not None:
+                self._watcher.cancel()
             if self._process is not None and self._child is not None:
                 await terminate([self._process], STOP_TIMEOUT_S)
                 self._child.wait()
@@ -78,8 +82,11 @@ class Supervisor:
             if self._process is not None and self._child is not None:
                 if is_running(self._process):
                     raise LabError("it is still running: kill it before a restart")
+                if self._watcher is not None:
+                    await self._watcher
                 await kill([self._process])  # its guests, if only the agent has exited
                 self._child.wait()
+                print(f"Starting {self._name} again.", file=sys.stderr)
             reader, writer = os.pipe()
             process = self._process = self._spawn(writer)
             update_record(self._lab, lambda now: now.with_process(self._name, process))
@@ -87,7 +94,18 @@ class Supervisor:
                 raise LabError(
                     f"it exited before it was ready: see docker compose logs {self._name}"
                 )
+            self._watcher = asyncio.create_task(self._report_exit())
             return process
+
+    async def _report_exit(self) -> None:
+        assert self._child is not None
+        status = await _exit_status(self._child)
+        cause = f"was killed by signal {-status}" if status < 0 else f"exited with status {status}"
+        print(
+            f"{self._name} {cause}. It stays down, so that the cluster sees the failure. "
+            "Restart it with hvlab fault heal --all.",
+            file=sys.stderr,
+        )
 
     def _spawn(self, ready_fd: int) -> Process:
         argv = [*self._argv, "--ready-fd", str(ready_fd)]
@@ -123,6 +141,13 @@ class Supervisor:
             case "hits":
                 return self._interfaces.matched_flows()
         raise ValueError("expected start, links, counters or hits")
+
+
+async def _exit_status(child: "subprocess.Popen[bytes]") -> int:
+    async for _ in Poll(math.inf, EXIT_POLL_INTERVAL_S):
+        if child.poll() is not None:
+            break
+    return child.returncode
 
 
 def _warn(text: str) -> None:

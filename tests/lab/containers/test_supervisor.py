@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import signal
 import sys
 from collections import defaultdict
 from dataclasses import replace
@@ -14,10 +15,11 @@ from lab.containers.launch import empty_record, with_programs
 from lab.containers.shared_folder import SECRET_LINK, ask_supervisor, restart, socket_path
 from lab.containers.supervisor import Supervisor
 from lab.errors import LabError
+from lab.faults.process_ops import wait_for_states
 from lab.home import NEVER_STARTED, read_record, write_record
 from lab.net.fabric.layout import SUPERVISED
 from lab.polling import until
-from lab.process.procfs import Process, is_running
+from lab.process.procfs import Process, is_running, send_signal
 from lab.process.spawn import kill
 from lab.topology.topology import dump_topology
 
@@ -72,3 +74,18 @@ async def test_request_with_another_secret_is_refused(record, tmp_path):
 async def test_other_requests_are_refused(record):
     with pytest.raises(LabError, match="invalid request"):
         await asyncio.to_thread(ask_supervisor, record, "node1", {"do": "run"})
+
+
+async def test_death_and_restart_are_logged(record, capsys):
+    with pytest.raises(LabError, match="still running"):  # the reply waits until it is ready
+        await restart(record, "node1", False)
+    process = record.node("node1").process
+    send_signal(process, signal.SIGKILL)
+    await wait_for_states([process], "ZX")
+
+    await restart(record, "node1", False)
+
+    died, started = capsys.readouterr().err.splitlines()
+    assert "node1 was killed by signal 9" in died
+    assert "hvlab fault heal --all" in died
+    assert started == "Starting node1 again."
