@@ -1,7 +1,11 @@
 """The full `hvlab` program: the commands of `cli`, plus those that need the lab's machine."""
 
+import os
+import sys
+
 from cli.errors import CliError
 from cli.io import runner
+from lab.commands.forwarding import console_at, needs_default_lab, no_api_remedy, run_in_console
 from lab.commands.labs import find_api, find_folder, find_traffic, lab_names
 from lab.commands.program import program as program
 from lab.commands.program import program_to_run
@@ -9,8 +13,15 @@ from lab.errors import LabError
 
 
 def main() -> None:
+    args = sys.argv[1:]
+    if needs_default_lab(args) and (container := console_at(os.environ.get("HVLAB_API", ""))):
+        sys.exit(run_in_console(container, args))
     live = runner.LiveRunner(
-        find_api, find_folder=find_folder, lab_names=lab_names, find_traffic=find_traffic
+        find_api,
+        find_folder=find_folder,
+        lab_names=lab_names,
+        find_traffic=find_traffic,
+        no_api_remedy=no_api_remedy,
     )
     runner.main(program_to_run, live, (CliError, LabError))
 

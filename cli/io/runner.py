@@ -65,6 +65,7 @@ class LiveRunner:
         find_folder: Callable[[str], Path | None] = lambda url: None,
         lab_names: Callable[[], Collection[str]] = tuple,
         find_traffic: FindTraffic | None = None,
+        no_api_remedy: Callable[[str], str] = lambda url: "",
         out: rich.console.Console | None = None,
         stderr: rich.console.Console | None = None,
         timeout_s: float = RETRY_TIMEOUT_S,
@@ -79,6 +80,7 @@ class LiveRunner:
         """Returns the names of the labs on this machine."""
 
         self.find_traffic = find_traffic
+        self._no_api_remedy = no_api_remedy
         self.read_answer = read_answer
         self.out = out or Terminal()
         self.stderr = stderr or Terminal(stderr=True)
@@ -118,7 +120,13 @@ class LiveRunner:
             session = self.session(client, call)
             return await command(session.for_cluster(self._cluster) if self._cluster else session)
 
-        raise typer.Exit(run(live()))
+        try:
+            code = run(live())
+        except NoApi as error:
+            if type(error) is NoApi and (remedy := self._no_api_remedy(url)):
+                raise NoApi(f"{error}: {remedy}") from error
+            raise
+        raise typer.Exit(code)
 
     def run_shell(self, call: CommonOptions, options: ShellOptions) -> None:
         from cli.pwsh.io.command import check_script, run_shell  # deferred: for this command only

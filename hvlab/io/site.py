@@ -59,11 +59,20 @@ class Site:
 
 def find_site(api: str, command: Command) -> Site:
     """Return the site of the user's own lab that has this API. Raises `Refused` if none has."""
-    addresses = {urlsplit(url.strip()).netloc for url in api.split(",")}
     for row in command.ask("list"):
-        if urlsplit(row["api"] or "").netloc in addresses:
+        if urlsplit(row["api"] or "").netloc in _addresses(api):
             return Site(name=row["lab"], env=command.env)
-    published = {f"{address.replace('localhost', '127.0.0.1')}->" for address in addresses}
+    if container := find_console(api):
+        return Site(container=container, env=command.env)
+    raise Refused(
+        f"faults, clients and the checker need a lab of your own on this machine, from hvlab up "
+        f"or docker compose up, and none has the API {api}: use Lab(...), or run the test there"
+    )
+
+
+def find_console(api: str) -> str | None:
+    """Return the console's container of the Compose lab that publishes this API."""
+    published = {f"{address.replace('localhost', '127.0.0.1')}->" for address in _addresses(api)}
     for line in _containers("--format", f'{{{{.Label "{LABEL}.project"}}}} {{{{.Ports}}}}'):
         project, _, ports = line.partition(" ")
         if any(address in ports for address in published):
@@ -72,11 +81,12 @@ def find_site(api: str, command: Command) -> Site:
                 for item in (f"project={project}", "service=console")
             )
             for container in _containers("--quiet", *filters):
-                return Site(container=container, env=command.env)
-    raise Refused(
-        f"faults, clients and the checker need a lab of your own on this machine, from hvlab up "
-        f"or docker compose up, and none has the API {api}: use Lab(...), or run the test there"
-    )
+                return container
+    return None
+
+
+def _addresses(api: str) -> set[str]:
+    return {urlsplit(url.strip()).netloc for url in api.split(",")} - {""}
 
 
 def _containers(*options: str) -> list[str]:

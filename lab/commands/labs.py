@@ -97,10 +97,15 @@ def enter_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
 
 def reach_lab(name: str | None, *, may_be_stopped: bool = False) -> LabRecord:
     """Like `enter_lab`, for the commands that also work in the console of a Compose lab."""
+    return _enclosing_lab(name) or enter_lab(name, may_be_stopped=may_be_stopped)
+
+
+def _enclosing_lab(name: str | None) -> LabRecord | None:
+    """Return the Compose lab in whose console this runs, unless another lab is meant."""
     record = shared_lab()
     if record is not None and (name == record.name or (name is None and not home().labs())):
         return record
-    return enter_lab(name, may_be_stopped=may_be_stopped)
+    return None
 
 
 def unreachable_compose_project() -> str | None:
@@ -599,7 +604,7 @@ def logs(
     as_json: Json = False,
 ) -> None:
     """Print the logs of a lab's processes."""
-    record = find_lab(name)
+    record = _enclosing_lab(name) or find_lab(name)
     others = (*record.endpoints, *record.stores, *record.sans, *record.relays)
     programs = (*record.coordinators, *record.nodes, *others)
     names = [program.name for program in programs]

@@ -9,7 +9,7 @@ from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.io.terminal import Terminal
 from cli.render.tables import table
 from cli.session import Json, examples
-from lab.commands.labs import LabName, as_in_lab, enter_lab, print_json, progress_printer
+from lab.commands.labs import LabName, as_in_lab, print_json, progress_printer, reach_lab
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ ClassOption = Annotated[
     str | None,
     typer.Option(
         "--class",
-        help="Traffic class to measure as. Default: migration. Not available on the netns fabric.",
+        help="Traffic class to measure as. Default: migration. Only on the loopback fabric.",
     ),
 ]
 
@@ -44,11 +44,17 @@ def probe(
     """
     from lab.faults.wires import probe as network_probe  # deferred: slow to import
 
-    record = enter_lab(name)
+    record = reach_lab(name)
     chosen = network_probe.select_probes(record, network and as_in_lab(record, network), kind)
     note = progress_printer(as_json)
     note(f"{record.name}: measuring {plural(len(chosen), 'path')}, one at a time")
-    rows = list(network_probe.measure(record, chosen))
+    rows = []
+    for row in network_probe.measure(record, chosen):
+        rows.append(row)
+        on, sender, receiver, rate, *_, verdict = _cells(row)
+        note(
+            f"[{len(rows)}/{len(chosen)}] {sender} to {receiver} on {on}: {rate} Mbit/s, {verdict}"
+        )
     if as_json:
         print_json({"lab": record.name, "ways": [row.as_data() for row in rows]})
     elif rows:

@@ -67,6 +67,21 @@ def ask_supervisor(
     lab: LabRecord, program: str, request: Mapping[str, object], timeout_s: float = REPLY_TIMEOUT_S
 ) -> Any:
     """Send a request over the shared volume, which no network fault affects. Blocks."""
+    result, _ = _exchange(lab, program, request, timeout_s)
+    return result
+
+
+def borrow_socket(lab: LabRecord, program: str, kind: socket.SocketKind) -> socket.socket:
+    """Return a new socket on the networks of the program's container."""
+    request = {"do": "socket", "is_stream": kind is socket.SOCK_STREAM}
+    _, (descriptor,) = _exchange(lab, program, request, REPLY_TIMEOUT_S)
+    return socket.socket(fileno=descriptor)
+
+
+def _exchange(
+    lab: LabRecord, program: str, request: Mapping[str, object], timeout_s: float
+) -> tuple[Any, list[int]]:
+    """Return the result, and the descriptors that came with it."""
     line = json.dumps({**request, "credential": credential(lab.state_dir)})
     try:
         with socket.socket(socket.AF_UNIX) as link:
@@ -74,8 +89,9 @@ def ask_supervisor(
             with short_path(socket_path(lab.state_dir, program)) as path:
                 link.connect(path)
             link.sendall(f"{line}\n".encode())
+            first_byte, descriptors, _, _ = socket.recv_fds(link, bufsize=1, maxfds=1)
             with link.makefile("rb") as lines:
-                reply = json.loads(lines.readline())
+                reply = json.loads(first_byte + lines.readline())
     except (ConnectionRefusedError, FileNotFoundError) as error:
         raise ContainerStopped(f"the container of {program} is not running") from error
     except (OSError, ValueError) as error:
@@ -85,7 +101,7 @@ def ask_supervisor(
         ) from error
     if "error" in reply:
         raise LabError(f"{program}: {reply['error']}")
-    return reply["result"]
+    return reply["result"], descriptors
 
 
 async def restart(lab: LabRecord, program: str, _agent_only: bool) -> tuple[Process, ...]:

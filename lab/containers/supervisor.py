@@ -1,8 +1,9 @@
 """Runs one program in its container, and outlives it, so that a kill can be healed.
 
 `python -m lab.containers.supervisor NAME -- agent --node ...` becomes the unprivileged user, and
-keeps only NET_ADMIN, which its program does not inherit. It takes three requests from holders of
-the lab's secret: `start` the program again, replace the faults of the `links`, and read `counters`.
+keeps only NET_ADMIN, which its program does not inherit. It takes requests from holders of the
+lab's secret: `start` the program again, replace the faults of the `links`, read their `counters`
+and `hits`, and lend a `socket` for a measurement.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ import math
 import os
 import pwd
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -24,6 +26,7 @@ from typing import Any
 
 from lab.containers.addressing import STATE
 from lab.containers.interfaces import Interfaces
+from lab.containers.program_log import copy_output
 from lab.containers.shared_folder import FOLDER, credential, ready_marker, socket_path
 from lab.containers.wires import USER
 from lab.errors import LabError
@@ -110,7 +113,10 @@ class Supervisor:
     def _spawn(self, ready_fd: int) -> Process:
         argv = [*self._argv, "--ready-fd", str(ready_fd)]
         try:
-            self._child = subprocess.Popen(argv, pass_fds=[ready_fd], start_new_session=True)
+            with copy_output(self._lab.log_path(self._name)) as output:
+                self._child = subprocess.Popen(
+                    argv, stdout=output, stderr=output, pass_fds=[ready_fd], start_new_session=True
+                )
         finally:
             os.close(ready_fd)
         status = stat(self._child.pid)
@@ -119,7 +125,8 @@ class Supervisor:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            reply = {"result": await self._handle(json.loads(await reader.readline()))}
+            request = json.loads(await reader.readline())
+            reply = {"result": await self._handle(request, writer)}
         except (LabError, OSError) as error:
             reply = {"error": str(error)}
         except (ValueError, KeyError, TypeError) as error:
@@ -127,7 +134,7 @@ class Supervisor:
         writer.write(json.dumps(reply).encode() + b"\n")
         writer.close()
 
-    async def _handle(self, request: dict[str, Any]) -> object:
+    async def _handle(self, request: dict[str, Any], writer: asyncio.StreamWriter) -> object:
         if not hmac.compare_digest(request["credential"], credential(self._lab.state_dir)):
             raise LabError("the request lacks the lab's secret")
         match request["do"]:
@@ -140,7 +147,17 @@ class Supervisor:
                 return run_in_thread(partial(self._interfaces.counters, request["network"]))
             case "hits":
                 return self._interfaces.matched_flows()
-        raise ValueError("expected start, links, counters or hits")
+            case "socket":
+                _send_socket(writer, is_stream=request["is_stream"])
+                return None
+        raise ValueError("expected start, links, counters, hits or socket")
+
+
+def _send_socket(writer: asyncio.StreamWriter, *, is_stream: bool) -> None:
+    """Pass a new socket of this container, with a space that precedes the reply."""
+    kind = socket.SOCK_STREAM if is_stream else socket.SOCK_DGRAM
+    with socket.socket(socket.AF_INET, kind) as lent, writer.get_extra_info("socket").dup() as link:
+        socket.send_fds(link, [b" "], [lent.fileno()])
 
 
 async def _exit_status(child: "subprocess.Popen[bytes]") -> int:

@@ -27,7 +27,7 @@ def take_offline(state_dir: Path) -> None:
     """Make every folder witness unreachable. Raises LabError if the lab has none."""
     if not _folders(state_dir):
         raise LabError(
-            f"lab {state_dir.name!r} has no folder witness: configure one first, or take a "
+            "the lab has no folder witness: configure one first, or take a "
             "witness disk away with pause-san or cut-witness"
         )
     # A renamed folder beside its original is outdated, and must never be brought back.

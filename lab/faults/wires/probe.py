@@ -7,14 +7,17 @@ import os
 import time
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
+from functools import partial
 from typing import Any
 
 import psutil
 
+from lab.containers.shared_folder import borrow_socket
 from lab.errors import LabError
 from lab.faults.wires import faults as network_faults
 from lab.faults.wires.probing import Endpoint, Probe
 from lab.home import LabRecord
+from lab.net.fabric.layout import SUPERVISED
 from lab.net.links.impairment import CLEAN, Impairment, impairment_between
 from lab.net.links.measured import CpuUse, Measured, compare_with_settings, starved_processes
 from lab.net.netns import records
@@ -78,9 +81,12 @@ def select_probes(
         raise LabError(f"unknown network {network!r}: {known}")
     if class_name is not None and class_name not in CLASSES:
         raise LabError(f"unknown traffic class {class_name!r}: {did_you_mean(class_name, CLASSES)}")
-    if class_name is not None and record.fabric == network_faults.NETNS:
-        raise LabError("the netns fabric can measure only unclassified traffic: omit --class")
-    default_class = "client" if record.fabric == network_faults.NETNS else "migration"
+    # The kernel tells the classes apart by the ports that the lab's programs already use.
+    has_classes = record.fabric not in (network_faults.NETNS, SUPERVISED)
+    if class_name is not None and not has_classes:
+        where = "a Compose lab" if record.fabric == SUPERVISED else "the netns fabric"
+        raise LabError(f"{where} can measure only unclassified traffic: omit --class")
+    default_class = "migration" if has_classes else "client"
     kind = TrafficClass(class_name or default_class)
     wires = NetworkModel(topology)
     wires.set_faults(network_faults.link_faults(record, records.cuts(record.state_dir)), 0.0)
@@ -110,6 +116,8 @@ def select_probes(
 def _endpoint(record: LabRecord, node: str, network: str) -> Endpoint:
     node_record = record.node(node)
     address = node_record.addresses[network]
+    if record.fabric == SUPERVISED:
+        return Endpoint(address, address, borrow=partial(borrow_socket, record, node))
     behind = {listener.address: listener.behind for listener in network_faults.listeners(record)}
     return Endpoint(address, behind.get(address, address), node_record.namespace)
 

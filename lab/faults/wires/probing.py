@@ -8,7 +8,7 @@ import socket
 import statistics
 import struct
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
@@ -36,6 +36,8 @@ WINDOW_BYTES_MIN, WINDOW_BYTES_MAX = 64 << 10, 16 << 20
 WINDOW_S = 0.1
 TIMEOUT_S = 3.0
 
+SocketSource = Callable[[socket.SocketKind], socket.socket]
+
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
@@ -46,10 +48,12 @@ class Endpoint:
     public_address: str
     address: str
     namespace: str = ""
+    borrow: SocketSource | None = None
+    """Provides the sockets of a container, whose namespace this process cannot enter."""
 
     def socket(self, kind: socket.SocketKind, port: int = 0) -> socket.socket:
         def make_socket() -> socket.socket:
-            return socket.socket(socket.AF_INET, kind)
+            return self.borrow(kind) if self.borrow else socket.socket(socket.AF_INET, kind)
 
         sock = run_in_namespace(self.namespace, make_socket) if self.namespace else make_socket()
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import signal
+import socket
 import sys
 from collections import defaultdict
 from dataclasses import replace
@@ -12,7 +13,13 @@ import pytest
 from lab.cluster import make_topology
 from lab.containers.addressing import build_layout
 from lab.containers.launch import empty_record, with_programs
-from lab.containers.shared_folder import SECRET_LINK, ask_supervisor, restart, socket_path
+from lab.containers.shared_folder import (
+    SECRET_LINK,
+    ask_supervisor,
+    borrow_socket,
+    restart,
+    socket_path,
+)
 from lab.containers.supervisor import Supervisor
 from lab.errors import LabError
 from lab.faults.process_ops import wait_for_states
@@ -25,7 +32,12 @@ from lab.topology.topology import dump_topology
 
 pytestmark = pytest.mark.live
 
-PROGRAM = "import os, signal, sys; os.write(int(sys.argv[-1]), b'ready {}\\n'); signal.pause()"
+PROGRAM = """
+import os, signal, sys
+print("serving", flush=True)
+os.write(int(sys.argv[-1]), b"ready {}\\n")
+signal.pause()
+"""
 
 
 @pytest.fixture
@@ -37,6 +49,7 @@ async def record(tmp_path):
     write_record(lab)
     lab.topology_path.write_text(dump_topology(topology))
     (tmp_path / SECRET_LINK).write_text("secret")
+    (tmp_path / "logs").mkdir()
     task = asyncio.create_task(Supervisor(lab, "node1", [sys.executable, "-c", PROGRAM]).run())
 
     async def started():
@@ -76,7 +89,7 @@ async def test_other_requests_are_refused(record):
         await asyncio.to_thread(ask_supervisor, record, "node1", {"do": "run"})
 
 
-async def test_death_and_restart_are_logged(record, capsys):
+async def test_death_and_restart_are_logged(record, capfd):
     with pytest.raises(LabError, match="still running"):  # the reply waits until it is ready
         await restart(record, "node1", False)
     process = record.node("node1").process
@@ -85,7 +98,21 @@ async def test_death_and_restart_are_logged(record, capsys):
 
     await restart(record, "node1", False)
 
-    died, started = capsys.readouterr().err.splitlines()
+    died, started = (line for line in capfd.readouterr().err.splitlines() if "node1" in line)
     assert "node1 was killed by signal 9" in died
     assert "hvlab fault heal --all" in died
-    assert started == "Starting node1 again."
+    assert "Starting node1 again." in started
+
+
+async def test_output_is_copied_to_the_log_in_the_lab_folder(record):
+    async def logged():
+        return "serving" in record.log_path("node1").read_text() or None
+
+    await until("the output was not logged", logged)
+
+
+@pytest.mark.parametrize("kind", [socket.SOCK_STREAM, socket.SOCK_DGRAM])
+async def test_socket_is_lent(record, kind):
+    with await asyncio.to_thread(borrow_socket, record, "node1", kind) as lent:
+        assert lent.family is socket.AF_INET
+        assert lent.type is kind
