@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import sys
 import tempfile
@@ -13,7 +14,9 @@ from lab.containers.machine_image import powershell_prefix
 from linux_image.io.cache import require_image
 
 BASE = "hvlab-base"
-SUITE = "bookworm"
+SUITE = "trixie"
+"""The Debian release of the Dockerfile's default base. It has the same version of Python."""
+
 LINUX_PACKAGES = ("qemu-system-x86", "qemu-utils", "openssh-client")
 PACKAGES = "packages"
 """The folder in which the Dockerfile looks for pre-downloaded packages."""
@@ -33,7 +36,7 @@ def offline_checkout(*, linux: bool = True) -> Iterator[Path]:
     """Import BASE into the engine, and yield a copy of the checkout with all downloads in it."""
     with tempfile.TemporaryDirectory(prefix="hvlab-debian-") as name:
         root, tarball, checkout = (Path(name, part) for part in ("root", "root.tar", "checkout"))
-        wanted = ["--variant=minbase", "--include=python3-venv"]
+        wanted = ["--variant=minbase", "--include=python3-venv,hey"]
         run_command(["debootstrap", *wanted, SUITE, str(root)])
         if linux:
             apt = ["chroot", str(root), "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"]
@@ -61,9 +64,26 @@ def _copy_checkout(target: Path) -> None:
             shutil.copy(ROOT / name, target / name)
 
 
+def requirements_for(lock: str, version: str) -> str:
+    """Return the entries of a lock file for Python `version`; pip would choose for its own."""
+    from packaging.markers import Marker  # deferred: only a checkout's environment has it
+
+    environment = {"python_version": version, "python_full_version": f"{version}.0"}
+    entries = re.findall(r"^(\S+==\S+)(?: ; (.*?))? +(--hash.*)", lock.replace("\\\n", ""), re.M)
+    return "".join(
+        f"{requirement} {hashes}\n"
+        for requirement, marker, hashes in entries
+        if not marker or Marker(marker).evaluate(environment)
+    )
+
+
 def _download(version: str, folder: Path) -> None:
     """Fetch PowerShell and the locked packages for Python `version`; the build has no network."""
-    lock = ["--no-deps", "--require-hashes", "--requirement", str(LOCK)]
+    folder.mkdir()
+    requirements = folder / "requirements.txt"
+    text = requirements_for(LOCK.read_text(encoding="utf-8"), version)
+    requirements.write_text(text, encoding="utf-8")
+    lock = ["--no-deps", "--require-hashes", "--requirement", str(requirements)]
     wheel_options = ["--only-binary", ":all:", "--python-version", version]
     run_command(
         [sys.executable, "-m", "pip", "download", "--dest", str(folder), *wheel_options, *lock]
