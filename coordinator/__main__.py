@@ -27,6 +27,7 @@ from coordinator.store.io.etcd_gateway import check_endpoint
 from protocol.auth.io.secret_file import add_secret_option, create_secret_file, read_secret
 from protocol.auth.secret import ClusterSecret
 from protocol.errors import ClusterError
+from protocol.io import short_log
 from protocol.io.log_rotation import OLD_FILES, SIZE_BYTES, LogRotation
 from protocol.io.log_stream import lossy
 from protocol.io.tls import server_context
@@ -395,6 +396,8 @@ def _log_to_stderr(level: str, log_format: str) -> None:
     render: structlog.typing.Processor
     if log_format == "json":
         render = structlog.processors.JSONRenderer()
+    elif short_log.is_enabled():
+        render = short_log.render
     else:
         render = structlog.processors.LogfmtRenderer(key_order=["timestamp", "level", "event"])
     structlog.configure(

@@ -10,6 +10,7 @@ from pathlib import Path
 import structlog
 
 from protocol.errors import ClusterError
+from protocol.io import short_log
 from protocol.io.log_stream import lossy
 from protocol.naming import escape_controls
 from protocol.units import parse_size
@@ -96,13 +97,17 @@ def _parse_lun(text: str) -> tuple[str, int]:
 
 def configure_log() -> None:
     """Log to stderr, one line for each entry, whatever text an initiator sends."""
+    renderers: list[structlog.typing.Processor]
+    if short_log.is_enabled():
+        renderers = [structlog.processors.format_exc_info, short_log.render]
+    else:
+        formatter = structlog.dev.plain_traceback
+        renderers = [structlog.dev.ConsoleRenderer(colors=False, exception_formatter=formatter)]
     structlog.configure(
         processors=[
             structlog.processors.add_log_level,
             structlog.processors.TimeStamper(fmt="%Y-%m-%d %H:%M:%S", utc=False),
-            structlog.dev.ConsoleRenderer(
-                colors=False, exception_formatter=structlog.dev.plain_traceback
-            ),
+            *renderers,
             lambda _logger, _method, line: escape_controls(str(line)),
         ],
         logger_factory=structlog.WriteLoggerFactory(lossy(sys.stderr)),

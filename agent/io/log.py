@@ -8,9 +8,12 @@ import sys
 import time
 from typing import Any
 
+from protocol.io import short_log
+from protocol.io.short_log import quote
+
 LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40, "critical": 50}
 MIN_LEVEL = LEVELS["info"]
-_NEEDS_QUOTES = frozenset(" \t\n\r=\"'")
+_LONG_FORMAT_ONLY = ("part", "incarnation")
 
 
 class Logger:
@@ -21,10 +24,15 @@ class Logger:
 
     def log(self, level: str, event: str, **fields: Any) -> None:
         if LEVELS[level] >= MIN_LEVEL:
-            timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
-            line = f"{timestamp} {format_line(level, event, self._fields | fields)}\n"
+            if short_log.is_enabled():
+                pairs = sorted((self._fields | fields).items())
+                shown = {name: value for name, value in pairs if name not in _LONG_FORMAT_ONLY}
+                line = short_log.format_line(level, event, shown)
+            else:
+                timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
+                line = f"{timestamp} {format_line(level, event, self._fields | fields)}"
             with contextlib.suppress(OSError):  # a full disk must not end the node
-                sys.stderr.write(line)
+                sys.stderr.write(f"{line}\n")
 
     def debug(self, event: str, **fields: Any) -> None:
         self.log("debug", event, **fields)
@@ -41,11 +49,5 @@ class Logger:
 
 def format_line(level: str, event: str, fields: dict[str, Any]) -> str:
     """Format an event as a single line, with its fields sorted by name."""
-    pairs = " ".join(f"{name}={_quote(value)}" for name, value in sorted(fields.items()))
-    return f"[{level:9}] {event if event.isprintable() else _quote(event):30} {pairs}".rstrip()
-
-
-def _quote(value: object) -> str:
-    text = str(value)
-    plain = text and text.isprintable() and not _NEEDS_QUOTES & set(text)
-    return text if plain else repr(text)
+    pairs = " ".join(f"{name}={quote(value)}" for name, value in sorted(fields.items()))
+    return f"[{level:9}] {event if event.isprintable() else quote(event):30} {pairs}".rstrip()

@@ -16,6 +16,7 @@ from cli.errors import UsageError
 from cli.session import ApiUrl, Json, Lab, examples
 from lab.commands.labs import enter_lab, home, print_json
 from lab.errors import LabError
+from protocol.io import short_log
 
 
 class Faults(enum.Enum):
@@ -113,6 +114,9 @@ def console(
         )
         if as_json:
             print_json({"url": url, "read_only_url": read_only_url, "pid": os.getpid()})
+        elif short_log.is_enabled():
+            for label, shown in (("Console", url), ("Read-only", read_only_url)):
+                typer.echo(short_log.format_line("info", f"{label}: {shown}", {}))
         elif ready_fd is None:  # otherwise the output goes to a log
             typer.echo(f"{url}\nRead-only: {read_only_url}")
         ticket = ""

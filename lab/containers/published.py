@@ -15,7 +15,7 @@ from lab.polling import until
 
 TIMEOUT_S = 180.0
 POLL_INTERVAL_S = 0.25
-LOGIN_URL = re.compile(r"^http://127\.0\.0\.1:\d+/\S*", re.MULTILINE)
+LOGIN_URL = re.compile(r"http://127\.0\.0\.1:\d+/\S*")
 
 
 def api_urls() -> str:

@@ -22,6 +22,7 @@ from lab.net.vmswitch.io.network import Segment
 from lab.net.vmswitch.ssh_key import ensure_key, public_path
 from lab.process.namespaces import run_in_namespace
 from protocol.errors import BadFrame, ProtocolError
+from protocol.io import short_log
 from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 from protocol.vm_switch import Attach, Watch
@@ -121,6 +122,8 @@ def _bind_unix(path: Path) -> socket.socket:
 def run(folder: Path, *, ends_with_lab: bool = True) -> int:
     """Serve the lab in `folder` until it stops or SIGTERM arrives. Return the exit status."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    if short_log.is_enabled():
+        logging.root.handlers[0].setFormatter(short_log.Formatter())
     try:
         uvloop.run(_serve_lab(folder, ends_with_lab))
     except (LabError, OSError, ValueError) as error:
