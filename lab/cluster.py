@@ -10,17 +10,18 @@ from agent.vm.qemu.io.probe import probe_linux
 from cli.errors import NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from lab.containers.shared_folder import shared_lab
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Provisioner
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
-from lab.net.fabric.layout import Fabric, Ports
+from lab.net.fabric.layout import COMPOSE, Fabric, Ports
 from lab.net.fabric.loopback import Loopback
 from lab.polling import until
 from lab.process.interrupts import uninterrupted
-from lab.topology.topology import Topology, parse_topology
+from lab.topology.topology import Topology, load_topology, parse_topology
 from linux_image.io.cache import require_image
 from protocol.api.attempts import Attempt
 from protocol.api.nodes import Node
@@ -207,8 +208,7 @@ async def running_cluster(
     The default fabric is loopback, on ephemeral ports. With `has_vms`, the lab is provisioned as
     by `hvlab up`.
     """
-    record = await start_lab(topology, home, fabric, programs or Programs())
-    try:
+    async with _started_lab(topology, home, fabric, programs or Programs()) as (record, topology):
         api = Client(await leading_api(record), timeout_s=10.0)
         luns = record.san.ready["luns"] if record.sans else {}
         provisioner = Provisioner(
@@ -222,6 +222,20 @@ async def running_cluster(
         if topology.members and not has_vms:
             await provisioner.add_disks()
         yield cluster
+
+
+@contextlib.asynccontextmanager
+async def _started_lab(
+    topology: Topology, home: Home, fabric: Fabric, programs: Programs
+) -> AsyncIterator[tuple[LabRecord, Topology]]:
+    if fabric.name == COMPOSE:  # the host has started it, on other subnets, and will remove it
+        record = shared_lab()
+        assert record is not None, "run_on_fabric calls this in the lab's console"
+        yield record, load_topology(record.topology_path)
+        return
+    record = await start_lab(topology, home, fabric, programs)
+    try:
+        yield record, topology
     finally:
         with uninterrupted():
             await stop_lab(home.lab(topology.name))

@@ -20,6 +20,7 @@ from lab.chaos.replay import Replay
 from lab.chaos.result import ChaosResult
 from lab.chaos.schedule import Schedule, as_timed_lines, parse_schedule
 from lab.chaos.shrinking import shrink_episodes, shrink_schedule
+from lab.containers.temporary_lab import has_etcd_and_powershell
 from lab.deploy.etcd import installed_executable
 from lab.net.fabric.layout import COMPOSE, Fabric
 from lab.scenarios.conditions import StepReached
@@ -90,17 +91,21 @@ async def run_live_campaign(
 async def _run_seed(
     seed: int, duration_s: float, env: LiveEnvironment, *, is_linux: bool
 ) -> ChaosResult:
-    # These containers cannot slow their links, and Linux guests are too large for slow ones.
-    if is_linux or env.fabric.name == COMPOSE:
+    if is_linux:  # Linux guests are too large for slow links
         head = live_runs.initial_schedule(seed, is_linux=is_linux)
         source = live_runs.generator_for(head, seed, duration_s)
         return await live_runs.run_live_chaos(seed, head, source, env)
+    if env.fabric.name == COMPOSE:
+        has_etcd, has_powershell = await asyncio.to_thread(has_etcd_and_powershell)
+    else:
+        has_etcd = bool(installed_executable())
+        has_powershell = bool(find_pwsh())
     installed = []
-    for need, program, path in (
-        (Need.STANDBY, "etcd", installed_executable()),
-        (Need.POWERSHELL, "PowerShell", find_pwsh()),
+    for need, program, is_installed in (
+        (Need.STANDBY, "etcd", has_etcd),
+        (Need.POWERSHELL, "PowerShell", has_powershell),
     ):
-        if path:
+        if is_installed:
             installed.append(need)
         else:
             env.note(f"{program} is not installed, so the faults that need it are left out")
@@ -133,7 +138,7 @@ def replay_schedule(
 def load_schedule(path: Path, fabric: Fabric | None) -> Schedule:
     """Load a schedule from a script file. Raises a usage error if a line cannot be replayed."""
     script = load_script(path)
-    if fabric is None or fabric.name == COMPOSE:
+    if fabric is None:
         refuse_live_lines(script, path)
     for line in script.lines:
         match line.when:

@@ -4,8 +4,9 @@ import asyncio
 import contextlib
 import math
 import secrets
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -21,6 +22,7 @@ from lab.checker.copies import find_runs
 from lab.checker.invariants import check_record
 from lab.checker.record import Event, Record, View, serialize_line
 from lab.cluster import Cluster, running_cluster
+from lab.containers.remote import Result, run_on_fabric
 from lab.deploy.form_cluster import keep_logs
 from lab.faults.condition import apply_faults
 from lab.home import Home
@@ -99,6 +101,24 @@ class LiveEnvironment:
     interruptible: Callable[[Coroutine[Any, Any, Any]], Coroutine[Any, Any, Any]]
     """Wraps a coroutine so that termination signals cancel it as Ctrl-C does."""
 
+    async def run(
+        self, work: "Callable[[Topology, LiveEnvironment], Awaitable[Result]]", topology: Topology
+    ) -> Result:
+        """Do work that opens one `checked_lab`, where the lab's processes can be reached."""
+        self.register(topology.name)
+        beside_lab = partial(_with_environment, partial(work, topology), self.fabric)
+        return await run_on_fabric(beside_lab, topology, self.fabric, self.home, self.note)
+
+
+async def _with_environment(
+    work: Callable[[LiveEnvironment], Awaitable[Result]], fabric: Fabric, home: Home, note: Progress
+) -> Result:
+    """The lab is already registered, and the caller handles signals."""
+    env = LiveEnvironment(
+        home, fabric, register=lambda _name: None, note=note, interruptible=lambda inner: inner
+    )
+    return await work(env)
+
 
 @dataclass
 class CheckedLab:
@@ -129,7 +149,6 @@ async def checked_lab(
     `inconclusive`. After a failure, the logs and the run record are kept in the home's `failed`
     folder. Without `check_liveness`, only the safety invariants (ids that begin with I) count.
     """
-    env.register(topology.name)
     async with running_cluster(
         topology,
         env.home,
@@ -172,8 +191,20 @@ async def run_live_chaos(
     """Run chaos on one new lab. After a failure, its record and logs are kept in the home."""
     script = schedule.script()
     topology = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
+    topology = topology.with_clocks(clock_rates(seed, topology.nodes))
+    return await env.run(partial(_run_live_chaos, seed, schedule, script, driver), topology)
+
+
+async def _run_live_chaos(
+    seed: int,
+    schedule: Schedule,
+    script: Script,
+    driver: CommandSource,
+    topology: Topology,
+    env: LiveEnvironment,
+) -> ChaosResult:
     stats = RunStats()
-    async with checked_lab(topology.with_clocks(clock_rates(seed, topology.nodes)), env) as lab:
+    async with checked_lab(topology, env) as lab:
         chaos = LiveChaos(lab.cluster, script, driver, lab.checker, env.note)
         try:
             await chaos.run()
@@ -200,9 +231,21 @@ async def run_judged(
     topology = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
     rates = clock_rates(script.seed, topology.nodes)
     clocks = {name: node.clock or rates[name] for name, node in topology.nodes.items()}
+    work = partial(_run_judged, seed, schedule, script, duration_s)
+    return await env.run(work, topology.with_clocks(clocks))
+
+
+async def _run_judged(
+    seed: int,
+    schedule: Schedule,
+    script: Script,
+    duration_s: float,
+    topology: Topology,
+    env: LiveEnvironment,
+) -> ChaosResult:
     history = None
     stats = RunStats()
-    async with checked_lab(topology.with_clocks(clocks), env, script=script) as lab:
+    async with checked_lab(topology, env, script=script) as lab:
         lab.cluster.lab.witness_path(SPARE_WITNESS).mkdir(0o700, parents=True, exist_ok=True)
         await apply_faults(lab.cluster.lab, topology)
         chaos = JudgedChaos(

@@ -9,7 +9,6 @@ from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
 from lab.deploy.tokens import token_path
 from lab.errors import LabError
-from lab.net.fabric.layout import COMPOSE
 from protocol.auth.io.secret_file import create_secret_file
 
 secret = typer.Typer(
@@ -53,11 +52,7 @@ def token(
     try:
         value = path.read_text(encoding="utf-8-sig", errors="replace").strip()
     except FileNotFoundError:
-        remedy = (
-            "a lab in containers uses the HVLAB_TOKEN that it was started with, if any"
-            if record.fabric == COMPOSE
-            else "stop it with hvlab down --keep, and hvlab up will create one"
-        )
+        remedy = "stop it with hvlab down --keep, and hvlab up will create one"
         raise LabError(f"lab {record.name!r} has no token file: {remedy}") from None
     except OSError as exc:
         raise LabError(f"cannot read {path} ({exc.strerror}): run this as the lab's owner") from exc

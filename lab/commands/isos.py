@@ -14,7 +14,6 @@ from cli.paths import path
 from cli.session import Json, examples
 from lab.commands.labs import LabName, find_lab, print_json
 from lab.errors import LabError
-from lab.net.fabric.layout import COMPOSE
 from protocol.vm_settings.drives import iso_path_problem
 
 iso = typer.Typer(no_args_is_help=True, help="Give a lab's nodes ISO files for DVD drives.")
@@ -38,8 +37,6 @@ def put(
     if problem := iso_path_problem(f"/{file.name}"):
         raise UsageError(f"invalid ISO file {file.name!r}: {problem}")
     record = find_lab(name)
-    if record.fabric == COMPOSE:
-        raise LabError("the nodes of a lab in containers have no drive C: on this machine")
     client = Client(",".join(coordinator.api for coordinator in record.coordinators))
     if volume is not None:
         folder = asyncio.run(client.get(path("volumes", volume)))["path"]

@@ -20,7 +20,7 @@ from lab.faults.programs import ProcessFault
 from lab.faults.storage import CutSan
 from lab.faults.wires import faults as links
 from lab.home import LabRecord, find_record
-from lab.net.fabric.layout import COMPOSE, SUPERVISED
+from lab.net.fabric.layout import SUPERVISED
 from lab.net.netns.cuts import Cut
 from lab.process.procfs import is_running
 from lab.topology.san import SAN
@@ -28,7 +28,6 @@ from protocol.units import exact_bit_rate
 
 NO_RELAY = "Network faults need a lab that was started with hvlab up --relay or --fabric netns."
 NO_DELAY = "A delay needs the relay, which traffic between containers does not pass."
-NO_SLOWDOWN = "Links between containers cannot be slowed: use hvlab up --fabric netns."
 
 Offer = tuple[Fault, interface.Fault]
 Describe = Callable[..., Fault]
@@ -173,8 +172,6 @@ def _nodes_on(lab: LabRecord, network: str) -> list[str]:
 
 
 def _why_no_link_fault(lab: LabRecord, target: Target, fault: LinkFault) -> str:
-    if lab.fabric == COMPOSE:
-        return NO_SLOWDOWN if fault.rate_bytes_per_s or fault.delay_s else ""
     if lab.fabric == SUPERVISED:
         return NO_DELAY if fault.delay_s else ""
     if lab.fabric == links.NETNS:

@@ -62,11 +62,12 @@ def is_engine_running() -> bool:
 
 
 def check_capabilities() -> None:
-    """Raise LabError without the capabilities to inspect containers and filter their traffic."""
+    """Raise LabError without the capabilities to start a private engine."""
     if missing := missing_capabilities():
         raise LabError(
-            f"the compose fabric needs {' and '.join(missing)}: run as root, or use --fabric "
-            "loopback, which needs no privileges"
+            "no container engine is responding to this user, and starting one needs "
+            f"{' and '.join(missing)}: start Docker and check docker version, or use --fabric "
+            "loopback"
         )
 
 
@@ -95,11 +96,13 @@ def compose(profiles: Sequence[str], *args: str) -> str:
     return compose_files(PROJECT, profile_files(profiles), *args)
 
 
-def compose_files(project: str, files: Sequence[Path], *args: str) -> str:
+def compose_files(
+    project: str, files: Sequence[Path], *args: str, variables: Mapping[str, str] | None = None
+) -> str:
     """Run a compose command on the project that `files` define."""
     named = [arg for path in files for arg in ("--file", str(path))]
     argv = [*compose_argv(), "--project-name", project, *named, *args]
-    return run_command(argv, env={**image_overrides(), **os.environ})
+    return run_command(argv, env={**image_overrides(), **os.environ, **(variables or {})})
 
 
 def image_overrides() -> dict[str, str]:

@@ -18,7 +18,8 @@ from lab.topology.topology import Topology
 from protocol.io.log_rotation import OLD_FILES, SIZE_BYTES
 
 NETWORK = "lab.store"
-IMAGE = "${HVLAB_ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}"
+DEFAULT_IMAGE = "quay.io/coreos/etcd:v3.5.21"
+IMAGE = f"${{HVLAB_ETCD_IMAGE:-{DEFAULT_IMAGE}}}"
 CLIENT_PORT, PEER_PORT = 2379, 2380
 HEALTHY_TIMEOUT_S = 120.0
 

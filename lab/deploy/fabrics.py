@@ -22,7 +22,7 @@ def _netns() -> Fabric:
 
 
 def _compose() -> Fabric:
-    from lab.containers.fabric import ComposeFabric
+    from lab.containers.temporary_lab import ComposeFabric
 
     return ComposeFabric()
 

@@ -68,7 +68,6 @@ async def start_lab(
     called once all preconditions have passed.
     """
     # Deferred: the topology's models are slow to import, and the other functions do without them.
-    from lab.containers.launch import ContainerLaunch
     from lab.deploy.launch import Launch, Programs
     from lab.topology.checks import check_machine
 
@@ -78,11 +77,7 @@ async def start_lab(
     with home.starting(topology.name) as folder:
         layout = fabric.allocate(topology, home)
         on_checked()
-        launch: Launch | ContainerLaunch
-        if fabric.name == COMPOSE:
-            launch = ContainerLaunch(topology, layout, folder, ready_within_s)
-        else:
-            launch = Launch(topology, layout, programs, folder, fabric.name, ready_within_s)
+        launch = Launch(topology, layout, programs, folder, fabric.name, ready_within_s)
         try:
             record = await launch.run()
             return await start_endpoints(record) if topology.winrm else record
@@ -101,6 +96,7 @@ async def stop_lab(
 ) -> None:
     """Stop every process of the lab and, unless `keep` is set, remove its directory."""
     record = find_record(record.state_dir) or record
+    # Only a killed scenario of an earlier release leaves a record with the fabric `compose`.
     if keep and record.fabric == COMPOSE:
         raise LabError(
             f"lab {record.name!r} runs in containers and cannot be kept: remove it with hvlab "

@@ -2,7 +2,6 @@
 
 import contextlib
 from collections.abc import AsyncIterator, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 
 from lab.errors import LabError
@@ -13,9 +12,9 @@ from lab.faults.active import ActiveFaults
 from lab.faults.network import LinkFault
 from lab.faults.wires import faults
 from lab.faults.wires.probe import select_probes
-from lab.faults.wires.probing import Endpoint, Probe
+from lab.faults.wires.probing import Probe
 from lab.home import LabRecord
-from lab.net.fabric.layout import COMPOSE, SUPERVISED
+from lab.net.fabric.layout import SUPERVISED
 from lab.net.netns import records
 from lab.process.interrupts import uninterrupted
 
@@ -70,17 +69,8 @@ def _faults(
 def client_path(lab: LabRecord, network: str, source: str, target: str) -> Probe:
     """Return the addresses and the port for traffic of the class `client` between two nodes."""
     require_local_agents(lab, (source, target), "competing traffic")
-    if lab.fabric == SUPERVISED:
-        raise Unsupported("competing traffic cannot be sent from a node's container: omit --api")
-
-    def inside(endpoint: Endpoint, node: str) -> Endpoint:
-        if lab.fabric != COMPOSE:
-            return endpoint
-        return replace(endpoint, namespace=f"/proc/{lab.node(node).pid}/ns/net")
-
-    kind = None if lab.fabric == faults.NETNS else "client"
+    kind = None if lab.fabric in (faults.NETNS, SUPERVISED) else "client"
     for path, _, probe in select_probes(lab, network, kind):
         if (path.sender, path.receiver) == (source, target):
-            sender = inside(probe.sender, source)
-            return replace(probe, sender=sender, receiver=inside(probe.receiver, target))
+            return probe
     raise Unsupported(f"{source} and {target} are not both on {network}: choose another network")

@@ -9,7 +9,7 @@ from lab.faults import process_ops
 from lab.faults.effects import Effect, Killed, Paused, Starved
 from lab.faults.fabric_ops import operations_for
 from lab.faults.interface import Fault, FaultList
-from lab.process.procfs import Process, is_frozen, is_running, send_signal
+from lab.process.procfs import Process, is_running, send_signal
 from protocol.units import plural
 
 STARVE_PAUSE_S, STARVE_RUN_S = 0.12, 0.03
@@ -18,7 +18,7 @@ STARVE_PAUSE_S, STARVE_RUN_S = 0.12, 0.03
 
 @dataclass
 class ProcessFault(Fault):
-    """A fault of a node, a coordinator or the SAN, or of its container."""
+    """A fault of a node, a coordinator or the SAN."""
 
     agent_only: bool = False
     """Spare the node's fork server and guests."""
@@ -59,9 +59,7 @@ class Pause(ProcessFault):
         return [Paused(self.victim, self.agent_only)]
 
     async def verify(self) -> str:
-        # A container is paused by its cgroup, which the state of its process does not show.
-        signalled = [process for process in self.processes if not is_frozen(process.pid)]
-        await process_ops.wait_for_states(signalled, "TtZX")
+        await process_ops.wait_for_states(self.processes, "TtZX")
         return "the kernel reported it as stopped"
 
 

@@ -5,10 +5,12 @@ import secrets
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from cli.errors import CliError, Inconclusive, UsageError
 from lab.cluster import running_cluster
+from lab.containers.remote import run_on_fabric
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.form_cluster import keep_logs
 from lab.errors import LabError, UnknownFabric
@@ -29,6 +31,7 @@ from lab.scenarios.script_checks import find_error
 from lab.scenarios.simulated.runner import HEALTHY, SETTLED, SimScenarioRunner
 from lab.simulation.cluster import ClusterHook, no_hook
 from lab.simulation.invariants.votes import Violation
+from lab.topology.topology import Topology
 from protocol.io.text_file import read_text_file
 
 SCRIPT_BYTES_MAX = 4 * 2**20
@@ -198,8 +201,10 @@ async def run_live(
     the states differ, and Inconclusive if every try misses a trigger.
     """
     for _ in range(MAX_TRIES):
+        topology = topology_for(reference.script, name or new_lab_name())
+        work = partial(_run_live_once, reference, topology, fabric, checkpoints)
         try:
-            return await _run_live_once(reference, home, fabric, note, checkpoints, name)
+            return await run_on_fabric(work, topology, fabric, home, note)
         except TriggerMissed as exc:
             missed = exc
             note(f"retrying: {exc}")
@@ -252,14 +257,13 @@ async def run_and_check_live(
 
 async def _run_live_once(
     reference: SimulatedRun,
-    home: Home,
+    topology: Topology,
     fabric: Fabric,
-    note: Progress,
     checkpoints: Mapping[str, Checkpoint] | None,
-    name: str,
+    home: Home,
+    note: Progress,
 ) -> History:
     script = reference.script
-    topology = topology_for(script, name or new_lab_name())
     lab = running_cluster(
         topology, home, fabric=fabric, spares=script.spares, has_vms=script.topology is not None
     )

@@ -12,6 +12,7 @@ import secrets
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from agent.guests.ledger_log import WINDOW
@@ -291,10 +292,14 @@ class Outcome:
 
 async def run_storage_chaos(seed: int, count: int, env: LiveEnvironment) -> Outcome:
     """Run `count` rounds on a new lab, then check its disks and its run record."""
+    return await env.run(partial(_run_rounds, seed, count), topology())
+
+
+async def _run_rounds(seed: int, count: int, spec: Topology, env: LiveEnvironment) -> Outcome:
     began, stuck = time.monotonic(), ""
     # A round may restart a node faster than the recorder samples processes, which L3 would report
     # as the removal of a live node. `wait_until_healthy` checks progress after each round instead.
-    async with checked_lab(topology(), env, check_liveness=False) as lab:
+    async with checked_lab(spec, env, check_liveness=False) as lab:
         chaos = StorageChaos(lab, seed, env.note)
         async with monitoring(chaos.monitor):
             try:

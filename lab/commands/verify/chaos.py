@@ -47,7 +47,7 @@ def chaos(
     fabric: Annotated[
         str | None,
         typer.Option(
-            help="Where to run: simulated, loopback or netns. Default: simulated; with "
+            help="Where to run: simulated, loopback, netns or compose. Default: simulated; with "
             "--storage, loopback."
         ),
     ] = None,
@@ -260,9 +260,10 @@ def lab_environment(
     """Yield an environment whose labs are stopped when this process ends, even if it is killed."""
     from lab.chaos.guard import guarded
     from lab.chaos.live_runs import LiveEnvironment
+    from lab.containers.temporary_lab import engine_for
     from lab.deploy.reaper import reaping
 
-    with guarded(lab_home), reaping(lab_home) as reaper:
+    with engine_for(backend.name, note), guarded(lab_home), reaping(lab_home) as reaper:
         yield LiveEnvironment(lab_home, backend, reaper.register, note, cancel_on_signals)
 
 

@@ -116,8 +116,8 @@ def run_scripts(
     from lab.chaos.live_runs import LiveEnvironment
     from lab.chaos.playing import play_judged
     from lab.cluster import prepare_linux_guests
+    from lab.containers.temporary_lab import engine_for
     from lab.deploy.reaper import reaping
-    from lab.net.fabric.layout import COMPOSE
     from lab.scenarios import execution as playing  # deferred: slow to import
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)
@@ -137,10 +137,7 @@ def run_scripts(
         if any(script.creates_linux_vms for script in loaded.values()):
             prepare_linux_guests(note)
     with contextlib.ExitStack() as process:
-        if fabric == COMPOSE:
-            from lab.containers.engine import ready_engine
-
-            process.enter_context(ready_engine(note))
+        process.enter_context(engine_for(fabric, note))
         reaper = None if backend is None else process.enter_context(reaping(home()))
         for path in scripts:
             note(f"{path}: {loaded[path].description}")

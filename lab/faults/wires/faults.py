@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.containers import shared_folder
 from lab.errors import LabError, UnknownNode
 from lab.home import Home, LabRecord, locked
-from lab.net.fabric.layout import COMPOSE, DEFAULT_PORTS, SUPERVISED
+from lab.net.fabric.layout import DEFAULT_PORTS, SUPERVISED
 from lab.net.netns import records
 from lab.net.netns import relayed as detours
 from lab.net.netns.cuts import Cut, Direction, with_cut
@@ -146,7 +146,7 @@ def matched_flows(record: LabRecord) -> set[str]:
 
 def _has_rules(record: LabRecord) -> bool:
     """Return whether the fabric can drop packets with kernel rules."""
-    return record.fabric in (NETNS, COMPOSE, SUPERVISED)
+    return record.fabric in (NETNS, SUPERVISED)
 
 
 def check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
@@ -154,8 +154,6 @@ def check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
 
     On loopback, only relayed traffic can be affected.
     """
-    if record.fabric == COMPOSE and any(cut.slowdown for cut in cuts):
-        raise LabError("links between containers can be cut but not slowed: use --fabric netns")
     if record.fabric == SUPERVISED and any(map(detours.is_relayed, cuts)):
         raise LabError(
             "a delay, or a rate for one peer, needs the relay, which traffic between containers "
@@ -190,10 +188,6 @@ def _update_cuts(
             )
 
             rewire(record, before, after)
-        elif record.fabric == COMPOSE:
-            from lab.containers.faults import rewire as rewire_containers
-
-            rewire_containers(record, after)
         elif record.fabric == SUPERVISED:
             shared_folder.rewire(record, before, after)
         else:

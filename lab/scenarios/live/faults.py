@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator, Sequence
 
 from cli.io.client import Client
 from lab.cluster import Cluster
-from lab.containers import faults as container_faults
 from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import COORDINATOR
 from lab.errors import LabError
@@ -15,7 +14,6 @@ from lab.faults.active import ActiveFaults
 from lab.faults.clocks import SkewClock
 from lab.faults.live import LIVE_FAULTS
 from lab.faults.storage import has_witness_lun
-from lab.net.fabric.layout import COMPOSE
 from lab.scenarios.aliases import standard_form
 from lab.topology.san import SAN
 
@@ -40,7 +38,6 @@ class LiveFaults:
         self._paused_leader = ""
         self._paused_at_s: dict[str, float] = {}
         self._active = ActiveFaults(cluster.lab)
-        self._unplugged: set[str] = set()
 
     async def execute(self, tokens: Sequence[str]) -> None:
         """Execute a fault command. Raises ValueError if the command is unknown."""
@@ -60,12 +57,6 @@ class LiveFaults:
                 await self._inject("witness-down", "", {})
             case ["witness", "up"]:
                 await self._heal("witness-down", "", {})
-            case ["isolate", node] if self.cluster.lab.fabric == COMPOSE:
-                await container_faults.unplug(self.cluster.lab, node)
-                self._unplugged.add(node)
-            case ["heal", node] if node in self._unplugged:
-                await container_faults.plug(self.cluster.lab, node)
-                self._unplugged.remove(node)
             case ["heal", node]:
                 await self._heal(*self._translate(["isolate", node]))
             case ["heal", verb, *names] if verb in NAMED_IN_HEAL:

@@ -151,19 +151,6 @@ def check_container_support(script: Script) -> ScriptError | None:
     """
     if script.creates_linux_vms:
         return ScriptError(script.setting_lines["guest"], "its guests must be synthetic")
-    isolated = set[str]()
-    for line in script.lines:
-        match line.command:
-            case ["isolate", node]:
-                isolated.add(node)
-            case ["heal", node]:
-                isolated.discard(node)
-            case ["restart", node] if node in isolated:
-                message = (
-                    f"{node} is isolated, so its container would start without an address: heal "
-                    "it first"
-                )
-                return ScriptError(line.number, message)
     return None
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from lab.cluster import make_topology
 from lab.containers.addressing import build_layout
-from lab.containers.launch import empty_record, with_programs
+from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
     SECRET_LINK,
     ask_supervisor,
@@ -108,7 +108,7 @@ async def test_output_is_copied_to_the_log_in_the_lab_folder(record):
     async def logged():
         return "serving" in record.log_path("node1").read_text() or None
 
-    await until("the output was not logged", logged)
+    await asyncio.to_thread(asyncio.run, until("the output was not logged", logged))  # real time
 
 
 @pytest.mark.parametrize("kind", [socket.SOCK_STREAM, socket.SOCK_DGRAM])

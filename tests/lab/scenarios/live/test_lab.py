@@ -66,17 +66,17 @@ def test_simulation_only_script_is_rejected_with_the_reason(words: str) -> None:
 
 
 def test_command_unsupported_only_in_containers_is_reported_with_its_line() -> None:
-    script = parse("5 cut-off node1\n6 kill node1\n7 revive node1")
+    script = parse("with guest linux\n0 vm web01 on node1")
     problem = check_container_support(script)
 
     assert check_live_support(script) is None
     assert problem is not None
-    assert problem.line == 3
-    assert "heal it" in str(problem)
+    assert problem.line == 1
+    assert "synthetic" in str(problem)
 
 
-def test_containers_support_revive_after_the_partition_is_healed() -> None:
-    words = "5 cut-off node1\n6 kill node1\n7 heal node1\n8 revive node1"
+def test_containers_support_the_restart_of_an_isolated_node() -> None:
+    words = "5 cut-off node1\n6 kill node1\n7 revive node1"
 
     assert check_container_support(parse(words)) is None
 

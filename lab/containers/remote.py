@@ -1,0 +1,120 @@
+"""Runs a scenario, a chaos run or an experiment in the console's container of a temporary lab.
+
+There, the lab's processes and folder are at hand as on any other fabric, so the same code observes
+and judges. The host reads the input files and writes the reports, and needs no privileges.
+"""
+
+import asyncio
+import contextlib
+import secrets
+import shutil
+import subprocess
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TypeVar, cast
+
+from hvlab.io.site import Site
+from lab.containers import remote_worker
+from lab.containers.compose_file import CONSOLE
+from lab.containers.docker import succeeds
+from lab.containers.remote_messages import Reply, decode_reply, encode
+from lab.containers.temporary_lab import TemporaryLab
+from lab.errors import LabError, StartFailed
+from lab.home import Home
+from lab.net.fabric.layout import COMPOSE, Fabric
+from lab.process.interrupts import uninterrupted
+from lab.topology.topology import Topology
+
+REPLY_BYTES_MAX = 1 << 28
+
+Result = TypeVar("Result")
+Note = Callable[[str], None]
+Work = Callable[[Home, Note], Awaitable[Result]]
+"""Calls `running_cluster` once. It must be picklable, such as a `partial` of a function."""
+
+
+async def run_on_fabric(
+    work: Work[Result], topology: Topology, fabric: Fabric, home: Home, note: Note
+) -> Result:
+    """Do the work in this process or, on the compose fabric, in new containers."""
+    if fabric.name != COMPOSE:
+        return await work(home, note)
+    fabric.allocate(topology, home)
+    for warning in fabric.warnings(topology):
+        note(warning)
+    kept_logs = home.failed_logs(topology.name)
+    logs_inside = remote_worker.HOME.failed_logs(topology.name)
+
+    def note_with_host_path(text: str) -> None:
+        note(text.replace(str(logs_inside), str(kept_logs)))
+
+    with contextlib.ExitStack() as stack:
+        folder = stack.enter_context(home.reserved(topology.name))
+        lab = TemporaryLab(topology, folder, project=f"hvlab-run-{secrets.token_hex(4)}")
+        folder.mkdir(mode=0o700)
+        stack.callback(home.remove, topology.name)
+        home.make_private_dir(kept_logs.parent)
+        try:
+            container = await _in_thread(lambda: _start(lab, folder, kept_logs))
+            try:
+                return await _call(container, work, note_with_host_path)
+            finally:  # the folder exists only if the work has kept its logs
+                source = f"{container}:{logs_inside}/."
+                await _in_thread(lambda: succeeds("docker", "cp", source, str(kept_logs)))
+        finally:
+            with uninterrupted():
+                await _in_thread(lab.remove)
+
+
+def _start(lab: TemporaryLab, folder: Path, kept_logs: Path) -> str:
+    """Return the console's container."""
+    console = lab.services[CONSOLE]
+    console["command"] = [remote_worker.__name__, "idle"]
+    del console["healthcheck"]
+    try:
+        lab.start()
+    except LabError as error:
+        lab.save_logs()
+        shutil.copytree(folder / "logs", kept_logs, dirs_exist_ok=True)
+        raise StartFailed(f"{error} (logs: {kept_logs})") from error
+    return lab.container(CONSOLE)
+
+
+async def _call(container: str, work: Work[Result], note: Note) -> Result:
+    process = await asyncio.create_subprocess_exec(
+        *Site(container=container).module(remote_worker.__name__),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        limit=REPLY_BYTES_MAX,
+        start_new_session=True,
+    )
+    assert process.stdin is not None
+    assert process.stdout is not None
+    try:
+        process.stdin.write(encode(work))
+        async for line in process.stdout:
+            match decode_reply(line):
+                case Reply.NOTE, text:
+                    note(text)
+                case Reply.RESULT, result:
+                    return cast(Result, result)
+                case Reply.ERROR, error:
+                    raise error
+        raise LabError(
+            "the run in the lab's container ended without a result: check that the engine is "
+            "running, and that the image has the same version of hvlab as this command"
+        )
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+
+
+async def _in_thread(call: Callable[[], Result]) -> Result:
+    """If cancelled, let the engine finish first, or it would create what nobody removes."""
+    task = asyncio.ensure_future(asyncio.to_thread(call))
+    try:
+        return await asyncio.shield(task)
+    except asyncio.CancelledError:
+        await asyncio.gather(task, return_exceptions=True)
+        raise

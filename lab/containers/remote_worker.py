@@ -1,0 +1,68 @@
+"""The container's side of `remote`.
+
+With `idle`, this is the program of the console's container, and forms no cluster. Without, it reads
+one piece of work from standard input, and replies on standard output.
+"""
+
+import os
+import signal
+import sys
+from collections.abc import Callable
+from functools import partial
+
+from cli.errors import CliError
+from cli.io.runner import run
+from lab.containers.addressing import STATE
+from lab.containers.compose_file import WITNESS, witness_folder
+from lab.containers.guests import start_switch
+from lab.containers.remote_messages import Reply, decode_request, encode
+from lab.containers.shared_folder import FOLDER
+from lab.errors import LabError
+from lab.home import Home
+from lab.polling import until
+from lab.topology.topology import load_topology
+
+HOME = Home(FOLDER / "home")
+"""Receives the logs of a failed run."""
+
+PREPARE_TIMEOUT_S = 120.0
+
+
+def _idle() -> None:
+    topology = load_topology(FOLDER / "topology.yaml")
+    if witness_folder(topology, STATE) is None:  # then it has no volume, but a run may add one
+        (FOLDER / WITNESS).unlink()
+        (FOLDER / WITNESS).mkdir(mode=0o700)
+    start_switch(topology, os.environ)
+    HOME.root.mkdir(mode=0o700)
+    signal.pause()
+
+
+async def _work(request: bytes, reply: Callable[[Reply, object], None]) -> None:
+    async def is_prepared() -> bool | None:
+        return HOME.root.exists() or None
+
+    try:
+        work = decode_request(request)
+        await until("the console's container did not start", is_prepared, PREPARE_TIMEOUT_S)
+        reply(Reply.RESULT, await work(HOME, partial(reply, Reply.NOTE)))
+    except (CliError, LabError) as error:
+        reply(Reply.ERROR, error)
+
+
+def _serve() -> None:
+    with os.fdopen(os.dup(sys.stdout.fileno()), "wb") as replies:
+        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # no other output may get between them
+
+        def reply(kind: Reply, value: object) -> None:
+            replies.write(encode((kind, value)))
+            replies.flush()
+
+        run(_work(sys.stdin.buffer.readline(), reply))
+
+
+if __name__ == "__main__":
+    if sys.argv[1:] == ["idle"]:
+        _idle()
+    else:
+        _serve()
