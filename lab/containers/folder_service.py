@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from lab.containers.addressing import STATE, build_layout
 from lab.containers.compose_file import SECRET_FOLDER, TOPOLOGY_VARIABLE, WITNESS, witness_folder
-from lab.containers.launch import empty_record, with_programs
+from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import FOLDER, HOST_VOLUMES, SECRET_LINK, ready_marker
 from lab.deploy.clock_control import create_clock
 from lab.deploy.tokens import secret_path
