@@ -5,8 +5,10 @@ import hashlib
 import itertools
 import json
 import os
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from typing import IO, Any
@@ -16,19 +18,24 @@ import uvloop
 import hvlab
 from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError
+from lab.containers.remote import run_on_fabric
+from lab.containers.temporary_lab import ComposeFabric, engine_for
 from lab.errors import LabError, TopologyError
 from lab.experiment import one_run
 from lab.experiment.conditions import Unsupported
 from lab.experiment.design import Experiment, settings_of
-from lab.experiment.labs import OWN_LAB, LabChoice, Labs, scratch_folder
+from lab.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, scratch_folder
 from lab.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.experiment.results import write_results
 from lab.experiment.runs import Run, with_copy_time
 from lab.experiment.saved import JOURNAL
 from lab.experiment.stats import interleaved
 from lab.experiment.testbed import Case, Testbed
+from lab.home import Home
+from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
 from lab.report.page import Machine
+from lab.topology.topology import Topology
 from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 
@@ -200,18 +207,72 @@ def do_runs(
     if files := [Path(name).read_bytes() for name in experiment.policies]:
         start["policies"] = _hash(repr(files))[:12]
     record(start)
+    with engine_for(lab.fabric, lambda _line: None), scratch_folder(experiment) as scratch:
+        run_all = _run_in_containers if lab.fabric == COMPOSE else _run_all
+        uvloop.run(run_all(experiment, todo, lab, scratch, record, predict=predict))
 
-    async def run_all(scratch: Path) -> None:
-        async with Labs(experiment, lab, scratch) as labs:
-            for repeat, case in todo:
-                testbed = await labs.testbed_for(case, predict=predict)
-                run = await _run(testbed, case, experiment.warmup, predict)
-                record({"case": case.name, "repeat": repeat, **run})
-                if run["outcome"] == "failed":
-                    await testbed.stop()
 
-    with scratch_folder(experiment) as scratch:
-        uvloop.run(run_all(scratch))
+async def _run_all(
+    experiment: Experiment,
+    todo: Sequence[tuple[int, Case]],
+    lab: LabChoice,
+    scratch: Path,
+    record: Callable[[Run], None],
+    *,
+    predict: bool,
+) -> None:
+    async with Labs(experiment, lab, scratch) as labs:
+        for repeat, case in todo:
+            testbed = await labs.testbed_for(case, predict=predict)
+            run = await _run(testbed, case, experiment.warmup, predict)
+            record({"case": case.name, "repeat": repeat, **run})
+            if run["outcome"] == "failed":
+                if lab.fabric == COMPOSE:  # only the host can replace the lab
+                    return
+                await testbed.stop()
+
+
+async def _run_in_containers(
+    experiment: Experiment,
+    todo: Sequence[tuple[int, Case]],
+    lab: LabChoice,
+    scratch: Path,
+    record: Callable[[Run], None],
+    *,
+    predict: bool,
+) -> None:
+    """Start a lab for each series of runs that have the same topology."""
+    remaining = list(todo)
+
+    def topology_of(planned: tuple[int, Case]) -> Topology:
+        _, case = planned
+        return experiment.topology_for(case) if predict else lab_topology(experiment, case, COMPOSE)
+
+    def on_note(text: str) -> None:
+        if text.startswith("{"):
+            remaining.pop(0)
+            record(json.loads(text))
+        else:
+            print(text, file=sys.stderr)
+
+    while remaining:
+        topology, series = next(itertools.groupby(remaining, topology_of))
+        work = partial(_run_series, experiment, list(series), lab, predict=predict)
+        await run_on_fabric(work, topology, ComposeFabric(), Home(scratch / "home"), on_note)
+
+
+async def _run_series(
+    experiment: Experiment,
+    todo: Sequence[tuple[int, Case]],
+    lab: LabChoice,
+    home: Home,
+    note: Callable[[str], None],
+    *,
+    predict: bool,
+) -> None:
+    await _run_all(
+        experiment, todo, lab, home.root, lambda run: note(json.dumps(run)), predict=predict
+    )
 
 
 async def _run(testbed: Testbed, case: Case, warmup: int, predict: bool) -> Run:
