@@ -18,6 +18,7 @@ from lab.deploy.fabrics import FABRICS
 from lab.deploy.launch import Launch, Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.provisioning import Note, Provisioner
+from lab.deploy.recovery import read_pending
 from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
 from lab.faults.healing import discard_faults
@@ -29,9 +30,6 @@ from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology, dump_topology, parse_topology
-from protocol.api.nodes import Node
-from protocol.api.vms import Vm
-from protocol.vm_files import node_of
 
 RECOVERY_TIMEOUT_S = 45.0
 POLL_INTERVAL_S = 0.1
@@ -210,30 +208,8 @@ async def _wait_for_recovery(record: LabRecord) -> str:
 
 
 async def _pending(api: Client) -> str:
-    status = await api.get("/status")
-    if status["leader"] is None:
+    pending = await read_pending(api)
+    if not pending.has_leader:
         return "a leader"
-    if status["cluster"] is None or status["state"] != "Running":
-        return ""
-    nodes = await api.nodes()
-    waiting = [node["name"] for node in nodes if not (node["stopped"] or _is_back(node))]
-    # A VM that is tied to a stopped, paused or evicted node starts only once an operator has acted.
-    hosts = {node["name"] for node in nodes if not (node["stopped"] or node["paused"])}
-    waiting += [
-        vm["name"]
-        for vm in await api.vms()
-        if vm["wish"] == "on" and vm["state"] != "Failed" and not vm["running"]
-        if vm["highly_available"] or _nodes_of(vm) <= hosts
-    ]
-    return ", ".join(waiting)
-
-
-def _is_back(node: Node) -> bool:
-    """Return whether the node is a member again, with the lease that it needs to take VMs."""
-    return node["connected"] and node["state"] in ("Up", "Paused") and bool(node["lease_s"])
-
-
-def _nodes_of(vm: Vm) -> set[str]:
-    """Return the VM's owner, and the node whose local storage has files of it."""
-    places = (vm["home"], *(disk["volume"] for disk in vm["disks"]))
-    return {vm["node"], *filter(None, map(node_of, places))}
+    vms = [vm["name"] for vm in pending.vms if vm["state"] != "Failed"]
+    return ", ".join([*pending.nodes, *vms])
