@@ -13,6 +13,12 @@ from cli.errors import CliError
 PROJECT_VARIABLE = "HVLAB_COMPOSE_PROJECT"
 """Set in the containers that have the `hvlab` command."""
 
+FOLDER_VARIABLE = "HVLAB_LAB_FOLDER"
+"""Set in the console's container, which alone has the volumes of all hosts."""
+
+HTTP_PORT = 80
+"""The port of a VM that is published on the host."""
+
 PROCESS_COMMANDS = {
     "kill": ("kill", "start"),
     "pause": ("pause", "unpause"),
@@ -41,6 +47,22 @@ class ManualFault:
         return NeedsEngine(
             f"this lab runs in containers, so type this on the host: {'; '.join(self.inject)}{undo}"
         )
+
+
+@dataclass(frozen=True, slots=True)
+class ComposeAddresses:
+    """`name` is None if the VM has no container, and `host` if it is unpublished or unknown."""
+
+    project: str
+    name: str | None = None
+    host: str | None = None
+
+    def rows(self) -> list[list[str]]:
+        if self.name is None:
+            return [["from containers", "no container of its name runs: see compose/README.md"]]
+        lookup = compose_command(self.project, "port", self.name, str(HTTP_PORT))
+        host = self.host or f"$({lookup})"
+        return [["from containers", f"http://{self.name}/"], ["from the host", f"http://{host}/"]]
 
 
 def compose_project(environ: Mapping[str, str]) -> str | None:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 import rich.console
 import typer
 
+from cli.docker_commands import ComposeAddresses
 from cli.help import EXAMPLES_HEADING
 from cli.paths import path
 from cli.sse import ServerEvent
@@ -95,6 +96,9 @@ class Api(Reads, Protocol):
 
     async def rejected_elsewhere(self) -> list[Data]:
         """Return the rows of `rejected` of the other coordinators, if several were named."""
+
+    def compose_addresses(self, vm: str) -> ComposeAddresses | None:
+        """Return how containers and the host reach the VM, if this is a Compose lab."""
 
     def for_cluster(self, cluster: str) -> "Api":
         """Return the API of the named cluster of the same lab; "" means the first."""

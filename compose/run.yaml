@@ -6,6 +6,7 @@
 services:
   hvlab:
     image: ${HVLAB_IMAGE:-hvlab}
+    pull_policy: never
     build:
       context: ..
       dockerfile: compose/Dockerfile

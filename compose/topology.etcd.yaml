@@ -4,11 +4,11 @@ networks:
   management: {subnet: 10.0.1.0/24, gateway: true}
   migration: {subnet: 10.0.2.0/24}
 nodes:
-  node1: {memory: 2GiB}
-  node2: {memory: 2GiB}
-  node3: {memory: 2GiB}
+  node1: {memory: 2GiB, switches: [external]}
+  node2: {memory: 2GiB, switches: [external]}
+  node3: {memory: 2GiB, switches: [external]}
 store: etcd
 coordinators: 3
 vms:  # samples, created on the first start only
-  web01: {memory: 128MiB, node: node1, workload: "hotspot:rate=2MB/s,set=8MiB"}
+  web01: {memory: 128MiB, node: node1, switch: external, workload: service}
   db01: {memory: 256MiB, node: node2, workload: "hotspot:rate=8MB/s,set=32MiB"}

@@ -26,5 +26,5 @@ san:
     - {name: data2, size: 512MiB}
     - {name: quorum1, size: 64MiB}
 vms:  # samples, created on the first start only
-  web01: {memory: 128MiB, node: node1, switch: external, workload: service}
-  db01: {memory: 256MiB, node: node2, workload: "hotspot:rate=8MB/s,set=32MiB"}
+  web01: {memory: 128MiB, disk: 64MiB, node: node1, switch: external, workload: service}
+  db01: {memory: 256MiB, disk: 64MiB, node: node2, workload: "ledger:rate=20/s"}

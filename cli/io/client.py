@@ -6,6 +6,7 @@ import json
 from collections.abc import AsyncIterator
 from typing import Any, Self
 
+from cli.docker_commands import ComposeAddresses
 from cli.errors import CliError, NoApi, TlsFailed
 from cli.io.http import Http
 from cli.paths import path as path_of
@@ -34,6 +35,11 @@ class Client(ApiClient, Reads):
         other = copy.copy(self)
         other._prefix = PREFIX + (path_of("clusters", cluster) if cluster else "")
         return other
+
+    def compose_addresses(self, vm: str) -> ComposeAddresses | None:
+        from cli.io.compose_addresses import find_addresses  # deferred: only one command needs it
+
+        return find_addresses(self.url, vm)
 
     async def rejected_elsewhere(self) -> list[dict[str, Any]]:
         """Return the authentication failures of every coordinator but the current one.

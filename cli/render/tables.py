@@ -232,7 +232,7 @@ def _drive(drive: "VmDrive") -> str:
     return f"DVD drive, {escape_controls(drive['path'] or 'empty')}"
 
 
-def vm(row: "Vm") -> rich.table.Table:
+def vm(row: "Vm", more_addresses: Sequence[list[str]] = ()) -> rich.table.Table:
     """Render one VM, with a line for each field."""
     rows = [
         ["state", _state(row)],
@@ -265,6 +265,7 @@ def vm(row: "Vm") -> rich.table.Table:
         *_changed_settings(row),
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([name, endpoint] for name, endpoint in row.get("ports", {}).items()),
+        *more_addresses,
         *([["clients", "proxied"]] if row.get("proxied") else []),
         *_integration(row),
         ["guest steps", format_count(row.get("steps"))],

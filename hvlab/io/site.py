@@ -72,17 +72,25 @@ def find_site(api: str, command: Command) -> Site:
 
 def find_console(api: str) -> str | None:
     """Return the console's container of the Compose lab that publishes this API."""
+    project = find_project(api)
+    containers = [] if project is None else service_containers(project, "console")
+    return containers[0] if containers else None
+
+
+def find_project(api: str) -> str | None:
+    """Return the Compose project that publishes this API."""
     published = {f"{address.replace('localhost', '127.0.0.1')}->" for address in _addresses(api)}
     for line in _containers("--format", f'{{{{.Label "{LABEL}.project"}}}} {{{{.Ports}}}}'):
         project, _, ports = line.partition(" ")
-        if any(address in ports for address in published):
-            filters = (
-                f"--filter=label={LABEL}.{item}"
-                for item in (f"project={project}", "service=console")
-            )
-            for container in _containers("--quiet", *filters):
-                return container
+        if project and any(address in ports for address in published):
+            return project
     return None
+
+
+def service_containers(project: str, service: str, form: str = "{{.ID}}") -> list[str]:
+    """Return a line in Docker's format `form` for each running container of the service."""
+    labels = (f"project={project}", f"service={service}")
+    return _containers("--format", form, *(f"--filter=label={LABEL}.{label}" for label in labels))
 
 
 def _addresses(api: str) -> set[str]:

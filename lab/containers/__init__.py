@@ -5,7 +5,8 @@ and `wires`. `image`, `docker` and `engine` provide the image and the container 
 `temporary_lab` starts a lab for one run, and `remote` does the run in it.
 
 In the lab of `docker compose up`, `console_service` and `bootstrap` form the cluster, and
-`shared_folder` explains how faults get in. `demo` is
+`shared_folder` explains how faults get in. `readiness` decides when `up --wait` returns, and
+`vm_proxy` lets other containers reach a VM. `demo` is
 `make compose-demo`; most of `make compose-test` is in `lab.selftest.compose_walkthrough`.
 `folder_owner` is the entry point of compose/run.yaml, which runs a single command.
 """

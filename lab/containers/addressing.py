@@ -1,6 +1,6 @@
 """Address assignment for containers: each topology network is a Docker network with its subnet."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
@@ -54,11 +54,20 @@ def gateway(topology: Topology, network: str) -> IPv4Address:
     )
 
 
+def dynamic_range(subnet: IPv4Network, taken: Collection[IPv4Address]) -> IPv4Network | None:
+    """Return the largest block without a static address, for containers that ask for none."""
+    for length in range(subnet.prefixlen + 1, subnet.max_prefixlen + 1):
+        for block in reversed(list(subnet.subnets(new_prefix=length))):
+            if not any(address in block for address in taken):
+                return block
+    return None
+
+
 def operators_subnet(taken: Iterable[IPv4Network]) -> IPv4Network:
     """Return a subnet for external API access that overlaps none of `taken`."""
     networks = tuple(taken)
     # Few hosts already have a route to this part of 10/8.
-    free = (IPv4Network(f"10.{octet}.77.0/28") for octet in range(199, 0, -1))
+    free = (IPv4Network(f"10.{octet}.77.0/24") for octet in range(199, 0, -1))
     return next(
         subnet for subnet in free if not any(subnet.overlaps(network) for network in networks)
     )

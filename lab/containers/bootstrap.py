@@ -16,6 +16,7 @@ from protocol.naming import is_file_name
 
 API_TIMEOUT_S = 30.0
 START_POLL_INTERVAL_S = 0.25
+FIRST_START_TIMEOUT_S = 300.0
 OTHER_CALLER_TIMEOUT_S = 120.0
 STARTED, FINISHED = "started", "finished"
 
@@ -76,6 +77,7 @@ async def form_once(url: str, topology: Topology, note: Note, progress: Path) ->
     journal = FolderJournal(progress)
     if FINISHED in journal:
         return
+    await _until_started(url, topology, FIRST_START_TIMEOUT_S)
     api = Client(url, timeout_s=API_TIMEOUT_S)
     provisioner = _provisioner(api, topology, note, journal)
     if await has_cluster(api):

@@ -4,25 +4,28 @@ Each program gets the same arguments as in a lab of processes.
 """
 
 import re
-import sys
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Network
+from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
 import yaml
 
-from cli.docker_commands import PROJECT_VARIABLE
-from lab.containers import guests, shared_folder, stores, wires
+from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE
+from cli.io.compose_addresses import port_variable
+from lab.containers import guests, readiness, shared_folder, stores, wires
 from lab.containers.addressing import (
     STATE,
     auxiliary_subnets,
     build_layout,
+    dynamic_range,
     gateway,
     unsupported_reason,
 )
+from lab.containers.compose_yaml import Document, Group, dump_readable, dump_yaml
 from lab.deploy import san as san_launching
 from lab.deploy import vm_switch
 from lab.deploy.clock_control import clock_path
@@ -47,10 +50,6 @@ SHAPER_MODULE = "lab.containers.wires"
 SHAPING_CAPABILITIES = ("NET_ADMIN", "SETGID", "SETUID", "KILL")
 """Capabilities to shape interfaces, switch to an unprivileged user and signal its program."""
 
-ADAPTER_CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE")
-"""Capabilities to give a VM a dedicated network adapter. Granted only to scenario labs."""
-
-LOGGER_MODULE = "lab.containers.logged"
 LAB_LABEL = "hvlab.lab"
 """The label on the objects of a lab that has a folder on this machine. Its value is that folder."""
 
@@ -70,6 +69,13 @@ CONSOLE_HOST_NUMBER = 11
 FOLDER_SERVICE = "lab_folder"
 """The service that prepares the shared lab folder, and the folder's volume."""
 
+FOLDER_VOLUME = f"{FOLDER_SERVICE}:{shared_folder.FOLDER}"
+SHARED_PIDS = f"service:{FOLDER_SERVICE}"
+
+PROXY_MODULE = "lab.containers.vm_proxy"
+PROXIES_MAX = 8
+"""How many of a topology's VMs get a container. Each takes about 20 MiB."""
+
 FOLDER_MODULE = "lab.containers.folder_service"
 SUPERVISOR_MODULE = "lab.containers.supervisor"
 
@@ -84,19 +90,9 @@ BUILD_ARGUMENTS = {
     "PIP_NO_INDEX": None,
 }
 
-Document = dict[str, Any]
 
-
-def document(
-    topology: Topology,
-    state: Path = STATE,
-    secret_folder: Path = SECRET_FOLDER,
-    layout: Layout | None = None,
-) -> Document:
-    """Return the compose document. Raises LabError if the topology cannot run in containers.
-
-    `state` is the parent of the programs' state folders.
-    """
+def document(topology: Topology, layout: Layout | None = None) -> Document:
+    """Return the compose document. Raises LabError if the topology cannot run in containers."""
     if reason := unsupported_reason(topology):
         raise LabError(f"{topology.name} cannot run in containers: {reason}")
     if topology.winrm:
@@ -105,34 +101,49 @@ def document(
             "remove winrm from the topology, or start it with hvlab up"
         )
     layout = layout or build_layout(topology)
-    san = {SAN: _san(topology, layout, state)} if topology.san is not None else {}
+    san = {SAN: _san(topology, layout)} if topology.san is not None else {}
     etcd = stores.services(topology)
-    coordinators = {
-        name: _coordinator(topology, layout, name, state) for name in layout.coordinators
-    }
+    coordinators = {name: _coordinator(topology, layout, name) for name in layout.coordinators}
     dependencies = [*san, *coordinators]
-    nodes = {name: _node(topology, layout, name, state, dependencies) for name in layout.nodes}
-    services = {**san, **etcd, **coordinators, **nodes}
-    secret_option = ("--secret-file", str(secret_path(secret_folder)))
+    nodes = {name: _node(topology, layout, name, dependencies) for name in layout.nodes}
+    services = {**coordinators, **nodes, **san, **etcd}
+    secret_option = ("--secret-file", str(secret_path(SECRET_FOLDER)))
     for coordinator in coordinators.values():
         coordinator["command"] += [*secret_option, "--create-secret"]
         coordinator["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}")
     for node in nodes.values():
         node["command"] += secret_option
         node["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro")
-    if folder := witness_folder(topology, state):
+    if folder := witness_folder(topology, STATE):
         services[WITNESS] = _witness(folder)
         for node in nodes.values():
             node["volumes"].append(WITNESS_VOLUME)
             node["depends_on"][WITNESS] = {"condition": "service_completed_successfully"}
-    return {
+    spec: Document = {
         "services": services,
         "networks": _networks(topology),
         "volumes": {name: {} for name in (*services, SECRET_VOLUME)},
     }
+    _set_dynamic_ranges(spec)
+    return spec
 
 
-def complete_document(topology: Topology, build_context: str | None = None) -> Document:
+def _set_dynamic_ranges(spec: Document) -> None:
+    """Keep a container that starts first from getting the address of one of the lab's."""
+    for name, network in spec["networks"].items():
+        (pool,) = network["ipam"]["config"]
+        taken = [
+            IPv4Address(service["networks"][name]["ipv4_address"])
+            for service in spec["services"].values()
+            if name in service.get("networks", ())
+        ]
+        if block := dynamic_range(IPv4Network(pool["subnet"]), taken):
+            pool["ip_range"] = str(block)
+
+
+def complete_document(
+    topology: Topology, build_context: str | None = None, *, has_vm_proxies: bool = False
+) -> Document:
     """Return a compose document for which `docker compose up` is the whole set-up.
 
     It adds a service that forms the cluster and runs the console and the VM switch, supervisors
@@ -140,8 +151,7 @@ def complete_document(topology: Topology, build_context: str | None = None) -> D
 
     With `build_context`, the path of a checkout, Compose also builds the image.
     """
-    layout = replace(build_layout(topology), guests=guests.guest_networks(topology))
-    layout = replace(layout, vms=guests.vm_networks(topology, layout.guests.values()))
+    layout = _complete_layout(topology)
     spec = document(topology, layout=layout)
     services = spec["services"]
     if CONSOLE in services:
@@ -157,75 +167,157 @@ def complete_document(topology: Topology, build_context: str | None = None) -> D
     }
     for name in urls:
         services[name]["environment"] |= environment
-    services[CONSOLE] = _console(topology, environment, [*urls, *layout.nodes])
+    services[CONSOLE] = _console(topology, environment)
     spec["volumes"][CONSOLE] = {}
     if layout.guests:
         _add_vm_switch(spec, layout)
     _supervise(spec, topology, layout)
+    _set_dynamic_ranges(spec)
+    if has_vm_proxies:
+        _add_vm_proxies(spec, topology, layout, environment)
     if build_context is not None:
-        # One service builds: several would race for the tag. docker-compose 1.29 goes through them
-        # in order, so it must be the first.
-        first, *others = (
-            definition for definition in spec["services"].values() if definition["image"] == IMAGE
-        )
+        # One service builds, because several would race for the tag. All others depend on it.
         context = {"context": build_context.replace("$", "$$"), "dockerfile": "compose/Dockerfile"}
-        first["build"] = {**context, "args": BUILD_ARGUMENTS}
-        for service in others:
-            service["pull_policy"] = "never"
-    settable: Document = _with_variables(spec, prefix_variables(spec["networks"]))
+        services[FOLDER_SERVICE]["build"] = {**context, "args": BUILD_ARGUMENTS}
+        for service in services.values():
+            if service["image"] == IMAGE:
+                service["pull_policy"] = "never"
+    references = {
+        prefix: _reference(variable, default=prefix)
+        for prefix, variable in prefix_variables(spec["networks"]).items()
+    }
+    settable: Document = _with_prefixes(spec, references)
     return settable
+
+
+def _complete_layout(topology: Topology) -> Layout:
+    networks = guests.guest_networks(topology)
+    vms = guests.vm_networks(topology, networks.values())
+    return replace(build_layout(topology), guests=networks, vms=vms)
+
+
+def supervised_commands(topology: Topology, environ: Mapping[str, str]) -> dict[str, list[str]]:
+    """Return each program's module and arguments. `environ` may have moved subnets."""
+    layout = _complete_layout(topology)
+    spec = document(topology, layout=layout)
+    commands = {}
+    for name in _programs(topology):
+        command = spec["services"][name]["command"]
+        if command[0] == SHAPER_MODULE:
+            command = command[command.index("--") + 1 :]
+        if name in topology.nodes and layout.guests:
+            command += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
+        if name in topology.nodes and topology.nodes[name].clock is not None:
+            command += ["--clock", str(clock_path(shared_folder.FOLDER, name))]
+        commands[name] = command
+    variables = _auxiliary_variables(spec, topology)
+    prefixes = {prefix: environ.get(variable, prefix) for prefix, variable in variables.items()}
+    moved: dict[str, list[str]] = _with_prefixes(commands, prefixes)
+    return moved
+
+
+def _programs(topology: Topology) -> list[str]:
+    san = [] if topology.san is None else [SAN]
+    return [*topology.all_coordinators, *topology.nodes, *san]
+
+
+def _auxiliary_variables(spec: Document, topology: Topology) -> dict[str, str]:
+    """Return the `prefix_variables` of the networks that the topology does not have."""
+    networks = spec["networks"].items()
+    return prefix_variables({name: net for name, net in networks if name not in topology.networks})
 
 
 def _supervise(spec: Document, topology: Topology, layout: Layout) -> None:
     """Give each program a supervisor, and all containers one lab folder and one PID namespace."""
     services = spec["services"]
     console = services[CONSOLE]
-    folder_volume = f"{FOLDER_SERVICE}:{shared_folder.FOLDER}"
     hosts = [*layout.nodes, *([SAN] if topology.san is not None else [])]
     host_volumes = [f"{host}:{shared_folder.HOST_VOLUMES / host}" for host in hosts]
     if witness_folder(topology, STATE):
         del services[WITNESS]  # it would put an empty witness in the place of one that is offline
         host_volumes.append(WITNESS_VOLUME)
-        for node in layout.nodes:
-            del services[node]["depends_on"][WITNESS]
-    for name in (*hosts, *layout.coordinators):
-        command = services[name]["command"]
-        if command[0] == SHAPER_MODULE:
-            command = command[command.index("--") + 1 :]
-        if name in topology.nodes and topology.nodes[name].clock is not None:
-            command += ["--clock", str(clock_path(shared_folder.FOLDER, name))]
+    for name in _programs(topology):
         services[name] |= {
-            "command": [SUPERVISOR_MODULE, name, "--", *command],
+            "command": [SUPERVISOR_MODULE, name],
             "user": "root",
             "cap_add": list(SHAPING_CAPABILITIES),
         }
-    for name in (*hosts, *layout.coordinators, CONSOLE):
+    # These are healthy only once the VMs run, so none of them may wait for another's health.
+    for name in (*hosts, CONSOLE):
+        check = services[name]["healthcheck"]
+        check["test"] = f"{shlex.join(check['test'][1:])} && test -e {readiness.MARKER}"
+    healthy = {name: {"condition": "service_healthy"} for name in layout.coordinators}
+    started = {name: {"condition": "service_started"} for name in hosts}
+    for node in layout.nodes:
+        services[node]["depends_on"] = healthy | ({SAN: started[SAN]} if topology.san else {})
+    console["depends_on"] = healthy | started
+    for name in (*_programs(topology), CONSOLE):
         service = services[name]
-        service["pid"] = f"service:{FOLDER_SERVICE}"
-        service["volumes"].append(folder_volume)
-        service.setdefault("depends_on", {})[FOLDER_SERVICE] = {"condition": "service_started"}
+        # This implies a dependency, which `restart` obeys. One in `depends_on` would replace it.
+        service["pid"] = SHARED_PIDS
+        service["volumes"].append(FOLDER_VOLUME)
         if name in (SAN, CONSOLE):
             service["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro")
     console["volumes"] += host_volumes
-    console["environment"][shared_folder.FOLDER_VARIABLE] = str(shared_folder.FOLDER)
+    console["environment"][FOLDER_VARIABLE] = str(shared_folder.FOLDER)
     policies = [f"{policy}:{policy}:ro" for policy in topology.policies]
     for name in {*hosts, *layout.coordinators} - layout.nodes.keys():
         services[name]["volumes"] += policies  # a supervisor reads the topology, which names them
-    first = {
-        "image": IMAGE,
+    prefixes = {
+        variable: _reference(variable, default=prefix)
+        for prefix, variable in _auxiliary_variables(spec, topology).items()
+    }
+    services[FOLDER_SERVICE] = {
+        **_unprivileged(),
         "command": [FOLDER_MODULE],
-        "init": True,
-        "cap_drop": ["ALL"],
-        "security_opt": ["no-new-privileges:true"],
-        "logging": stores.rotated_logging(),
         "network_mode": "none",
-        "volumes": [folder_volume, *host_volumes, *policies],
+        "volumes": [FOLDER_VOLUME, *host_volumes, *policies],
         "environment": {
-            name: console["environment"][name] for name in ("HVLAB_API", TOPOLOGY_VARIABLE)
+            "HVLAB_API": console["environment"]["HVLAB_API"],
+            **prefixes,
+            TOPOLOGY_VARIABLE: dump_yaml(yaml.safe_load(dump_topology(topology))).replace(
+                "$", "$$"
+            ),
         },
     }
-    spec["services"] = {FOLDER_SERVICE: first, **services}
     spec["volumes"][FOLDER_SERVICE] = {}
+
+
+def _add_vm_proxies(
+    spec: Document, topology: Topology, layout: Layout, environment: Mapping[str, str]
+) -> None:
+    """Add a container for each VM that serves clients, if its name is a free host name."""
+    services = spec["services"]
+    taken = {name.lower() for name in (*services, API)}
+    names = [
+        name
+        for name, vm in topology.vms.items()
+        if guests.serves_clients(vm) and name.lower() not in taken
+        if re.fullmatch(r"[A-Za-z][A-Za-z0-9-]{0,62}", name)
+    ][:PROXIES_MAX]
+    networks = [
+        network for network in layout.guests if _spare_addresses(spec, network) >= len(names)
+    ]
+    for name in names if networks else ():
+        # By default Docker chooses the port, so that a second lab needs no further setting.
+        port = _reference(port_variable(name), default="")
+        services[name] = {
+            **_unprivileged(),
+            "hostname": name,
+            "command": [PROXY_MODULE],
+            "networks": {network: {} for network in (*networks, OPERATORS)},
+            "ports": [f"127.0.0.1:{port}:{HTTP_PORT}"],
+            "volumes": [FOLDER_VOLUME],
+            "environment": {**environment, port_variable(name): port},
+            "pid": SHARED_PIDS,
+            "healthcheck": _health_check(_port_health_check(HTTP_PORT)),
+        }
+
+
+def _spare_addresses(spec: Document, network: str) -> int:
+    """Return the size of the dynamic range, without the gateway and the broadcast address."""
+    (pool,) = spec["networks"][network]["ipam"]["config"]
+    return IPv4Network(pool["ip_range"]).num_addresses - 2 if "ip_range" in pool else 0
 
 
 def _add_vm_switch(spec: Document, layout: Layout) -> None:
@@ -233,34 +325,32 @@ def _add_vm_switch(spec: Document, layout: Layout) -> None:
     console, volume = spec["services"][CONSOLE], f"{guests.VOLUME}:{guests.FOLDER}"
     spec["volumes"][guests.VOLUME] = {}
     console["volumes"].append(volume)
-    console["environment"] |= guests.switch_environment(layout.guests.values())
+    console["environment"] |= guests.SWITCH_ENVIRONMENT
     console["networks"] |= {net: {"ipv4_address": at.address} for net, at in layout.guests.items()}
     for name in layout.nodes:
-        node = spec["services"][name]
-        node["volumes"].append(f"{volume}:ro")
-        node["command"] += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
+        spec["services"][name]["volumes"].append(f"{volume}:ro")
 
 
-def _console(
-    topology: Topology, environment: Mapping[str, str], dependencies: Sequence[str]
-) -> Document:
+def _console(topology: Topology, environment: Mapping[str, str]) -> Document:
     address = str(auxiliary_subnets(topology)[0][CONSOLE_HOST_NUMBER])
     published = f"127.0.0.1:${{HVLAB_CONSOLE_PORT:-{CONSOLE_PORT}}}"
     command = (
-        *(CONSOLE_MODULE, "--no-browser", "--listen", address, "--port", str(CONSOLE_PORT)),
-        *("--public-url", f"http://{published}", "--token-file", str(STATE / "console-token")),
-        *("--faults", "docker"),
+        CONSOLE_MODULE,
+        "--no-browser",
+        f"--listen={address}",
+        f"--port={CONSOLE_PORT}",
+        f"--public-url=http://{published}",
+        f"--token-file={STATE / 'console-token'}",
+        "--faults=docker",
     )
     health_check = _port_health_check(CONSOLE_PORT)
     spec = _service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
-    text = dump_topology(topology).replace("$", "$$")
     return {
         **spec,
         "working_dir": str(STATE),
-        "environment": {**environment, TOPOLOGY_VARIABLE: text},
+        "environment": dict(environment),
         "ports": [f"{published}:{CONSOLE_PORT}"],
-        "depends_on": {dependency: {"condition": "service_healthy"} for dependency in dependencies},
     }
 
 
@@ -278,57 +368,20 @@ def prefix_variables(networks: Document) -> dict[str, str]:
     return variables
 
 
-def _with_variables(value: Any, variables: Mapping[str, str]) -> Any:
-    """Replace the prefix of every address in `value` by its variable."""
+def _reference(variable: str, default: str) -> str:
+    return f"${{{variable}:-{default}}}"
 
-    def variable(match: re.Match[str]) -> str:
-        return f"${{{variables[match[0]]}:-{match[0]}}}" if match[0] in variables else match[0]
 
+def _with_prefixes(value: Any, prefixes: Mapping[str, str]) -> Any:
+    """Replace the first three numbers of every address in `value`, if `prefixes` has them."""
     if isinstance(value, str):
-        return re.sub(r"(?<![\d.])\d+\.\d+\.\d+(?=\.\d)", variable, value)
+        pattern = r"(?<![\d.])\d+\.\d+\.\d+(?=\.\d)"
+        return re.sub(pattern, lambda match: prefixes.get(match[0], match[0]), value)
     if isinstance(value, list):
-        return [_with_variables(item, variables) for item in value]
+        return [_with_prefixes(item, prefixes) for item in value]
     if isinstance(value, dict):
-        return {key: _with_variables(item, variables) for key, item in value.items()}
+        return {key: _with_prefixes(item, prefixes) for key, item in value.items()}
     return value
-
-
-def document_at(topology: Topology, folder: Path, owner: str) -> Document:
-    """Return a compose document that keeps state and logs in the host's `folder`.
-
-    Fault injection and inspection then find the same files as in a lab of processes. `owner` is the
-    folder's UID:GID. The services have no start order and publish no ports.
-    """
-    escaped = str(folder).replace("$", "$$")  # compose interpolates a single $
-    spec = document(topology, Path(escaped), Path(escaped))
-    label, omitted = {LAB_LABEL: escaped}, ("healthcheck", "depends_on", "ports")
-    spec["services"].pop(WITNESS, None)
-    coordinators = build_layout(topology).coordinators
-    for name, service in spec["services"].items():
-        service |= {"labels": label, "init": True}
-        if service["image"] == IMAGE:
-            service["user"] = owner
-            service["volumes"] = [{"type": "bind", "source": escaped, "target": escaped}]
-            service["command"] = [
-                LOGGER_MODULE,
-                f"{escaped}/logs/{name}.log",
-                "--",
-                *service["command"],
-            ]
-        if name in coordinators:
-            service["command"] += ["--rotate-logs", f"{escaped}/logs"]
-        if (node := topology.nodes.get(name)) is not None:
-            if node.clock is not None:
-                service["command"] += ["--clock", str(clock_path(Path(escaped), name))]
-            if node.switches:
-                service["cap_add"] = [*service.get("cap_add", ()), *ADAPTER_CAPABILITIES]
-        for item in omitted:
-            service.pop(item, None)
-    volumes = [member.name for member in stores.members(topology)]
-    spec["volumes"] = {name: {"labels": label} for name in volumes}
-    for network in spec["networks"].values():
-        network["labels"] = label
-    return spec
 
 
 def witness_folder(topology: Topology, state: Path) -> Path | None:
@@ -349,15 +402,15 @@ def _witness(folder: Path) -> Document:
     }
 
 
-def _san(topology: Topology, layout: Layout, state: Path) -> Document:
+def _san(topology: Topology, layout: Layout) -> Document:
     args = san_launching.san_options(
-        topology, state / SAN, san_launching.requested_portals(layout), ()
+        topology, STATE / SAN, san_launching.requested_portals(layout), ()
     )
     command = (*PROGRAMS.san, *args)
     return _service(topology, SAN, command, layout.san, _port_health_check(layout.ports.iscsi))
 
 
-def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> Document:
+def _coordinator(topology: Topology, layout: Layout, name: str) -> Document:
     addresses, port = layout.coordinators[name], layout.ports.api
     api = f"{layout.api_addresses[name]}:{port}"
     listen = tuple(f"{address}:{layout.ports.control}" for address in addresses.values())
@@ -365,7 +418,7 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
     args = PROGRAMS.coordinator_argv(
         topology,
         name,
-        state / name,
+        STATE / name,
         listen,
         api,
         etcd,
@@ -389,16 +442,14 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
     return {**spec, "ports": [f"127.0.0.1:${{{setting}:-{port + number}}}:{port}"]}
 
 
-def _node(
-    topology: Topology, layout: Layout, name: str, state: Path, dependencies: Sequence[str]
-) -> Document:
+def _node(topology: Topology, layout: Layout, name: str, dependencies: Sequence[str]) -> Document:
     control = [
         {net: f"{address}:{layout.ports.control}" for net, address in addresses.items()}
         for addresses in layout.coordinators.values()
     ]
     portals = san_launching.requested_portals(layout)
     storage = san_launching.initiator_options(topology, layout, name, portals, ())
-    args = PROGRAMS.agent_argv(topology, layout, name, state / "nodes" / name, control, storage)
+    args = PROGRAMS.agent_argv(topology, layout, name, STATE / "nodes" / name, control, storage)
     health_check = _port_health_check(layout.ports.migration)
     spec = _service(topology, name, args, layout.nodes[name], health_check)
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
@@ -423,25 +474,35 @@ def _service(
     shaped = [item for at in addresses.items() for item in wires.shaping_args(topology, name, *at)]
     root = {"user": "root", "cap_add": list(SHAPING_CAPABILITIES)} if shaped else {}
     return {
-        "image": IMAGE,
+        **_unprivileged(),
         "hostname": name,
         "command": [SHAPER_MODULE, *shaped, "--", *command] if shaped else list(command),
-        "init": True,
-        "cap_drop": ["ALL"],
         **root,
-        "security_opt": ["no-new-privileges:true"],
-        "logging": stores.rotated_logging(),
         "networks": {
             net: {"ipv4_address": address} for net, address in {**addresses, **outside}.items()
         },
         "volumes": [f"{name}:{STATE}"],
-        "healthcheck": {
-            "test": ["CMD", *health_check],
-            "interval": "3s",
-            "timeout": "30s",  # on a busy host, one unhealthy container would fail `up`
-            "retries": 5,
-            "start_period": "300s",
-        },
+        "healthcheck": _health_check(health_check),
+    }
+
+
+def _health_check(command: Sequence[str]) -> Document:
+    return {
+        "test": ["CMD", *command],
+        "interval": "3s",
+        "timeout": "30s",  # on a busy host, one unhealthy container would fail `up`
+        "retries": 5,
+        "start_period": "300s",
+    }
+
+
+def _unprivileged() -> Document:
+    return {
+        "image": IMAGE,
+        "init": True,
+        "cap_drop": ["ALL"],
+        "security_opt": ["no-new-privileges:true"],
+        "logging": stores.rotated_logging(),
     }
 
 
@@ -461,26 +522,9 @@ def _networks(topology: Topology) -> Document:
         if network.mtu is not None:
             spec[name]["driver_opts"] = {"com.docker.network.driver.mtu": str(network.mtu)}
     subnet, _ = auxiliary_subnets(topology)
-    # Add-on services get the last addresses, so they cannot take a coordinator's static one.
-    *_, for_others = subnet.subnets(new_prefix=30)
-    pool = {"subnet": str(subnet), "gateway": str(subnet[1]), "ip_range": str(for_others)}
+    pool = {"subnet": str(subnet), "gateway": str(subnet[1])}
     outside = {OPERATORS: {"ipam": {"config": [pool]}}}
     return {**spec, **outside, **stores.network(topology)}
-
-
-class _NoAliasDumper(yaml.SafeDumper):
-    """A YAML dumper that repeats values instead of emitting anchors and aliases."""
-
-    def ignore_aliases(self, data: Any) -> bool:
-        return True
-
-    def represent_text(self, text: str) -> yaml.ScalarNode:
-        """Write text of several lines as a block."""
-        style = "|" if "\n" in text else None
-        return self.represent_scalar("tag:yaml.org,2002:str", text, style)
-
-
-_NoAliasDumper.add_representer(str, _NoAliasDumper.represent_text)
 
 
 def compose_text(
@@ -494,8 +538,33 @@ def compose_text(
         command += " --console"
     else:
         return f"# Made by: {command}\n{dump_yaml(document(topology))}"
-    return f"# Made by: {command}\n{dump_yaml(complete_document(topology, build_context))}"
+    spec = complete_document(topology, build_context, has_vm_proxies=True)
+    return f"# Made by: {command}\n\n{_readable(spec, topology)}"
 
 
-def dump_yaml(spec: Document) -> str:
-    return yaml.dump(spec, Dumper=_NoAliasDumper, sort_keys=False, width=sys.maxsize)
+def _readable(spec: Document, topology: Topology) -> str:
+    services = spec["services"]
+    services[FOLDER_SERVICE] = services.pop(FOLDER_SERVICE)  # last, because it is the longest
+    ours = [name for name, service in services.items() if service["image"] == IMAGE]
+    groups = [
+        Group("hvlab", "All of hvlab's containers run one image.", ours),
+        Group(
+            "program",
+            "A supervisor shapes the container's links and injects faults. Its program runs "
+            "unprivileged, with the arguments that follow from the topology in lab_folder.",
+            _programs(topology),
+        ),
+        Group("node", "A node is healthy once the VMs that should run do.", list(topology.nodes)),
+    ]
+    comments = {
+        next(iter(topology.all_coordinators)): "Runs quorum and failover, and serves the API.",
+        CONSOLE: "Forms the cluster on the first start. Has the web console, the hvlab command and "
+        "the VM switch.",
+        FOLDER_SERVICE: "Starts first: it prepares the folder and owns the process ids that the "
+        "others share.",
+        "networks": "Containers of your own get their addresses from ip_range.",
+    }
+    for name in ours:
+        if services[name]["command"] == [PROXY_MODULE]:
+            comments[name] = f"Forwards clients to the VM {name}, on whichever node it runs."
+    return dump_readable(spec, groups, comments)

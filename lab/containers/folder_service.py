@@ -3,6 +3,7 @@
 The other containers join its PID namespace, so no program of the lab runs when this one starts.
 """
 
+import json
 import os
 import shutil
 import signal
@@ -13,11 +14,24 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from lab.containers.addressing import STATE, build_layout
-from lab.containers.compose_file import SECRET_FOLDER, TOPOLOGY_VARIABLE, WITNESS, witness_folder
+from lab.containers.compose_file import (
+    SECRET_FOLDER,
+    TOPOLOGY_VARIABLE,
+    WITNESS,
+    supervised_commands,
+    witness_folder,
+)
 from lab.containers.record import empty_record, with_programs
-from lab.containers.shared_folder import FOLDER, HOST_VOLUMES, SECRET_LINK, ready_marker
+from lab.containers.shared_folder import (
+    FOLDER,
+    HOST_VOLUMES,
+    SECRET_LINK,
+    command_path,
+    ready_marker,
+)
 from lab.deploy.clock_control import create_clock
 from lab.deploy.tokens import secret_path
+from lab.errors import LabError
 from lab.faults.healing import discard_faults
 from lab.home import NEVER_STARTED, write_record
 from lab.net.fabric.layout import SUPERVISED
@@ -52,6 +66,8 @@ def prepare(topology: Topology, api_urls: str) -> None:
     record = with_programs(empty_record(topology, SUPERVISED, FOLDER), topology, layout, unstarted)
     record.topology_path.write_text(dump_topology(topology), encoding="utf-8")
     write_record(replace(record, stores=()))  # etcd's image has no supervisor
+    for name, command in supervised_commands(topology, os.environ).items():
+        command_path(FOLDER, name).write_text(json.dumps(command), encoding="utf-8")
     ready_marker(FOLDER).touch()
 
 
@@ -62,9 +78,13 @@ def _link(name: str, target: Path) -> None:
 
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda _signal, _frame: sys.exit())
-    topology = parse_topology(os.environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
-    prepare(topology, os.environ["HVLAB_API"])
-    signal.pause()
+    try:
+        topology = parse_topology(os.environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
+        prepare(topology, os.environ["HVLAB_API"])
+    except LabError as error:
+        sys.exit(f"hvlab: {error}")
+    # A shell waits in a fortieth of this process's memory.
+    os.execv("/bin/sh", ["sh", "-c", "trap 'exit 0' TERM; sleep infinity & wait"])
 
 
 if __name__ == "__main__":

@@ -2,13 +2,12 @@
 
 Workers send frames over the client network, and reach the consoles' socket through a volume. The
 guests' ports are forwarded as on the loopback fabric, to addresses of that container alone.
+`vm_proxy` carries the connections of other containers there.
 """
 
-import json
 import subprocess
 import sys
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict
 from pathlib import Path
 
 from lab.containers.addressing import STATE, gateway
@@ -17,11 +16,11 @@ from lab.deploy.relay import relay_argv
 from lab.net.fabric.layout import DEFAULT_PORTS, VmNetwork
 from lab.net.vmswitch.config import FOLDER_VARIABLE, GuestNetwork, write_networks
 from lab.topology.networks import addresses
-from lab.topology.topology import Topology
+from lab.topology.topology import Topology, Vm
 
 VOLUME = "vm_switch"
 FOLDER = STATE / "vm-switch"
-NETWORKS_VARIABLE = "HVLAB_GUEST_NETWORKS"
+SWITCH_ENVIRONMENT = {FOLDER_VARIABLE: str(FOLDER)}
 
 
 def guest_networks(topology: Topology) -> dict[str, GuestNetwork]:
@@ -57,28 +56,27 @@ def vm_networks(topology: Topology, networks: Iterable[GuestNetwork]) -> dict[st
     }
 
 
-def switch_environment(networks: Iterable[GuestNetwork]) -> dict[str, str]:
-    """Return the variables of the console's container."""
-    text = json.dumps([asdict(network) for network in networks])
-    return {FOLDER_VARIABLE: str(FOLDER), NETWORKS_VARIABLE: text}
+def serves_clients(vm: Vm) -> bool:
+    return vm.guest == "linux" or vm.parsed_workload.name == "service"
 
 
 def start_switch(topology: Topology, environ: Mapping[str, str]) -> None:
     """Run the switch and the relay until the container stops, if the compose file asks for them."""
-    if NETWORKS_VARIABLE not in environ:
+    if FOLDER_VARIABLE not in environ:
         return
     folder = environ[FOLDER_VARIABLE]
-    networks = [GuestNetwork(**row) for row in json.loads(environ[NETWORKS_VARIABLE])]
+    networks = list(guest_networks(topology).values())
     write_networks(Path(folder), networks)
-    _keep_running((sys.executable, "-m", "lab.vmswitch", "--foreground", folder))
+    keep_running((sys.executable, "-m", "lab.vmswitch", "--foreground", folder))
     lab = shared_lab()
     if lab is not None and (served := vm_networks(topology, networks)):
         listeners = lab.state_dir / "relay.json"
         listeners.write_text("[]", encoding="utf-8")  # no traffic between hosts passes this relay
         program = (sys.executable, "-m", "lab.relay")
-        _keep_running(relay_argv(program, lab, listeners, served.values()))
+        keep_running(relay_argv(program, lab, listeners, served.values()))
 
 
-def _keep_running(argv: Sequence[str]) -> None:
+def keep_running(argv: Sequence[str]) -> None:
+    """Run a program in the background, again whenever it exits. It logs to standard error."""
     loop = 'while :; do "$@"; sleep 1; done &'
-    subprocess.run(["/bin/sh", "-c", loop, "sh", *argv], check=True)
+    subprocess.run(["/bin/sh", "-c", loop, "sh", *argv], stdout=subprocess.DEVNULL, check=True)

@@ -9,6 +9,7 @@ import asyncio
 import contextlib
 import hashlib
 import json
+import math
 import os
 import socket
 from collections.abc import Mapping
@@ -16,10 +17,11 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from cli.docker_commands import compose_command, compose_project, process_fault
+from cli.docker_commands import FOLDER_VARIABLE, compose_command, compose_project, process_fault
 from cli.errors import CliError, Inconclusive
 from lab.errors import LabError
 from lab.home import LabRecord, read_record
+from lab.polling import Poll
 from lab.process.procfs import Process, boot_id, stat
 from protocol.io.unix_path import short_path
 
@@ -27,9 +29,6 @@ if TYPE_CHECKING:
     from lab.net.netns.cuts import Cut
 
 FOLDER = Path("/var/lib/hvlab/lab-folder")
-FOLDER_VARIABLE = "HVLAB_LAB_FOLDER"
-"""Set in the console's container, which alone has the volumes of all hosts."""
-
 HOST_VOLUMES = Path("/var/lib/hvlab-hosts")
 SECRET_LINK = "cluster-secret"
 REPLY_TIMEOUT_S = 15.0
@@ -54,8 +53,23 @@ def ready_marker(folder: Path) -> Path:
     return folder / f"ready-{boot_id()}-{first.process.start_time}"
 
 
+async def prepared_lab() -> LabRecord:
+    """Wait until the first container has prepared the folder."""
+    async for _ in Poll(math.inf):
+        if ready_marker(FOLDER).exists():
+            break
+    lab = read_record(FOLDER)
+    assert lab is not None, "the marker is written last"
+    return lab
+
+
 def socket_path(folder: Path, program: str) -> Path:
     return folder / f"{program}.sock"
+
+
+def command_path(folder: Path, program: str) -> Path:
+    """Return the file with the program's module and arguments, as JSON."""
+    return folder / f"{program}.command"
 
 
 def credential(folder: Path) -> str:

@@ -1,6 +1,7 @@
 """Runs one program in its container, and outlives it, so that a kill can be healed.
 
-`python -m lab.containers.supervisor NAME -- agent --node ...` becomes the unprivileged user, and
+`python -m lab.containers.supervisor NAME` runs the command that the shared folder has for NAME, or
+else the module and arguments that follow `--`. It becomes the unprivileged user, and
 keeps only NET_ADMIN, which its program does not inherit. It takes requests from holders of the
 lab's secret: `start` the program again, replace the faults of the `links`, read their `counters`
 and `hits`, and lend a `socket` for a measurement.
@@ -18,19 +19,26 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from lab.containers import console_socket, readiness
 from lab.containers.addressing import STATE
 from lab.containers.interfaces import Interfaces
 from lab.containers.program_log import copy_output
-from lab.containers.shared_folder import FOLDER, credential, ready_marker, socket_path
+from lab.containers.shared_folder import (
+    FOLDER,
+    command_path,
+    credential,
+    prepared_lab,
+    socket_path,
+)
 from lab.containers.wires import USER
 from lab.errors import LabError
-from lab.home import LabRecord, locked, read_record, update_record
+from lab.home import LabRecord, locked, update_record
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut
 from lab.polling import Poll
@@ -38,6 +46,7 @@ from lab.process.namespaces import run_in_thread
 from lab.process.procfs import Process, is_running, stat
 from lab.process.spawn import first_line, kill, terminate
 from lab.topology.topology import load_topology
+from protocol.io import short_log
 from protocol.io.breakpoints import FOLDER as BREAKPOINTS
 from protocol.io.unix_server import start_unix_server
 
@@ -62,7 +71,7 @@ class Supervisor:
         self._starting = asyncio.Lock()
         self._watcher: asyncio.Task[None] | None = None
 
-    async def run(self) -> None:
+    async def run(self, on_started: Callable[[], Awaitable[None]] | None = None) -> None:
         """Serve until cancelled. Raises LabError if the program's first start fails."""
         folder = self._lab.state_dir
         with locked(folder / "cuts.lock"):  # a change is either in the file, or comes as a request
@@ -71,6 +80,8 @@ class Supervisor:
             server = await start_unix_server(self._serve, path, limit=REQUEST_BYTES_MAX)
         try:
             await self._start()
+            if on_started is not None:
+                await on_started()
             await asyncio.Event().wait()
         finally:
             server.close()
@@ -89,7 +100,7 @@ class Supervisor:
                     await self._watcher
                 await kill([self._process])  # its guests, if only the agent has exited
                 self._child.wait()
-                print(f"Starting {self._name} again.", file=sys.stderr)
+                short_log.log(f"Starting {self._name} again.")
             reader, writer = os.pipe()
             process = self._process = self._spawn(writer)
             update_record(self._lab, lambda now: now.with_process(self._name, process))
@@ -104,10 +115,10 @@ class Supervisor:
         assert self._child is not None
         status = await _exit_status(self._child)
         cause = f"was killed by signal {-status}" if status < 0 else f"exited with status {status}"
-        print(
+        short_log.log(
             f"{self._name} {cause}. It stays down, so that the cluster sees the failure. "
             "Restart it with hvlab fault heal --all.",
-            file=sys.stderr,
+            level="warning",
         )
 
     def _spawn(self, ready_fd: int) -> Process:
@@ -168,7 +179,7 @@ async def _exit_status(child: "subprocess.Popen[bytes]") -> int:
 
 
 def _warn(text: str) -> None:
-    print(f"warning: {text}", file=sys.stderr)
+    short_log.log(text, level="warning")
 
 
 def _drop_privileges() -> None:
@@ -198,18 +209,22 @@ async def _supervise(name: str, module_argv: Sequence[str]) -> None:
     assert task is not None
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, task.cancel)
-    async for _ in Poll(math.inf):
-        if ready_marker(FOLDER).exists():
-            break
-    lab = read_record(FOLDER)
-    assert lab is not None, "the marker is written last"
+    lab = await prepared_lab()
+    module_argv = module_argv or json.loads(command_path(FOLDER, name).read_bytes())
     if any(node.name == name for node in lab.nodes):
         _link_breakpoints(STATE / "nodes" / name)
-    await Supervisor(lab, name, [sys.executable, "-m", *module_argv]).run()
+    await Supervisor(lab, name, [sys.executable, "-m", *module_argv]).run(_report_ready)
+
+
+async def _report_ready() -> None:
+    await console_socket.until_ready(FOLDER)
+    readiness.MARKER.touch()
 
 
 def main(argv: Sequence[str]) -> None:
-    name, _, *module_argv = argv
+    name = argv[0]
+    module_argv = argv[2:]
+    short_log.enable()
     try:
         _drop_privileges()
         with contextlib.suppress(asyncio.CancelledError):

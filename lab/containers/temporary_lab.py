@@ -18,9 +18,9 @@ from lab.containers.compose_file import (
     LAB_LABEL,
     complete_document,
     document,
-    dump_yaml,
     prefix_variables,
 )
+from lab.containers.compose_yaml import dump_yaml
 from lab.containers.docker import (
     FOLDER,
     IMAGE,

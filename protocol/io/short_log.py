@@ -45,7 +45,7 @@ def render(_logger: object, level: str, entry: Mapping[str, Any]) -> str:
     """Render an entry of structlog. An event of the cluster is its sentence and its id."""
     if entry["event"] == "event":
         return format_line(entry["severity"], entry["text"], {"event": entry["id"]})
-    omitted = ("event", "level", "timestamp")
+    omitted = ("event", "level", "timestamp", "part")
     fields = {name: value for name, value in entry.items() if name not in omitted}
     return format_line(level, entry["event"], fields)
 

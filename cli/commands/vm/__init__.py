@@ -4,6 +4,7 @@ The submodules add settings, roles, virtual disks, save, storage migration, expo
 """
 
 import enum
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -353,7 +354,12 @@ async def list_all(
 async def show(session: Session, name: Name) -> int:
     """Show a VM's configuration and its guest's activity."""
     row = await session.api.vm(name)
-    session.show(row, lambda: [tables.vm(row)])
+    addresses = session.api.compose_addresses(row["name"]) if row.get("proxied") else None
+    if addresses is None:
+        session.show(row, lambda: [tables.vm(row)])
+    else:
+        data = {**row, "compose": asdict(addresses)}
+        session.show(data, lambda: [tables.vm(row, addresses.rows())])
     return EXIT_OK
 
 

@@ -2,14 +2,23 @@
 
 import json
 import re
+from dataclasses import asdict
+from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 import yaml
 
 from hvlab._paths import ROOT
-from lab.containers.compose_file import IMAGE, complete_document, compose_text, document
+from lab.containers.compose_file import (
+    IMAGE,
+    complete_document,
+    compose_text,
+    document,
+    supervised_commands,
+)
+from lab.containers.guests import guest_networks
 from lab.errors import LabError
-from lab.topology.topology import load_topology, parse_topology
+from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology
 
 SHIPPED = load_topology(ROOT / "compose/topology.yaml")
 VARIABLE = re.compile(r"\$\$|\$\{(\w+):-([^}]*)\}")
@@ -21,10 +30,18 @@ def interpolated(topology, **variables):
     return yaml.safe_load(VARIABLE.sub(lambda at: variables.get(at[1], at[2] or ""), text))
 
 
-def test_console_gets_the_topology_with_two_sample_vms():
-    console = interpolated(SHIPPED)["services"]["console"]
+def started(topology, **variables):
+    """Return the topology and the commands that the first container works out."""
+    environment = interpolated(topology, **variables)["services"]["lab_folder"]["environment"]
+    parsed = parse_topology(environment["HVLAB_TOPOLOGY"])
+    return parsed, supervised_commands(parsed, environment)
 
-    assert parse_topology(console["environment"]["HVLAB_TOPOLOGY"]) == SHIPPED
+
+def test_lab_gets_the_topology_with_two_sample_vms():
+    topology, _ = started(SHIPPED)
+
+    assert topology == SHIPPED
+    assert all(vm.disk for vm in SHIPPED.vms.values())
     assert len(SHIPPED.vms) == 2
 
 
@@ -33,27 +50,29 @@ def test_ports_are_on_loopback_and_nothing_of_the_host_is_mounted():
     services = spec["services"].values()
 
     ports = [port for service in services for port in service.get("ports", ())]
-    assert ports == ["127.0.0.1:8480:8480", "127.0.0.1:9000:8490"]
-    assert "http://127.0.0.1:9000" in spec["services"]["console"]["command"]
+    assert ports == ["127.0.0.1:8480:8480", "127.0.0.1:9000:8490", "127.0.0.1::80"]
+    assert "--public-url=http://127.0.0.1:9000" in spec["services"]["console"]["command"]
     assert {at.partition(":")[0] for service in services for at in service["volumes"]} <= {
         *spec["volumes"]
     }
     assert "cap_add" not in spec["services"]["console"]
+    assert "cap_add" not in spec["services"]["web01"]
 
 
 @pytest.mark.parametrize("name", ["topology.yaml", "topology.etcd.yaml"])
-def test_first_service_builds_the_image_and_no_other_pulls_it(name):
+def test_one_service_builds_the_image_and_none_pulls_it(name):
     services = complete_document(load_topology(ROOT / "compose" / name), "..")["services"]
 
-    first, *others = (service for service in services.values() if service["image"] == IMAGE)
+    ours = [service for service in services.values() if service["image"] == IMAGE]
+    (first,) = (service for service in ours if "build" in service)
     assert (ROOT / "compose" / first["build"]["context"] / first["build"]["dockerfile"]).is_file()
     assert "depends_on" not in first
-    assert {service["pull_policy"] for service in others} == {"never"}
+    assert {service["pull_policy"] for service in ours} == {"never"}
 
 
 def test_single_commands_use_the_labs_image_and_have_no_network():
     (service,) = yaml.safe_load((ROOT / "compose/run.yaml").read_text())["services"].values()
-    first, *_ = complete_document(SHIPPED, "..")["services"].values()
+    first = complete_document(SHIPPED, "..")["services"]["lab_folder"]
 
     assert service["image"] == first["image"]
     assert service["build"] == first["build"]
@@ -90,9 +109,11 @@ def test_prefix_override_handles_similar_subnets_large_subnets_and_capitals():
 
 def test_nodes_tunnel_to_the_switch_in_the_console_container():
     services = interpolated(SHIPPED, HVLAB_MANAGEMENT_PREFIX="10.7.7")["services"]
-    console, command = services["console"], services["node2"]["command"]
+    console = services["console"]
+    topology, commands = started(SHIPPED, HVLAB_MANAGEMENT_PREFIX="10.7.7")
+    command = commands["node2"]
 
-    (network,) = json.loads(console["environment"]["HVLAB_GUEST_NETWORKS"])
+    (network,) = map(asdict, guest_networks(topology).values())
     config = json.loads(command[command.index("--vm-switch") + 1])
     (tunnel,) = config["tunnels"]
     at = [
@@ -102,7 +123,7 @@ def test_nodes_tunnel_to_the_switch_in_the_console_container():
     assert tunnel["relay_address"] == console["networks"]["management"]["ipv4_address"]
     assert (network["address"], at.count(network["address"])) == (tunnel["relay_address"], 1)
     assert network["workers"] == [f"10.7.7.{number}" for number in (1, 2, 3, 4)]
-    assert f'"linux_vms": "{tunnel["subnet"]}"' in " ".join(services["coordinator"]["command"])
+    assert f'"linux_vms": "{tunnel["subnet"]}"' in " ".join(commands["coordinator"])
     assert config["socket"].startswith(console["environment"]["HVLAB_VM_SWITCH"])
     assert config["command"] == []
 
@@ -121,3 +142,62 @@ def test_no_container_can_control_the_host():
         assert set(service.get("cap_add", ())) <= {"NET_ADMIN", "SETGID", "SETUID", "KILL"}
         assert "privileged" not in service
         assert service.get("pid") in (None, "service:lab_folder")
+
+
+@pytest.mark.parametrize("name", builtin_names())
+def test_anchors_do_not_change_the_document(name):
+    loaded = yaml.safe_load(compose_text(builtin(name), name, build_context=".."))
+
+    spec = {key: value for key, value in loaded.items() if not key.startswith("x-")}
+    assert spec == complete_document(builtin(name), "..", has_vm_proxies=True)
+
+
+def test_commands_follow_the_subnets_that_the_topology_lacks():
+    topology = load_topology(ROOT / "compose/topology.etcd.yaml")
+
+    _, commands = started(
+        topology, HVLAB_LAB_OPERATORS_PREFIX="10.7.7", HVLAB_LAB_STORE_PREFIX="10.8.8"
+    )
+
+    assert "10.7.7.2:8480" in commands["c1"]
+    assert "http://10.8.8.2:2379" in commands["c1"]
+
+
+def test_only_nodes_with_drift_get_a_clock_file():
+    text = "name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {one: {clock: 0.99}, two: }"
+
+    _, commands = started(parse_topology(text))
+
+    assert commands["one"][-2:] == ["--clock", "/var/lib/hvlab/lab-folder/clocks/one"]
+    assert "--clock" not in commands["two"]
+
+
+@pytest.mark.parametrize(
+    "path", sorted(ROOT.glob("compose/topology*.yaml")), ids=lambda path: path.name
+)
+def test_no_other_container_can_get_an_address_of_the_lab(path):
+    spec = interpolated(load_topology(path))
+
+    for name, network in spec["networks"].items():
+        dynamic = IPv4Network(network["ipam"]["config"][0]["ip_range"])
+        assert dynamic.num_addresses == 128
+        for service in spec["services"].values():
+            if address := service.get("networks", {}).get(name, {}).get("ipv4_address"):
+                assert IPv4Address(address) not in dynamic
+
+
+def test_only_serving_vms_with_a_free_host_name_get_a_container():
+    topology = parse_topology("""
+        name: a
+        networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
+        nodes: {one: {memory: 2GiB, switches: [external]}}
+        vms:
+          idle: {memory: 8MiB}
+          linux01: {memory: 256MiB, guest: linux}
+          Console: {memory: 256MiB, guest: linux}
+          my web: {memory: 64MiB, workload: service, switch: external}
+    """)
+
+    services = interpolated(topology)["services"]
+
+    assert list(services) == ["coordinator", "one", "console", "linux01", "lab_folder"]

@@ -6,12 +6,8 @@ from typer.testing import CliRunner
 
 from lab.commands.program import program
 from lab.containers.compose_file import (
-    IMAGE,
-    LAB_LABEL,
-    LOGGER_MODULE,
     compose_text,
     document,
-    document_at,
 )
 from lab.containers.stores import NETWORK
 from lab.containers.wires import parse_shape, shaping_args
@@ -91,48 +87,6 @@ def test_coordinators_share_an_etcd_on_a_private_network() -> None:
         interface["ipv4_address"] for s in services.values() for interface in s["networks"].values()
     ]
     assert len(set(given)) == len(given)
-
-
-def test_scenario_lab_keeps_all_state_in_one_host_folder() -> None:
-    folder = Path("/home/me/$labs/play")
-    made = document_at(parse_topology(f"{SMALL}store: etcd\n"), folder, "7:8")
-    programs = {
-        name: definition
-        for name, definition in made["services"].items()
-        if definition["image"] == IMAGE
-    }
-
-    assert programs.keys() == {"coordinator", "one", "two"}
-    for name, service in programs.items():
-        assert service["user"] == "7:8"
-        (mount,) = service["volumes"]
-        assert mount["source"] == mount["target"] == "/home/me/$$labs/play"
-        begins, log, end, *_ = service["command"]
-        assert (begins, log, end) == (LOGGER_MODULE, f"{mount['source']}/logs/{name}.log", "--")
-        assert "/var/lib" not in " ".join(service["command"])
-    parts = (made["services"], made["networks"], made["volumes"])
-    assert {definition["labels"][LAB_LABEL] for part in parts for definition in part.values()} == {
-        mount["source"]
-    }
-    assert not any("ports" in definition for definition in made["services"].values())
-
-
-def test_scenario_lab_passes_the_clock_file_to_nodes_with_drift() -> None:
-    topology = parse_topology(SMALL.replace("one: ,", "one: {clock: 0.99},"))
-    made = document_at(topology, Path("/labs/play"), "7:8")["services"]
-
-    assert made["one"]["command"][-2:] == ["--clock", "/labs/play/clocks/one"]
-    assert "--clock" not in made["two"]["command"]
-
-
-def test_only_scenario_labs_grant_sys_admin_for_vm_adapters() -> None:
-    topology = parse_topology(SMALL.replace("one: ,", "one: {switches: [external]},"))
-    played = document_at(topology, Path("/labs/play"), "0:0")["services"]
-
-    assert [
-        name for name, service in played.items() if "SYS_ADMIN" in service.get("cap_add", ())
-    ] == ["one"]
-    assert not any("cap_add" in service for service in document(topology)["services"].values())
 
 
 def test_a_node_is_only_on_its_own_networks() -> None:

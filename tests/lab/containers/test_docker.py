@@ -16,7 +16,7 @@ def test_profiles_replace_or_extend_the_base_compose_file() -> None:
 
 @pytest.mark.parametrize(
     ("profiles", "why"),
-    [(["podman"], "one of 16-nodes, etcd, monitoring"), (["etcd", "16-nodes"], "choose one")],
+    [(["podman"], "one of 16-nodes, etcd, load, monitoring"), (["etcd", "16-nodes"], "choose one")],
 )
 def test_unknown_or_conflicting_profiles_are_rejected(profiles: list[str], why: str) -> None:
     with pytest.raises(LabError, match=why):

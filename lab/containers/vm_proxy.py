@@ -1,0 +1,123 @@
+"""The program of a container that stands for the VM of its host name on the client network.
+
+It gives the VM an address and a name in Docker's DNS without any capability. It forwards each TCP
+connection to the console's container, where the connection outlasts a live migration.
+"""
+
+import asyncio
+import contextlib
+import math
+import os
+import resource
+import signal
+import socket
+import struct
+from functools import partial
+from http import HTTPStatus
+from pathlib import Path
+
+from agent.network.tcp_state import PORTS as SERVICE_GUEST_PORTS
+from cli.errors import CliError, RequestRefused
+from cli.io.client import Client
+from cli.io.compose_addresses import announced, port_variable
+from lab.containers.console_socket import BACKLOG, new_socket
+from lab.containers.shared_folder import FOLDER
+from lab.polling import Poll
+from protocol.io import short_log
+from protocol.vm_switch import SERVICES, client_port
+
+PORTS = sorted({*SERVICE_GUEST_PORTS, *SERVICES.values()})
+LOOKUP_INTERVAL_S = 1.0
+CHUNK_BYTES = 64 * 1024
+RESET = struct.pack("ii", 1, 0)
+"""With this SO_LINGER, closing a socket resets its connection."""
+
+
+class VmProxy:
+    def __init__(self, vm: str, api: Client, folder: Path) -> None:
+        self._vm = vm
+        self._api = api
+        self._folder = folder
+        self._address = ""
+        self._logged_problem = ""
+
+    async def look_up(self) -> None:
+        """Read the VM's address. Without a coordinator the last one stays, as the VM runs on."""
+        try:
+            self._address = (await self._api.vm(self._vm))["address"]
+        except CliError as error:
+            if isinstance(error, RequestRefused) and error.status == HTTPStatus.NOT_FOUND:
+                self._address = ""
+
+    async def forward(
+        self, port: int, from_client: asyncio.StreamReader, client: asyncio.StreamWriter
+    ) -> None:
+        """Serve one client. Any failure resets it, so that it cannot pass for a complete reply."""
+        try:
+            from_vm, vm = await self._connect(port)
+            with contextlib.closing(vm):
+                async with asyncio.TaskGroup() as copies:
+                    copies.create_task(_copy(from_client, vm))
+                    copies.create_task(_copy(from_vm, client))
+        except* OSError:
+            with contextlib.suppress(OSError):  # already closed
+                sock = client.get_extra_info("socket")
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
+        finally:
+            client.close()
+
+    async def _connect(self, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        if not self._address:
+            await self.look_up()
+        try:
+            sock = await asyncio.to_thread(self._connect_blocking, port)
+        except OSError as error:
+            problem = f"cannot reach port {port} of {self._vm}: {error.strerror or error}"
+            if problem != self._logged_problem:
+                short_log.log(f"{problem}. See hvlab vm show {self._vm}.", level="warning")
+                self._logged_problem = problem
+            raise
+        self._logged_problem = ""
+        return await asyncio.open_connection(sock=sock)
+
+    def _connect_blocking(self, port: int) -> socket.socket:
+        address = self._address
+        if not address:
+            raise OSError("no Linux guest or VM with the workload service has this name")
+        with contextlib.ExitStack() as opened:
+            sock = opened.enter_context(new_socket(self._folder))
+            sock.connect((address, client_port(port)))
+            opened.pop_all()
+        return sock
+
+
+async def _copy(source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+    while data := await source.read(CHUNK_BYTES):
+        sink.write(data)
+        await sink.drain()
+    with contextlib.suppress(OSError):  # the peer has closed, but its data must still be copied
+        sink.write_eof()
+
+
+async def _serve(vm: str) -> None:
+    proxy = VmProxy(vm, Client(os.environ["HVLAB_API"], timeout_s=0), FOLDER)
+    async with contextlib.AsyncExitStack() as stack:
+        for port in PORTS:
+            forward = partial(proxy.forward, port)
+            # Docker chooses this container's addresses, and publishes it on loopback only.
+            server = await asyncio.start_server(forward, "0.0.0.0", port, backlog=BACKLOG)
+            await stack.enter_async_context(server)
+        stack.enter_context(announced(FOLDER, vm, os.environ.get(port_variable(vm), "")))
+        async for _ in Poll(math.inf, LOOKUP_INTERVAL_S):
+            await proxy.look_up()
+
+
+def main() -> None:
+    signal.signal(signal.SIGTERM, lambda _signal, _frame: os._exit(0))
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    asyncio.run(_serve(socket.gethostname()))
+
+
+if __name__ == "__main__":
+    main()
