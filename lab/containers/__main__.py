@@ -15,7 +15,7 @@ import typer
 from cli.errors import CliError, Interrupted
 from cli.io import runner
 from hvlab._paths import child_environment
-from lab.containers import debian, engine, image
+from lab.containers import debian, engine, image, toolchain
 from lab.containers.demo import run_demo
 from lab.containers.docker import (
     FOLDER,
@@ -26,6 +26,8 @@ from lab.containers.docker import (
     is_engine_running,
     project_objects,
     remove,
+    run_command,
+    succeeds,
 )
 from lab.containers.engine import Engine
 from lab.containers.published import api_urls, console_url
@@ -125,6 +127,8 @@ def run_test(
     with contextlib.ExitStack() as stack:
         docker_engine = stack.enter_context(_find_or_start_engine())
         os.environ.update(docker_engine.env, HVLAB_POWERSHELL="yes" if powershell else "no")
+        version = run_command(["docker", "version", "--format", "{{.Server.Version}}"])
+        note(f"engine {version}, {run_command(['docker', 'compose', 'version'])}")
         os.environ["HVLAB_LINUX"] = "yes" if linux else "no"
         folder, builds = FOLDER, image.has_base_image()
         # Add-on services may need programs that only the image built from this machine contains.
@@ -179,6 +183,9 @@ def _find_or_start_engine() -> Iterator[Engine]:
     if not is_engine_running() and not engine.is_installed():
         note(f"no container engine is running: installing {', '.join(engine.PACKAGES)}")
         engine.install()
+    has_current_tools = is_engine_running() and succeeds("docker", "compose", "version")
+    if not has_current_tools and toolchain.can_install():
+        os.environ.update(toolchain.install(note))
     if is_engine_running():
         if project_objects("container") or project_objects("volume"):
             raise LabError(

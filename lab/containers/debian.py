@@ -36,6 +36,7 @@ def offline_checkout(*, linux: bool = True) -> Iterator[Path]:
     """Import BASE into the engine, and yield a copy of the checkout with all downloads in it."""
     with tempfile.TemporaryDirectory(prefix="hvlab-debian-") as name:
         root, tarball, checkout = (Path(name, part) for part in ("root", "root.tar", "checkout"))
+        # hey is the load generator of compose.load.yaml, whose build has no network either.
         wanted = ["--variant=minbase", "--include=python3-venv,hey"]
         run_command(["debootstrap", *wanted, SUITE, str(root)])
         if linux:
@@ -65,16 +66,14 @@ def _copy_checkout(target: Path) -> None:
 
 
 def requirements_for(lock: str, version: str) -> str:
-    """Return the entries of a lock file for Python `version`; pip would choose for its own."""
-    from packaging.markers import Marker  # deferred: only a checkout's environment has it
+    """Settle a lock file's markers for Python `version`; pip would compare them with its own."""
 
-    environment = {"python_version": version, "python_full_version": f"{version}.0"}
-    entries = re.findall(r"^(\S+==\S+)(?: ; (.*?))? +(--hash.*)", lock.replace("\\\n", ""), re.M)
-    return "".join(
-        f"{requirement} {hashes}\n"
-        for requirement, marker, hashes in entries
-        if not marker or Marker(marker).evaluate(environment)
-    )
+    def settled(marker: re.Match[str]) -> str:
+        is_older = int(version.partition(".")[2]) < int(marker["minor"])
+        holds = is_older if marker["operator"] == "<" else not is_older
+        return "os_name == 'posix'" if holds else "os_name != 'posix'"
+
+    return re.sub(r"python_full_version (?P<operator><|>=) '3\.(?P<minor>\d+)'", settled, lock)
 
 
 def _download(version: str, folder: Path) -> None:

@@ -25,7 +25,7 @@ from lab.errors import LabError
 HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""
 
-THIRD_PARTY_PROGRAMS = ("etcd", "prometheus")
+THIRD_PARTY_PROGRAMS = ("etcd", "prometheus", "hey")
 SHELL_TOOLS = ("bash", "cat", "chmod", "dirname", "grep", "install", "sleep", "tr")
 PROGRAMS = (*SHELL_TOOLS, "openssl", *THIRD_PARTY_PROGRAMS)
 """Programs that containers run besides Python; copied if installed."""

@@ -1,3 +1,4 @@
+from lab.containers.debian import LOCK, requirements_for
 from lab.containers.image import resolve_dependencies
 
 REQUIREMENTS = {
@@ -18,3 +19,12 @@ def test_image_gets_only_the_required_transitive_dependencies() -> None:
         "attrs",
         "numpy",
     ]
+
+
+def test_offline_build_gets_the_packages_for_the_python_of_its_base():
+    lock = "a==1 ; python_full_version < '3.12'\na==2 ; python_full_version >= '3.12'\n"
+
+    settled = requirements_for(lock, "3.13")
+
+    assert settled == "a==1 ; os_name != 'posix'\na==2 ; os_name == 'posix'\n"
+    assert "_version" not in requirements_for(LOCK.read_text(), "3.13")
