@@ -137,10 +137,10 @@ OPERATION_PHRASES = {
 }
 
 
-def describe_failure(result: OperationResult) -> str:
+def describe_failure(result: OperationResult, disk_number: str) -> str:
     """Describe an unexpected result."""
     operation, test_result = result.operation, result.test_result
-    subject = f"{OPERATION_PHRASES[operation.kind]} disk {test_result.disk}"
+    subject = f"{OPERATION_PHRASES[operation.kind]} disk {disk_number}"
     if test_result.outcome is DiskTestOutcome.DONE:
         return f"Node {operation.node} was able to {subject} although another node had reserved it."
     why = test_result.reason or "An unexpected reservation blocked it."

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from coordinator.config import Network
+from coordinator.storage.disks.queries import disk_numbers
 from coordinator.validation.disk_tests import OperationResult
 from protocol.disks import DiskId
 from protocol.installation import DEFAULT_INSTALLATION, Installation
@@ -71,6 +72,8 @@ class Facts:
     overload: str = ""
     """Describes an overloaded machine, if a node reported one in a connectivity test."""
 
+    disk_names: dict[DiskId, str] = field(default_factory=dict)
+
     def node(self, name: NodeName) -> NodeFacts:
         return next(node for node in self.nodes if node.name == name)
 
@@ -78,6 +81,16 @@ class Facts:
     def measured(self) -> tuple[NodeFacts, ...]:
         """The nodes that responded."""
         return tuple(node for node in self.nodes if not node.error)
+
+    def number(self, disk: DiskId) -> str:
+        """Return the disk's number in Disk Management, or its id if no node lists it."""
+        numbers = disk_numbers(view.disk for node in self.measured for view in node.inventory.disks)
+        return str(numbers.get(disk, disk))
+
+    def label(self, disk: DiskId) -> str:
+        """Add a clustered disk's name, because Disk 1 need not be Cluster Disk 1."""
+        name = self.disk_names.get(disk)
+        return self.number(disk) + (f" ({name})" if name else "")
 
     def disks(self) -> Iterator[tuple[DiskId, list[tuple[NodeFacts, DiskInventory]]]]:
         """Yield every disk that a node sees, with each such node and its view of the disk."""

@@ -52,6 +52,7 @@ def gather(state: CoreState, nodes: tuple[NodeName, ...]) -> Facts:
         disks_in_use(state),
         cluster=_cluster(state) if has_cluster(state, nodes) else None,
         advice=configuration_warnings(state),
+        disk_names={row.id: row.name for row in queries.sorted_disks(state)},
     )
 
 

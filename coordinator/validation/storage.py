@@ -69,7 +69,7 @@ def _require_testable_disk(facts: Facts) -> Finding | None:
 def _report_skipped(finding: Finding, facts: Facts) -> None:
     for disk, views in facts.disks():
         if reason := skip_reason(facts, disk, views):
-            finding.ok(f"Disk {disk} was skipped: {reason}.")
+            finding.ok(f"Disk {facts.number(disk)} was skipped: {reason}.")
 
 
 # ---- Listings
@@ -79,8 +79,12 @@ def list_all(facts: Facts) -> Finding:
     if (unmet := _require_visible_disk(facts)) is not None:
         return unmet
     result = new_finding(facts)
-    rows = [_row(disk, node.name, view) for disk, views in facts.disks() for node, view in views]
-    columns = ("Disk", "Node", "Product", "Serial number", "Size", "Paths", "Content")
+    rows = [
+        (*_row(disk, node.name, view), facts.number(disk))
+        for disk, views in facts.disks()
+        for node, view in views
+    ]
+    columns = ("Disk", "Node", "Product", "Serial number", "Size", "Paths", "Content", "Number")
     result.tables = [Table("Disks", columns, tuple(rows))]
     return result
 
@@ -94,9 +98,8 @@ def list_potential(facts: Facts) -> Finding:
     if (unmet := _require_testable_disk(facts)) is not None:
         return unmet
     result = new_finding(facts)
-    result.tables = [
-        Table("Disks to be tested", ("Disk",), tuple((d,) for d in testable_disks(facts)))
-    ]
+    rows = tuple((disk, facts.number(disk)) for disk in testable_disks(facts))
+    result.tables = [Table("Disks to be tested", ("Disk", "Number"), rows)]
     _report_skipped(result, facts)
     return result
 
@@ -114,16 +117,18 @@ def vital_product_data(facts: Facts) -> Finding:
         reported = {view.serial for _, view in views if not view.reason}
         if len(reported) > 1:
             result.fail(
-                f"Disk {disk} reports different serial numbers to different nodes: "
+                f"Disk {facts.label(disk)} reports different serial numbers to different nodes: "
                 f"{join_names(sorted(reported))}."
             )
         elif reported == {""}:
-            result.warn(f"Disk {disk} has no serial number.")
+            result.warn(f"Disk {facts.label(disk)} has no serial number.")
         elif reported:
             serials[disk] = reported.pop()
     for serial, count in sorted(Counter(serials.values()).items()):
         if count > 1:
-            duplicates = [disk for disk, disk_serial in serials.items() if disk_serial == serial]
+            duplicates = [
+                facts.label(disk) for disk, disk_serial in serials.items() if disk_serial == serial
+            ]
             result.fail(f"Disks {join_names(duplicates)} have the same serial number, {serial}.")
     if not result.lines:
         result.ok("Every disk has a unique id and serial number.")
@@ -141,16 +146,19 @@ def multipath(facts: Facts) -> Finding:
         for node, view in views:
             if view.paths_up < view.paths:
                 result.warn(
-                    f"Node {node.name} reaches disk {disk} over {view.paths_up} of {view.paths}"
-                    " paths."
+                    f"Node {node.name} reaches disk {facts.label(disk)} over "
+                    f"{view.paths_up} of {view.paths} paths."
                 )
         if len({view.paths for _, view in views}) > 1:
             counts = [f"{node.name} {view.paths}" for node, view in views]
             result.warn(
-                f"Nodes have different numbers of paths to disk {disk}: {join_names(counts)}."
+                f"Nodes have different numbers of paths to disk {facts.label(disk)}: "
+                f"{join_names(counts)}."
             )
         elif views and views[0][1].paths == 1:
-            result.warn(f"Disk {disk} has only one path, which is a single point of failure.")
+            result.warn(
+                f"Disk {facts.label(disk)} has only one path, which is a single point of failure."
+            )
     if not result.lines:
         result.ok("All nodes have the same number of paths to each disk.")
     return result
@@ -168,10 +176,10 @@ def file_system(facts: Facts) -> Finding:
         if contents - {DiskContent.BLANK, DiskContent.UNKNOWN}:
             contents.discard(DiskContent.BLANK)  # an agent before 0.3.0 does not read it again
         if DiskContent.DAMAGED in contents:
-            result.fail(f"Disk {disk} holds a volume that cannot be mounted.")
+            result.fail(f"Disk {facts.number(disk)} holds a volume that cannot be mounted.")
         else:
             description = join_names(sorted(CONTENTS[content] for content in contents))
-            result.ok(f"Disk {disk}: {description}.")
+            result.ok(f"Disk {facts.number(disk)}: {description}.")
     return result
 
 
@@ -196,17 +204,19 @@ def latency(facts: Facts) -> Finding:
                 node,
                 f"{test_result.read_s * 1000:.1f}",
                 f"{test_result.write_s * 1000:.1f}",
+                facts.number(test_result.disk),
             )
         )
         slowest_s = max(test_result.read_s, test_result.write_s)
-        text = f"Disk {test_result.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}."
+        number = facts.number(test_result.disk)
+        text = f"Disk {number} took {slowest_s * 1000:.0f} ms to respond to node {node}."
         if slowest_s > LATENCY_FAILURE_S:
             result.time_out(text, facts.overload)
         elif slowest_s > LATENCY_WARNING_S:
             result.warn(text)
     if not rows:
         return canceled("No disk could be written to: see Validate SCSI-3 Persistent Reservation.")
-    columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms")
+    columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms", "Number")
     result.tables = [Table("Latency", columns, tuple(rows))]
     if not result.lines:
         result.ok(f"Every disk responds within {LATENCY_WARNING_S * 1000:.0f} ms.")
@@ -236,7 +246,7 @@ def failover(facts: Facts) -> Finding:
             if outcome.test_result.disk == disk and outcome.test_result.digest
         }
         if len(digests) > 1:
-            finding.fail(f"Disk {disk} does not return the same data to all nodes.")
+            finding.fail(f"Disk {facts.number(disk)} does not return the same data to all nodes.")
     return finding
 
 
@@ -258,7 +268,7 @@ def multiple_arbitration(facts: Facts) -> Finding:
             for outcome in _results_in(facts, Phase.CONTEST)
             if outcome.test_result.disk == disk
         ]
-        _report_failures(result, outcomes)
+        _report_failures(result, facts, outcomes)
         reached = [
             outcome for outcome in outcomes if outcome.test_result.operation is DiskTestOp.RESERVE
         ]
@@ -269,12 +279,13 @@ def multiple_arbitration(facts: Facts) -> Finding:
         ]
         if len(owners) == 1:
             result.ok(
-                f"Disk {disk} was acquired by {owners[0]} alone when all nodes competed for it."
+                f"Disk {facts.number(disk)} was acquired by {owners[0]} alone when all nodes "
+                "competed for it."
             )
         else:
             result.fail(
-                f"Disk {disk} was acquired by {join_names(owners) or 'no node'}; expected exactly "
-                "one node."
+                f"Disk {facts.number(disk)} was acquired by {join_names(owners) or 'no node'}; "
+                "expected exactly one node."
             )
     return result
 
@@ -301,19 +312,21 @@ def _evaluate_phase(facts: Facts, phase: Phase, success_text: str) -> Finding:
         outcomes = [
             outcome for outcome in _results_in(facts, phase) if outcome.test_result.disk == disk
         ]
-        _report_failures(result, outcomes)
+        _report_failures(result, facts, outcomes)
         if outcomes and all(outcome.is_expected for outcome in outcomes):
-            result.ok(f"Disk {disk} {success_text}.")
+            result.ok(f"Disk {facts.number(disk)} {success_text}.")
         elif not outcomes:
-            result.cancel(f"Disk {disk} was not tested because it failed an earlier test.")
+            result.cancel(
+                f"Disk {facts.number(disk)} was not tested because it failed an earlier test."
+            )
     _report_skipped(result, facts)
     return result
 
 
-def _report_failures(finding: Finding, outcomes: Iterable[OperationResult]) -> None:
+def _report_failures(finding: Finding, facts: Facts, outcomes: Iterable[OperationResult]) -> None:
     for outcome in outcomes:
         if not outcome.is_expected:
-            finding.fail(describe_failure(outcome))
+            finding.fail(describe_failure(outcome, facts.number(outcome.test_result.disk)))
 
 
 def _results_in(facts: Facts, *phases: Phase) -> list[OperationResult]:
