@@ -25,6 +25,11 @@ def describe_link(network: Row, node: str = "") -> str:
     return links.of_node(node).describe() + (", half duplex" if links.half_duplex else "")
 
 
+def stated_rate(network: Row, node: str) -> int:
+    """Return the rate of a node's link in the topology, or 0 if it has none."""
+    return _links(network).of_node(node).rate_bytes_per_s if network.get("links") else 0
+
+
 def describe_wans(network: Row) -> list[tuple[str, str]]:
     return [(f"WAN of {wan.site}", wan.link.describe()) for wan in _links(network).wans]
 

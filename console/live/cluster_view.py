@@ -64,6 +64,7 @@ class ClusterView:
             **{path.removeprefix("/"): state.details[path] for path in NEEDS},
             attempts=[attempt for attempt in running if attempt and attempt["live"]],
             faults=tracker.active if tracker else (),
+            san_networks=tracker.backend.san_networks if tracker else (),
             is_stale=bool(state.stale),
             is_answering=not state.problem,
         )
@@ -91,7 +92,7 @@ class ClusterView:
         entries = [
             timeline.Entry.from_event(event) for event in state.events if event["at"] >= since
         ]
-        entries += self._tracker.history if self._tracker else ()
+        entries += self._tracker.backend.history if self._tracker else ()
         known_from = state.events[0]["at"] if len(state.events) == EVENTS_MAX else None
         nodes = sorted(state.nodes, key=picture.natural_order)
         self._timeline.show(timeline.render(entries, nodes, now, self._span_s, known_from))

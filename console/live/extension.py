@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from nicegui import ui
 
 from console.frame.registry import Registry
-from console.live import client_view
+from console.live import client_view, network_view
 from console.live.clients import Clients, RunClient
 from console.live.cluster_view import ClusterView
 from console.live.fault_controls import LIVE_VIEW, FaultControls
@@ -26,7 +26,10 @@ RECENT_MAX = 10
 
 
 def install(
-    registry: Registry, faults: FaultBackend | None = None, run_client: RunClient | None = None
+    registry: Registry,
+    faults: FaultBackend | None = None,
+    run_client: RunClient | None = None,
+    read_traffic: network_view.ReadTraffic | None = None,
 ) -> None:
     tracker = None if faults is None else FaultTracker(faults)
     clients = None if run_client is None else Clients(run_client)
@@ -48,6 +51,8 @@ def install(
     registry.add_page_hook(_expire_results)
     if tracker is not None:
         FaultControls(tracker).install(registry)
+    if read_traffic is not None:
+        network_view.install(registry, read_traffic, tracker)
     if clients is not None:
         client_view.install(registry, clients)
 

@@ -1,15 +1,11 @@
-"""The faults that are active, and the ones that this console injected. All pages share them."""
+"""The faults that are active, and their history. All pages share them."""
 
 import asyncio
-import time
-from collections import deque
 from collections.abc import Callable, Sequence
 
 from console.live.faults import ActiveFault, Fault, FaultBackend, FaultError, Observed, Target
-from console.live.timeline import FAULT, HEALED, Entry
 
 POLL_INTERVAL_S = 0.7
-HISTORY_MAX = 200
 
 
 class FaultTracker:
@@ -22,7 +18,6 @@ class FaultTracker:
         self.problem = ""
         """Why the active faults are unknown; empty if they are known."""
 
-        self.history: deque[Entry] = deque(maxlen=HISTORY_MAX)
         self._listeners: set[Callable[[], None]] = set()
         self._task: asyncio.Task[None] | None = None
 
@@ -45,26 +40,22 @@ class FaultTracker:
             return ()
 
     async def inject(self, fault: Fault) -> None:
-        at = time.time()
         await self.backend.inject(fault)
-        text = f"Injected into {fault.target.title}: {fault.label}."
-        await self._record(Entry(at, FAULT, fault.target.host, text))
+        await self._refresh()
 
     async def heal(self, fault: ActiveFault) -> None:
-        at = time.time()
         await self.backend.heal(fault)
-        await self._record(Entry(at, HEALED, fault.target.host, f"Healed: {fault.description}."))
+        await self._refresh()
 
-    async def _record(self, entry: Entry) -> None:
-        self.history.append(entry)
+    async def _refresh(self) -> None:
         await self._read()
         self._publish()
 
     async def _poll(self) -> None:
         while True:
-            before = self.active, self.problem
+            before = self.active, self.problem, self.backend.history
             await self._read()
-            if (self.active, self.problem) != before:
+            if (self.active, self.problem, self.backend.history) != before:
                 self._publish()
             await asyncio.sleep(POLL_INTERVAL_S)
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from cli.errors import CliError
+from console.live.timeline import Entry
 from protocol.api.nodes import Node
 
 
@@ -78,6 +79,17 @@ class Fault:
 
 
 @dataclass(frozen=True, slots=True)
+class LinkChange:
+    """What a fault does to one host's link."""
+
+    host: str
+    network: str
+    effect: str
+    rate_bytes_per_s: int = 0
+    """The limit, if it applies to all traffic of the link."""
+
+
+@dataclass(frozen=True, slots=True)
 class ActiveFault:
     """A fault that is in effect. `key` identifies it to its backend, and `undo` heals it."""
 
@@ -85,6 +97,7 @@ class ActiveFault:
     target: Target
     description: str
     undo: tuple[str, ...] = ()
+    links: tuple[LinkChange, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +114,12 @@ class FaultBackend(Protocol):
 
     can_inject: bool
     """False if the user has to type the commands."""
+
+    san_networks: Sequence[str]
+    """The networks that are known to carry iSCSI."""
+
+    history: Sequence[Entry]
+    """The starts and ends of faults, whoever caused them, as of the last call of `active`."""
 
     def offered(self, target: Target, observed: Observed) -> Sequence[Fault]: ...
 

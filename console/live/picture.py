@@ -26,7 +26,7 @@ from console.live.markup import (
     symbol,
     tag,
 )
-from console.model.cells import shown_state
+from console.model.cells import CUT_OFF, shown_state
 from protocol.api.attempts import Attempt
 from protocol.api.groups import GroupInStatus
 from protocol.api.nodes import Node
@@ -42,7 +42,7 @@ SILENT_S = 3.0
 NO_CLUSTER_TRAFFIC = 0
 
 NODE_TONES = {"Up": GOOD, "Down": BAD, "Paused": WARNING, "Joining": BUSY}
-NODE_TONES |= {"Isolated": WARNING, "Quarantined": BAD}
+NODE_TONES |= {"Isolated": WARNING, "Quarantined": BAD, CUT_OFF: WARNING}
 NETWORK_TONES = {"Up": GOOD, "Down": BAD, "Partitioned": WARNING}
 INTERFACE_TONES = {"Up": GOOD, "Failed": BAD, "Unreachable": WARNING}
 VM_TONES = {"Online": GOOD, "Offline": IDLE, "Failed": BAD, "Unknown": WARNING}
@@ -70,6 +70,7 @@ class PictureData:
     disks: Sequence[Data] = ()
     attempts: Sequence[Attempt] = ()
     faults: Sequence[ActiveFault] = ()
+    san_networks: Sequence[str] = ()
     is_stale: bool = False
     is_answering: bool = True
     """Whether a coordinator answers. If so, the heartbeats are current even without quorum."""
@@ -259,6 +260,7 @@ def _network_head(scene: PictureData, network: Data) -> Markup:
     name, state = network["name"], network["state"]
     is_used = network["role"] != NO_CLUSTER_TRAFFIC
     use = "CSV traffic" if network["csv"] else network["subnet"]
+    other_use = "iSCSI" if name in scene.san_networks else "No cluster use"
     button = _button(
         scene,
         "bus-head",
@@ -266,7 +268,7 @@ def _network_head(scene: PictureData, network: Data) -> Markup:
         f"Network {name}, {network['subnet']}: {state if is_used else 'no cluster traffic'}",
         tag("b", name),
         tag("span.muted", use),
-        badge(NETWORK_TONES.get(state, IDLE), state) if is_used else badge(IDLE, "Not used"),
+        badge(NETWORK_TONES.get(state, IDLE), state) if is_used else badge(IDLE, other_use),
     )
     return tag("th", button, scope="col")
 
@@ -315,6 +317,8 @@ def _node(scene: PictureData, node: Node, vms: Sequence[GroupInStatus]) -> Marku
     tone, facts = NODE_TONES.get(state, BUSY), [plural(node["votes"], "vote")]
     if node["stopped"]:
         facts.append("service stopped")
+    elif state == CUT_OFF:
+        facts.append("cannot join")
     elif not node["connected"]:
         is_waiting = scene.lacks_quorum and state == "Joining"
         facts.append("waits for quorum" if is_waiting else "not connected")

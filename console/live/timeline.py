@@ -1,4 +1,4 @@
-"""The time line: the cluster's events and the console's faults, in a lane for each node."""
+"""The time line: the cluster's events and the lab's faults, in a lane for each node."""
 
 import time
 from collections import defaultdict

@@ -32,6 +32,9 @@ KIND_ICONS = {
     "events": "receipt_long",
 }
 
+CUT_OFF = "Cut off"
+"""In place of Joining, for a node that cannot exchange heartbeats with every member."""
+
 _TONES = {
     GOOD: ("Up", "Online", "Success", "Held", "direct", "completed"),
     WARN: (
@@ -43,6 +46,7 @@ _TONES = {
         "warning",
         "redirected",
         "Isolated",
+        CUT_OFF,
         "Unmonitored",
     ),
     BAD: (
@@ -67,6 +71,7 @@ STATE_ICONS = {
     "Paused-Critical": "motion_photos_paused",
     "Unknown": "help",
     "Isolated": "link_off",
+    CUT_OFF: "link_off",
     "Quarantined": "block",
     "Unmonitored": "visibility_off",
     "maintenance": "build_circle",
@@ -126,7 +131,8 @@ def state_cell(state: str, text: str = "") -> Cell:
 def shown_state(row: NodeLine | GroupInStatus | Data) -> str:
     """Return the state of a node, group or other object, or the flag that takes its place."""
     flags = row.get("status_information", ())
-    return next((flag for flag in STATE_FLAGS if flag in flags), str(row["state"]))
+    state = CUT_OFF if row["state"] == "Joining" and row.get("join_reason") else str(row["state"])
+    return next((flag for flag in STATE_FLAGS if flag in flags), state)
 
 
 def information(row: NodeLine | GroupInStatus) -> str:

@@ -1,12 +1,16 @@
 """The list of networks, and one network with its connections."""
 
+from collections.abc import Sequence
+
 from cli.render import links
+from console.live.faults import LinkChange
 from console.model.cells import ICONS, MUTED, WARN, Cell, Value, link, named, state_cell
 from console.model.panes import Facts, Note, Pane, Row, Section, Table
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
 from console.views.common import PENDING, by_name, empty_text, gone
 from protocol.links import NO_LOCAL_LAB, Traffic
+from protocol.units import exact_bit_rate
 
 NETWORKS, MIGRATION_NETWORKS = "/networks", "/migration-networks"
 NEEDS = (NETWORKS, MIGRATION_NETWORKS)
@@ -74,7 +78,25 @@ def _traffic_classes(details: Data, traffic: Traffic) -> list[Section]:
     return sections
 
 
-def network(state: ClusterState, target: Target, traffic: Traffic = NO_LOCAL_LAB) -> Pane:
+def _link_in_force(details: Data, node: str, changes: Sequence[LinkChange]) -> Value:
+    """Put the injected faults first. Of several limits of the whole link, the newest applies."""
+    stated = links.describe_link(details, node)
+    own = [each for each in changes if each.host == node and each.network == details["name"]]
+    if not own:
+        return stated
+    effects = [change.effect for change in own if not change.rate_bytes_per_s]
+    if limits := [change.rate_bytes_per_s for change in own if change.rate_bytes_per_s]:
+        rate = min(limits[-1], links.stated_rate(details, node) or limits[-1])
+        effects.insert(0, exact_bit_rate(rate))
+    return Cell(f"{'; '.join(effects)} (without faults: {stated})", WARN, icon="bolt")
+
+
+def network(
+    state: ClusterState,
+    target: Target,
+    traffic: Traffic = NO_LOCAL_LAB,
+    changes: Sequence[LinkChange] = (),
+) -> Pane:
     name, row = target.name, state.networks.get(target.name)
     if row is None:
         return gone(state, target)
@@ -95,7 +117,7 @@ def network(state: ClusterState, target: Target, traffic: Traffic = NO_LOCAL_LAB
     def connection(interface: Data) -> Row:
         address = describe_address(interface["address"], row["subnet"])
         cells = (link("node", interface["node"]), state_cell(interface["state"]), address)
-        settings = links.describe_link(details or {}, interface["node"])
+        settings = _link_in_force(details or {}, interface["node"], changes)
         return Row(interface["node"], (*cells, settings))
 
     connections = Table(

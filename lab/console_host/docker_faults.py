@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from cli.docker_commands import ManualFault, network_fault, process_fault
 from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
+from console.live.timeline import Entry
 from lab.topology.san import SAN
 
 NO_ENGINE = "The console has no access to Docker: type the command on the host."
@@ -18,6 +19,8 @@ class DockerFaults:
     """A `FaultBackend` that runs nothing, and knows only the failures that the cluster detects."""
 
     can_inject = False
+    san_networks: Sequence[str] = ()
+    history: Sequence[Entry] = ()
 
     def __init__(self, project: str) -> None:
         self._project = project

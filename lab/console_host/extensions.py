@@ -5,7 +5,7 @@ from functools import partial
 
 from cli.docker_commands import compose_project
 from console.frame.registry import Extension
-from console.live import network_view, terminal
+from console.live import terminal
 from console.live.extension import install
 from console.live.faults import FaultBackend
 from lab.console_host.docker_faults import DockerFaults
@@ -32,9 +32,10 @@ def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
     elif faults == "lab" and record is not None:
         backend = LabFaults(record)
     client = None if record is None else partial(run_client, record)
-    installers: list[Extension] = [partial(install, faults=backend, run_client=client)]
-    if record is not None:
-        installers.append(partial(network_view.install, read_traffic=partial(read_traffic, record)))
+    traffic = None if record is None else partial(read_traffic, record)
+    installers: list[Extension] = [
+        partial(install, faults=backend, run_client=client, read_traffic=traffic)
+    ]
     if switch_folder:
         installers.append(
             partial(terminal.install, open_line=partial(SerialConsole, switch_folder))

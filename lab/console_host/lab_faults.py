@@ -2,12 +2,22 @@
 
 import contextlib
 import shlex
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 from cli.errors import CliError
-from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
+from console.live.faults import (
+    ActiveFault,
+    Fault,
+    FaultError,
+    LinkChange,
+    Observed,
+    Target,
+    TargetKind,
+)
+from console.live.timeline import FAULT, HEALED, Entry
 from lab.errors import LabError
 from lab.faults import interface, witness_folders
 from lab.faults.active import ActiveFaults
@@ -42,6 +52,8 @@ class LabFaults:
     def __init__(self, lab: LabRecord) -> None:
         self._folder = lab.state_dir
         self._record = lab
+        self.san_networks: Sequence[str] = [name for san in lab.sans for name in san.addresses]
+        self.history: Sequence[Entry] = ()
 
     def offered(self, target: Target, observed: Observed) -> Sequence[Fault]:
         """Use the record as last read, because menus are rebuilt on every redraw."""
@@ -52,6 +64,7 @@ class LabFaults:
         with _as_fault_error():
             lab = self._lab()
             listing = await ActiveFaults(lab).current()
+        self.history = [_as_entry(lab, change) for change in listing.history]
         faults = sorted(listing.faults, key=lambda fault: fault.id)
         return [_as_shown(lab, fault) for fault in faults]
 
@@ -202,7 +215,26 @@ def _as_shown(lab: LabRecord, fault: ListedFault) -> ActiveFault:
             undo = f"hvlab fault restart {program}"
         case _:
             undo = f"hvlab fault heal --id {fault.id}"
-    return ActiveFault(str(fault.id), target, description, (undo,))
+    changes = tuple(_link_change(effect) for effect in fault.effects if isinstance(effect, Cut))
+    return ActiveFault(str(fault.id), target, description, (undo,), links=changes)
+
+
+def _link_change(cut: Cut) -> LinkChange:
+    is_whole_link = cut.way == "both" and not (cut.peer or cut.kind or cut.port)
+    rate = cut.rate_bytes_per_s if is_whole_link else 0
+    return LinkChange(cut.host, cut.network, _effect(cut), rate_bytes_per_s=rate)
+
+
+def _as_entry(lab: LabRecord, change: Mapping[str, Any]) -> Entry:
+    """Put a row of the fault history into the lane of the first node that it names."""
+    fault = change["fault"]
+    nodes = {node.name for node in lab.nodes}
+    node = next((word for word in fault.split() if word in nodes), None)
+    if change["change"] == "ended":
+        return Entry(change["at"], HEALED, node, f"Healed: {fault}.")
+    if change["change"] == "detected":
+        return Entry(change["at"], FAULT, node, f"Detected: {fault}.")
+    return Entry(change["at"], FAULT, node, f"Injected into {node or 'the lab'}: {fault}.")
 
 
 def _summarize(lab: LabRecord, fault: ListedFault) -> tuple[Target, str]:

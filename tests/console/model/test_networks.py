@@ -1,5 +1,8 @@
 """A network's pane has its link, its classes and their counters."""
 
+import pytest
+
+from console.live.faults import LinkChange
 from console.model.targets import Target
 from console.views import networks
 from tests.console.states import cluster_state
@@ -50,3 +53,21 @@ def test_counters_of_a_remote_lab_are_said_to_be_unknown():
 
     assert "Sent" not in table.columns
     assert "unknown" in note.text
+
+
+@pytest.mark.parametrize(
+    ("change", "shown"),
+    [
+        (LinkChange("node3", "lan", "limited", 12_500_000), "100Mbit/s"),
+        (LinkChange("node3", "lan", "limited", 250_000_000), "1Gbit/s"),
+        (LinkChange("node3", "lan", "cut, inbound"), "cut, inbound"),
+    ],
+)
+def test_connection_shows_the_link_in_force(change, shown):
+    table = sections({"classes": None, "reason": ""}, [change])[1]
+
+    def link_of(node):
+        return table.row({"node": node, "state": "Up", "address": "10.0.1.3"}).cells[-1]
+
+    assert link_of("node3").text.startswith(f"{shown} (")
+    assert link_of("node2") == "1Gbit/s, delay 2 ms"

@@ -126,3 +126,19 @@ def test_markup_in_names_is_escaped():
 
     assert marked.structure == plain.structure
     assert marked.count(MARKUP) > len(names)
+
+
+def test_a_node_that_cannot_join_is_cut_off():
+    data = picture_fields(formed())
+    *others, last = data["nodes"]
+    data["nodes"] = [*others, {**last, "state": "Joining", "join_reason": "It hears nobody."}]
+
+    assert "Node c: Cut off" in text_of(render(picture_data(data)))
+
+
+def test_the_storage_network_is_shown_to_carry_iscsi():
+    data = picture_fields(formed())
+    network = {**data["networks"][0], "role": 0}
+    data |= {"networks": [network], "san_networks": [network["name"]]}
+
+    assert "iSCSI" in text_of(render(picture_data(data)))

@@ -49,6 +49,12 @@ async def test_each_fault_is_listed_until_it_is_healed(tmp_path):
             await backend.heal(active[description])  # a second click does nothing
             assert await listed(backend) == {}
 
+        other = LabFaults(cluster.lab)  # it has injected nothing itself
+        await listed(other)
+        injected, healed = other.history[-2:]
+        assert injected.node == "node2"
+        assert healed.text == "Healed: kill node2."
+
         await backend.inject(offer(backend, link, "cut"))
         await backend.inject(offer(backend, link, "delay"))
         await backend.heal((await listed(backend))["node2 on migration: cut"])
