@@ -52,7 +52,10 @@ def holders(state: CoreState, config: VoteConfig) -> set[NodeName]:
         for agent in state.agents
         if agent.witness is not None
         and agent.witness.state in HOLDING_STATES
-        and (agent.witness.index in same or agent.acked_with_witness == newest)
+        and (
+            (agent.witness.index in same and not agent.witness.is_former)
+            or agent.acked_with_witness == newest
+        )
     }
 
 

@@ -8,7 +8,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.membership.evicting import EvictNode
-from coordinator.quorum.arbitration import Arbitration, have_quorum, holders
+from coordinator.quorum.arbitration import Arbitration, have_quorum, holders, vote_configs
 from coordinator.requests import Declined
 from coordinator.vms.lifecycle import StartVm
 from protocol.messages import Arbitrate, WitnessStatus
@@ -310,3 +310,17 @@ def test_reset_allows_immediate_new_arbitration() -> None:
     assert first is not None
     assert first.incarnation == Incarnation("a-1")
     assert turns.next_candidate(0.1, [agent("a")], 1.0, 20.0) is not None
+
+
+def test_holder_of_the_former_witness_does_not_hold_the_new_one():
+    world = lab("abcd", NODES_DISK, DISK)
+    world.after(25)
+    state = world.core.state
+    (config,) = vote_configs(state)
+    (name,) = holders(state, config)
+    holder = state.agents.by_node(name)
+
+    holder.acked_with_witness = 0
+    holder.witness = replace(holder.witness, is_former=True)
+
+    assert holders(state, config) == set()
