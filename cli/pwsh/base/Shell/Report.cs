@@ -97,7 +97,8 @@ sealed class Report(bool asJson)
     public int Finish(int scriptExitCode, bool printsExitCode = false)
     {
         var gaps = Gaps.Take();
-        var isInconclusive = gaps.Exists(gap => gap.IsOurs) && Personality.IsStrict;
+        // A rehearsal reads the gaps from the journal, and judges the script by its own exit code.
+        var isInconclusive = gaps.Exists(gap => gap.IsOurs) && !ScriptClock.IsShared && Personality.IsStrict;
         var exitCode = isInconclusive ? HvlabException.ExitInconclusive : scriptExitCode;
         if (AsJson) PrintJson(gaps, printsExitCode ? exitCode : null);
         else if (gaps.Count > 0) Note(GapSummary.Text(gaps, isInconclusive), Yellow);
