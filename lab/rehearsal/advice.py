@@ -179,6 +179,8 @@ def _stop_on_error(ignored: IgnoredError, source: str) -> list[str]:
     if ignored.caught_at and ignored.callers:
         caller = ignored.callers[0]
         sentences.append(f"If the function reports the failure instead, check that at {caller}.")
+    if ignored.caught_at and len(re.findall(r"\bcatch\s*[\[{]", source, re.IGNORECASE)) > 1:
+        sentences.append("A `catch` block further out must `throw` too.")
     is_in_job = has(
         r"\bStart-ThreadJob\b" if ignored.is_in_own_process else r"\bStart-(Thread)?Job\b"
     )

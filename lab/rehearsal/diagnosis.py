@@ -1,5 +1,7 @@
 """Says why a clean run is no standard for the cases, and what to try next."""
 
+import math
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -8,6 +10,10 @@ from lab.rehearsal.failed_changes import UNBOUND, find_failed_changes
 from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.outline import Outline
 from lab.rehearsal.run import Place, Run, describe_place
+
+STUB_FILE = "stubs.ps1"
+SETUP_FILE = "setup.ps1"
+TIMEOUT_FACTOR = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +24,9 @@ class Diagnosis:
 
     arguments: Sequence[str] = ()
     """What to add to the script's arguments."""
+
+    preparation: str = ""
+    """What only the user can supply before the command helps."""
 
 
 def diagnose(clean: Run, outline: Outline) -> Diagnosis | None:
@@ -31,15 +40,15 @@ def diagnose(clean: Run, outline: Outline) -> Diagnosis | None:
             reason += f", and {problem}"
         if clean.errors:
             reason += f". Its first error is {describe_error(clean.errors[0])}"
-        return Diagnosis(reason, ["--answer", "TEXT"])
+        return Diagnosis(reason, ["--answer", "y"])
     if error := _first_error(clean):
         return _of_error(clean, error, f"{problem}. Its first error is {describe_error(error)}")
     if clean.unfinished:
-        return Diagnosis(problem, ["--timeout", "DURATION"])
+        return Diagnosis(problem, ["--timeout", f"{math.ceil(TIMEOUT_FACTOR * clean.seconds)}s"])
     if outline.uncalled and clean.exit_code == 0 and not clean.calls:
         reason = f"the file only defines {', '.join(outline.uncalled)}, which nothing calls"
         return Diagnosis(reason, ["--function", outline.uncalled[0]])
-    return Diagnosis(problem, ["--stubs", "FILE"] if clean.missing else [])
+    return _with_stubs(clean, problem)
 
 
 def diagnose_failed_change(clean: Run) -> Diagnosis:
@@ -52,7 +61,7 @@ def diagnose_failed_change(clean: Run) -> Diagnosis:
     diagnosis = _of_error(clean, failed, reason)
     if diagnosis.options or failed.error_code == UNBOUND:
         return diagnosis
-    return Diagnosis(reason, ["--setup", "FILE"])
+    return _with_setup(reason)
 
 
 def describe_error(error: Call) -> str:
@@ -81,12 +90,33 @@ def _first_error(clean: Run) -> Call | None:
 
 def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
     match error.error_code:
-        case "missing-parameter":
-            return Diagnosis(reason, arguments=["-NAME", "VALUE"])
-        case "unknown-node":
-            return Diagnosis(reason, ["--node-names", "NAME,..."])
-        case "unknown-cluster":
-            return Diagnosis(reason, ["--cluster-name", "NAME"])
+        case "missing-parameter" if names := re.findall(r" (-\w+)", error.error):
+            arguments = [word for name in names for word in (name, "VALUE")]
+            return Diagnosis(reason, arguments=arguments, preparation="put in each VALUE")
+        case "unknown-node" if names := _unknown_names(clean, error.error_code):
+            nodes = {name.lower(): name for name in (*clean.before.nodes, *names)}
+            return Diagnosis(reason, ["--node-names", ",".join(nodes.values())])
+        case "unknown-cluster" if names := _unknown_names(clean, error.error_code):
+            return Diagnosis(reason, ["--cluster-name", names[0]])
         case "unknown-vm" | "unknown-group" | "unknown-vhd" | "PathNotFound":
-            return Diagnosis(reason, ["--setup", "FILE"])
-    return Diagnosis(reason, ["--stubs", "FILE"] if clean.missing else [])
+            return _with_setup(reason)
+    return _with_stubs(clean, reason)
+
+
+def _unknown_names(clean: Run, code: str) -> list[str]:
+    """Return the host names that errors with this code quote first, without their domains."""
+    messages = (call.error for call in (*clean.errors, *clean.calls) if call.error_code == code)
+    matches = (re.match(r"[^']*'([^\W\d][\w-]*)[.']", message) for message in messages)
+    return [match[1] for match in matches if match]
+
+
+def _with_setup(reason: str) -> Diagnosis:
+    preparation = f"write {SETUP_FILE}, which creates what the script expects"
+    return Diagnosis(reason, ["--setup", SETUP_FILE], preparation=preparation)
+
+
+def _with_stubs(clean: Run, reason: str) -> Diagnosis:
+    if not clean.missing:
+        return Diagnosis(reason)
+    preparation = f"save the lines of this report in {STUB_FILE}"
+    return Diagnosis(reason, ["--stubs", STUB_FILE], preparation=preparation)

@@ -64,6 +64,8 @@ def never_ran(results: Results) -> str:
 
 
 def next_step(results: Results) -> str:
+    if results.preparation:
+        return f"First {results.preparation}. Then try: {results.next_command}"
     return f"Try next: {results.next_command}" if results.next_command else ""
 
 

@@ -149,13 +149,26 @@ class Results:
         diagnosis = self.diagnosis
         if diagnosis is None:
             return ""
-        if "--node-names" in diagnosis.options and "--topology" in self.options:
-            return self._command(["--topology", "FILE"])  # only such a file can name its nodes
+        if self._lacks_nodes_in_topology:
+            return self._command([])
         if diagnosis.options or diagnosis.arguments:
             return self._command(diagnosis.options, diagnosis.arguments)
         if self.subject.is_program:
             return self.repeat_command(CLEAN)
         return shlex.join(["hvlab", "shell", "--check", self.subject.path])
+
+    @property
+    def preparation(self) -> str:
+        """What the user must do before `next_command`, or ""."""
+        if self._lacks_nodes_in_topology:
+            return "give --topology a file that has the script's nodes"
+        return self.diagnosis.preparation if self.diagnosis else ""
+
+    @property
+    def _lacks_nodes_in_topology(self) -> bool:
+        """`--node-names` is only for the default topology."""
+        options = self.diagnosis.options if self.diagnosis else ()
+        return "--node-names" in options and "--topology" in self.options
 
     def _command(self, options: Sequence[str], arguments: Sequence[str] = ()) -> str:
         words = ["hvlab", "rehearse", self.subject.name, *self.options, *options]

@@ -14,7 +14,14 @@ from tests.support.lab.rehearsal_report import results_of
 
 
 def failed(line, cmdlet, code, *writes):
-    return call(line, cmdlet, *writes, result="failed", error_code=code, error=f"error {line}")
+    return call(
+        line,
+        cmdlet,
+        *writes,
+        result="failed",
+        error_code=code,
+        error=f"error {line} of 'HV01.corp.test'",
+    )
 
 
 ERRORS = [failed(2, "New-VM", "unknown-node"), failed(4, "Start-VM", "unknown-vm")]
@@ -25,8 +32,13 @@ NEEDLESS = failed(2, "Resume-ClusterNode", "node-not-paused", "POST /nodes/node1
 @pytest.mark.parametrize(
     ("clean", "cause", "option"),
     [
-        (run(prompts=[Place(SCRIPT, 2)]), "question at patch.ps1:2", "--answer"),
-        (run(errors=ERRORS, exit_code=1), "patch.ps1:2: New-VM: error 2", "--node-names"),
+        (run(prompts=[Place(SCRIPT, 2)]), "question at patch.ps1:2", "--answer y"),
+        (run(unfinished="late"), "late", "--timeout 40s"),
+        (
+            run(errors=ERRORS, exit_code=1),
+            "patch.ps1:2: New-VM: error 2",
+            "--node-names node1,node2,node3,HV01",
+        ),
         (run(calls=ERRORS[1:], exit_code=1), "error 4", "--setup"),
         (run(), "only defines Send-Guest", "--function Send-Guest"),
     ],
