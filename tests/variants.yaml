@@ -96,3 +96,9 @@ tests/live/remoting/test_ansible.py:
 # The same example tests run on loopback.
 tests/live/manual/test_failure_examples.py:
   - test_examples_pass[netns]
+
+# Further places of a gap.
+tests/lab/rehearsal/live/test_command.py:
+  - test_gap_removes_no_finding_of_a_strict_rehearsal[*]
+  - "!test_gap_removes_no_finding_of_a_strict_rehearsal[before]"
+  - "!test_gap_removes_no_finding_of_a_strict_rehearsal[catch]"

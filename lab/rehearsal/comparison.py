@@ -10,6 +10,7 @@ from lab.rehearsal.faults.restarts import was_restarted
 from lab.rehearsal.findings import Code, Cure, Harm
 from lab.rehearsal.losses import count_items, find_exported
 from lab.rehearsal.run import NODE_STOPS, Place, Run, is_about
+from lab.rehearsal.snapshot import Item
 from lab.rehearsal.stops import find_stops, vm_of
 from lab.rehearsal.writes import Effect, has_effect, is_move, writes_of
 from protocol.event_ids import EventId
@@ -238,13 +239,8 @@ class Comparison:
         unsaved = find_exported(clean) - find_exported(run)
         for vm in sorted(unsaved - excused):
             yield f"export of {vm}", f"{vm} was not exported"
-        created = clean.after.items_not_in(clean.before)
-        new_items = run.after.items_not_in(run.before)
-        shortfall = count_items(created) - count_items(new_items)
-        new_names = set(map(str, new_items))
-        for item in created:
-            is_missing = shortfall[item.kind, item.vm] and str(item) not in new_names
-            if is_missing and item.vm not in excused and not self._is_of_excused_vm(item.name):
+        for item in (*self._missing_items(is_older=False), *self._missing_items(is_older=True)):
+            if item.vm not in excused and not self._is_of_excused_vm(item.name):
                 yield f"{item.kind} of {item.vm or item.name}", f"{item} was not created"
         removed = set(map(str, clean.before.items)) - set(map(str, clean.after.items))
         for item in run.after.items:
@@ -255,6 +251,20 @@ class Comparison:
         meant = _reverted(clean, [call for call in clean.changes if call.result != "failed"])
         for vm in sorted(meant - applied - excused):
             yield f"state of {vm}", f"no checkpoint of {vm} was applied"
+
+    def _missing_items(self, *, is_older: bool) -> list[Item]:
+        """Copies of older exports are counted apart, so that none stands in for a new export."""
+
+        def created(run: Run) -> list[Item]:
+            return [item for item in run.new_items if run.is_older_export(item) == is_older]
+
+        expected = created(self.clean)
+        actual = created(self.run)
+        shortfall = count_items(expected) - count_items(actual)
+        names = set(map(str, actual))
+        return [
+            item for item in expected if shortfall[item.kind, item.vm] and str(item) not in names
+        ]
 
     def _is_of_excused_vm(self, disk: str) -> bool:
         """A storage move of the running VMs leaves the disks of one that the fault has stopped."""

@@ -19,7 +19,15 @@ def find_exports(drives: Path) -> list[Item]:
                 # A folder that is renamed keeps these, and a new export in its place has others.
                 identity = f"{status.st_ino} {status.st_mtime_ns}"
                 name = _windows_path(file.parent.relative_to(drives))
-                exports.append(Item(kind="export", name=name, identity=identity, vm=vm))
+                exports.append(
+                    Item(
+                        kind="export",
+                        name=name,
+                        identity=identity,
+                        vm=vm,
+                        exported_at=status.st_mtime,
+                    )
+                )
     return exports
 
 

@@ -6,12 +6,12 @@ from itertools import pairwise
 from math import inf
 
 from hvlab.calls import Call
-from lab.rehearsal.exports import deletion_of
+from lab.rehearsal.exports import deleted_export, deletion_of
 from lab.rehearsal.findings import Code, Cure, Harm
 from lab.rehearsal.rotations import find_lost_renewals
 from lab.rehearsal.run import Run, is_about
 from lab.rehearsal.snapshot import Item
-from lab.rehearsal.writes import Effect, has_effect
+from lab.rehearsal.writes import Effect, has_effect, targets_of
 from protocol.event_ids import EventId
 from protocol.naming import same_name
 
@@ -59,6 +59,29 @@ def compare_losses(clean: Run, run: Run) -> Iterator[Harm]:
             yield _loss(run, item, "is gone, and nothing has replaced it", Cure.DELETE_LAST)
         elif item.kind == "VM" and item.name in unsaved:
             yield _loss(run, item, "is gone, and was not exported", Cure.DELETE_LAST)
+    yield from _lost_after_failed_copy(clean, run)
+
+
+def _lost_after_failed_copy(clean: Run, run: Run) -> Iterator[Harm]:
+    """`Export-VM; Copy-Item; Remove-Item` deletes the only export if the copy has failed.
+
+    A script that reports the failure may clear its staging folder, as long as the VM is there.
+    """
+    lost = (clean.kept_exports & find_exported(run)) - run.kept_exports
+    for copy in (call for call in run.changes if call.result == "failed"):
+        deletion = next(
+            (call for call in run.calls if call.at > copy.at and deleted_export(call)), None
+        )
+        for vm in sorted(lost.intersection(targets_of(copy, Effect.COPY_EXPORT))):
+            if deletion is not None and (run.exit_code == 0 or vm not in run.after.vms):
+                subject = f"the new export of {vm}"
+                yield Harm(
+                    code=Code.DATA_LOSS,
+                    subject=subject,
+                    text=f"{subject} is gone, and its copy has failed",
+                    cure=Cure.DELETE_LAST,
+                    call=deletion,
+                )
 
 
 def count_items(items: Iterable[Item]) -> Counter[tuple[str, str]]:
@@ -68,7 +91,7 @@ def count_items(items: Iterable[Item]) -> Counter[tuple[str, str]]:
 
 def find_exported(run: Run) -> set[str]:
     """Return the VMs that the script has exported, even if it has then zipped the folder."""
-    exported = {item.vm for item in run.after.items_not_in(run.before) if item.kind == "export"}
+    exported = run.kept_exports
     for vm in run.before.vms:
         calls = [call for call in run.changes if _exports(call) and is_about(call, vm)]
         failures = [event["at"] for event in run.events_of(*EXPORT_FAILURES) if event["vm"] == vm]

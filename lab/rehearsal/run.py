@@ -6,7 +6,7 @@ from pathlib import PurePath
 
 from hvlab.calls import READING_VERBS, Call
 from hvlab.gaps import Gap
-from lab.rehearsal.snapshot import Row, Snapshot
+from lab.rehearsal.snapshot import Item, Row, Snapshot
 from lab.rehearsal.stubs import Stub
 from lab.rehearsal.writes import Effect, has_effect, is_move
 from protocol.event_ids import EventId
@@ -139,6 +139,20 @@ class Run:
             for call in self.calls
             if call.changes or (call.fault and not call.cmdlet.startswith(READING_VERBS))
         ]
+
+    @property
+    def new_items(self) -> list[Item]:
+        return self.after.items_not_in(self.before)
+
+    def is_older_export(self, item: Item) -> bool:
+        """A copy of last night's export is a new item, but not tonight's backup."""
+        return item.exported_at is not None and item.exported_at < self.began_at
+
+    @property
+    def kept_exports(self) -> set[str]:
+        """The VMs of which an export of this run remains."""
+        fresh = (item for item in self.new_items if not self.is_older_export(item))
+        return {item.vm for item in fresh if item.kind == "export"}
 
     def events_of(self, *ids: int) -> list[Row]:
         return [event for event in self.events if event["id"] in ids]

@@ -11,6 +11,7 @@ from lab.rehearsal.faults.kinds import KINDS, REQUIRED_KINDS
 from lab.rehearsal.plan import plan_nights
 from lab.rehearsal.results import CLEAN
 from lab.rehearsal.run import Run
+from lab.rehearsal.writes import Effect, has_effect
 from protocol.units import plural
 
 
@@ -92,6 +93,8 @@ class Agenda:
         """Return whether the rehearsal is inconclusive without a result of this case."""
         is_named = bool(self._selection.names)
         is_extra = case.is_last_pass or case.needs_history or case.name in self._waived
+        # Up to 0.5.0 a copy had no cases, and a script that passed must not become inconclusive.
+        is_extra |= case.call is not None and has_effect(case.call, Effect.COPY_EXPORT)
         return is_named or (type(case) in REQUIRED_KINDS and not is_extra)
 
     def waive(self, case: Case) -> None:

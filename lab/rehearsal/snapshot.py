@@ -62,6 +62,9 @@ class Item:
     vm: str = ""
     """The VM of a checkpoint or an export."""
 
+    exported_at: float | None = None
+    """The Unix time of an export, which its copies keep."""
+
     @property
     def holds_data(self) -> bool:
         return self.kind in ("VM", "disk", "checkpoint", "export")

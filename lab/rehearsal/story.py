@@ -109,6 +109,8 @@ def _step(run: Run, call: Call, write: Write) -> Step | None:
         return Step(call.at, "stopped the cluster" if name == "stop" else "started the cluster")
     if write.effect is Effect.CHECKPOINT:
         return Step(call.at, "took a checkpoint of", name, noun)
+    if write.effect is Effect.COPY_EXPORT:
+        return Step(call.at, "copied the export of", name, "VM")
     if write.effect is Effect.MOVE:
         return Step(call.at, "moved", name, noun)
     if write.effect is Effect.REMOVE:

@@ -22,6 +22,7 @@ class Effect(enum.Enum):
     CHECKPOINT = enum.auto()
     APPLY_CHECKPOINT = enum.auto()
     EXPORT = enum.auto()
+    COPY_EXPORT = enum.auto()
     MOVE_STORAGE = enum.auto()
     FILL_DISK = enum.auto()
     """It creates a virtual disk, or makes one larger."""
@@ -94,6 +95,7 @@ _EFFECTS = [
         "POST /vms/*/checkpoints/*/apply": Effect.APPLY_CHECKPOINT,
         "POST /vms/*/export": Effect.EXPORT,
         "POST /vms/*/checkpoints/*/export": Effect.EXPORT,
+        "COPY /exports/*": Effect.COPY_EXPORT,
         "POST /vms/*/move-storage": Effect.MOVE_STORAGE,
         "POST /imports": Effect.FILL_DISK,
         "POST /vhds": Effect.FILL_DISK,

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from lab.rehearsal.faults.calls import CallFails
 from lab.rehearsal.faults.storage import ExportFailsOnce
 from lab.rehearsal.findings import Cure
 from lab.rehearsal.judge import judge, judge_clean
@@ -124,3 +125,24 @@ def test_script_that_deletes_no_export_is_not_run_again():
     clean = run(cluster([export("1")]), calls=[EXPORT])
 
     assert not any(isinstance(case, ExportFailsOnce) for case in plan_cases(clean))
+
+
+COPY = call(2, "Copy-Item", "COPY /exports/vm1")
+COPIED = run(cluster([export("tonight")]), calls=[EXPORT, COPY, delete(r"C:\Stage\vm1")])
+
+
+@pytest.mark.parametrize(("exit_code", "expected"), [(0, ["data-loss@patch.ps1:4"]), (1, [])])
+def test_export_that_is_cleared_after_its_copy_failed_is_lost_unless_reported(exit_code, expected):
+    failed = replace(COPY, result="failed", fault="call-fails")
+    faulted = run(calls=[EXPORT, failed, COPIED.calls[-1]], exit_code=exit_code)
+
+    assert [each.name for each in judge(COPIED, CallFails(call=COPY), faulted)] == expected
+
+
+def test_copy_of_an_older_export_is_not_tonights_backup():
+    stale = replace(export("tonight"), exported_at=-3600.0)
+    faulted = run(cluster([stale]), calls=[COPY])
+
+    (finding,) = judge(COPIED, CallFails(call=EXPORT), faulted)
+
+    assert "vm1 was not exported" in finding.consequence

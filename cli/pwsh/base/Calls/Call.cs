@@ -136,6 +136,14 @@ sealed class Call
             new Call(name, arguments).Run(_ => { });
     }
 
+    /// <summary>Begin a call for the running file cmdlet or .NET method. Null inside one of our cmdlets.</summary>
+    public static Call OfFileCommand()
+    {
+        var command = Internals.RunningCommand();
+        if (command is null or HvlabCmdlet || NameOfCaller(command) is not { } name) return null;
+        return new Call(name, (name[0] != '.' ? (command as PSCmdlet)?.MyInvocation.BoundParameters : null) ?? []);
+    }
+
     /// <summary>A file cmdlet's name, or else the member in the script's text: the JIT may have inlined that member's stack frame.</summary>
     static string NameOfCaller(object command)
     {

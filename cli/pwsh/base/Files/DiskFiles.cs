@@ -45,7 +45,11 @@ sealed class DiskFiles : DriveFilter
 
     public override bool Copy(string from, string to)
     {
-        if (DiskToTransfer(from, to, out var replaces) is not { } disk) return false;
+        if (DiskToTransfer(from, to, out var replaces) is not { } disk)
+        {
+            ExportCopies.BeforeCopy(from, to);
+            return false;
+        }
         Transfer($"/vhds/copy", disk, to, replaces);
         ShowDisk(to);
         return true;
@@ -106,6 +110,7 @@ sealed class DiskFiles : DriveFilter
             throw Unsupported($"Cannot create '{to}' because a file or directory with the same name already exists.");
         foreach (var move in moves) DiskAt(PathOf(move.Disk));
         foreach (var move in moves) Transfer($"/vhds/move", move.Disk, move.To, isDryRun: true);
+        if (moves.Count == 0) ExportCopies.BeforeMove(from, to);
         BeginMove(from, to);
         MoveAllOrNone(moves);
         if (moves.Count == 0 || changesOnlyCase) return false;

@@ -24,6 +24,8 @@ public static class ExportFolder
     /// <summary>Whether a configuration file is an export's. Beside a VM's own, FOLDER.json may be any file of a script.</summary>
     internal static bool HasConfiguration(string real) => Manifests(Path.GetDirectoryName(Path.GetDirectoryName(real))).Any(IsManifest);
 
+    internal static string VMOf(string manifest) => $"{JsonNode.Parse(File.ReadAllText(manifest))["name"]}";
+
     internal static bool IsManifest(string file)
     {
         try

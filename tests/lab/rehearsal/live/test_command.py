@@ -230,3 +230,47 @@ async def test_ctrl_c_leaves_no_lab_or_daemon_and_spares_a_lab_of_the_same_name(
     assert report["verdict"] == "inconclusive"
     assert report["error"]["code"] == "interrupted"
     assert own_file.exists()
+
+
+GAP = "try { Get-CauRun } catch { }"
+SWALLOWING = """{before}
+try {{ Move-ClusterVirtualMachineRole vm1 -Node node3 -ErrorAction Stop }}
+catch {{ {catch} }} finally {{ {last} }}
+exit 0
+"""
+
+
+@pytest.mark.parametrize(
+    ("parts", "options"),
+    [
+        pytest.param({"before": GAP}, [], id="before"),
+        pytest.param({"catch": GAP}, ["--accept=gap@Get-CauRun=a log"], id="catch"),
+        pytest.param({"last": GAP}, ["--accept=gap@Get-CauRun=a log"], id="finally"),
+        pytest.param({"catch": f"Invoke-Command node2 {{ {GAP} }}"}, [], id="remote"),
+        pytest.param({"catch": f"Start-Job {{ {GAP} }} | Wait-Job"}, [], id="job"),
+    ],
+)
+def test_gap_removes_no_finding_of_a_strict_rehearsal(cli, parts, options):
+    script = SWALLOWING.format_map({"before": "", "catch": "", "last": ""} | parts)
+    case = "--case=migration-fails@Move-ClusterVirtualMachineRole:2"
+
+    code, report = rehearse(cli, script, "--strict", case, *options)
+
+    assert code == 1
+    assert [finding["code"] for finding in report["findings"]] == ["false-success"]
+    assert report["cases"][0]["exit_code"] == 0
+
+
+@pytest.mark.parametrize("command", ["Copy-Item -Recurse", "Move-Item"])
+def test_export_that_is_cleared_after_a_failed_copy_is_lost(cli, command):
+    cmdlet = command.split()[0]
+    script = rf"""Export-VM vm1 -ComputerName node2 -Path C:\Stage -ErrorAction Stop
+        {command} \\node2\c$\Stage\vm1 \\node3\c$\vm1
+        [IO.Directory]::Delete('\\node2\c$\Stage', $true)"""
+
+    _, report = rehearse(cli, script, f"--case=call-fails@{cmdlet}:2")
+
+    (finding,) = report["findings"]
+    assert finding["code"] == "data-loss"
+    assert finding["line"] == 3
+    assert finding["ignored_error"]["cmdlet"] == cmdlet
