@@ -1,6 +1,6 @@
 """Turns the examples of a Markdown page into one bash script, and compares what it printed.
 
-CONTRIBUTING.md describes the convention, under "Examples in the manual".
+docs/internals/testing.md describes the convention, under "Examples in the manual".
 """
 
 import itertools
