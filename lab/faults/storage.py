@@ -120,26 +120,22 @@ class FullDisk(Fault):
 
     needs_holder = True
 
-    _was_running: bool = field(default=False, init=False)
-    _earlier_errors: int | None = field(default=None, init=False)
+    _earlier_errors: int = field(default=None, init=False)
 
     def effects(self) -> Sequence[BlockedFile]:
         return [BlockedFile(self.victim, STATE_FILE, is_fatal=True)]
 
     async def apply(self) -> None:
-        self._was_running = is_running(self.lab.node(self.victim).process)
         self._earlier_errors = self._logged_errors()
         _block(self.lab, self.effects())
 
-    def _logged_errors(self) -> int | None:
-        """Return None in a Compose lab, whose logs only Docker has."""
+    def _logged_errors(self) -> int:
         log = self.lab.log_path(self.victim)
-        return log.read_bytes().count(f"/{STATE_FILE}".encode()) if log.exists() else None
+        return log.read_bytes().count(f"/{STATE_FILE}".encode()) if log.exists() else 0
 
     async def verify(self) -> str:
         """Check that the agent has exited, as it must when it cannot persist its state."""
-        errors = self._logged_errors()
-        is_cause = self._was_running if errors is None else errors != self._earlier_errors
+        is_cause = self._logged_errors() != self._earlier_errors
         if is_running(self.lab.node(self.victim).process) or not is_cause:
             raise Inconclusive(f"{self.victim} did not write its state during the fault")
         return f"{self.victim} exited because it could not write its state"
