@@ -1,6 +1,7 @@
 """Values as they appear in tables and lists. A state always has an icon and a text."""
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
@@ -131,7 +132,9 @@ def state_cell(state: str, text: str = "") -> Cell:
 def shown_state(row: NodeLine | GroupInStatus | Data) -> str:
     """Return the state of a node, group or other object, or the flag that takes its place."""
     flags = row.get("status_information", ())
-    state = CUT_OFF if row["state"] == "Joining" and row.get("join_reason") else str(row["state"])
+    fields: Mapping[str, object] = row
+    is_cut_off = row["state"] == "Joining" and fields.get("join_reason")
+    state = CUT_OFF if is_cut_off else str(row["state"])
     return next((flag for flag in STATE_FLAGS if flag in flags), state)
 
 

@@ -36,6 +36,8 @@ from lab.containers.docker import (
 from lab.errors import LabError, LabRunning, TopologyError
 from lab.home import Home
 from lab.net.fabric.layout import COMPOSE, Layout
+from lab.process.procfs import machine_memory_bytes
+from lab.topology.checks import check_machine
 from lab.topology.topology import Topology
 from protocol.units import plural
 
@@ -157,6 +159,8 @@ class ComposeFabric:
         """Check the preconditions and return the layout. Compose creates the networks later."""
         if reason := unsupported_reason(topology):
             raise TopologyError(f"{topology.name} cannot run in containers: {reason}")
+        if refusal := check_machine(topology, machine_memory_bytes()):
+            raise LabError(refusal)
         return build_layout(topology)
 
     def release(self, home: Home, lab: str) -> None:

@@ -107,7 +107,7 @@ def refuse_live_lines(script: Script, path: Path) -> None:
     if script.first_live_line is not None:
         raise UsageError(
             f"{script_file(path)}, line {script.first_live_line}: this line needs a lab of "
-            "processes: use --fabric loopback or netns"
+            "processes: use --fabric loopback, netns or compose"
         )
 
 
