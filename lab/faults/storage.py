@@ -120,7 +120,7 @@ class FullDisk(Fault):
 
     needs_holder = True
 
-    _earlier_errors: int = field(default=None, init=False)
+    _earlier_errors: int = field(default=0, init=False)
 
     def effects(self) -> Sequence[BlockedFile]:
         return [BlockedFile(self.victim, STATE_FILE, is_fatal=True)]

@@ -186,15 +186,15 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         *("Validate File System", sees(content=DiskContent.DAMAGED)),
-        *(Verdict.FAILED, "6001 holds a volume that cannot be mounted"),
+        *(Verdict.FAILED, "Disk 1 holds a volume that cannot be mounted"),
     ),
     (
         *("Validate Microsoft MPIO-based disks", sees(paths_up=1)),
-        *(Verdict.WARNING, "node2 reaches disk 6001 over 1 of 2 paths"),
+        *(Verdict.WARNING, "node2 reaches disk 1 over 1 of 2 paths"),
     ),
     (
         *("Validate Microsoft MPIO-based disks", sees(paths=1, paths_up=1)),
-        *(Verdict.WARNING, "numbers of paths to disk 6001: node1 2, node2 1"),
+        *(Verdict.WARNING, "numbers of paths to disk 1: node1 2, node2 1"),
     ),
     (
         *("Validate SCSI device Vital Product Data (VPD)", sees(serial="other")),
@@ -203,15 +203,15 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         "Validate SCSI device Vital Product Data (VPD)",
         lambda f: [disks(n, look(ONE, serial="A"), look(TWO, serial="A")) for n in f.nodes],  # type: ignore[return-value,func-returns-value]
-        *(Verdict.FAILED, "Disks 6001, 6002 have the same serial number, A"),
+        *(Verdict.FAILED, "Disks 1, 2 have the same serial number, A"),
     ),
     (
         *("Validate Disk Access Latency", lambda f: slow(f, 0.2)),
-        *(Verdict.WARNING, "6001 took 200 ms to respond to node node1"),
+        *(Verdict.WARNING, "Disk 1 took 200 ms to respond to node node1"),
     ),
     (
         *("Validate Disk Access Latency", lambda f: slow(f, 2.0)),
-        *(Verdict.FAILED, "6001 took 2000 ms to respond to node node1"),
+        *(Verdict.FAILED, "Disk 1 took 2000 ms to respond to node node1"),
     ),
     (
         "Validate SCSI-3 Persistent Reservation",
@@ -222,14 +222,14 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
             DiskTestOutcome.FAILED,
             reason="No such thing.",
         ),
-        *(Verdict.FAILED, "node1 could not reserve disk 6001: No such thing."),
+        *(Verdict.FAILED, "node1 could not reserve disk 1: No such thing."),
     ),
     (
         "Validate SCSI-3 Persistent Reservation",
         lambda f: trial(f, Phase.RESERVATION, DiskTestOp.REWRITE, DiskTestOutcome.DONE),
         *(
             Verdict.FAILED,
-            "node2 was able to write to disk 6001 although another node had reserved it",
+            "node2 was able to write to disk 1 although another node had reserved it",
         ),
     ),
     (
@@ -237,27 +237,27 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
         lambda f: trial(f, Phase.ARBITRATION, DiskTestOp.RESERVE, DiskTestOutcome.DONE),
         *(
             Verdict.FAILED,
-            "node2 was able to reserve disk 6001 although another node had reserved it",
+            "node2 was able to reserve disk 1 although another node had reserved it",
         ),
     ),
     (
         "Validate Disk Failover",
         lambda f: trial(f, Phase.FAILOVER, DiskTestOp.PREEMPT, DiskTestOutcome.CONFLICT),
-        *(Verdict.FAILED, "node2 could not take over disk 6001"),
+        *(Verdict.FAILED, "node2 could not take over disk 1"),
     ),
     (
         *("Validate Disk Failover", other_data),
-        *(Verdict.FAILED, "6001 does not return the same data to all nodes"),
+        *(Verdict.FAILED, "Disk 1 does not return the same data to all nodes"),
     ),
     (
         "Validate Simultaneous Failover",
         lambda f: trial(f, Phase.FAILOVER, DiskTestOp.PREEMPT, DiskTestOutcome.CONFLICT),
-        *(Verdict.FAILED, "node2 could not take over disk 6001"),
+        *(Verdict.FAILED, "node2 could not take over disk 1"),
     ),
     (
         "Validate Multiple Arbitration",
         lambda f: trial(f, Phase.CONTEST, DiskTestOp.RESERVE, DiskTestOutcome.DONE),
-        *(Verdict.FAILED, "6001 was acquired by node1, node2; expected exactly one node"),
+        *(Verdict.FAILED, "Disk 1 was acquired by node1, node2; expected exactly one node"),
     ),
     (
         "Validate Multiple Arbitration",
@@ -376,8 +376,8 @@ def test_disk_that_may_be_in_use_is_skipped_with_reason(spoil: Spoil, why: str) 
 
     result = found("List Potential Cluster Disks", known)
 
-    assert [row for table in result.tables for row in table.rows] == [(TWO,)]
-    assert any(f"Disk 6001 was skipped: {why}" in line.text for line in result.lines)
+    assert [row for table in result.tables for row in table.rows] == [(TWO, "2")]
+    assert any(f"Disk 1 was skipped: {why}" in line.text for line in result.lines)
 
 
 def test_multi_node_tests_are_not_applicable_to_single_node() -> None:
@@ -404,7 +404,7 @@ def test_disk_is_not_listed_as_blank_if_a_node_has_seen_a_volume_on_it() -> None
     known = facts(2)
     sees(content=DiskContent.OURS)(known)
 
-    assert "6001: a volume." in str(found("Validate File System", known))
+    assert "Disk 1: a volume." in str(found("Validate File System", known))
 
 
 def test_nodes_with_identical_inventory_share_a_table() -> None:
@@ -430,3 +430,11 @@ def test_malformed_inventory_rows_crash_no_test(topic: Topic) -> None:
     listing(known.nodes[0], topic, *ODD)
 
     assert all(isinstance(test.evaluate(known).verdict, Verdict) for test in TESTS)
+
+
+def test_clustered_disk_is_named_by_its_number_and_its_name():
+    known = facts()
+    known.disk_names = {ONE: "Cluster Disk 2"}
+
+    assert known.label(ONE) == "1 (Cluster Disk 2)"
+    assert known.label(TWO) == "2"

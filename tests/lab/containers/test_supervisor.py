@@ -108,7 +108,8 @@ async def test_output_is_copied_to_the_log_in_the_lab_folder(record):
     async def logged():
         return "serving" in record.log_path("node1").read_text() or None
 
-    await asyncio.to_thread(asyncio.run, until("the output was not logged", logged))  # real time
+    waiting = until("the output was not logged", logged)
+    assert await asyncio.to_thread(asyncio.run, waiting)  # the thread has real time
 
 
 @pytest.mark.parametrize("kind", [socket.SOCK_STREAM, socket.SOCK_DGRAM])
