@@ -95,7 +95,9 @@ async def _health_problems(cluster: Cluster) -> AsyncIterator[str]:
                 locations[vm].append(probe.node if probe.runs else f"{probe.node} (not running)")
     for listed in await api.vms():
         expected = [] if listed["state"] in OFF_STATES else [listed["node"]]
-        if (hosts := locations.get(listed["name"], [])) != expected:
+        hosts = locations.get(listed["name"], [])
+        is_without_worker = listed["workload"] == "idle" and not hosts  # an idle guest needs none
+        if hosts != expected and not is_without_worker:
             yield (
                 f"{listed['name']} is {listed['state']} on {listed['node']}, "
                 f"but its workers are on {hosts}"

@@ -42,7 +42,9 @@ SCENARIOS = (
     "the-owner-dies-and-its-guests-start-elsewhere",
     "the-link-dies-while-handing-over-and-the-guest-runs-once",
 )
-"""Scenarios that `test` runs last: one kills a container, one filters traffic between two."""
+"""Scenarios that `test` runs last: one kills a node, one filters traffic between two."""
+
+CHAOS_OPTIONS = ("--minutes", "1", "--seed", "1")
 
 app = typer.Typer(no_args_is_help=True, add_completion=False, help=__doc__)
 
@@ -154,6 +156,8 @@ def run_test(
         if scenarios:
             scenario_paths = [str(ROOT / "tests/scenarios" / name) for name in SCENARIOS]
             _run_module(docker_engine, "lab", "play", *scenario_paths, "--fabric", COMPOSE)
+        if scenarios and as_shipped:
+            _run_module(docker_engine, "lab", "chaos", "--fabric", COMPOSE, *CHAOS_OPTIONS)
     note("all checks passed")
 
 

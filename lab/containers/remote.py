@@ -71,6 +71,10 @@ def _start(lab: TemporaryLab, folder: Path, kept_logs: Path) -> str:
     console = lab.services[CONSOLE]
     console["command"] = [remote_worker.__name__, "idle"]
     del console["healthcheck"]
+    # The work needs the lab's record complete. Without the console's socket, none waits for VMs.
+    console["depends_on"] = {
+        name: {"condition": "service_healthy"} for name in console["depends_on"]
+    }
     try:
         lab.start()
     except LabError as error:

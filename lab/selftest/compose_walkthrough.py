@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cli.io.client import Client
-from lab.containers.demo import run_demo
+from lab.containers.demo import hvlab, run_demo
 from lab.containers.docker import (
     profile_files,
     project_objects,
@@ -118,7 +118,7 @@ class Walkthrough:
 
         self._hvlab("fault", "isolate", node)
         await wait_for("Down")
-        self._hvlab("fault", "kill", node)
+        await hvlab(api_urls(), "fault", "kill", node)  # the host's command finds the lab
         healed = [row["fault"] for row in self._hvlab("fault", "heal", "--all")["healed"]]
         expect("the healed faults", healed, ["isolate", "kill"])
         await wait_for("Up")
