@@ -114,7 +114,8 @@ class CoordinatorCore:
         self._reconciler = VmReconciler(context)
         self._orchestrator = Orchestrator(context, self._reconciler)
         announcer = Announcer(context, self._reconciler)
-        disks = DiskReconciler(context, self._reconciler)
+        drains = DrainController(context)
+        disks = DiskReconciler(context, self._reconciler, on_changed=drains.on_disks_changed)
         self._registration = Registration(context, self._reconciler, self._orchestrator, announcer)
         self._db_restore = DbRestore(
             context,
@@ -165,7 +166,7 @@ class CoordinatorCore:
             self._orchestrator,
             self._reconciler,
             QueueScheduler(context),
-            DrainController(context),
+            drains,
             Failback(context),
             ResumeFailback(context),
             shutdown.OfflineKeeper(context),

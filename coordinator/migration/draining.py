@@ -39,6 +39,9 @@ class DrainController(Component):
         self.tried_offline: set[VmName] = set()
         """The VMs whose `MoveOffline` has begun. One that is still there is live migrated."""
 
+        self._handing_over: set[NodeName] = set()
+        """The nodes whose drain has had to wait for their disks to move."""
+
     def subscribe(self, to: Subscriptions) -> None:
         to.commit(PauseNodePlan, self._on_node_changed)
         to.commit(ResumeNodePlan, self._on_node_changed)
@@ -50,6 +53,23 @@ class DrainController(Component):
     def _on_node_changed(self, plan: PauseNodePlan | ResumeNodePlan | ShutDownNodePlan) -> None:
         self.reset_tries(plan.body.node)
         self.tick()
+
+    def on_disks_changed(self) -> None:
+        """Continue a drain as soon as its disks have moved, and not only at the next tick.
+
+        All members must have found the new owners. Otherwise the first to do so would get the VM,
+        whatever the placement rules prefer.
+        """
+        state = self._context.state
+        for node in sorted(self._handing_over):
+            row = state.cache.nodes.get(node)
+            if row is None or not row.draining:
+                self._handing_over.remove(node)
+            elif not _has_disks_to_move(state, node) and requirements.do_all_reach_shared_volumes(
+                state
+            ):
+                self._handing_over.remove(node)
+                self._advance(row, counts_stuck=False)
 
     def _on_moved_offline(self, plan: MoveOffline) -> None:
         self.tried_offline.add(plan.vm)
@@ -102,9 +122,11 @@ class DrainController(Component):
             because = f"node {row.name} is quarantined"
             self._context.writer.put(MigrateVmPlan(None, request, because=because))
 
-    def _advance(self, row: NodeRow) -> None:
+    def _advance(self, row: NodeRow, *, counts_stuck: bool = True) -> None:
         state = self._context.state
         writer = self._context.writer
+        if _has_disks_to_move(state, row.name):
+            self._handing_over.add(row.name)
         if is_any_under_way(state):
             return
         move = next_to_move(state, row, self._tries, self.tried_offline)
@@ -116,7 +138,7 @@ class DrainController(Component):
             because = f"node {row.name} is being drained"
             request = MigrateVm(move, _target(row), state.config.policy, Verify.OFF)
             writer.put(MigrateVmPlan(None, request, because=because))
-        elif not state.cache.unclosed:
+        elif counts_stuck and not state.cache.unclosed:
             self._count_stuck(row)
 
     def _obstacles(self, row: NodeRow) -> tuple[str, ...]:
@@ -150,6 +172,12 @@ def _target(row: NodeRow) -> NodeName | None:
     return None if row.drain is None else row.drain.target
 
 
+def _has_disks_to_move(state: CoreState, node: NodeName) -> bool:
+    held = state.committed_view
+    incarnation = None if held is None else held.incarnation_of(node)
+    return incarnation is not None and queries.has_pending_handover(state, incarnation)
+
+
 def next_to_move(
     state: CoreState,
     row: NodeRow,
@@ -161,9 +189,7 @@ def next_to_move(
     VMs that are not highly available stay, and are reported when the drain ends. Disks move first,
     because a change of volume owner would stall a VM that is migrating.
     """
-    held = state.committed_view
-    incarnation = None if held is None else held.incarnation_of(row.name)
-    if incarnation is not None and queries.has_pending_handover(state, incarnation):
+    if _has_disks_to_move(state, row.name):
         return None
     if blocking_attempt(state, row.name) is not None:
         return None

@@ -2,6 +2,7 @@
 reports.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import get_args
 
@@ -73,12 +74,16 @@ ROW_PREFIXES = ("disk/", "node/", "deleted/")
 class DiskReconciler(Component):
     """Drives each disk towards the state in its row.
 
-    Only timers and resend state are kept in memory.
+    Only timers and resend state are kept in memory. `on_changed` is called when a disk's state or a
+    node's access to it may have changed.
     """
 
-    def __init__(self, context: CoreContext, vm_reconciler: VmReconciler) -> None:
+    def __init__(
+        self, context: CoreContext, vm_reconciler: VmReconciler, on_changed: Callable[[], None]
+    ) -> None:
         self._context = context
         self._vm_reconciler = vm_reconciler
+        self._on_changed = on_changed
         self._events = VolumeEvents(context)
         self.on_leadership_lost()
 
@@ -140,6 +145,7 @@ class DiskReconciler(Component):
         for agent in queries.members(state):
             if only is None or agent is only:
                 self._node_sync.sync(agent, networks)
+        self._on_changed()
 
     def on_commit(self, plan: Plan, write_set: WriteSet) -> None:
         """React to a committed transaction that may affect disks."""

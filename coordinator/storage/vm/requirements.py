@@ -235,6 +235,15 @@ def has_access(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     return all(_has_disk_access(state, node, row) for row in rows_for(state, spec))
 
 
+def do_all_reach_shared_volumes(state: CoreState) -> bool:
+    """Return whether every shared volume is online, and every member has write access to it."""
+    return all(
+        row.state is DiskState.ONLINE and _has_disk_access(state, agent.node, row)
+        for row in filter(queries.is_csv, state.cache.disks.values())
+        for agent in queries.members(state)
+    )
+
+
 def _has_disk_access(state: CoreState, node: NodeName, row: DiskRow | None) -> bool:
     if row is not None and queries.is_local(row):
         return row.is_served and row.owner == node

@@ -252,6 +252,23 @@ def test_drain_moves_disks_off_the_node() -> None:
     assert not world.node(owner)["draining"]
 
 
+def test_drain_goes_on_without_a_tick_once_every_node_has_found_the_new_owner() -> None:
+    world, san, disk = shared()
+    owner = NodeName(owner_of(world, disk))
+    world.ask(CreateVm(SQL, on_volume(), owner, True))
+    world.after(3)
+    san.is_mounting = True
+    world.ask(PauseNode(owner, True))
+    san.is_mounting = False
+
+    for agent in world.agents.values():
+        assert not world.core.state.cache.attempts.latest(SQL)
+        san.report(agent)
+        world.drain()
+
+    assert world.core.state.cache.attempts.latest(SQL)
+
+
 def test_a_node_that_is_stopped_owns_no_disk_when_it_leaves() -> None:
     world, _, disk = shared()
     owner = owner_of(world, disk)
