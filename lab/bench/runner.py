@@ -1,5 +1,6 @@
 """The entry point of `hvlab bench`: select benchmarks, run them and write the results."""
 
+import asyncio
 import dataclasses
 import json
 import subprocess
@@ -35,6 +36,7 @@ from protocol.errors import ClusterError
 from protocol.io.clock import boottime
 from protocol.units import parse_size
 
+FOR_USERS = ("guide", "failover", "drain", "storage", "interference", "policies")
 WIDTH = 150
 """The table width when output is not a terminal."""
 
@@ -74,31 +76,43 @@ def parse_goals(only: str) -> list[str]:
 
 
 def show_list() -> None:
-    """Print the available benchmarks."""
-    _console().print(listing())
+    """Print the benchmarks for users, and then those for tuning hvlab."""
+    rows = _listed_rows()
+    for_users = {name: rows.pop(name) for name in FOR_USERS}
+    experiments = "To ask a question of your own, see hvlab experiment --help."
+    times = "Times are rough, for the default options on two processors."
+    console = _console()
+    console.print(_listing("Benchmarks of a cluster", for_users, caption=experiments))
+    console.print()
+    console.print(_listing("Benchmarks for tuning hvlab", rows, caption=times))
 
 
 def _console() -> rich.console.Console:
     return Terminal(width=None if sys.stdout.isatty() else WIDTH)
 
 
-def listing() -> rich.table.Table:
-    caption = "Times are rough, for the default options on two processors."
-    table = rich.table.Table(title="Available benchmarks", caption=caption)
+def _listing(title: str, rows: dict[str, tuple[str, str]], caption: str) -> rich.table.Table:
+    table = rich.table.Table(title=title, caption=caption)
     table.add_column("name", no_wrap=True)
     table.add_column("what it measures (the first case is the baseline)")
     table.add_column("needs")
     table.add_column("time", justify="right", no_wrap=True)
+    for name, (about, needs) in rows.items():
+        table.add_row(name, about, needs, rough_time(estimate_s(name)))
+    return table
+
+
+def _listed_rows() -> dict[str, tuple[str, str]]:
+    """Return what each benchmark and comparison measures, and what it needs."""
+    rows = {}
     for part, benchmark in BENCHMARKS.items():
         suffix = f"; --only selects from {', '.join(NAMES)}" if part is Part.GOALS else ""
-        time = rough_time(estimate_s(part.value))
-        table.add_row(part.value, benchmark.about + suffix, benchmark.needs or "-", time)
+        rows[part.value] = (benchmark.about + suffix, benchmark.needs or "-")
     for comparison in map(comparisons.comparison, comparisons.NAMES):
         cases = "; ".join(label(case.name) for case in comparison.cases)
         needs = "QEMU, gcc, hvlab[bench]" if any(case.qemu for case in comparison.cases) else "-"
-        time = rough_time(estimate_s(comparison.name))
-        table.add_row(comparison.name, f"{comparison.about}. {cases}", needs, time)
-    return table
+        rows[comparison.name] = (f"{comparison.about}. {cases}", needs)
+    return rows
 
 
 def estimate_s(
@@ -179,7 +193,7 @@ def run_and_keep(
     """Run one benchmark and save its result. If it fails, keep what it has and return the error."""
 
     def check_machine() -> None:
-        if name not in output.busy and is_busy(uvloop.run(free_processors())):
+        if name not in output.busy and is_busy(asyncio.run(free_processors())):
             output.busy.append(name)
 
     check_machine()
@@ -197,6 +211,10 @@ def run_and_keep(
     output.results[name] = result
     output.unfinished = ""
     check_machine()
+    if name in output.busy and name in comparisons.NAMES and result.conclusion:
+        # These runs do not record whether they filled a link, so all their times are disturbed.
+        too_busy = "The machine was too busy to compare the cases."
+        output.results[name] = dataclasses.replace(result, conclusion=too_busy)
     output.save(is_final=False)
     return failure
 

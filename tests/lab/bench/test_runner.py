@@ -7,7 +7,7 @@ import pytest
 from cli.errors import UsageError
 from lab.bench.benchmark import PartResult
 from lab.bench.output import Output, unused_files
-from lab.bench.runner import run_and_keep
+from lab.bench.runner import run_and_keep, show_list
 
 
 def output_in(folder):
@@ -42,3 +42,22 @@ def test_default_files_replace_no_earlier_result(tmp_path):
 
     with contextlib.chdir(tmp_path):
         assert unused_files("guide") == (Path("guide-2.html"), Path("guide-2.json"))
+
+
+def test_list_has_the_benchmarks_for_users_first(capsys):
+    show_list()
+
+    for_users, _, for_tuning = capsys.readouterr().out.partition("for tuning hvlab")
+    assert " failover " in for_users
+    assert " page-path " not in for_users
+    assert " page-path " in for_tuning
+
+
+@pytest.mark.live
+def test_comparison_on_a_busy_machine_names_no_winner(tmp_path):
+    output = output_in(tmp_path)
+    output.busy.append("policies")
+
+    run_and_keep("policies", lambda: PartResult({}, [], conclusion="a ratio of 0.63"), output)
+
+    assert "too busy" in output.results["policies"].conclusion
