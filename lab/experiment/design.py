@@ -51,6 +51,9 @@ _RESERVED_COLUMNS = (
 COLUMNS = (
     *_RESERVED_COLUMNS,
     *("copy_s", "lost_work_s", "competing_share", "theory_s", "bottleneck", "machine_busy"),
+    *("outage_s", "detection_s", "recovery_s", "bound_min_s", "bound_max_s"),
+    *("client_wait_s", "dropped_connections"),
+    *("disk_bytes_per_s", "disk_latency_s", "disk_stall_s", "unobserved"),
 )
 _CHOICES = ("fill", "compress", "marking", "verify", "qemu")
 _COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")
@@ -98,6 +101,8 @@ class Experiment:
 
     is_builtin: bool = False
     warmup: int = 1
+    main_result: str = "copy_s"
+    """The result that answers the experiment's question."""
 
     def with_rate_limits(self) -> "Experiment":
         """Return a built-in experiment as it was until 0.4.0: with a rate limit for each link."""

@@ -21,6 +21,7 @@ def as_data(experiment: Experiment, entries: Sequence[Run], predict: bool) -> di
         "name": experiment.name,
         "baseline": experiment.baseline,
         "matched_baselines": dict(experiment.matched_baselines),
+        "main_result": experiment.main_result,
         "predicted": predict,
         "starts": [entry for entry in entries if "design" in entry],
         "failed": sum(run["outcome"] == "failed" for run in runs),

@@ -200,6 +200,7 @@ def do_runs(
         "machine": str(Machine.current()),
         "versions": installed_versions(),
         "lab": str(lab),
+        "main_result": experiment.main_result,
         "settings": {case.name: settings_of(case) for case in experiment.cases},
     }
     if experiment.topology:

@@ -19,6 +19,8 @@ class Result:
     """Empty for a count."""
 
     scale: float = 1.0
+    is_cost: bool = True
+    """Less is better."""
 
     @property
     def label(self) -> str:
@@ -40,7 +42,17 @@ RESULTS = {
     "rounds": Result("rounds", "number of rounds"),
     "gap_s": Result("guest's gap", "guest's gap", "ms", 1e3),
     "cpu_s": Result("CPU time", "CPU time", "s"),
-    "competing_share": Result("other traffic", "competing traffic that arrived", "%", 100),
+    "competing_share": Result(
+        "other traffic", "competing traffic that arrived", "%", 100, is_cost=False
+    ),
+    "outage_s": Result("outage", "outage", "s"),
+    "detection_s": Result("detection", "time until the node is removed", "s"),
+    "recovery_s": Result("recovery", "outage after the node is removed", "s"),
+    "client_wait_s": Result("clients' wait", "clients' longest wait", "ms", 1e3),
+    "dropped_connections": Result("dropped", "number of dropped connections"),
+    "disk_bytes_per_s": Result("disk throughput", "disks' throughput", "MB/s", 1e-6, is_cost=False),
+    "disk_latency_s": Result("disk latency", "disks' mean latency", "ms", 1e3),
+    "disk_stall_s": Result("disk stall", "disks' longest stall", "ms", 1e3),
 }
 
 

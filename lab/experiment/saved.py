@@ -26,6 +26,9 @@ class Saved:
     other_parts: list[str] = field(default_factory=list)
     """The benchmarks whose results are not runs of cases."""
 
+    main_results: dict[str, str] = field(default_factory=dict)
+    """By case. Older releases did not record it."""
+
 
 def read_saved(path: Path) -> Saved:
     """Read a folder of results or a JSON file. Raises UsageError if it is neither."""
@@ -85,6 +88,8 @@ def _add_entries(saved: Saved, entries: Sequence[Run], prefix: str = "") -> None
         was_busy = _add_facts(saved, entry)
         for case, settings in entry.get("settings", {}).items():
             saved.settings[prefix + case] = dict(settings)
+            if entry.get("main_result") in RESULTS:
+                saved.main_results[prefix + case] = entry["main_result"]
 
 
 def _add_facts(saved: Saved, start: Mapping[str, Any]) -> bool:
