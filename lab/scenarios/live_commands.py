@@ -68,9 +68,9 @@ def parse_live_command(text: str) -> LiveCommand | None:
         return None
     match shlex.split(text):
         case ["fault", name, *arguments]:
-            return _parse_fault(name, arguments)
+            return parse_fault(name, arguments)
         case ["heal", "fault", name, *arguments]:
-            return HealFault(_parse_fault(name, arguments))
+            return HealFault(parse_fault(name, arguments))
         case ["run", *words]:
             return _parse_run(words)
         case ["cmdlet", *words] if CMDLET.fullmatch(" ".join(words)):
@@ -82,7 +82,7 @@ def parse_live_command(text: str) -> LiveCommand | None:
     raise ValueError("expected 'fault NAME TARGET' or 'recover'")
 
 
-def _parse_fault(name: str, arguments: Sequence[str]) -> InjectFault:
+def parse_fault(name: str, arguments: Sequence[str]) -> InjectFault:
     from lab.faults.live import LIVE_FAULTS  # deferred: slow to import
     from lab.faults.options import FIELDS, parse_options, parse_trigger
 

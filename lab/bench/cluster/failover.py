@@ -19,7 +19,11 @@ import uvloop
 
 from cli.errors import CliError
 from lab.bench.benchmark import Options, PartResult
-from lab.bench.cluster.failover_bounds import (
+from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
+from lab.deploy.supervisor import kill_node, restart_node
+from lab.deploy.worker_probe import WorkerProbe, all_workers
+from lab.errors import LabError
+from lab.experiment.failover_bounds import (
     MODES,
     Case,
     Victim,
@@ -28,10 +32,6 @@ from lab.bench.cluster.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
-from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
-from lab.deploy.supervisor import kill_node, restart_node
-from lab.deploy.worker_probe import WorkerProbe, all_workers
-from lab.errors import LabError
 from lab.experiment.stats import spread_text
 from lab.home import Home
 from lab.polling import INTERVAL_S, until

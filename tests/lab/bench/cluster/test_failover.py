@@ -10,7 +10,8 @@ from lab.bench.cluster.failover import (
     rows,
     topology_lines,
 )
-from lab.bench.cluster.failover_bounds import (
+from lab.cluster import make_topology
+from lab.experiment.failover_bounds import (
     MODES,
     PER_VM_S,
     Case,
@@ -20,7 +21,6 @@ from lab.bench.cluster.failover_bounds import (
     running_bound_s,
     view_bound_s,
 )
-from lab.cluster import make_topology
 from protocol.names import QuorumMode, Timing
 
 MAJORITY = Case(QuorumMode.NODE_MAJORITY, 3, Victim.ANY)
