@@ -1,7 +1,7 @@
 """Starts, drives and stops a cluster of real processes, for tests and benchmarks."""
 
 import contextlib
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -114,16 +114,18 @@ class Cluster:
         within_s: float = TIMEOUT_S,
         switch: str = "",
         memory_in_use: int = 0,
+        more: Mapping[str, Any] | None = None,
     ) -> Vm:
         """Create a VM and wait until it is Online and its guest has made progress.
 
-        An idle guest makes none, and neither does a service without clients.
+        An idle guest makes none, and neither does a service without clients. `more` has further
+        fields of the request.
         """
         body = {"name": name, "memory": memory, "node": node, "workload": workload, "fill": fill}
         if switch:
             body["switch"] = switch
         settings = {"memory_in_use": memory_in_use} if memory_in_use else {}
-        await self.api.post("/vms", {**body, **settings, "seed": 7})
+        await self.api.post("/vms", {**body, **settings, **(more or {}), "seed": 7})
         steps = -1 if workload in ("idle", "service") else 0
         return await self.wait_online(name, steps, within_s=within_s)
 

@@ -1,7 +1,8 @@
-"""`hvlab experiment`: run the migrations that an experiment file describes."""
+"""`hvlab experiment`: run the cases that an experiment file describes."""
 
 import io
 import json
+import os
 import sys
 from pathlib import Path
 from typing import Annotated
@@ -39,7 +40,7 @@ def experiment(
     api: ApiOption = None,
     as_json: Json = False,
 ) -> None:
-    """Migrate under every combination of factors, and write CSV files and a report."""
+    """Measure a migration, drain or fault under every combination of factors, with a report."""
     lab = choose_lab(fabric, name, api, rootless=rootless)
     from lab.experiment import design, findings, report, runner  # deferred: slow to import
     from lab.report.page import as_rich
@@ -48,9 +49,16 @@ def experiment(
         _, text = design.read_experiment(file)
         print(json.dumps({"text": text}) if as_json else text.rstrip("\n"))
         return
-    wanted = design.load_experiment(file)
+    wanted = design.load_experiment(file, for_running_lab=bool(lab.api))
     folder = output or Path(f"{file.stem}-{'predicted' if predict else 'results'}")
     progress = Terminal(stderr=True)
+    for warning in wanted.warnings:
+        progress.out(f"Warning: {warning}")
+    if os.environ.get("HVLAB_API") and not lab.api:
+        progress.out(
+            "HVLAB_API is set, but this experiment starts a lab of its own. To measure that "
+            'cluster, add --api "$HVLAB_API".'
+        )
     try:
         data, runs = runner.run_experiment(wanted, folder, progress.out, predict=predict, lab=lab)
     except OSError as error:
@@ -62,11 +70,11 @@ def experiment(
             sys.stdout.reconfigure(errors="backslashreplace")  # names may not suit the locale
         width = None if Terminal().is_terminal else 150
         out = Terminal(width=width)
-        out.print(as_rich(report.summary(wanted, runs, report.IN_BRIEF_TABLE)))
+        out.print(as_rich(report.summary(wanted, runs, report.brief_results(wanted))))
         for line in findings.answers(wanted, runs):
             out.out(line)
         out.out(f"Failed runs: {data['failed']}. Report: {folder / 'report.html'}")
-    for line in findings.warnings(runs):
+    for line in (*findings.warnings(runs), *report.gaps(wanted, runs)):
         progress.out(line)
     if data["failed"]:
         raise typer.Exit(1)

@@ -1,6 +1,7 @@
 """Read an experiment file and expand it into cases. See docs/reference/experiments.md."""
 
 import contextlib
+import difflib
 import functools
 import itertools
 import json
@@ -17,8 +18,11 @@ from agent.memory.io.guest_memory import check_memory_size
 from agent.policies.io.loader import load_policies
 from coordinator.migration.io.options import OPTION_FIELDS
 from coordinator.migration.io.schemas import MigrateBody
+from coordinator.properties import PROPERTIES
 from coordinator.vms.io.creation_schemas import CreateBody
 from lab.errors import TopologyError
+from lab.experiment import cluster_design, cluster_settings
+from lab.experiment.cluster_settings import ClusterSettings, is_cluster_setting
 from lab.experiment.conditions import PARSERS, Conditions
 from lab.experiment.runs import RESULTS
 from lab.experiment.testbed import VM, Case, two_nodes
@@ -32,7 +36,7 @@ from protocol.migration_options import MigrationOptions
 from protocol.names import Fill, VmSpec
 from protocol.traces.io.files import load_trace_for
 from protocol.units import exact_bit_rate, exact_size, parse_rate, parse_seconds, parse_size
-from protocol.workload import DISK_WORKLOADS, parse_workload, resolve_trace
+from protocol.workload import DISK_WORKLOADS, check_workload_disks, parse_workload, resolve_trace
 
 BUILTIN = Path(__file__).with_name("builtin")
 CASES_MAX, REPEATS_MAX = 1000, 1000
@@ -41,7 +45,8 @@ FACTORS_MAX, TEXT_CHARS_MAX = 100, 4096
 
 DEFAULTS = {"memory": "256MiB", "workload": "idle", "fill": "random", "policy": "2008r2"}
 OPTIONS = [key for key in MigrateBody.model_fields if key not in ("to", "priority", "storage")]
-SETTINGS = ("name", "memory", "workload", "fill", "link", "qemu", *OPTIONS, *PARSERS)
+_MIGRATION_SETTINGS = ("name", "memory", "workload", "fill", "link", "qemu", *OPTIONS, *PARSERS)
+SETTINGS = (*_MIGRATION_SETTINGS, *cluster_settings.PARSERS, "properties", "networks")
 _RESERVED_COLUMNS = (
     *("case", "repeat", "outcome", "reason", "total_s", "prepare_s", "blackout_s", "gap_s"),
     *("rounds", "pages", "wire_bytes", "cpu_s", "verified", "stolen_share"),
@@ -85,7 +90,7 @@ class _File(Part):
 
 @dataclass(frozen=True)
 class Experiment:
-    """A validated experiment. Without a `topology`, it runs on two nodes that fit its VMs."""
+    """A validated experiment. Without a `topology`, it runs on nodes that fit its VMs."""
 
     name: str
     about: str
@@ -104,6 +109,8 @@ class Experiment:
     main_result: str = "copy_s"
     """The result that answers the experiment's question."""
 
+    warnings: Sequence[str] = ()
+
     def with_rate_limits(self) -> "Experiment":
         """Return a built-in experiment as it was until 0.4.0: with a rate limit for each link."""
         cases = [
@@ -114,7 +121,14 @@ class Experiment:
         ]
         return replace(self, cases=cases)
 
+    @functools.cached_property
+    def _cluster_topology(self) -> Topology:
+        return self.topology or cluster_design.default_topology(self.cases)
+
     def topology_for(self, case: Case) -> Topology:
+        if case.cluster:
+            topology = cluster_design.with_links(self._cluster_topology, case.cluster)
+            return topology.model_copy(update={"policies": self.policies})
         largest = max(other.memory_bytes for other in self.cases)
         kept = any(other.options.get("kept") for other in self.cases)
         topology = self.topology or two_nodes(largest, kept=kept)
@@ -136,6 +150,7 @@ def settings_of(case: Case) -> dict[str, Any]:
         "link": exact_bit_rate(case.link_bytes_per_s) if case.link_bytes_per_s else "off",
         **case.options,
         **case.conditions.stated(),
+        **(case.cluster.stated() if case.cluster else {}),
     }
 
 
@@ -169,15 +184,52 @@ def read_experiment(path: Path) -> tuple[Path, str]:
         raise TopologyError(f"cannot read the experiment {path}: {error.strerror}") from error
 
 
-def load_experiment(path: Path) -> Experiment:
-    """Read and check every case. Raises TopologyError with the line of the first problem."""
+def load_experiment(path: Path, *, for_running_lab: bool = False) -> Experiment:
+    """Read and check every case. Raises TopologyError with the line of the first problem.
+
+    The names of a running lab's networks and hosts are checked only when the run begins.
+    """
     path, text = read_experiment(path)
     document = read_yaml(text, str(path), _is_text)
     try:
-        return _expand(_parse(document.data), path)
+        return _expand(_parse(document.data), path, for_running_lab=for_running_lab)
     except _Invalid as invalid:
         place, message = invalid.args
+        place = _as_written(place, document.data)
         raise document.error(place, f"{dotted(place) or 'the file'}: {message}") from None
+
+
+def _as_written(place: KeyPath, data: Any) -> KeyPath:
+    """Undo `_flatten` in a place, so that an error has the right line."""
+    for depth, key in enumerate(place):
+        if isinstance(data, dict) and isinstance(key, str) and key not in data:
+            nested = ["properties", key] if key in PROPERTIES else key.split(".")
+            return (*place[:depth], *nested, *place[depth + 1 :])
+        try:
+            data = data[key]
+        except (LookupError, TypeError):
+            break
+    return place
+
+
+def _flatten(part: Any, place: KeyPath) -> Any:
+    """Give each entry of `properties` and `networks`, nested as in a topology, a key of its own."""
+    if not isinstance(part, dict):
+        return part
+    flat = {}
+    for key, value in part.items():
+        inner = {key: value}
+        if key == "properties" and isinstance(value, dict):
+            for name in value:
+                _require(str(name), list(PROPERTIES), "property", (*place, key, name))
+            inner = value
+        elif re.fullmatch(r"networks(\.[^.]+)?", str(key)) and isinstance(value, dict):
+            inner = _flatten({f"{key}.{name}": each for name, each in value.items()}, place)
+        for name in inner:
+            if name in flat:
+                raise _Invalid((*place, name), "it is set twice: remove one of the two")
+            flat[name] = inner[name]
+    return flat
 
 
 def _is_text(place: KeyPath) -> bool:
@@ -202,6 +254,19 @@ def _require(word: str, known: Sequence[str], what: str, place: KeyPath) -> None
         raise _Invalid(place, f"unknown {what} {word!r}: {did_you_mean(word, known)}")
 
 
+def _require_setting(key: str, what: str, place: KeyPath, placeholders: Sequence[str] = ()) -> None:
+    if key in _MIGRATION_SETTINGS or is_cluster_setting(key) or key in placeholders:
+        return
+    if key.partition(".")[0] == "networks":
+        example = "networks: {csv: {rate: 1Gbit/s}}"
+        raise _Invalid(place, f"expected a network's rate, delay or loss, as in {example}")
+    if key == "properties":
+        raise _Invalid(place, "expected a mapping, as in properties: {SameSubnetDelay: 500}")
+    known = [*SETTINGS, *placeholders]
+    is_like_property = difflib.get_close_matches(key, PROPERTIES, cutoff=0.75)
+    _require(key, [*known, *PROPERTIES] if is_like_property else known, what, place)
+
+
 def _message(error: Any) -> str:
     if error["type"] in ("dict_type", "model_type"):
         return "expected a mapping of keys to values: see docs/reference/experiments.md"
@@ -213,6 +278,9 @@ def _parse(data: Any) -> _File:
         raise _Invalid((), "expected a mapping with keys such as fixed, factors and repeats")
     for key in data:
         _require(key, list(_File.model_fields), "key", (key,))
+    data = data | {key: _flatten(data.get(key), (key,)) for key in ("fixed", "factors", "baseline")}
+    if isinstance(entries := data.get("cases"), list):
+        data["cases"] = [_flatten(entry, ("cases", n)) for n, entry in enumerate(entries)]
     try:
         file = _File.model_validate({k: v for k, v in data.items() if v is not None})
     except ValidationError as error:
@@ -226,7 +294,7 @@ def _parse(data: Any) -> _File:
     return file
 
 
-def _expand(file: _File, path: Path) -> Experiment:
+def _expand(file: _File, path: Path, *, for_running_lab: bool) -> Experiment:
     with _at(("topology",)):
         topology = None
         if "\n" in file.topology:
@@ -241,14 +309,26 @@ def _expand(file: _File, path: Path) -> Experiment:
         registry = load_policies([Path(name) for name in policies])
     cases: dict[str, Case] = {}
     check_trace = functools.lru_cache(maxsize=16)(load_trace_for)
+    has_cluster_settings = _has_cluster_settings(file)
+    givens = []
     for given in _combinations(file):
         case = _case(given, file, path.parent)
+        if has_cluster_settings:
+            case = _with_cluster_settings(case, given)
+            givens.append(given)
         _check_guest(case, given, topology, check_trace)
         with _at(given["policy"][1]):
             registry.find(case.policy)
         if cases.setdefault(case.name, case) is not case:
             message = f"two cases are named {case.name!r}: remove or rename one"
             raise _Invalid(("cases" if file.cases else "factors",), message)
+    if has_cluster_settings:
+        with _at(("topology",)):
+            lab = topology or cluster_design.default_topology(list(cases.values()))
+        for case, given in zip(cases.values(), givens, strict=True):
+            _refuse_first(cluster_design.find_invalid_properties(case, lab), given)
+            if not for_running_lab:
+                _refuse_first(cluster_design.find_missing(case, lab), given)
     for number, plot in enumerate(file.plots):
         _require(plot.x, [*file.factors, "case"], "factor", ("plots", number, "x"))
         _require(plot.y, list(RESULTS), "result", ("plots", number, "y"))
@@ -256,7 +336,9 @@ def _expand(file: _File, path: Path) -> Experiment:
         if not 1 <= (timeout_s := parse_seconds(file.timeout)) <= 86400:
             raise ValueError(f"{file.timeout} is out of range: choose 1s to 86400s")
     x = "case" if file.cases else next(reversed(file.factors), "case")
-    plots = file.plots or [Plot(x=x, y=y) for y in ("copy_s", "blackout_s", "wire_bytes")]
+    results = cluster_design.default_results(list(cases.values()))
+    plots = file.plots or [Plot(x=x, y=y) for y in results]
+    costs = [plot.y for plot in plots if has_cluster_settings and RESULTS[plot.y].is_cost]
     baseline = _baseline(file.baseline, cases)
     return Experiment(
         name=file.name or path.stem,
@@ -271,7 +353,44 @@ def _expand(file: _File, path: Path) -> Experiment:
         matched_baselines=_match_baselines(file, list(cases.values()), cases[baseline]),
         warmup=file.warmup,
         is_builtin=path.is_relative_to(BUILTIN),
+        main_result=(costs or results)[0],
+        warnings=list(dict.fromkeys(_warnings(file, list(cases.values())))),
     )
+
+
+def _warnings(file: _File, cases: Sequence[Case]) -> Iterator[str]:
+    for case in cases:
+        downtime = str(case.options.get("downtime", "")).strip()
+        if downtime[-1:].isdigit() and (case.request.downtime or 0) >= 1:
+            yield (
+                f"downtime: {downtime} has no unit, and so means {downtime} s. For milliseconds, "
+                f"write {downtime}ms."
+            )
+    if cases[0].cluster is None:
+        for key in filter(is_cluster_setting, file.factors):
+            yield f"the factor {key} is only a placeholder. To make it a setting, add an action."
+
+
+def _with_cluster_settings(case: Case, given: Mapping[str, tuple[Any, KeyPath]]) -> Case:
+    settings = ClusterSettings()
+    for key, (value, place) in given.items():
+        if is_cluster_setting(key):
+            with _at(place):
+                settings = settings.with_setting(key, _fill_placeholders(value, case.levels, place))
+    stated = [key for key, (_, place) in given.items() if place != (key,)]
+    workload = case.workload
+    if "workload" not in stated:
+        workload = "service" if "clients" in stated else cluster_design.default_workload(settings)
+    case = replace(case, workload=workload, cluster=settings)
+    _refuse_first(cluster_design.find_unusable(case, stated), given)
+    return case
+
+
+def _refuse_first(
+    problems: Iterator[cluster_design.Problem], given: Mapping[str, tuple[Any, KeyPath]]
+) -> None:
+    for key, message in problems:
+        raise _Invalid(given[key][1] if key in given else (key,), message)
 
 
 def _baseline(wanted: str | dict[str, Any], cases: Mapping[str, Case]) -> str:
@@ -313,11 +432,21 @@ def _scalar(key: str, value: Any, place: KeyPath) -> Any:
     return text if key in _CHOICES and "{" not in text else value
 
 
+def _placeholders(file: _File) -> list[str]:
+    return list(dict.fromkeys(_PLACEHOLDER.findall(str([file.fixed, file.cases, file.factors]))))
+
+
+def _has_cluster_settings(file: _File) -> bool:
+    """Files from before these settings may use their names for placeholders, which they remain."""
+    factors = file.factors.keys() - _placeholders(file)
+    return any(map(is_cluster_setting, itertools.chain(file.fixed, *file.cases, factors)))
+
+
 def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
     """Yield each case's settings and factors, with the place that sets each."""
-    used = dict.fromkeys(_PLACEHOLDER.findall(str([file.fixed, file.cases, file.factors])))
+    used = _placeholders(file)
     for key in file.factors:
-        _require(key, [*SETTINGS, *used], "factor", ("factors", key))
+        _require_setting(key, "factor", ("factors", key), used)
         if {key, f"{key}_s", f"{key}_bytes"} & {*_RESERVED_COLUMNS, "round", "seconds"}:
             raise _Invalid(("factors", key), "a column of the results has this name: rename it")
     for (number, entry), *levels in itertools.product(
@@ -326,7 +455,7 @@ def _combinations(file: _File) -> Iterator[dict[str, tuple[Any, KeyPath]]]:
         given: dict[str, tuple[Any, KeyPath]] = {}
         for place, part in (((), DEFAULTS), (("fixed",), file.fixed), (("cases", number), entry)):
             for key, value in part.items():
-                _require(key, SETTINGS, "setting", (*place, key))
+                _require_setting(key, "setting", (*place, key))
                 if place and key in file.factors:
                     raise _Invalid((*place, key), "it is also a factor: remove one of the two")
                 if value is not None:
@@ -361,7 +490,7 @@ def _case(given: Mapping[str, tuple[Any, KeyPath]], file: _File, folder: Path) -
     values = {
         key: _fill_placeholders(value, levels, place)
         for key, (value, place) in given.items()
-        if key in SETTINGS
+        if key in _MIGRATION_SETTINGS
     }
     with _at(given["workload"][1]):
         workload = resolve_trace(str(values["workload"]), folder)
@@ -439,7 +568,11 @@ def _check_guest(
     with _at(given["workload"][1]):
         if workload.set_bytes > size:
             raise ValueError(f"the set exceeds the VM's {exact_size(size)}: use a smaller set")
-        if workload.name in (*DISK_WORKLOADS, "service"):
-            raise ValueError("an experiment's VM has no disk or network: use a memory workload")
+        if workload.name in DISK_WORKLOADS and not case.settings.disk:
+            raise ValueError(f"{workload.name} needs a disk: add one, such as disk: 64MiB")
+        if problem := check_workload_disks(workload, tuple(case.settings.disk_sizes)):
+            raise ValueError(problem)
+        if case.serves_clients and case.cluster is None:
+            raise ValueError("service only answers on the network: add clients, such as clients: 1")
         if workload.trace:
             check_trace(VmSpec(size, workload, Fill(case.fill), 0))

@@ -11,6 +11,7 @@ from lab.chaos.guard import guarded
 from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.fabrics import FABRICS
 from lab.deploy.reaper import reaping
+from lab.experiment.cluster_design import needs_relay
 from lab.experiment.design import Experiment
 from lab.experiment.running_lab import RunningLab
 from lab.experiment.testbed import Case, Testbed
@@ -56,6 +57,9 @@ def lab_topology(experiment: Experiment, case: Case, fabric: str) -> Topology:
     of another name.
     """
     topology = experiment.topology_for(case)
+    if case.cluster:  # one lab for all cases, so that their clients and disks are comparable
+        is_relayed = fabric == ANY_PORT.name and any(map(needs_relay, experiment.cases))
+        return topology.with_relay() if is_relayed else topology
     if case.link_bytes_per_s and not _needs_stated_rate(topology):
         networks = {
             name: network.model_copy(update={"rate": None})

@@ -1,4 +1,4 @@
-"""One run of a case: set up its conditions, migrate or ask for a forecast, and return its row."""
+"""One run of a case: set up its conditions, act or ask for a forecast, and return its row."""
 
 import contextlib
 import math
@@ -11,12 +11,18 @@ from coordinator.migration.io.forecast_schemas import EstimateBody
 from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.experiment import machine_load, theory
+from lab.experiment.arranging import arranged, read_inventory
 from lab.experiment.conditions import Unsupported
 from lab.experiment.host_load import loaded_nodes
-from lab.experiment.links import changed_links, client_path
+from lab.experiment.links import changed_links, client_path, network_faults
+from lab.experiment.performing import create_faults, perform
+from lab.experiment.placement import changed_properties, choose_place
 from lab.experiment.runs import Run
 from lab.experiment.testbed import Case, Testbed
 from lab.experiment.traffic import Arrival, competing_traffic, delivered_share
+from lab.experiment.watching import watching
+from lab.faults.active import ActiveFaults
+from lab.process.procfs import cpu_times
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
@@ -30,24 +36,91 @@ SATURATED_SHARE = 0.8
 _LINKS = TypeAdapter(NetworkLinks)
 
 
-async def measure(testbed: Testbed, case: Case) -> Run:
-    """Migrate a new VM, and delete it. Raises Unsupported, or the error of a failed run."""
+async def check(testbed: Testbed, case: Case) -> None:
+    """Raise Unsupported if a user's lab cannot have the case, or could suffer. Change nothing."""
     cluster = await testbed.start()
+    lab = cluster.lab
+    settings = case.settings
+    if not lab.nodes and (settings.action.fault or settings.clients or settings.networks):
+        raise Unsupported("faults, clients and links need a lab on this machine: omit --api")
+    if settings.action.fault and (await ActiveFaults(lab).current()).faults:
+        raise Unsupported(f"lab {lab.name!r} has faults: end them with hvlab fault heal --all")
+    inventory = await read_inventory(cluster.api)
+    place = choose_place(case, inventory)
+    changed_properties(case, inventory)
+    try:
+        for change in network_faults(lab, place.source, case, await _read_links(cluster)):
+            change.check()
+        for fault in create_faults(lab, case, place, [testbed.vm]):
+            await fault.check()
+    except LabError as error:
+        raise Unsupported(str(error)) from error
+
+
+async def _read_links(cluster: Cluster) -> dict[str, NetworkLinks]:
     rows = await cluster.api.get("/networks")
-    links = {row["name"]: _LINKS.validate_python(row.get("links") or {}) for row in rows}
+    return {row["name"]: _LINKS.validate_python(row.get("links") or {}) for row in rows}
+
+
+async def measure(testbed: Testbed, case: Case) -> Run:
+    """Act on new VMs, and delete them. Raises Unsupported, or the error of a failed run."""
+    links = await _read_links(await testbed.start())
+    async with arranged(testbed, case):
+        if case.settings.is_one_migration:
+            return await _measure_migration(testbed, case, links)
+        return await _measure_action(testbed, case, links)
+
+
+async def _measure_action(testbed: Testbed, case: Case, links: dict[str, NetworkLinks]) -> Run:
+    free_before = await machine_load.free_processors()
+    await testbed.prepare(case)
+    async with _conditions(testbed, case, links) as (network, _):
+        before = cpu_times()
+        run, records = await perform(testbed, case)
+        stolen_share = cpu_times().stolen_since(before)
+    await testbed.clear()
+    free = min(free_before, await machine_load.free_processors())
+    is_busy = machine_load.is_busy(free) or stolen_share > machine_load.STOLEN_SHARE_MAX
+    run |= {"machine_busy": is_busy, "stolen_share": stolen_share}
+    if records:
+        run["wire_bytes"] = sum(record["wire_bytes"] for record in records)
+        blackouts_s = (record["blackout_s"] for record in records)
+        run["blackout_s"] = max(filter(None, blackouts_s), default=None)
+    if len(records) == case.settings.vms and not case.settings.action.fault:
+        for record in records:
+            _require_network(case, record, network)
+        run.setdefault("outage_s", run["blackout_s"])
+        # A rate limit applies to each migration, and an unknown number of them overlap.
+        is_limited = records[0]["travel"]["rate_bytes_per_s"]
+        rate = None if is_limited else _available_rate(case, records[0], links)
+        if copy_s := theory.expected_copy_s(case, rate):
+            run["theory_s"] = len(records) * copy_s
+        sent_bytes_per_s = run["wire_bytes"] / run["total_s"]
+        run["bottleneck"] = theory.bottleneck(sent_bytes_per_s, rate, is_short_of_cpu=False)
+    return {"outcome": "completed", "reason": "", **run}
+
+
+def _require_network(case: Case, record: Attempt, network: str) -> None:
+    needs_network = case.conditions.migration_network or case.conditions.competing_traffic
+    if record["network"] != network and (case.changes_links or needs_network):
+        raise LabError(f"The migration used the network {record['network']} instead of {network}.")
+
+
+async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, NetworkLinks]) -> Run:
     free_before = await machine_load.free_processors()
     await testbed.prepare(case)
     if case.options.get("kept"):
         await testbed.move(case)  # leaves an image on the next target
-    async with _conditions(testbed, case, links) as (network, arrivals):
+    async with (
+        _conditions(testbed, case, links) as (network, arrivals),
+        watching(testbed, case) as watch,
+    ):
         began_s = boottime()
         idle_processors = machine_load.watch_idle_processors()
         record, run = await testbed.move(case)
         free_during = idle_processors()
     await testbed.clear()
-    needs_network = case.conditions.migration_network or case.conditions.competing_traffic
-    if record["network"] != network and (case.changes_links or needs_network):
-        raise LabError(f"The migration used the network {record['network']} instead of {network}.")
+    _require_network(case, record, network)
     free = min(free_before, await machine_load.free_processors())
     is_busy = machine_load.is_busy(free) or run.stolen_share > machine_load.STOLEN_SHARE_MAX
     rate = _available_rate(case, record, links)
@@ -76,6 +149,7 @@ async def measure(testbed: Testbed, case: Case) -> Run:
         "machine_busy": is_busy,
         "stolen_share": run.stolen_share,
         "each_round": run.rounds,
+        **({"outage_s": run.blackout_s, **watch.results} if case.cluster else {}),
     }
 
 
@@ -111,8 +185,11 @@ async def _conditions(
         competing = wanted.competing_network or network
         changed = sorted({competing, *(usable if case.request.stripe else [network])})
         added = _beyond_stated_rate(case, network, links[network].default.rate_bytes_per_s)
+        others = [] if testbed.is_own else network_faults(lab, source, case, links)
         await undo.enter_async_context(
-            changed_links(lab, source, changed, added, spares_others=not testbed.is_own)
+            changed_links(
+                lab, source, changed, added, spares_others=not testbed.is_own, others=others
+            )
         )
         arrivals: list[Arrival] = []
         if wanted.competing_traffic:

@@ -4,6 +4,8 @@ from lab.experiment.testbed import Case
 from lab.topology.topology import Topology
 
 RUN_OVERHEAD_S = 1.2
+VM_OVERHEAD_S = 0.3
+FAULT_S = 8.0
 UNLIMITED_BYTES_PER_S = 4e8
 ESTIMATE_WEIGHT = 0.1
 """The first estimate counts as much as the pace of this share of the work."""
@@ -12,7 +14,11 @@ ESTIMATE_WEIGHT = 0.1
 def estimate_run_s(case: Case, topology: Topology | None = None) -> float:
     stated = [network.rate or 0 for network in topology.networks.values()] if topology else []
     rate = case.rate_bytes_per_s or max(stated, default=0) or UNLIMITED_BYTES_PER_S
-    return RUN_OVERHEAD_S + case.used_bytes / rate
+    if (settings := case.cluster) is None:
+        return RUN_OVERHEAD_S + case.used_bytes / rate
+    action_s = settings.vms * (VM_OVERHEAD_S + case.used_bytes / rate)
+    fault_s = FAULT_S if settings.action.fault else 0.0
+    return 2 * RUN_OVERHEAD_S + action_s + max(settings.duration, fault_s)
 
 
 def time_left_s(estimate_s: float, elapsed_s: float, share_done: float) -> float:

@@ -1,6 +1,7 @@
 """An experiment's table for the terminal, and its HTML report."""
 
 import statistics
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from lab.experiment.design import Experiment, Plot, quantities
@@ -14,6 +15,10 @@ from protocol.units import exact_bit_rate, exact_size, format_rate, plural
 
 IN_BRIEF_TABLE = ("copy_s", "prepare_s", "blackout_s", "lost_work_s", "total_s", "wire_bytes")
 IN_TABLE = (*IN_BRIEF_TABLE, "pages", "rounds", "competing_share")
+IN_CLUSTER_TABLE = (
+    *("total_s", "copy_s", "outage_s", "detection_s", "recovery_s", "blackout_s"),
+    *("client_wait_s", "dropped_connections", "disk_bytes_per_s", "disk_latency_s", "disk_stall_s"),
+)
 AXIS_UNITS = {
     "s": (", ms", 1e3),
     "bytes": (", MiB", 2**-20),
@@ -56,7 +61,7 @@ def as_html(
 
 def _answer(experiment: Experiment, runs: Sequence[Run], *, predict: bool) -> Summary:
     """Say whether all runs are there and can be trusted, and how the cases differ."""
-    lines = [*answers(experiment, runs), *warnings(runs)]
+    lines = [*answers(experiment, runs), *warnings(runs), *gaps(experiment, runs)]
     planned = len(experiment.cases) * experiment.repeats
     done = f"{len(runs)} of {plural(planned, 'run')} done"
     if predict:
@@ -66,28 +71,51 @@ def _answer(experiment: Experiment, runs: Sequence[Run], *, predict: bool) -> Su
     if len(runs) < planned:
         return Summary(Tone.UNKNOWN, done, [*lines, "Repeat the command to continue."])
     if not predict:
-        done = f"{plural(len(experiment.cases), 'case')} measured, in {plural(len(runs), 'run')}"
+        measured = [run["case"] for run in runs if run["outcome"] != "skipped"]
+        done = f"{plural(len(set(measured)), 'case')} measured, in {plural(len(measured), 'run')}"
     if were_disturbed(runs):
         return Summary(Tone.WARN, f"{done}, on a busy machine", lines)
     return Summary(Tone.INFO, done, lines)
 
 
-def summary(
-    experiment: Experiment, runs: Sequence[Run], results: Sequence[str] = IN_TABLE
-) -> Table:
+def gaps(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
+    """Say what was not measured, and why."""
+    lines = []
+    skipped = Counter(run["reason"] for run in runs if run["outcome"] == "skipped")
+    for reason, count in skipped.items():
+        lines.append(f"Skipped {plural(count, 'run')}, because {reason}.")
+    lacking = [run for run in runs if any(run.get(plot.y) is None for plot in experiment.plots)]
+    for reason, count in Counter(filter(None, (run.get("unobserved") for run in lacking))).items():
+        lines.append(f"Results are missing in {plural(count, 'run')}, because {reason}.")
+    return lines
+
+
+def brief_results(experiment: Experiment) -> Sequence[str]:
+    """Return the results for a terminal's table."""
+    if experiment.cases[0].cluster is None:
+        return IN_BRIEF_TABLE
+    return [*(plot.y for plot in experiment.plots), "total_s", "outage_s", "client_wait_s"]
+
+
+def summary(experiment: Experiment, runs: Sequence[Run], results: Sequence[str] = ()) -> Table:
     """Return one row per case, with those of `results` that some run has."""
+    main = experiment.main_result
+    if not results:
+        plotted = (plot.y for plot in experiment.plots)
+        results = (*plotted, *IN_CLUSTER_TABLE) if experiment.cases[0].cluster else IN_TABLE
     shown = {key: RESULTS[key] for key in results if values(runs, key)}
     rows = []
     for name, baseline in experiment.matched_baselines.items():
         ours = of_case(runs, name)
         row = [name, f"{len(values(ours, 'total_s'))} of {len(ours)}"]
-        ratio = Ratio.of(values(ours, "copy_s"), values(of_case(runs, baseline), "copy_s"))
+        ratio = Ratio.of(values(ours, main), values(of_case(runs, baseline), main))
         row.append("baseline" if name == baseline else str(ratio or ""))
         for key, result in shown.items():
             scaled = [value * result.scale for value in values(ours, key)]
             row.append(Spread.of(scaled).brief(is_count=not result.unit) if scaled else "")
         rows.append(row)
-    headings = ["case", "runs", "copy vs. baseline", *(result.label for result in shown.values())]
+    compared = f"{RESULTS[main].heading} vs. baseline"
+    headings = ["case", "runs", compared, *(result.label for result in shown.values())]
     caption = f"{INTERVAL} A ratio has its 95 % confidence interval."
     if len(set(experiment.matched_baselines.values())) > 1:
         caption += " Each case is compared with the baseline that has the same other factors."
@@ -117,10 +145,18 @@ def _describe_memory(case: Case) -> str:
 
 def _describe_workload(case: Case) -> str:
     wanted = case.conditions
+    text = case.workload
+    if case.cluster:
+        stated = {key: value for key, value in case.cluster.stated().items() if "." not in key}
+        if "disk" in stated:
+            stated["disk"] = exact_size(stated["disk"])
+        if "duration" in stated:
+            stated["duration"] = f"{stated['duration']:g}s"
+        text += "; " + ", ".join(f"{key}={value}" for key, value in stated.items())
     if not wanted.has_load:
-        return case.workload
+        return text
     loads = f"{wanted.source_load or 0} on the source, {wanted.target_load or 0} on the target"
-    return f"{case.workload}; busy processes: {loads}"
+    return f"{text}; busy processes: {loads}"
 
 
 def _describe_link(experiment: Experiment, case: Case) -> str:
@@ -131,6 +167,11 @@ def _describe_link(experiment: Experiment, case: Case) -> str:
     else:
         link = ", ".join(f"{name} {rate}" for name, rate in rates.items()) or "unlimited"
     wanted = case.conditions
+    for name, shape in case.settings.networks.items():
+        if shape.get("delay"):
+            link += f"; {name} delay {shape['delay'] * 1e3:g} ms"
+        if shape.get("loss"):
+            link += f"; {name} loss {shape['loss'] * 100:g} %"
     if wanted.migration_network:
         link += f"; over {wanted.migration_network}"
     if wanted.link_delay:
@@ -153,6 +194,7 @@ def draw_plot(experiment: Experiment, runs: Sequence[Run], plot: Plot) -> tuple[
     result = RESULTS[plot.y]
     measured: dict[str, list[tuple[float, float, float, float]]] = {}
     theory: dict[str, list[tuple[float, float]]] = {}
+    upper: dict[str, list[tuple[float, float]]] = {}
     for x, case in zip(positions, experiment.cases, strict=True):
         ours = of_case(runs, case.name)
         others = [f"{key}={value}" for key, value in case.levels.items() if key != plot.x]
@@ -160,10 +202,23 @@ def draw_plot(experiment: Experiment, runs: Sequence[Run], plot: Plot) -> tuple[
         if figures := values(ours, plot.y):
             y = Spread.of(figures).scaled(result.scale)
             measured.setdefault(name, []).append((x, y.least, y.median, y.most))
-        if plot.y == "copy_s" and (expected := values(ours, "theory_s")):
+        predicted = "copy_s" if case.settings.is_one_migration else "total_s"
+        if plot.y == predicted and (expected := values(ours, "theory_s")):
             theory.setdefault(name, []).append((x, statistics.median(expected)))
-    curves = [plots.Curve(name, theory.get(name, ()), points) for name, points in measured.items()]
-    caption = f"{INTERVAL} Dashed: theory." if theory else INTERVAL
+        if plot.y == "outage_s" and (longest := values(ours, "bound_max_s")):
+            theory.setdefault(name, []).append((x, min(values(ours, "bound_min_s"))))
+            upper.setdefault(name, []).append((x, max(longest)))
+    curves = [
+        plots.Curve(name, theory.get(name, ()), points, upper_bound=upper.get(name, ()))
+        for name, points in measured.items()
+    ]
+    caption = INTERVAL
+    if upper:
+        caption += " Dashed: the shortest and the longest outage that the protocol allows."
+    elif theory and plot.y == "total_s":
+        caption += " Dashed: the time that the VMs' memory needs on the link."
+    elif theory:
+        caption += " Dashed: theory."
     return plots.curves(curves, x_label, result.label, ticks), caption
 
 
@@ -174,7 +229,7 @@ def _x_axis(experiment: Experiment, factor: str) -> tuple[Sequence[float], str, 
     if factor in ("rate", "link") and 0 in numbers:
         pairs = zip(levels, numbers, strict=True)
         levels = [level if number else "unlimited" for level, number in pairs]
-    elif numbers:
+    elif numbers and (len(set(numbers)) > 1 or experiment.cases[0].cluster is None):
         is_in_bits = unit == "bytes_per_s" and any("bit" in str(level) for level in levels)
         suffix, scale = AXIS_UNITS.get("bits_per_s" if is_in_bits else unit, ("", 1.0))
         return [number * scale for number in numbers], factor + suffix, []

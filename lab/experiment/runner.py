@@ -25,12 +25,14 @@ from lab.experiment import one_run
 from lab.experiment.conditions import Unsupported
 from lab.experiment.design import Experiment, settings_of
 from lab.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, scratch_folder
+from lab.experiment.placement import PropertyUnavailable
 from lab.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.experiment.results import write_results
-from lab.experiment.runs import Run, with_copy_time
+from lab.experiment.runs import RESULTS, Run, with_copy_time
 from lab.experiment.saved import JOURNAL
 from lab.experiment.stats import interleaved
 from lab.experiment.testbed import Case, Testbed
+from lab.experiment.undoing import NotRestored
 from lab.home import Home
 from lab.net.fabric.layout import COMPOSE
 from lab.process.interrupts import interrupt_on_termination, uninterrupted
@@ -75,7 +77,7 @@ def run_experiment(
         note(
             f"{experiment.name}: {plural(len(experiment.cases), 'case')}, {len(done)} runs done, "
             f"{len(todo)} to do; about {rough_time(sum(estimates_s))}, or more if the guests write "
-            "fast."
+            f"fast. It measures {lab}."
         )
         began_s = boottime()
         numbers = itertools.count(1)
@@ -89,7 +91,8 @@ def run_experiment(
                 number = next(numbers)
                 share = sum(estimates_s[:number]) / sum(estimates_s)
                 left = rough_time(time_left_s(sum(estimates_s), boottime() - began_s, share))
-                note(f"[{number}/{len(todo)}] {describe_run(entry)} (about {left} left)")
+                described = describe_run(entry, experiment.main_result)
+                note(f"[{number}/{len(todo)}] {described} (about {left} left)")
 
         try:
             if todo:
@@ -115,6 +118,7 @@ def check_can_run(experiment: Experiment, lab: LabChoice, *, predict: bool = Fal
             "--name and --api"
         )
     stated = {key for case in experiment.cases for key in case.conditions.stated()}
+    stated |= {key for case in experiment.cases if case.cluster for key in case.cluster.stated()}
     if predict and (unknown := sorted(stated - {"memory_in_use"})):
         raise TopologyError(f"a forecast would ignore {', '.join(unknown)}: omit --predict")
     filled = max((case.used_bytes for case in experiment.cases if case.fill != "zero"), default=0)
@@ -123,6 +127,13 @@ def check_can_run(experiment: Experiment, lab: LabChoice, *, predict: bool = Fal
             f"a VM of {exact_size(filled)} needs twice that while it migrates, and this machine "
             f"has {free >> 20} MiB free: use less memory, or fill: zero"
         )
+    for case in experiment.cases:
+        vms = case.settings.vms
+        if vms > 1 and case.fill != "zero" and (vms + 1) * case.used_bytes > available_bytes():
+            raise TopologyError(
+                f"{vms} VMs of {exact_size(case.used_bytes)} need more than the "
+                f"{available_bytes() >> 20} MiB that are free: use fewer or smaller ones"
+            )
 
 
 def planned_runs(experiment: Experiment) -> list[tuple[int, Case]]:
@@ -130,8 +141,12 @@ def planned_runs(experiment: Experiment) -> list[tuple[int, Case]]:
     return [(n + 1, case) for n, case in interleaved(experiment.cases, experiment.repeats)]
 
 
-def describe_run(run: Run) -> str:
-    result = f"copy {run['copy_s']:.2f} s" if run.get("copy_s") is not None else run["reason"]
+def describe_run(run: Run, main_result: str = "copy_s") -> str:
+    result = run["reason"]
+    if key := next((key for key in (main_result, "total_s") if run.get(key) is not None), None):
+        shown = RESULTS[key]
+        figure = f"{run[key]:.2f} s" if shown.unit == "s" else shown.median_text([run[key]])
+        result = f"{shown.heading} {figure}"
     busy = ", machine busy" if run.get("machine_busy") else ""
     return f"{run['case']}: {run['outcome']}, {result}{busy}"
 
@@ -148,6 +163,8 @@ def _fingerprint(experiment: Experiment, predict: bool, lab: LabChoice) -> str:
     conditions = [case.conditions.stated() for case in experiment.cases]
     if any(conditions) or lab != OWN_LAB:  # otherwise it is the hash of earlier releases
         text += repr((conditions, str(lab)))
+    if settings := [case.cluster.stated() for case in experiment.cases if case.cluster]:
+        text += json.dumps(settings, sort_keys=True)
     return _hash(text)
 
 
@@ -223,7 +240,13 @@ async def _run_all(
     predict: bool,
 ) -> None:
     async with Labs(experiment, lab, scratch) as labs:
+        skipped = await _check_running_lab(experiment, labs) if lab.api else {}
         for repeat, case in todo:
+            if reason := skipped.get(case.name):
+                record(
+                    {"case": case.name, "repeat": repeat, "outcome": "skipped", "reason": reason}
+                )
+                continue
             testbed = await labs.testbed_for(case, predict=predict)
             run = await _run(testbed, case, experiment.warmup, predict)
             record({"case": case.name, "repeat": repeat, **run})
@@ -276,10 +299,25 @@ async def _run_series(
     )
 
 
+async def _check_running_lab(experiment: Experiment, labs: Labs) -> dict[str, str]:
+    """Refuse any case before the first one runs. Return the cases to skip, with the reasons."""
+    skipped = {}
+    for case in experiment.cases:
+        if case.cluster:
+            try:
+                await one_run.check(await labs.testbed_for(case, predict=False), case)
+            except PropertyUnavailable as error:
+                if not experiment.is_builtin:  # which must suit every version of Windows
+                    raise
+                skipped[case.name] = str(error)
+    return skipped
+
+
 async def _run(testbed: Testbed, case: Case, warmup: int, predict: bool) -> Run:
     """Do one run. In a new lab, first do and discard `warmup` runs of the same case."""
-    is_cold = not testbed.is_started
+    is_cold = not testbed.is_warm
     await testbed.start()  # if this fails, the experiment ends and can be continued
+    testbed.is_warm = True
     try:
         if predict:
             return await one_run.predict(testbed, case)
@@ -289,4 +327,6 @@ async def _run(testbed: Testbed, case: Case, warmup: int, predict: bool) -> Run:
     except Unsupported:
         raise
     except (LabError, CliError) as error:
+        if isinstance(error, NotRestored) and not testbed.is_own:
+            raise
         return {"outcome": "failed", "reason": str(error)}

@@ -50,7 +50,9 @@ RESULTS = {
     "recovery_s": Result("recovery", "outage after the node is removed", "s"),
     "client_wait_s": Result("clients' wait", "clients' longest wait", "ms", 1e3),
     "dropped_connections": Result("dropped", "number of dropped connections"),
-    "disk_bytes_per_s": Result("disk throughput", "disks' throughput", "MB/s", 1e-6, is_cost=False),
+    "disk_bytes_per_s": Result(
+        "disk throughput", "disks' write throughput", "MB/s", 1e-6, is_cost=False
+    ),
     "disk_latency_s": Result("disk latency", "disks' mean latency", "ms", 1e3),
     "disk_stall_s": Result("disk stall", "disks' longest stall", "ms", 1e3),
 }

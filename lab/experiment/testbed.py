@@ -1,17 +1,21 @@
-"""Migrate one VM between two nodes of a real lab and measure each migration from outside."""
+"""Provide the VMs of a case in a real lab, and measure a migration from outside."""
 
+import asyncio
 import contextlib
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Self
 
-from cli.errors import CliError
+from cli.errors import CliError, RequestRefused
 from coordinator.migration.io.schemas import MigrateBody
 from lab.cluster import ANY_PORT, Cluster, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
+from lab.experiment.actions import QUICK_MIGRATION
+from lab.experiment.cluster_settings import ClusterSettings
 from lab.experiment.conditions import USUAL, Conditions
 from lab.experiment.flush_latency import measure_flush_s
 from lab.experiment.probe import Probe
@@ -22,9 +26,11 @@ from lab.process.procfs import cpu_times
 from lab.topology.topology import Topology
 from protocol import migration_times
 from protocol.api.attempts import Attempt, Predicted, Round
+from protocol.error_codes import ErrorCode
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES, Step
 from protocol.units import exact_size
+from protocol.workload import parse_workload
 
 NODES = ("node1", "node2")
 VM = "bench"
@@ -33,6 +39,9 @@ HEADROOM_BYTES = 256 << 20
 CREATE_TIMEOUT_S, MIGRATION_TIMEOUT_S = 120.0, 60.0
 POLL_INTERVAL_S = 0.1
 """Poll rarely, because each request takes CPU time from the migration."""
+
+SETTLE_S = 0.5
+"""A request that Ctrl-C has cut off may still create a VM or start its migration."""
 
 
 class NotAvailable(LabError):
@@ -64,6 +73,25 @@ class Case:
     conditions: Conditions = field(default=USUAL, repr=False)
     """Not in the repr, whose hash the journals of all releases store."""
 
+    cluster: ClusterSettings | None = field(default=None, repr=False)
+    """None if the file has no such setting. Its one VM is then migrated, but not watched."""
+
+    @property
+    def settings(self) -> ClusterSettings:
+        return self.cluster or ClusterSettings()
+
+    @property
+    def serves_clients(self) -> bool:
+        return parse_workload(self.workload).name == "service"
+
+    @property
+    def volume_bytes(self) -> int:
+        """The space that all VMs may take on their volume, with their saved memory."""
+        settings = self.settings
+        images = settings.checkpoints + (settings.action.operation == QUICK_MIGRATION)
+        layers = settings.checkpoints + (settings.disk_kind == "fixed")
+        return settings.vms * (layers * sum(settings.disk_sizes) + images * self.used_bytes)
+
     @property
     def used_bytes(self) -> int:
         return self.conditions.memory_in_use or self.memory_bytes
@@ -81,6 +109,16 @@ class Case:
     def rate_bytes_per_s(self) -> int:
         """The lower of the rate limit and the link rate; 0 without either."""
         return min(filter(None, (self.request.rate, self.link_bytes_per_s)), default=0)
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """Where a case's VMs start and go. Their files are on the first volume."""
+
+    source: str = ""
+    target: str = ""
+    volumes: tuple[str, ...] = ()
+    switch: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +220,7 @@ def with_link(topology: Topology, network: str, bytes_per_s: int, delay_s: float
 
 @dataclass
 class Testbed:
-    """A lab with at most one VM, which moves between the first two nodes.
+    """A lab with the VMs of one case, which move between the first two nodes.
 
     The lab starts on demand, and again after a failure, whose leftovers would disturb later runs.
     """
@@ -196,9 +234,17 @@ class Testbed:
     is_own: bool = True
     """The lab has no other user and no other VM."""
 
+    is_warm: bool = False
+    place: Place = field(default_factory=Place)
+    vms: list[str] = field(default_factory=list)
+    """The VMs that exist or have been requested. The first is `vm`."""
+
+    old_leases_end_s: float = 0.0
+    """When the leases that were granted under earlier heartbeat settings have expired."""
+
     _open: contextlib.AsyncExitStack = field(default_factory=contextlib.AsyncExitStack)
     _cluster: Cluster | None = None
-    _guest: tuple[int, int, str, str] | None = None
+    _guest: tuple[object, ...] | None = None
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -223,6 +269,8 @@ class Testbed:
 
     async def stop(self) -> None:
         self._cluster = self._guest = None
+        self.vms = []
+        self.is_warm = False
         await self._open.aclose()
 
     async def use(self, topology: Topology) -> None:
@@ -232,35 +280,72 @@ class Testbed:
             self.topology = topology
 
     async def clear(self) -> None:
-        """Delete the VM so that it does not disturb the next measurement."""
-        if (cluster := self._cluster) is None or self._guest is None:
+        """Delete the VMs so that they do not disturb the next measurement."""
+        if (cluster := self._cluster) is None:
             return
-
-        async def is_offline() -> bool | None:
-            return (await cluster.vm(self.vm))["state"] == "Offline" or None
-
-        if not await is_offline():
-            await cluster.api.post(f"/vms/{self.vm}/stop", {})
-            await until(f"{self.vm} did not stop", is_offline)
-        await cluster.api.delete(f"/vms/{self.vm}")
+        while self.vms:
+            name = self.vms[-1]
+            await until(f"{name} was not deleted", partial(_try_to_delete, cluster, name))
+            self.vms.pop()
         self._guest = None
 
+    async def abandon(self) -> None:
+        """Delete the VMs of a run that was cut short, also in the middle of their moves."""
+        if self._cluster is None or not self.vms:
+            return
+        api = self._cluster.api
+        await asyncio.sleep(SETTLE_S)
+        self.vms = [vm["name"] for vm in await api.vms() if vm["name"] in self.vms]
+        for name in self.vms:
+            with contextlib.suppress(RequestRefused):  # it has none
+                await api.post(f"/vms/{name}/cancel-storage-move")
+            for attempt in await api.attempts(vm=name):
+                if attempt["ended_at"] is None:
+                    with contextlib.suppress(RequestRefused):  # it is already committed
+                        await api.post(f"/attempts/{attempt['attempt']}/cancel")
+                    await self._cluster.wait_ended(attempt["attempt"])
+        await self.clear()
+
     async def prepare(self, case: Case) -> Cluster:
-        """Create the case's VM unless it already exists."""
+        """Create the case's VMs unless they already exist."""
         cluster = await self.start()
-        if self._guest != (guest := (case.memory_bytes, case.used_bytes, case.workload, case.fill)):
+        guest = (case.memory_bytes, case.used_bytes, case.workload, case.fill, case.cluster)
+        if self._guest != guest:
             await self.clear()
             self._guest = guest
-            await cluster.create(
-                self.vm,
-                str(case.memory_bytes),
-                self.nodes[0],
-                case.workload,
-                case.fill,
-                within_s=CREATE_TIMEOUT_S,
-                memory_in_use=case.conditions.memory_in_use,
-            )
+            for number in range(1, case.settings.vms + 1):
+                self.vms.append(self.vm if number == 1 else f"{self.vm}-{number}")
+                create = partial(self._try_to_create, cluster, self.vms[-1], case)
+                await until("the files of the previous run were not removed", create)
         return cluster
+
+    async def _try_to_create(self, cluster: Cluster, name: str, case: Case) -> bool | None:
+        try:
+            await self._create(cluster, name, case)
+        except RequestRefused as refusal:
+            if refusal.code == ErrorCode.FILES_REMAIN:
+                return None
+            raise
+        return True
+
+    async def _create(self, cluster: Cluster, name: str, case: Case) -> None:
+        settings = case.settings
+        storage: dict[str, Any] = {"volume": self.place.volumes[0]} if self.place.volumes else {}
+        if settings.disk:
+            storage |= {"disks": settings.disk_sizes, "disk_kind": settings.disk_kind}
+        await cluster.create(
+            name,
+            str(case.memory_bytes),
+            self.nodes[0],
+            case.workload,
+            case.fill,
+            within_s=CREATE_TIMEOUT_S,
+            switch=self.place.switch,
+            memory_in_use=case.conditions.memory_in_use,
+            more=storage,
+        )
+        for _ in range(settings.checkpoints):
+            await _take_checkpoint(cluster, name)
 
     async def measure(self, case: Case) -> Measurement:
         """Run and measure one migration. Raises NotAvailable if it does not complete."""
@@ -318,6 +403,28 @@ class Testbed:
             verified=record["verified"],
             reason=record["reason"],
         )
+
+
+async def _try_to_delete(cluster: Cluster, name: str) -> bool | None:
+    """Take the next step to delete a VM. Return True once it is gone."""
+    with contextlib.suppress(RequestRefused):  # a move or a checkpoint of it has yet to end
+        if (await cluster.vm(name))["state"] != "Offline":
+            await cluster.api.post(f"/vms/{name}/stop", {})
+            return None
+        await cluster.api.delete(f"/vms/{name}")
+        return True
+    return None
+
+
+async def _take_checkpoint(cluster: Cluster, name: str) -> None:
+    asked = await cluster.api.post(f"/vms/{name}/checkpoints", {})
+
+    async def reason_once_ended() -> str | None:
+        last = (await cluster.api.get(f"/vms/{name}/checkpoints"))["last_job"]
+        return (last["reason"] or "") if last and last["job"] == asked["job"] else None
+
+    if reason := await until(f"{name} got no checkpoint", reason_once_ended, CREATE_TIMEOUT_S):
+        raise LabError(f"The checkpoint of {name} failed: {reason}")
 
 
 def total_s(completed: Attempt) -> float:

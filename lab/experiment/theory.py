@@ -40,9 +40,12 @@ def available_rate(case: Case, network: str, links: NetworkLinks, streams: int) 
     conditions = case.conditions
     if conditions.link_delay or conditions.link_loss or links.default.delay_s or links.default.loss:
         return None
+    wanted = case.settings.link_of(network)
+    if wanted.get("delay") or wanted.get("loss"):
+        return None
     if links.nics or links.wans or case.request.stripe:
         return None
-    rates = (case.link_bytes_per_s, links.default.rate_bytes_per_s)
+    rates = (case.link_bytes_per_s, links.default.rate_bytes_per_s, wanted.get("rate"))
     rate = min(filter(None, rates), default=math.inf)
     if conditions.competing_traffic and conditions.competing_network in ("", network):
         rest = rate - conditions.competing_traffic
@@ -74,7 +77,7 @@ def expected_copy_s(case: Case, rate_bytes_per_s: float | None) -> float | None:
     if case.fill != "random" or case.policy != "2008r2" or request.kept or request.delta:
         return None
     workload = parse_workload(case.workload)
-    if workload.name == "idle":
+    if workload.name in ("idle", "service"):  # which writes a few pages
         return case.used_bytes / rate_bytes_per_s
     is_uniform = workload.name == "uniform" and 0 < workload.set_bytes <= case.used_bytes
     converges = 0 < workload.rate_bytes_per_s <= WRITE_SHARE_MAX * rate_bytes_per_s

@@ -31,6 +31,8 @@ class Curve:
     name: str
     theory: Sequence[tuple[float, float]]
     measured: Sequence[tuple[float, float, float, float]]
+    upper_bound: Sequence[tuple[float, float]] = ()
+    """With it, `theory` is the lower bound."""
 
 
 def timeline(lines: Sequence[Line]) -> str:
@@ -88,9 +90,9 @@ def curves(lines: Sequence[Curve], x_label: str, y_label: str, ticks: Sequence[s
     series = []
     for line, colour in zip(lines, itertools.cycle(COLOURS)):
         medians = sorted((x, median) for x, _, median, _ in line.measured)
-        theory = [sorted(line.theory)] if line.theory else []
+        theory = [sorted(points) for points in (line.theory, line.upper_bound) if points]
         if ticks:  # nothing lies between two names
-            theory = [[(x - 0.2, y), (x + 0.2, y)] for x, y in line.theory]
+            theory = [[(x - 0.2, y), (x + 0.2, y)] for points in theory for x, y in points]
         series.append(
             Series(
                 line.name,

@@ -3,16 +3,24 @@
 import asyncio
 import math
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from lab.checker.disruptions import Disruption
 from lab.cluster import Cluster
 from lab.net.clients.access import find_access
-from lab.net.clients.clients import THINK_TIME_S, LoadResult, close, run_load
-from lab.net.clients.datagrams import DatagramClient, open_udp_clients
+from lab.net.clients.clients import (
+    THINK_TIME_S,
+    LoadResult,
+    ServiceClient,
+    close,
+    open_tcp_clients,
+    run_load,
+)
+from lab.net.clients.datagrams import open_udp_clients
 from lab.net.clients.dialects import LINES
+from lab.polling import until
 from lab.process.namespaces import run_in_namespace
 from protocol.vm_switch import client_port
 
@@ -22,16 +30,20 @@ VMS_MAX = 1000
 class LiveClients:
     """One client per VM. The clients use UDP because connections do not survive a failover.
 
-    A client waits `think_s` after each reply, so it may notice an outage that much too late.
+    A client waits `think_s` after each reply, so it may notice an outage that much too late. With
+    `connections`, each VM has that many TCP clients instead, which reconnect.
     """
 
-    def __init__(self, cluster: Cluster, *, think_s: float = THINK_TIME_S) -> None:
+    def __init__(
+        self, cluster: Cluster, *, think_s: float = THINK_TIME_S, connections: int = 0
+    ) -> None:
+        self._connections = connections
         self._think_s = think_s
         self._threads = ThreadPoolExecutor(VMS_MAX)  # a few clients would fill asyncio's own pool
         self._cluster = cluster
         self._stop = threading.Event()
         self._tasks: dict[str, asyncio.Future[LoadResult]] = {}
-        self._clients: list[DatagramClient] = []
+        self._clients: list[ServiceClient] = []
 
     async def add(self, vms: Iterable[str]) -> None:
         """Start a client for each of these VMs that has none yet."""
@@ -39,14 +51,31 @@ class LiveClients:
             if vm not in self._tasks:
                 route = await find_access(self._cluster.lab, self._cluster.api.url, vm)
                 port = client_port(LINES.port) if route.is_proxied else LINES.port
-                clients = run_in_namespace(
-                    route.host, partial(open_udp_clients, route.address, 1, port)
-                )
+                clients = run_in_namespace(route.host, partial(self._open, route.address, port))
                 self._clients += clients
-                work = self._threads.submit(
-                    run_load, clients, math.inf, self._stop, think_s=self._think_s
-                )
-                self._tasks[vm] = asyncio.wrap_future(work)
+                load = partial(run_load, clients, math.inf, self._stop, think_s=self._think_s)
+                if self._connections:  # a new connection needs the namespace too
+                    load = partial(run_in_namespace, route.host, load)
+                self._tasks[vm] = asyncio.wrap_future(self._threads.submit(load))
+
+    def _open(self, address: str, port: int) -> Sequence[ServiceClient]:
+        if self._connections:
+            return open_tcp_clients(address, self._connections, port, reconnect=True)
+        return open_udp_clients(address, 1, port)
+
+    async def wait_for_replies(self, within_s: float) -> None:
+        """Wait until each client has had one more reply. Raises LabError on timeout."""
+        before = [(client, client.answers) for client in self._clients]
+
+        async def have_replies() -> bool | None:
+            return all(client.answers > answers for client, answers in before) or None
+
+        await until("a client got no reply", have_replies, within_s)
+
+    async def dropped(self) -> int:
+        """Stop the clients and return how many of them have lost a connection."""
+        await self.finish()
+        return sum(len(task.result().errors) for task in self._tasks.values())
 
     async def finish(self) -> float:
         """Stop the clients and return the longest time for which any of them got no reply."""

@@ -52,14 +52,17 @@ def test_killed_experiment_leaves_no_lab_running(tmp_path):
     cli, file = Cli(tmp_path, ""), tmp_path / "e.yaml"
     file.write_text("repeats: 1000\nfixed: {memory: 4MiB}\n")
     argv = cli.argv("experiment", str(file), f"--output={tmp_path / 'out'}")
-    env = {**cli.env, "TMPDIR": str(tmp_path)}
+    env = {**cli.env, "TMPDIR": str(tmp_path), "HVLAB_API": "unused"}
     with subprocess.Popen(argv, env=env, stderr=subprocess.PIPE, text=True) as running:
+        notice = running.stderr.readline()
         first, second = running.stderr.readline(), running.stderr.readline()
         (lab,) = Home(next(tmp_path.glob("hvlab-experiment-*/home"))).running()
         running.kill()
         running.stderr.read()  # the watchdog holds it open until it has stopped the lab
 
+    assert "--api" in notice
     assert "1000 to do" in first
+    assert "a new lab" in first
     assert "completed" in second
     assert not any(map(is_running, lab.processes))
 
@@ -103,3 +106,57 @@ def test_interrupted_experiment_keeps_its_runs_and_leaves_a_running_lab_as_it_wa
     assert not faults
     for key in ("name", "node", "state", "epoch"):
         assert after[key] == before[key]
+
+
+CLUSTER = """
+name: mine
+personality: 2012
+timing: {delay: 2s, threshold: 10}
+networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {switches: [lan], migrations_max: 5}, node2: {switches: [lan]}}
+san: {luns: [{name: data, size: 256MiB, use: volume}]}
+vms: {mine: {memory: 4MiB, node: node1}}
+"""
+ACTIONS = """
+repeats: 1
+warmup: 0
+fixed: {memory: 4MiB, disk: 4MiB}
+cases:
+  - {name: crash, action: kill-guest, clients: 2}
+  - name: endless
+    action: drain
+    vms: 2
+    memory: 32MiB
+    link: 1Mbit/s
+    redirected: true
+    properties: {MigrationsPerNode: 1}
+    networks: {lan: {delay: 1ms}}
+"""
+
+
+def test_interrupted_drain_leaves_a_running_lab_as_it_was(tmp_path):
+    file = tmp_path / "e.yaml"
+    file.write_text(ACTIONS)
+    with Cli(tmp_path, CLUSTER).running("--relay") as cli:
+        (before,) = cli.data("vm", "list")
+        argv = cli.argv("experiment", str(file), f"--output={tmp_path / 'out'}", "--name=mine")
+        with subprocess.Popen(argv, env=cli.env, stderr=subprocess.PIPE, text=True) as running:
+            try:
+                next(line for line in running.stderr if "crash" in line)
+                wait_for(lambda: cli.data("migrations"), bool)
+            finally:
+                running.terminate()
+                running.stderr.read()
+        (after,) = cli.data("vm", "list")
+        nodes = cli.data("node", "list")
+        (volume,) = cli.data("csv", "list")
+        faults = records.cuts(cli.home.lab("mine").state_dir)
+
+    (run,) = json.loads((tmp_path / "out" / "experiment.json").read_text())["migrations"]
+    assert run["outage_s"] is not None, run
+    assert run["dropped_connections"] == 2
+    assert after["epoch"] == before["epoch"]
+    assert [node["state"] for node in nodes] == ["Up", "Up"]
+    assert [node["migration_slots"] for node in nodes] == [5, 2]
+    assert not volume["redirected"]
+    assert not faults
