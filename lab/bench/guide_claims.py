@@ -4,9 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import median
 
-from lab.experiment.runs import RESULTS, Run, of_case, values, were_disturbed
-from lab.experiment.stats import REPEATS_MIN, Ratio
-from lab.experiment.theory import LINK, PROCESSOR, TOLERANCE
+from lab.experiment.disturbance import do_differ, measured_ratio, were_disturbed
+from lab.experiment.runs import RESULTS, Run, of_case, values
+from lab.experiment.stats import REPEATS_MIN
+from lab.experiment.theory import PROCESSOR, TOLERANCE
 from protocol.units import plural
 
 
@@ -90,7 +91,7 @@ def judge(claim: Claim, runs: Sequence[Run]) -> Finding:
     arrived = []
     for slower, faster in claim.pairs:
         slower_runs = of_case(runs, slower)
-        ratio = Ratio.of(values(slower_runs, "copy_s"), values(of_case(runs, faster), "copy_s"))
+        ratio = measured_ratio(slower_runs, of_case(runs, faster), "copy_s")
         if ratio is None:
             return Finding(None, "Not all of its cases were measured.")
         ratios.append(ratio)
@@ -99,16 +100,16 @@ def judge(claim: Claim, runs: Sequence[Run]) -> Finding:
     sentence = claim.sentence.format(ratio=ratios, arrived=arrived)
     if any(ratio.interval is None for ratio in ratios):
         return Finding(None, f"{sentence} A verdict needs {REPEATS_MIN} repeats.")
-    if any(_is_doubtful(of_case(runs, case)) for pair in claim.pairs for case in pair):
+    pairs = [(of_case(runs, slower), of_case(runs, faster)) for slower, faster in claim.pairs]
+    if all(do_differ(slower, faster, "copy_s") for slower, faster in pairs):
+        return Finding(all(ratio.value > 1 for ratio in ratios), sentence)
+    if any(were_disturbed(case, "copy_s") for pair in pairs for case in pair):
         return Finding(None, f"{sentence} The machine was too busy for a verdict.")
-    if not all(ratio.is_beyond_noise for ratio in ratios):
-        return Finding(None, f"{sentence} That is within the noise.")
-    return Finding(all(ratio.value > 1 for ratio in ratios), sentence)
+    return Finding(None, f"{sentence} That is within the noise.")
 
 
-def _is_doubtful(runs: Sequence[Run]) -> bool:
-    """A busy machine does not matter to a case that still filled its link."""
-    return were_disturbed(runs) and not _is_limited_by(LINK, runs)
+def _was_busy(runs: Sequence[Run]) -> bool:
+    return 3 * sum(bool(run.get("machine_busy")) for run in runs) > len(runs)
 
 
 def _is_limited_by(limit: str, runs: Sequence[Run]) -> bool:
@@ -133,6 +134,7 @@ def judge_theory(runs: Sequence[Run]) -> Finding:
     if others := [name for name in cases if name not in errors]:
         sentence += f" Left out, because the processor was the limit: {'; '.join(others)}."
     outside = [name for name, error in errors.items() if abs(error) > TOLERANCE]
-    if outside and all(were_disturbed(cases[name]) for name in outside):
+    # Even on a full link, load can add the few per cent that decide this.
+    if outside and all(_was_busy(cases[name]) for name in outside):
         return Finding(None, f"{sentence} The machine was too busy for a verdict.")
     return Finding(not outside, sentence)

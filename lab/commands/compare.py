@@ -30,7 +30,8 @@ def compare(
         typer.Option(
             "--result",
             metavar="NAME",
-            help="Result to judge, such as blackout_s or wire_bytes. Repeatable. Default: copy_s.",
+            help="Result to judge, such as blackout_s or wire_bytes. Repeatable. Default: the "
+            "experiment's main result, which for migrations is copy_s.",
         ),
     ] = None,
     as_json: Json = False,
@@ -40,13 +41,14 @@ def compare(
     The exit code is 1 for a regression, and 4 if the runs cannot show whether there is one.
     """
     from lab.experiment import comparison  # deferred: slow to import
+    from lab.experiment.runs import RESULTS
     from lab.experiment.saved import read_saved
 
     if not (percent := re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]+)?) ?%", threshold)):
         raise UsageError(f"invalid threshold {threshold!r}: expected a percentage such as 10%")
     for name in results or ():
-        if name not in comparison.COSTS:
-            raise UsageError(f"cannot judge {name!r}: choose from {', '.join(comparison.COSTS)}")
+        if name not in RESULTS:
+            raise UsageError(f"cannot judge {name!r}: choose from {', '.join(RESULTS)}")
     compared = comparison.compare(
         read_saved(old), read_saved(new), results or (), float(percent[1]) / 100
     )

@@ -7,14 +7,18 @@ from statistics import median
 from typing import Any
 
 from cli.errors import UsageError
-from lab.experiment.runs import RESULTS, Run, values, were_disturbed
+from lab.experiment.disturbance import (
+    best_evidence,
+    measured_ratio,
+    were_disturbed,
+    worse_by_at_least,
+)
+from lab.experiment.runs import RESULTS, Run, values
 from lab.experiment.saved import Saved
 from lab.experiment.stats import REPEATS_MIN, Ratio
 from protocol.units import plural
 
 HEADINGS = ("case", "result", ">old", ">new", ">new / old (95 % interval)", "verdict")
-COSTS = [name for name in RESULTS if name != "competing_share"]
-"""The results of which less is better."""
 
 
 class Verdict(enum.StrEnum):
@@ -74,11 +78,14 @@ class Comparison:
         count = sum(row.verdict is self.verdict for row in self.rows)
         some = f"{count} of {plural(len(self.rows), 'result')}"
         limit = f"more than {self.threshold * 100:g} %"
+        are_costs = all(RESULTS[row.result].is_cost for row in self.rows)
+        rose = "rose" if are_costs else "worsened"
+        risen = "risen" if are_costs else "worsened"
         if self.verdict is Verdict.REGRESSION:
-            return f"Regression: {some} rose by {limit}."
+            return f"Regression: {some} {rose} by {limit}."
         if self.verdict is Verdict.INCONCLUSIVE:
-            return f"Inconclusive: {some} may or may not have risen by {limit}."
-        return f"Pass: no result rose by {limit}."
+            return f"Inconclusive: {some} may or may not have {risen} by {limit}."
+        return f"Pass: no result {rose} by {limit}."
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -91,7 +98,7 @@ class Comparison:
 
 
 def compare(old: Saved, new: Saved, results: Sequence[str], threshold: float) -> Comparison:
-    """Judge `results`, by default the copy time. Raises UsageError without a common case."""
+    """Judge `results`, by default each case's main one. Raises UsageError without a common case."""
     common = [case for case in old.runs if case in new.runs]
     if not common:
         raise UsageError(
@@ -101,7 +108,8 @@ def compare(old: Saved, new: Saved, results: Sequence[str], threshold: float) ->
     rows = []
     for case, old_runs in old.runs.items():
         new_runs = new.runs.get(case, [])
-        for result in results or [_default_result([*old_runs, *new_runs])]:
+        main = old.main_results.get(case, "copy_s")
+        for result in results or [_default_result(main, [*old_runs, *new_runs])]:
             rows.append(_judge(case, result, old_runs, new_runs, threshold))
     differences = _differences(old.facts, new.facts, "not recorded")
     cases_by_difference: dict[str, list[str]] = {}
@@ -118,9 +126,9 @@ def compare(old: Saved, new: Saved, results: Sequence[str], threshold: float) ->
     return Comparison(rows, threshold, differences, not_compared)
 
 
-def _default_result(runs: Sequence[Run]) -> str:
+def _default_result(main: str, runs: Sequence[Run]) -> str:
     lacks_copy_time = len(values(runs, "copy_s")) < len(values(runs, "total_s"))
-    return "total_s" if lacks_copy_time else "copy_s"
+    return "total_s" if main == "copy_s" and lacks_copy_time else main
 
 
 def _differences(old: Mapping[str, Any], new: Mapping[str, Any], absent: str) -> list[str]:
@@ -131,40 +139,31 @@ def _differences(old: Mapping[str, Any], new: Mapping[str, Any], absent: str) ->
     ]
 
 
-def _best_evidence(runs: Sequence[Run], result: str) -> list[Run]:
-    """Return the runs that have the result; only those on a quiet machine if they are enough."""
-    measured = [run for run in runs if run.get(result) is not None]
-    quiet = [run for run in measured if not run.get("machine_busy")]
-    return quiet if len(quiet) >= REPEATS_MIN else measured
-
-
 def _judge(
     case: str, result: str, old_runs: Sequence[Run], new_runs: Sequence[Run], threshold: float
 ) -> Row:
-    old = _best_evidence(old_runs, result)
-    new = _best_evidence(new_runs, result)
-    ratio = Ratio.of(values(new, result), values(old, result))
+    old = best_evidence(old_runs, result)
+    new = best_evidence(new_runs, result)
+    ratio = measured_ratio(new, old, result)
 
     def row(verdict: Verdict, reason: str = "") -> Row:
         return Row(case, result, values(old, result), values(new, result), ratio, verdict, reason)
 
-    interval = ratio.interval if ratio else None
     limit = 1 + threshold
-    # Load only adds time: in the new run it can fake a regression, and in the old one hide it.
-    if interval and interval[0] > limit and not were_disturbed(new):
+    if worse_by_at_least(new, old, result) > limit:
         return row(Verdict.REGRESSION)
     if failed := sum(run.get("outcome") == "failed" for run in new_runs):
         return row(Verdict.INCONCLUSIVE, f"{plural(failed, 'new run')} failed")
     if not old or not new:
         return row(Verdict.INCONCLUSIVE, f"the {'new' if old else 'old'} run lacks it")
-    if ratio is None:
-        return row(Verdict.INCONCLUSIVE, "a value is 0")
-    if interval is None:
+    if min(len(old), len(new)) < REPEATS_MIN:
         return row(Verdict.INCONCLUSIVE, f"fewer than {REPEATS_MIN} repeats")
-    if were_disturbed(old):
+    gain = worse_by_at_least(old, new, result)
+    if gain >= 1 / limit:
+        return row(Verdict.IMPROVEMENT if gain > limit else Verdict.PASS)
+    # Load can hide a regression in the old run, and fake one in the new run.
+    if were_disturbed(old, result):
         return row(Verdict.INCONCLUSIVE, "busy machine in the old run")
-    if interval[1] <= limit:
-        return row(Verdict.IMPROVEMENT if interval[1] < 1 / limit else Verdict.PASS)
-    if were_disturbed(new):
+    if were_disturbed(new, result):
         return row(Verdict.INCONCLUSIVE, "busy machine in the new run")
-    return row(Verdict.INCONCLUSIVE, "needs more repeats")
+    return row(Verdict.INCONCLUSIVE, "needs more repeats" if ratio else "a value is 0")

@@ -14,6 +14,8 @@ FREE_SHARE_MIN = 0.75
 """Of two processors, one for each end of a migration."""
 
 STOLEN_SHARE_MAX = 0.1
+SATURATED_SHARE = 0.8
+"""Of one processor. The relay and each end of a stream can use no more than one."""
 
 
 def watch_idle_processors() -> Callable[[], float]:
@@ -35,6 +37,21 @@ async def free_processors() -> float:
 
 def is_busy(free: float) -> bool:
     return free < FREE_SHARE_MIN * min(2, len(os.sched_getaffinity(0)))
+
+
+def was_short_of_cpu(
+    *, sender_share: float, free_around: float, free_during: float, is_local: bool, may_pace: bool
+) -> bool:
+    """Return whether a measurement shows that a migration lacked processor time.
+
+    The source reports `sender_share`. The idle processors are this machine's, and say nothing about
+    nodes elsewhere. A policy that `may_pace` its rounds can be slow by choice on a full machine.
+    """
+    if sender_share >= SATURATED_SHARE:
+        return True
+    has_used_one = free_around - free_during >= SATURATED_SHARE
+    was_none_idle = free_during <= 1 - SATURATED_SHARE
+    return is_local and (has_used_one or (was_none_idle and not may_pace))
 
 
 def _idle_s() -> float:

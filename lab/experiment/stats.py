@@ -86,13 +86,6 @@ class Ratio:
         margin = math.exp(_t_quantile(variance**2 / uncertainty) * math.sqrt(variance))
         return cls(value, (value / margin, value * margin))
 
-    @property
-    def is_beyond_noise(self) -> bool:
-        if self.interval is None:
-            return False
-        low, high = self.interval
-        return low > 1 + NEGLIGIBLE_SHARE or high < 1 - NEGLIGIBLE_SHARE
-
     def __str__(self) -> str:
         if self.interval is None:
             return format_number(self.value)
