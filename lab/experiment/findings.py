@@ -14,9 +14,15 @@ CASES_MAX = 12
 HEADLINE_CASES_MAX = 3
 
 
+def headline_result(experiment: Experiment, runs: Sequence[Run]) -> str:
+    """Return the first plotted result that the runs have, or else the main one."""
+    plotted = (plot.y for plot in experiment.plots if values(runs, plot.y))
+    return next(plotted, experiment.main_result)
+
+
 def headline(experiment: Experiment, runs: Sequence[Run]) -> str:
     """Answer the experiment's question in one sentence."""
-    key = experiment.main_result
+    key = headline_result(experiment, runs)
     result = RESULTS[key]
     cases = {case.name: of_case(runs, case.name) for case in experiment.cases}
     measured = {name: figures for name, ours in cases.items() if (figures := values(ours, key))}
@@ -73,7 +79,7 @@ def answers(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
             lines += [
                 f"The {RESULTS[key].noun} is {RESULTS[key].median_text(figures)}."
                 for key in results
-                if key != experiment.main_result and (figures := values(ours, key))
+                if key != headline_result(experiment, runs) and (figures := values(ours, key))
             ]
     if len(lines) > CASES_MAX:
         return [*lines[:CASES_MAX], f"The table has the other {len(lines) - CASES_MAX}."]
