@@ -150,8 +150,10 @@ def _judge(
         return Row(case, result, values(old, result), values(new, result), ratio, verdict, reason)
 
     limit = 1 + threshold
+    interval = ratio.interval if ratio and RESULTS[result].is_cost else None
+    basis = "by theory" if interval and interval[0] <= limit < interval[1] else ""
     if worse_by_at_least(new, old, result) > limit:
-        return row(Verdict.REGRESSION)
+        return row(Verdict.REGRESSION, basis)
     if failed := sum(run.get("outcome") == "failed" for run in new_runs):
         return row(Verdict.INCONCLUSIVE, f"{plural(failed, 'new run')} failed")
     if not old or not new:
@@ -160,7 +162,7 @@ def _judge(
         return row(Verdict.INCONCLUSIVE, f"fewer than {REPEATS_MIN} repeats")
     gain = worse_by_at_least(old, new, result)
     if gain >= 1 / limit:
-        return row(Verdict.IMPROVEMENT if gain > limit else Verdict.PASS)
+        return row(Verdict.IMPROVEMENT if gain > limit else Verdict.PASS, basis)
     # Load can hide a regression in the old run, and fake one in the new run.
     if were_disturbed(old, result):
         return row(Verdict.INCONCLUSIVE, "busy machine in the old run")

@@ -55,7 +55,8 @@ def worse_by_at_least(runs: Sequence[Run], baseline: Sequence[Run], result: str)
         samples.append(values(evidence, result))
     if any(is_disturbed(run, result) for run in evidence):
         samples.append([_least_possible(run, result) for run in evidence])
-    return max(_lower_limit(ours, theirs, result) for ours in samples)
+    limits = [_lower_limit(ours, theirs, result) for ours in samples]
+    return max(*limits, _limit_by_link(evidence, baseline, result))
 
 
 def do_differ(runs: Sequence[Run], baseline: Sequence[Run], result: str) -> bool:
@@ -70,6 +71,20 @@ def _lower_limit(ours: Sequence[float], theirs: Sequence[float], result: str) ->
         return math.inf if all(ours) else 1.0
     ratio = Ratio.of(ours, theirs) if RESULTS[result].is_cost else Ratio.of(theirs, ours)
     return ratio.interval[0] if ratio and ratio.interval else 0.0
+
+
+def _limit_by_link(runs: Sequence[Run], baseline: Sequence[Run], result: str) -> float:
+    """Compare what `runs` must take with the slowest repeat of a baseline that filled its link.
+
+    On a busy machine, one delayed repeat of three widens the interval to 20 % and more, although
+    the link leaves the time no such freedom.
+    """
+    if not any(run.get("machine_busy") for run in baseline) or were_disturbed(baseline, result):
+        return 0.0
+    theirs = [run for run in best_evidence(baseline, result) if not is_disturbed(run, result)]
+    if not all(_is_set_by_link(run, result) and run[result] for run in theirs):
+        return 0.0
+    return min(_least_possible(run, result) for run in runs) / max(values(theirs, result))
 
 
 def _is_set_by_link(run: Run, result: str) -> bool:

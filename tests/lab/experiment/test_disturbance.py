@@ -57,6 +57,18 @@ def test_compare_and_report_agree_on_a_busy_machine(result, old, new, verdict):
     assert ("no difference" in text) is (verdict == "pass")
 
 
+@pytest.mark.parametrize(("delayed_s", "limit"), [(1.095, "link"), (1.3, "processor")])
+def test_one_delayed_repeat_does_not_prevent_a_verdict(delayed_s, limit):
+    steady = Saved({"a": busy("copy_s", 1.015, {**FULL, "theory_s": 1})})
+    slower = Saved({"a": busy("copy_s", 1.27, {**FULL, "theory_s": 1.25})})
+    first, *others = steady.runs["a"]
+    delayed = Saved({"a": [first | {"copy_s": delayed_s, "bottleneck": limit}, *others]})
+
+    assert compare(delayed, slower, (), 0.1).verdict == "regression"
+    assert compare(delayed, steady, (), 0.1).verdict == "pass"
+    assert compare(steady, delayed, (), 0.1).verdict == "pass"
+
+
 def test_full_link_needs_no_second_measurement():
     (warning,) = warnings(busy("copy_s", 1, FULL))
 
