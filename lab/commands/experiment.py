@@ -71,10 +71,12 @@ def experiment(
         width = None if Terminal().is_terminal else 150
         out = Terminal(width=width)
         out.print(as_rich(report.summary(wanted, runs, report.brief_results(wanted))))
+        out.out(findings.headline(wanted, runs))
         for line in findings.answers(wanted, runs):
             out.out(line)
         out.out(f"Failed runs: {data['failed']}. Report: {folder / 'report.html'}")
-    for line in (*findings.warnings(runs), *report.gaps(wanted, runs)):
+    warnings = findings.warnings(runs, findings.headline_result(wanted, runs))
+    for line in (*warnings, *report.gaps(wanted, runs)):
         progress.out(line)
     if data["failed"]:
         raise typer.Exit(1)

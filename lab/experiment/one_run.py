@@ -30,9 +30,6 @@ from protocol.links import NetworkLinks
 from protocol.migration_times import preparation_s
 from protocol.units import exact_bit_rate
 
-SATURATED_SHARE = 0.8
-"""Of one processor. The relay and each end of a stream can use no more than one."""
-
 _LINKS = TypeAdapter(NetworkLinks)
 
 
@@ -125,10 +122,13 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
     is_busy = machine_load.is_busy(free) or run.stolen_share > machine_load.STOLEN_SHARE_MAX
     rate = _available_rate(case, record, links)
     rounds_s = sum(row["seconds"] for row in run.rounds) or math.inf
-    sender_share = sum(row["cpu_s"] for row in run.rounds) / rounds_s
-    is_saturated = max(free - free_during, sender_share) >= SATURATED_SHARE
-    # This policy sends as fast as it can. Another may choose its own rate.
-    is_unpaced = rate == math.inf and case.policy == "2008r2"
+    is_short_of_cpu = machine_load.was_short_of_cpu(
+        sender_share=sum(row["cpu_s"] for row in run.rounds) / rounds_s,
+        free_around=free,
+        free_during=free_during,
+        is_local=bool((await testbed.start()).lab.nodes),
+        may_pace=case.policy != "2008r2",
+    )
     competing_share = None
     if offered := case.conditions.competing_traffic:
         copy_began_s = began_s + (preparation_s(record) or 0.0)
@@ -144,7 +144,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         "competing_share": competing_share,
         "theory_s": theory.expected_copy_s(case, rate),
         "bottleneck": theory.bottleneck(
-            run.wire_bytes / rounds_s, rate, is_short_of_cpu=is_busy or is_saturated or is_unpaced
+            run.wire_bytes / rounds_s, rate, is_short_of_cpu=is_short_of_cpu
         ),
         "machine_busy": is_busy,
         "stolen_share": run.stolen_share,

@@ -5,9 +5,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from lab.experiment.design import Experiment, Plot, quantities
-from lab.experiment.findings import answers, warnings
-from lab.experiment.runs import RESULTS, Run, of_case, values, were_disturbed
-from lab.experiment.stats import Ratio, Spread
+from lab.experiment.disturbance import were_disturbed
+from lab.experiment.findings import answers, headline, headline_result, ratio_text, warnings
+from lab.experiment.runs import RESULTS, Run, of_case, values
+from lab.experiment.stats import Spread
 from lab.experiment.testbed import Case
 from lab.report import plots
 from lab.report.page import Page, Section, Summary, Table, Tone, render_page
@@ -60,22 +61,25 @@ def as_html(
 
 
 def _answer(experiment: Experiment, runs: Sequence[Run], *, predict: bool) -> Summary:
-    """Say whether all runs are there and can be trusted, and how the cases differ."""
-    lines = [*answers(experiment, runs), *warnings(runs), *gaps(experiment, runs)]
+    """Answer the question, or first say that runs are missing; then say how the cases differ."""
+    main = headline_result(experiment, runs)
+    answer = headline(experiment, runs)
+    lines = [*answers(experiment, runs), *warnings(runs, main), *gaps(experiment, runs)]
     planned = len(experiment.cases) * experiment.repeats
     done = f"{len(runs)} of {plural(planned, 'run')} done"
     if predict:
         done = f"Forecast for {len(runs)} of {plural(planned, 'case')}: nothing was migrated"
     if failed := sum(run["outcome"] == "failed" for run in runs):
-        return Summary(Tone.BAD, f"{done}, and {failed} failed", lines)
+        return Summary(Tone.BAD, f"{done}, and {failed} failed", [answer, *lines])
     if len(runs) < planned:
-        return Summary(Tone.UNKNOWN, done, [*lines, "Repeat the command to continue."])
+        return Summary(Tone.UNKNOWN, done, [answer, *lines, "Repeat the command to continue."])
     if not predict:
         measured = [run["case"] for run in runs if run["outcome"] != "skipped"]
         done = f"{plural(len(set(measured)), 'case')} measured, in {plural(len(measured), 'run')}"
-    if were_disturbed(runs):
-        return Summary(Tone.WARN, f"{done}, on a busy machine", lines)
-    return Summary(Tone.INFO, done, lines)
+    tone = Tone.INFO if values(runs, main) else Tone.UNKNOWN
+    if any(were_disturbed(of_case(runs, case.name), main) for case in experiment.cases):
+        tone = Tone.WARN
+    return Summary(tone, answer, [*lines, f"{done}."])
 
 
 def gaps(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
@@ -108,8 +112,8 @@ def summary(experiment: Experiment, runs: Sequence[Run], results: Sequence[str] 
     for name, baseline in experiment.matched_baselines.items():
         ours = of_case(runs, name)
         row = [name, f"{len(values(ours, 'total_s'))} of {len(ours)}"]
-        ratio = Ratio.of(values(ours, main), values(of_case(runs, baseline), main))
-        row.append("baseline" if name == baseline else str(ratio or ""))
+        ratio = ratio_text(ours, of_case(runs, baseline), main)
+        row.append("baseline" if name == baseline else ratio)
         for key, result in shown.items():
             scaled = [value * result.scale for value in values(ours, key)]
             row.append(Spread.of(scaled).brief(is_count=not result.unit) if scaled else "")

@@ -66,11 +66,6 @@ def values(runs: Sequence[Run], result: str) -> list[float]:
     return [run[result] for run in runs if run.get(result) is not None]
 
 
-def were_disturbed(runs: Sequence[Run]) -> bool:
-    """Whether the machine was busy in more than a third of the runs. Fewer show up as noise."""
-    return 3 * sum(bool(run.get("machine_busy")) for run in runs) > len(runs)
-
-
 def with_copy_time(run: Run) -> Run:
     """Add `copy_s` to a run of release 0.4.0 or before, if its rounds determine it."""
     rounds = run.get("each_round")

@@ -103,7 +103,9 @@ def _add_facts(saved: Saved, start: Mapping[str, Any]) -> bool:
 
 def _add_run(saved: Saved, case: str, run: Run, was_busy: bool) -> None:
     run = with_copy_time(run)
-    if not all(run.get(key) is None or 0 <= run[key] < 1e18 for key in RESULTS):
+    figures = [run.get(key) for key in (*RESULTS, "theory_s", "bound_min_s", "bound_max_s")]
+    figures += [abs(row["seconds"]) for row in run.get("each_round") or ()]
+    if not all(figure is None or 0 <= figure < 1e18 for figure in figures):
         raise ValueError("a result is out of range")
     if run.get("machine_busy") is None:
         run = {**run, "machine_busy": was_busy}

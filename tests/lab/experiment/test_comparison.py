@@ -102,6 +102,7 @@ def test_released_journal_gets_its_copy_time_and_its_load(tmp_path, last_round_s
         *("", "a,b\n1,2", "[]", "7", "{}", '{"starts": 1}', '{"machine": "", "scale": {}}'),
         '{"starts": [], "migrations": [{"case": "a", "copy_s": "1"}]}',
         '{"starts": [], "migrations": [{"case": "a", "copy_s": NaN}]}',
+        '{"starts": [], "migrations": [{"case": "a", "theory_s": "1"}]}',
         '{"starts": [], "migrations": [{"case": "a", "outcome": "predicted"}]}',
     ],
 )

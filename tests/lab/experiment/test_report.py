@@ -24,7 +24,7 @@ def body_of(tmp_path, runs):
 def test_answer_comes_first_then_the_plot_then_the_table_and_the_machine_last(tmp_path):
     body = body_of(tmp_path, RUNS)
     answer = "streams=2 against streams=1: blackout 4.00 ms against 250 ms; inconclusive"
-    parts = [answer, "<svg", "<table", "2 processors"]
+    parts = ["<h2>The blackout is 4.00 ms", answer, "<svg", "<table", "2 processors"]
 
     assert sorted(parts, key=body.index) == parts
     assert ">1.2<" not in body, "an axis of counts has whole ticks"
