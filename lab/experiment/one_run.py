@@ -22,6 +22,7 @@ from lab.experiment.testbed import Case, Testbed
 from lab.experiment.traffic import Arrival, competing_traffic, delivered_share
 from lab.experiment.watching import watching
 from lab.faults.active import ActiveFaults
+from lab.faults.wires.faults import check_has_links
 from lab.process.procfs import cpu_times
 from lab.topology.marked_yaml import did_you_mean
 from protocol.api.attempts import Attempt
@@ -38,7 +39,8 @@ async def check(testbed: Testbed, case: Case) -> None:
     cluster = await testbed.start()
     lab = cluster.lab
     settings = case.settings
-    if not lab.nodes and (settings.action.fault or settings.clients or settings.networks):
+    changes_links = case.changes_links or settings.networks
+    if not lab.nodes and (settings.action.fault or settings.clients or changes_links):
         raise Unsupported("faults, clients and links need a lab on this machine: omit --api")
     if settings.action.fault and (await ActiveFaults(lab).current()).faults:
         raise Unsupported(f"lab {lab.name!r} has faults: end them with hvlab fault heal --all")
@@ -46,6 +48,8 @@ async def check(testbed: Testbed, case: Case) -> None:
     place = choose_place(case, inventory)
     changed_properties(case, inventory)
     try:
+        if case.changes_links:
+            check_has_links(lab)
         for change in network_faults(lab, place.source, case, await _read_links(cluster)):
             change.check()
         for fault in create_faults(lab, case, place, [testbed.vm]):

@@ -20,6 +20,7 @@ IN_CLUSTER_TABLE = (
     *("total_s", "copy_s", "outage_s", "detection_s", "recovery_s", "blackout_s"),
     *("client_wait_s", "dropped_connections", "disk_bytes_per_s", "disk_latency_s", "disk_stall_s"),
 )
+BRIEF_COLUMNS_MAX = 4
 AXIS_UNITS = {
     "s": (", ms", 1e3),
     "bytes": (", MiB", 2**-20),
@@ -98,7 +99,8 @@ def brief_results(experiment: Experiment) -> Sequence[str]:
     """Return the results for a terminal's table."""
     if experiment.cases[0].cluster is None:
         return IN_BRIEF_TABLE
-    return [*(plot.y for plot in experiment.plots), "total_s", "outage_s", "client_wait_s"]
+    wanted = [*(plot.y for plot in experiment.plots), "client_wait_s", "outage_s"]
+    return list(dict.fromkeys(wanted))[:BRIEF_COLUMNS_MAX]
 
 
 def summary(experiment: Experiment, runs: Sequence[Run], results: Sequence[str] = ()) -> Table:

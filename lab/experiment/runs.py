@@ -46,8 +46,8 @@ RESULTS = {
         "other traffic", "competing traffic that arrived", "%", 100, is_cost=False
     ),
     "outage_s": Result("outage", "outage", "s"),
-    "detection_s": Result("detection", "time until the node is removed", "s"),
-    "recovery_s": Result("recovery", "outage after the node is removed", "s"),
+    "detection_s": Result("detection", "detection time", "s"),
+    "recovery_s": Result("recovery", "recovery time", "s"),
     "client_wait_s": Result("clients' wait", "clients' longest wait", "ms", 1e3),
     "dropped_connections": Result("dropped", "number of dropped connections"),
     "disk_bytes_per_s": Result(
