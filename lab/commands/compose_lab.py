@@ -16,9 +16,7 @@ from cli.errors import CliError
 from cli.io.runner import run
 from lab.commands.replies import print_failure, print_reply
 from lab.containers.addressing import unsupported_links
-from lab.containers.compose_file import (
-    CONSOLE,
-)
+from lab.containers.compose_file import CONSOLE
 from lab.containers.docker import (
     run_command,
 )

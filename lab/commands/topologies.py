@@ -117,7 +117,7 @@ def compose(
 ) -> None:
     """Print a Docker Compose file that runs the topology in containers."""
     from lab.containers.addressing import unsupported_links
-    from lab.containers.compose_file import compose_text
+    from lab.containers.complete_file import compose_text
     from lab.topology.topology import find_topology
 
     definition = find_topology(topology)

@@ -1,7 +1,8 @@
 """The `compose` fabric: a lab that runs in Docker containers.
 
 Start with `compose_file`, which generates the compose file with the help of `addressing`, `stores`
-and `wires`. `image`, `docker` and `engine` provide the image and the container engine.
+and `wires`. `complete_file` adds the console and the supervisors, and `compose_yaml` writes it.
+`image`, `docker` and `engine` provide the image and the container engine.
 `temporary_lab` starts a lab for one run, and `remote` does the run in it.
 
 In the lab of `docker compose up`, `console_service` and `bootstrap` form the cluster, and

@@ -15,7 +15,8 @@ from cli.io.runner import run
 from lab.containers import console_socket
 from lab.containers.addressing import STATE
 from lab.containers.bootstrap import form_once
-from lab.containers.compose_file import CONSOLE, TOPOLOGY_VARIABLE
+from lab.containers.complete_file import TOPOLOGY_VARIABLE
+from lab.containers.compose_file import CONSOLE
 from lab.containers.guests import keep_running, start_switch
 from lab.containers.shared_folder import prepared_lab
 from lab.errors import LabError

@@ -14,13 +14,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from lab.containers.addressing import STATE, build_layout
-from lab.containers.compose_file import (
-    SECRET_FOLDER,
-    TOPOLOGY_VARIABLE,
-    WITNESS,
-    supervised_commands,
-    witness_folder,
-)
+from lab.containers.complete_file import TOPOLOGY_VARIABLE, supervised_commands
+from lab.containers.compose_file import SECRET_FOLDER, WITNESS, witness_folder
 from lab.containers.record import empty_record, with_programs
 from lab.containers.shared_folder import (
     FOLDER,
@@ -83,7 +78,7 @@ def main() -> None:
         prepare(topology, os.environ["HVLAB_API"])
     except LabError as error:
         sys.exit(f"hvlab: {error}")
-    # A shell waits in a fortieth of this process's memory.
+    # A shell needs far less memory to wait.
     os.execv("/bin/sh", ["sh", "-c", "trap 'exit 0' TERM; sleep infinity & wait"])
 
 

@@ -1,10 +1,10 @@
 """Runs one program in its container, and outlives it, so that a kill can be healed.
 
 `python -m lab.containers.supervisor NAME` runs the command that the shared folder has for NAME, or
-else the module and arguments that follow `--`. It becomes the unprivileged user, and
-keeps only NET_ADMIN, which its program does not inherit. It takes requests from holders of the
-lab's secret: `start` the program again, replace the faults of the `links`, read their `counters`
-and `hits`, and lend a `socket` for a measurement.
+else the module and arguments that follow `--`. It becomes the unprivileged user, and keeps only
+NET_ADMIN, which its program does not inherit. It takes requests from holders of the lab's secret:
+`start` the program again, replace the faults of the `links`, read their `counters` and `hits`, and
+lend a `socket` for a measurement.
 """
 
 import asyncio

@@ -14,12 +14,8 @@ from pathlib import Path
 
 from lab.containers import engine, image, stores
 from lab.containers.addressing import build_layout, unsupported_links, unsupported_reason
-from lab.containers.compose_file import (
-    LAB_LABEL,
-    complete_document,
-    document,
-    prefix_variables,
-)
+from lab.containers.complete_file import complete_document, prefix_variables
+from lab.containers.compose_file import LAB_LABEL, document
 from lab.containers.compose_yaml import dump_yaml
 from lab.containers.docker import (
     FOLDER,

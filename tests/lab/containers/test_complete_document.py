@@ -9,13 +9,8 @@ import pytest
 import yaml
 
 from hvlab._paths import ROOT
-from lab.containers.compose_file import (
-    IMAGE,
-    complete_document,
-    compose_text,
-    document,
-    supervised_commands,
-)
+from lab.containers.complete_file import complete_document, compose_text, supervised_commands
+from lab.containers.compose_file import IMAGE, document
 from lab.containers.guests import guest_networks
 from lab.errors import LabError
 from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology

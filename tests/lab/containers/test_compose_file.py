@@ -5,10 +5,8 @@ import yaml
 from typer.testing import CliRunner
 
 from lab.commands.program import program
-from lab.containers.compose_file import (
-    compose_text,
-    document,
-)
+from lab.containers.complete_file import compose_text
+from lab.containers.compose_file import document
 from lab.containers.stores import NETWORK
 from lab.containers.wires import parse_shape, shaping_args
 from lab.deploy.san import lun_ids

@@ -1,0 +1,361 @@
+"""Complete a topology's compose file, so that `docker compose up` is the whole set-up."""
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import replace
+from ipaddress import IPv4Network
+from typing import Any
+
+import yaml
+
+from cli.docker_commands import FOLDER_VARIABLE, HTTP_PORT, PROJECT_VARIABLE
+from cli.io.compose_addresses import port_variable
+from lab.containers import guests, readiness, shared_folder
+from lab.containers.addressing import (
+    STATE,
+    auxiliary_subnets,
+    build_layout,
+)
+from lab.containers.compose_file import (
+    API,
+    CONSOLE,
+    IMAGE,
+    SECRET_FOLDER,
+    SECRET_VOLUME,
+    SHAPER_MODULE,
+    SHAPING_CAPABILITIES,
+    WITNESS,
+    WITNESS_VOLUME,
+    document,
+    health_check_of,
+    port_check,
+    program_service,
+    set_dynamic_ranges,
+    unprivileged_service,
+    witness_folder,
+)
+from lab.containers.compose_yaml import Document, Group, dump_readable, dump_yaml
+from lab.deploy import vm_switch
+from lab.deploy.clock_control import clock_path
+from lab.errors import LabError
+from lab.net.fabric.layout import Layout
+from lab.net.netns.naming import OPERATORS
+from lab.topology.san import SAN
+from lab.topology.topology import Topology, dump_topology
+from protocol.tokens import TOKEN_VARIABLE
+
+CONSOLE_MODULE = "lab.containers.console_service"
+CONSOLE_PORT = 8490
+CONSOLE_HOST_NUMBER = 11
+"""The console's address on the operator network: after the coordinators', before the add-ons'."""
+
+FOLDER_SERVICE = "lab_folder"
+"""The service that prepares the shared lab folder, and the folder's volume."""
+
+FOLDER_VOLUME = f"{FOLDER_SERVICE}:{shared_folder.FOLDER}"
+SHARED_PIDS = f"service:{FOLDER_SERVICE}"
+
+PROXY_MODULE = "lab.containers.vm_proxy"
+PROXIES_MAX = 8
+"""How many of a topology's VMs get a container. Each takes about 20 MiB."""
+
+FOLDER_MODULE = "lab.containers.folder_service"
+SUPERVISOR_MODULE = "lab.containers.supervisor"
+
+TOPOLOGY_VARIABLE = "HVLAB_TOPOLOGY"
+BUILD_ARGUMENTS = {
+    "BASE": "${HVLAB_BASE:-python:3.13-slim}",
+    "POWERSHELL": "${HVLAB_POWERSHELL:-yes}",
+    "LINUX": "${HVLAB_LINUX:-yes}",
+    "HVLAB_CONDA_MIRROR": None,  # from the environment, if set
+    "HVLAB_DEBIAN_MIRROR": None,
+    "PIP_INDEX_URL": None,
+    "PIP_NO_INDEX": None,
+}
+
+
+def complete_document(
+    topology: Topology, build_context: str | None = None, *, has_vm_proxies: bool = False
+) -> Document:
+    """Return a compose document for which `docker compose up` is the whole set-up.
+
+    It adds a service that forms the cluster and runs the console and the VM switch, supervisors
+    for faults, and variables for the subnets.
+
+    With `build_context`, the path of a checkout, Compose also builds the image.
+    """
+    layout = _complete_layout(topology)
+    spec = document(topology, layout=layout)
+    services = spec["services"]
+    if CONSOLE in services:
+        raise LabError(f"{topology.name} has a host named {CONSOLE}, like the console: rename it")
+    urls = {
+        coordinator: f"http://{at}:{layout.ports.api}"
+        for coordinator, at in layout.api_addresses.items()
+    }
+    environment = {
+        "HVLAB_API": ",".join(urls.values()),
+        TOKEN_VARIABLE: f"${{{TOKEN_VARIABLE}:-}}",
+        PROJECT_VARIABLE: "${COMPOSE_PROJECT_NAME:-hvlab}",
+    }
+    for name in urls:
+        services[name]["environment"] |= environment
+    services[CONSOLE] = _console(topology, environment)
+    spec["volumes"][CONSOLE] = {}
+    if layout.guests:
+        _add_vm_switch(spec, layout)
+    _supervise(spec, topology, layout)
+    set_dynamic_ranges(spec)
+    if has_vm_proxies:
+        _add_vm_proxies(spec, topology, layout, environment)
+    if build_context is not None:
+        # One service builds, because several would race for the tag. All others depend on it.
+        context = {"context": build_context.replace("$", "$$"), "dockerfile": "compose/Dockerfile"}
+        services[FOLDER_SERVICE]["build"] = {**context, "args": BUILD_ARGUMENTS}
+        for service in services.values():
+            if service["image"] == IMAGE:
+                service["pull_policy"] = "never"
+    references = {
+        prefix: _reference(variable, default=prefix)
+        for prefix, variable in prefix_variables(spec["networks"]).items()
+    }
+    settable: Document = _with_prefixes(spec, references)
+    return settable
+
+
+def _complete_layout(topology: Topology) -> Layout:
+    networks = guests.guest_networks(topology)
+    vms = guests.vm_networks(topology, networks.values())
+    return replace(build_layout(topology), guests=networks, vms=vms)
+
+
+def supervised_commands(topology: Topology, environ: Mapping[str, str]) -> dict[str, list[str]]:
+    """Return each program's module and arguments. `environ` may have moved subnets."""
+    layout = _complete_layout(topology)
+    spec = document(topology, layout=layout)
+    commands = {}
+    for name in _programs(topology):
+        command = spec["services"][name]["command"]
+        if command[0] == SHAPER_MODULE:
+            command = command[command.index("--") + 1 :]
+        if name in topology.nodes and layout.guests:
+            command += vm_switch.agent_options(layout, name, guests.FOLDER, starts_switch=False)
+        if name in topology.nodes and topology.nodes[name].clock is not None:
+            command += ["--clock", str(clock_path(shared_folder.FOLDER, name))]
+        commands[name] = command
+    variables = _auxiliary_variables(spec, topology)
+    prefixes = {prefix: environ.get(variable, prefix) for prefix, variable in variables.items()}
+    moved: dict[str, list[str]] = _with_prefixes(commands, prefixes)
+    return moved
+
+
+def _programs(topology: Topology) -> list[str]:
+    san = [] if topology.san is None else [SAN]
+    return [*topology.all_coordinators, *topology.nodes, *san]
+
+
+def _auxiliary_variables(spec: Document, topology: Topology) -> dict[str, str]:
+    """Return the `prefix_variables` of the networks that the topology does not have."""
+    networks = spec["networks"].items()
+    return prefix_variables({name: net for name, net in networks if name not in topology.networks})
+
+
+def _supervise(spec: Document, topology: Topology, layout: Layout) -> None:
+    """Give each program a supervisor, and all containers one lab folder and one PID namespace."""
+    services = spec["services"]
+    console = services[CONSOLE]
+    hosts = [*layout.nodes, *([SAN] if topology.san is not None else [])]
+    host_volumes = [f"{host}:{shared_folder.HOST_VOLUMES / host}" for host in hosts]
+    if witness_folder(topology, STATE):
+        del services[WITNESS]  # it would put an empty witness in the place of one that is offline
+        host_volumes.append(WITNESS_VOLUME)
+    for name in _programs(topology):
+        services[name] |= {
+            "command": [SUPERVISOR_MODULE, name],
+            "user": "root",
+            "cap_add": list(SHAPING_CAPABILITIES),
+        }
+    # These are healthy only once the VMs run, so none of them may wait for another's health.
+    for name in (*hosts, CONSOLE):
+        check = services[name]["healthcheck"]
+        check["test"] = f"{shlex.join(check['test'][1:])} && test -e {readiness.MARKER}"
+    healthy = {name: {"condition": "service_healthy"} for name in layout.coordinators}
+    started = {name: {"condition": "service_started"} for name in hosts}
+    for node in layout.nodes:
+        services[node]["depends_on"] = healthy | ({SAN: started[SAN]} if topology.san else {})
+    console["depends_on"] = healthy | started
+    for name in (*_programs(topology), CONSOLE):
+        service = services[name]
+        # This implies a dependency, which `restart` obeys. One in `depends_on` would replace it.
+        service["pid"] = SHARED_PIDS
+        service["volumes"].append(FOLDER_VOLUME)
+        if name in (SAN, CONSOLE):
+            service["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro")
+    console["volumes"] += host_volumes
+    console["environment"][FOLDER_VARIABLE] = str(shared_folder.FOLDER)
+    policies = [f"{policy}:{policy}:ro" for policy in topology.policies]
+    for name in {*hosts, *layout.coordinators} - layout.nodes.keys():
+        services[name]["volumes"] += policies  # a supervisor reads the topology, which names them
+    prefixes = {
+        variable: _reference(variable, default=prefix)
+        for prefix, variable in _auxiliary_variables(spec, topology).items()
+    }
+    services[FOLDER_SERVICE] = {
+        **unprivileged_service(),
+        "command": [FOLDER_MODULE],
+        "network_mode": "none",
+        "volumes": [FOLDER_VOLUME, *host_volumes, *policies],
+        "environment": {
+            "HVLAB_API": console["environment"]["HVLAB_API"],
+            **prefixes,
+            TOPOLOGY_VARIABLE: dump_yaml(yaml.safe_load(dump_topology(topology))).replace(
+                "$", "$$"
+            ),
+        },
+    }
+    spec["volumes"][FOLDER_SERVICE] = {}
+
+
+def _add_vm_proxies(
+    spec: Document, topology: Topology, layout: Layout, environment: Mapping[str, str]
+) -> None:
+    """Add a container for each VM that serves clients, if its name is a free host name."""
+    services = spec["services"]
+    taken = {name.lower() for name in (*services, API)}
+    names = [
+        name
+        for name, vm in topology.vms.items()
+        if guests.serves_clients(vm) and name.lower() not in taken
+        if re.fullmatch(r"[A-Za-z][A-Za-z0-9-]{0,62}", name)
+    ][:PROXIES_MAX]
+    networks = [
+        network for network in layout.guests if _spare_addresses(spec, network) >= len(names)
+    ]
+    for name in names if networks else ():
+        # By default Docker chooses the port, so that a second lab needs no further setting.
+        port = _reference(port_variable(name), default="")
+        services[name] = {
+            **unprivileged_service(),
+            "hostname": name,
+            "command": [PROXY_MODULE],
+            "networks": {network: {} for network in (*networks, OPERATORS)},
+            "ports": [f"127.0.0.1:{port}:{HTTP_PORT}"],
+            "volumes": [FOLDER_VOLUME],
+            "environment": {**environment, port_variable(name): port},
+            "pid": SHARED_PIDS,
+            "healthcheck": health_check_of(port_check(HTTP_PORT)),
+        }
+
+
+def _spare_addresses(spec: Document, network: str) -> int:
+    """Return the size of the dynamic range, without the gateway and the broadcast address."""
+    (pool,) = spec["networks"][network]["ipam"]["config"]
+    return IPv4Network(pool["ip_range"]).num_addresses - 2 if "ip_range" in pool else 0
+
+
+def _add_vm_switch(spec: Document, layout: Layout) -> None:
+    """Put the console's container on the client networks, and tell the nodes."""
+    console, volume = spec["services"][CONSOLE], f"{guests.VOLUME}:{guests.FOLDER}"
+    spec["volumes"][guests.VOLUME] = {}
+    console["volumes"].append(volume)
+    console["environment"] |= guests.SWITCH_ENVIRONMENT
+    console["networks"] |= {net: {"ipv4_address": at.address} for net, at in layout.guests.items()}
+    for name in layout.nodes:
+        spec["services"][name]["volumes"].append(f"{volume}:ro")
+
+
+def _console(topology: Topology, environment: Mapping[str, str]) -> Document:
+    address = str(auxiliary_subnets(topology)[0][CONSOLE_HOST_NUMBER])
+    published = f"127.0.0.1:${{HVLAB_CONSOLE_PORT:-{CONSOLE_PORT}}}"
+    command = (
+        CONSOLE_MODULE,
+        "--no-browser",
+        f"--listen={address}",
+        f"--port={CONSOLE_PORT}",
+        f"--public-url=http://{published}",
+        f"--token-file={STATE / 'console-token'}",
+        "--faults=docker",
+    )
+    health_check = port_check(CONSOLE_PORT)
+    spec = program_service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
+    spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
+    return {
+        **spec,
+        "working_dir": str(STATE),
+        "environment": dict(environment),
+        "ports": [f"{published}:{CONSOLE_PORT}"],
+    }
+
+
+def prefix_variables(networks: Document) -> dict[str, str]:
+    """Map the first three numbers of each subnet to the variable that replaces them.
+
+    Compose cannot calculate addresses, so only subnets of /24 or smaller get one.
+    """
+    variables: dict[str, str] = {}
+    for name, network in networks.items():
+        subnet = IPv4Network(network["ipam"]["config"][0]["subnet"])
+        variable = f"HVLAB_{re.sub('[^A-Z0-9]', '_', name.upper())}_PREFIX"
+        if subnet.prefixlen >= 24 and variable not in variables.values():
+            variables.setdefault(str(subnet.network_address).rpartition(".")[0], variable)
+    return variables
+
+
+def _reference(variable: str, default: str) -> str:
+    return f"${{{variable}:-{default}}}"
+
+
+def _with_prefixes(value: Any, prefixes: Mapping[str, str]) -> Any:
+    """Replace the first three numbers of every address in `value`, if `prefixes` has them."""
+    if isinstance(value, str):
+        pattern = r"(?<![\d.])\d+\.\d+\.\d+(?=\.\d)"
+        return re.sub(pattern, lambda match: prefixes.get(match[0], match[0]), value)
+    if isinstance(value, list):
+        return [_with_prefixes(item, prefixes) for item in value]
+    if isinstance(value, dict):
+        return {key: _with_prefixes(item, prefixes) for key, item in value.items()}
+    return value
+
+
+def compose_text(
+    topology: Topology, source: str, console: bool = False, build_context: str | None = None
+) -> str:
+    """Return the compose file, headed by the command that regenerates it from `source`."""
+    command = f"hvlab topology compose {source}"
+    if build_context is not None:
+        command += f" --build {build_context}"
+    elif console:
+        command += " --console"
+    else:
+        return f"# Made by: {command}\n{dump_yaml(document(topology))}"
+    spec = complete_document(topology, build_context, has_vm_proxies=True)
+    return f"# Made by: {command}\n\n{_readable(spec, topology)}"
+
+
+def _readable(spec: Document, topology: Topology) -> str:
+    services = spec["services"]
+    services[FOLDER_SERVICE] = services.pop(FOLDER_SERVICE)  # last, because it is the longest
+    ours = [name for name, service in services.items() if service["image"] == IMAGE]
+    groups = [
+        Group("hvlab", "All of hvlab's containers run one image.", ours),
+        Group(
+            "program",
+            "A supervisor shapes the container's links and injects faults. Its program runs "
+            "unprivileged, with the arguments that follow from the topology in lab_folder.",
+            _programs(topology),
+        ),
+        Group("node", "A node is healthy once the VMs that should run do.", list(topology.nodes)),
+    ]
+    comments = {
+        next(iter(topology.all_coordinators)): "Runs quorum and failover, and serves the API.",
+        CONSOLE: "Forms the cluster on the first start. Has the web console, the hvlab command and "
+        "the VM switch.",
+        FOLDER_SERVICE: "Starts first: it prepares the folder and owns the process ids that the "
+        "others share.",
+        "networks": "Containers of your own get their addresses from ip_range.",
+    }
+    for name in ours:
+        if services[name]["command"] == [PROXY_MODULE]:
+            comments[name] = f"Forwards clients to the VM {name}, on whichever node it runs."
+    return dump_readable(spec, groups, comments)
