@@ -136,11 +136,10 @@ def test_unusable_token_file_is_refused(tmp_path, text, mode, problem):
     assert "secret" not in str(caught.value).replace(str(path), "")
 
 
-def test_compose_coordinator_takes_its_token_from_the_environment(tmp_path):
+def test_compose_coordinator_takes_its_token_from_the_environment():
     topology = parse_topology("name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {n1: }")
 
-    service = compose_file.document(topology, tmp_path)["services"]["coordinator"]
+    service = compose_file.document(topology)["services"]["coordinator"]
 
     assert service["environment"] == {"HVLAB_TOKEN": "${HVLAB_TOKEN:-}"}
     assert "--token-file" not in service["command"]
-    assert list(tmp_path.iterdir()) == []
