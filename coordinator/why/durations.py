@@ -127,8 +127,10 @@ def _first_round_cause(
         bottleneck = f", capped by the limit of {format_rate(record['travel']['rate_bytes_per_s'])}"
     elif not expected_rate and is_cpu_bound(record, first):
         bottleneck = ", limited by the CPU of the sender threads"
-    memory, speed = format_size(first[0].pages * PAGE_BYTES), format_rate(wire_rate(first))
-    message = f"Round 0 copied all memory: {memory} at {speed}{bottleneck}."
+    memory = format_size(first[0].pages * PAGE_BYTES)
+    sent = format_size(first[0].wire_bytes)
+    amount = memory if sent == memory else f"{memory}, sent as {sent}"
+    message = f"Round 0 copied all memory: {amount} at {format_rate(wire_rate(first))}{bottleneck}."
     evidence = (*traffic, *_resent(first))
     return Cause("memory", message, first[0].seconds - lost_s(first, expected_rate), evidence)
 
