@@ -12,7 +12,11 @@ public sealed class EventLogRecord
         Providers = [Clustering, HighAvailability, Vmms, Worker, Services];
 
     const int ServiceStopped = 7024, OutOfDiskSpace = 16060, MigrationFailed = 21502, PageSize = 1000;
+    const int ResourceFailed = 1069, NodeRemoved = 1135;
     const byte Information = 4;
+
+    /// <summary>The events in which the members report that a node was removed, isolated or quarantined, or has lost its disks.</summary>
+    static readonly int[] AboutAbsentNode = [1011, NodeRemoved, 1672, 1673, 1675, 1680, 1681, 1682, 9024, 9066];
 
     readonly JsonNode row;
     readonly string reader;
@@ -21,6 +25,11 @@ public sealed class EventLogRecord
 
     /// <summary>Null for an event of the cluster.</summary>
     internal WrittenEvent Written { get; private init; }
+
+    bool IsLostWithNode => Id == ResourceFailed && row["since"] is not null;
+
+    /// <summary>An event's node is its subject. If that node is absent, the writer is the node whose log is read.</summary>
+    string Writer => AboutAbsentNode.Contains(Id) || IsLostWithNode ? reader : row.Str("node") ?? reader;
 
     public DateTime TimeCreated => DateTime.UnixEpoch.AddSeconds(row.Double("at")).ToLocalTime();
     public int Id => (int)row.Long("id");
@@ -34,7 +43,7 @@ public sealed class EventLogRecord
         Clustering or Services => SystemLog,
         _ => Id == MigrationFailed ? SystemLog : ProviderName + Admin,
     };
-    public string MachineName => $"{row.Str("node") ?? reader}.{Node.Domain}";
+    public string MachineName => $"{Writer}.{Node.Domain}";
     public long RecordId => row.Long("index");
     [Hidden, Newtonsoft.Json.JsonIgnore] public object Properties => Unmodelled.Read(this, "use Message");
     [Hidden, Newtonsoft.Json.JsonIgnore] public object TaskDisplayName => Unmodelled.Read(this);
@@ -84,7 +93,12 @@ public sealed class EventLogRecord
         if (Api.OfNode(node) is not { } api) yield break;
         for (var after = 0L; api.List($"/log?after={after}&limit={PageSize}").ToList() is [.., var last] page; after = last.Long("index"))
         {
-            foreach (var row in page) yield return new(row, node);
+            foreach (var row in page)
+            {
+                // Windows logs a removal on every node except the removed one.
+                var isOwnRemoval = row.Long("id") == NodeRemoved && Names.Same(row.Str("node"), node);
+                if (!isOwnRemoval) yield return new(row, node);
+            }
         }
     }
 }
