@@ -150,7 +150,7 @@ def check_node_idle(state: CoreState, node: NodeName) -> Declined | None:
         f"Node {node} is part of migration attempt {attempt.id} of VM {attempt.vm}: wait for it "
         "to finish."
     )
-    return Declined(ErrorCode.NODE_BUSY, message)
+    return Declined(ErrorCode.NODE_BUSY, message, is_lab_limit=True)
 
 
 def check_rate(rate_bytes_per_s: int) -> Declined | None:

@@ -102,7 +102,8 @@ def eviction_for(context: CoreContext, hello: Hello) -> Evicted | None:
                 f"Node {hello.node} is running VMs for cluster {hello.cluster}: stop them, or "
                 "restart the node, before you clear it."
             )
-            context.answer(clear.request, Declined(ErrorCode.NODE_OWNS_GROUPS, message))
+            refusal = Declined(ErrorCode.NODE_OWNS_GROUPS, message, is_lab_limit=True)
+            context.answer(clear.request, refusal)
             continue
         context.pending.add(_Clear(clear.request, hello.node, was_told=True), TIMEOUT_S)
         # The node ignores terms below those of its old cluster.

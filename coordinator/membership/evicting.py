@@ -91,8 +91,14 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
         return Declined(ErrorCode.LAST_NODE, message)
     running = sorted(vm for vm in cache.ownership.owned_by(node).groups if cache.vms[vm].live)
     if running and state.node_state(node) is not NodeState.DOWN:
-        message = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
-        return Declined(ErrorCode.NODE_OWNS_GROUPS, message)
+        remedy = "drain it before you evict it"
+        if cache.nodes[node].draining:
+            remedy = (
+                "its drain is still running. Wait for the drain before you evict it, as "
+                "`Suspend-ClusterNode -Drain -Wait` and `hvlab drain` do"
+            )
+        message = f"Node {node} runs {', '.join(running)}: {remedy}."
+        return Declined(ErrorCode.NODE_OWNS_GROUPS, message, is_lab_limit=True)
     if refusal := preconditions.check_node_idle(state, node):
         return refusal
     if not row.is_committed or state.now < state.quiet_until:

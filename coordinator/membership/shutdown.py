@@ -58,7 +58,7 @@ class StopClusterPlan(Operation[StopCluster]):
             return WriteSet()
         if activity := _activity(core_state):
             message = f"The cluster cannot stop during {activity}: cancel it or wait for it to end."
-            return Declined(ErrorCode.CLUSTER_BUSY, message)
+            return Declined(ErrorCode.CLUSTER_BUSY, message, is_lab_limit=True)
         stopped = replace(cluster, stopped=True, started=())
         return WriteSet(
             puts=((CLUSTER, stopped.data()),), log_entries=(entries.cluster_stopped(cluster.name),)
@@ -163,7 +163,7 @@ def check_stopped(state: CoreState) -> Declined | None:
     for vm in state.cache.vms.values():
         if vm.live and is_stopped_with_cluster(state, vm):
             message = f"The cluster is still stopping VM {vm.name}: wait until it is Stopped."
-            return Declined(ErrorCode.CLUSTER_BUSY, message)
+            return Declined(ErrorCode.CLUSTER_BUSY, message, is_lab_limit=True)
     return None
 
 

@@ -202,6 +202,7 @@ def check_vote_change(
                 ErrorCode.QUORUM_WOULD_BE_LOST,
                 f"The change would lose quorum: {plural(have, 'vote')} present, {known.needed} "
                 f"needed. {_remedy(state, known)} first (5954).",
+                is_lab_limit=known is config and config.mode is QuorumMode.DISK_ONLY,
             )
     return None
 

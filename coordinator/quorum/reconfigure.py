@@ -185,4 +185,4 @@ def _check_disk_only(before: VoteConfig, after: VoteConfig) -> Declined | None:
         "With this disk as the only voter there would be no quorum until a node acquires it: set "
         f"{QuorumMode.NODE_AND_DISK.value} with the same disk first."
     )
-    return Declined(ErrorCode.QUORUM_WOULD_BE_LOST, message)
+    return Declined(ErrorCode.QUORUM_WOULD_BE_LOST, message, is_lab_limit=True)

@@ -137,7 +137,10 @@ def _check_no_children(
     )
     if any(is_on_evicted_node(state, child.disk.volume) for child in others):
         message += " `vhd delete` also takes a detached disk on an evicted node."
-    return Declined(ErrorCode.VHD_HAS_CHILDREN, message)
+    # A running child holds its parent open. Otherwise only hvlab knows of the children.
+    vms = (state.cache.vms.get(child.vm) for child in others if child.vm)
+    is_open = any(vm is not None and vm.live for vm in vms)
+    return Declined(ErrorCode.VHD_HAS_CHILDREN, message, is_lab_limit=not is_open)
 
 
 # ---- checkpoints of VMs that do not have the disk, as happens after a restore
@@ -264,7 +267,7 @@ def note_writes(state: CoreState, keys: Iterable[str]) -> None:
 
 def _unknown(subject: str, verb: str, reason: str) -> Declined:
     message = f"{subject} cannot be {verb}, because a differencing disk may depend on it. {reason}."
-    return Declined(ErrorCode.DEPENDENTS_UNKNOWN, message)
+    return Declined(ErrorCode.DEPENDENTS_UNKNOWN, message, is_lab_limit=True)
 
 
 def _may_have_child_on(parent_volume: str, volume: str) -> bool:

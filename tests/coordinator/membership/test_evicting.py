@@ -1,5 +1,6 @@
 from coordinator.membership.evicting import EvictNode, check_evict_delay
 from coordinator.membership.forming import JoinNode
+from coordinator.membership.pauses import PauseNode
 from coordinator.properties import SetProperty
 from coordinator.requests import Accepted, Declined
 from coordinator.store.tombstones import EvictedRow
@@ -105,6 +106,26 @@ def test_evicting_unknown_last_or_group_owning_node_is_refused() -> None:
     assert declined(formed("a"), "a") == "last-node"
 
 
+def test_refusal_to_evict_a_node_with_vms_is_a_gap() -> None:
+    refusal = with_vm(old_cluster(), node="a").ask(EvictNode(A))
+
+    assert isinstance(refusal, Declined)
+    assert refusal.is_lab_limit
+    assert "-Wait" not in refusal.message
+
+
+def test_refusal_names_a_drain_that_is_still_running() -> None:
+    world = with_vm(old_cluster(), node="a")
+    world["a"].copies = False
+    world.ask(PauseNode(A, drain=True))
+
+    refusal = world.ask(EvictNode(A))
+
+    assert isinstance(refusal, Declined)
+    assert refusal.code == "node-owns-groups"
+    assert "-Drain -Wait" in refusal.message
+
+
 def test_eviction_that_would_lose_quorum_is_refused() -> None:
     world = old_cluster("abcd")
     world.die("d")
@@ -113,6 +134,7 @@ def test_eviction_that_would_lose_quorum_is_refused() -> None:
 
     assert isinstance(answer, Declined)
     assert answer.code == "quorum-would-be-lost"
+    assert not answer.is_lab_limit
     assert "5939" in answer.message
 
 

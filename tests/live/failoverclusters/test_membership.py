@@ -68,10 +68,19 @@ def test_cmdlets_fail_without_quorum_until_it_is_forced(lab, ps):
     nouns = "", "Node", "Group", "Resource", "ResourceType", "Network", "SharedVolume", "Quorum"
 
     failed = ps.run("; ".join(f"Get-Cluster{noun}" for noun in nouns))
-    unconfirmed = ps.run("Start-ClusterNode node1 -FixQuorum")
-    forced = ps("(Start-ClusterNode node1 -fq -ips -Force).State; (Get-Cluster).FixQuorum")
+    forced = ps("(Start-ClusterNode node1 -FixQuorum -ips).State; (Get-Cluster).FixQuorum")
+    repeated = ps("(Start-ClusterNode node1 -fq -Force).State")
 
     assert failed.output == []
     assert [failure["code"] for failure in failed.errors] == ["no-quorum"] * len(nouns)
-    assert [failure["code"] for failure in unconfirmed.errors] == ["confirmation-required"]
     assert forced == ["Up", 1]
+    assert repeated == ["Up"]
+
+
+def test_removal_of_a_node_is_logged_by_a_node_that_remains(ps):
+    writers = ps("""
+        $filter = @{LogName = 'System'; Id = 1135}
+        Wait-Until { Get-WinEvent $filter -ComputerName node1 -ErrorAction Ignore }
+        (Get-WinEvent $filter -ComputerName node1).MachineName""")
+
+    assert set(writers) == {"node1.hvlab.test"}

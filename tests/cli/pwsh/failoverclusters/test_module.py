@@ -255,12 +255,23 @@ def test_nodes_that_failed_validation_need_force(api, ps):
     api.respond("POST /clusters", refusal, (201, {}))
     api.respond("GET /clusters/C1/cluster", (200, CLUSTER))
 
-    (failure,) = ps.run("New-Cluster C1 -Node node1").errors
+    refused = ps.run("New-Cluster C1 -Node node1")
+    (failure,) = refused.errors
     assert ps("(New-Cluster C1 -Node node1 -Force).Name") == ["C1"]
 
+    assert [gap["name"] for gap in refused.gaps] == ["New-Cluster"]
     assert "validation failed" in failure["message"]
     assert "-Force" in failure["message"]
     assert [body["force"] for _, body in writes(api)] == [False, True]
+
+
+def test_node_starts_normally_if_quorum_returns_while_it_is_forced(api, ps):
+    api.respond("GET /quorum", (200, {"has_quorum": False}))
+    api.respond("GET /nodes/node1", (200, node(state="Up", incarnation="node1-1")))
+    api.respond("POST /quorum/force", (409, error("quorum-present", "It has quorum.")))
+    api.respond("POST /nodes/node1/start", (202, {}))
+
+    assert ps("(Start-ClusterNode node1 -FixQuorum).Name") == ["node1"]
 
 
 def test_dependency_report_escapes_names(api, ps, tmp_path):

@@ -237,6 +237,7 @@ def test_a_vm_whose_disk_is_a_parent_cannot_write_to_it_and_leaves_it_behind(lab
         refusal = lab.run(request)
         assert refusal.code == "vhd-has-children"
         assert "Volume2/child.vhd" in refusal.message
+        assert refusal.is_lab_limit
     lab.do(DeleteVm(SQL))
 
     assert lab.removed() == {SQL}

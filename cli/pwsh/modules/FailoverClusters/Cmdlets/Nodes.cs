@@ -165,12 +165,21 @@ public abstract class StartClusterNodeBody : NodeCmdlet
     {
         const string action =
             "Force quorum: any other node of the cluster that still runs would run VMs a second time";
-        if (!Confirm(string.Join(", ", nodes), action, Force))
+        if (!ShouldProcess(string.Join(", ", nodes), action))
             return;
         Array.ForEach(nodes, name => AwaitConnection(name));
-        Api.Post(
-            $"/quorum/force",
-            new { nodes, oath = true, ignore_persistent_state = IgnorePersistentState.IsPresent });
+        try
+        {
+            // As on Windows, -ForceQuorum is itself the operator's word that no other node runs.
+            Api.Post(
+                $"/quorum/force",
+                new { nodes, oath = true, ignore_persistent_state = IgnorePersistentState.IsPresent });
+        }
+        catch (HvlabException error) when (error.Code == "quorum-present")
+        {
+            Start(nodes); // quorum returned while the request waited
+            return;
+        }
         Each(nodes, name => WriteNodeWhen(name, row => row.Str("state") is "Up" or "Paused"));
     }
 }

@@ -15,11 +15,24 @@ static class Admission
         }
         catch (HvlabException refusal) when (refusal.Code == "validation-failed" && !force)
         {
-            if (!confirm($"{refusal.Message} Accept them anyway"))
+            if (!Ask(confirm, $"{refusal.Message} Accept them anyway"))
                 return false;
             request(true);
         }
         return true;
+    }
+
+    /// <summary>No source says that Windows asks this, so a script that cannot answer has met a gap.</summary>
+    static bool Ask(Func<string, bool> confirm, string question)
+    {
+        try
+        {
+            return confirm(question);
+        }
+        catch (HvlabException error) when (error.Code == "confirmation-required")
+        {
+            throw new HvlabException(error.Code, error.Message, error.Category, error.Target) { IsLabLimit = true };
+        }
     }
 
     public static void WarnIfNotValidated(Cmdlet cmdlet, Connection connection, string[] joined)
