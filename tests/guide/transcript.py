@@ -21,6 +21,7 @@ from tests.support.doc_examples import fits
 PARTS = re.compile(r"^## ([^\n]+)$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 PROMPT = re.compile(r"(\$ |(?:\[[\w-]+\]: )?PS [\w-]*> )(.*)")
 QUESTION = re.compile(r"(?:select an option|\(Y\)es or \(N\)o): (.+)$", re.MULTILINE)
+PIPED_INPUT = re.compile(r"printf '(?P<text>[^']*)' \| (?P<command>.+)")
 SHELL = "hvlab shell"
 END = "<end of output>"
 SHOW_PROMPT = (
@@ -103,10 +104,12 @@ class Terminal:
         """Run a command and return its output. A trailing `&` starts a background process."""
         if now.line == "wait":
             return "".join(process.communicate(timeout=WITHIN_S)[0] for process in self.behind)
-        _, *args = shlex.split(now.line)
+        piped = PIPED_INPUT.fullmatch(now.line)
+        replies = piped["text"].replace(r"\n", "\n") if piped else now.replies
+        _, *args = shlex.split(piped["command"] if piped else now.line)
         if args[-1] == "&":
             return self.begin(args[:-1])
-        with typing(now.replies):
+        with typing(replies):
             _, out, err = self.cli.call(*args)
         return err + out
 

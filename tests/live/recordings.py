@@ -23,7 +23,7 @@ class Recorded:
     """Those whose values belong to that site, such as names, sizes and its own settings."""
 
     differences: dict = field(default_factory=dict)
-    """What a strict lab has instead. docs/reference/windows-versions.md lists them."""
+    """What a strict lab has instead. docs/internals/windows-facts.md lists them."""
 
 
 def of(value, names):

@@ -38,7 +38,7 @@ def derived_files(ps):
         files[manifest] = _with_exports(manifest.read_text(), of_kind(rows, "cmdlet"))
         page = ROOT / f"docs/reference/{module.lower()}.md"
         files[page] = _with_generated(page, _tables(rows))
-    page = ROOT / "docs/reference/windows-versions.md"
+    page = ROOT / "docs/internals/windows-facts.md"
     files[page] = _with_generated(page, windows_facts.tables(windows_facts.facts(modules)))
     return files
 

@@ -16,7 +16,12 @@ from lab.simulation.faults.storage import STORAGE_FAULTS
 DOCS = Path(__file__).parents[3] / "docs"
 PAGES = [
     (DOCS / page).read_text()
-    for page in ("reference/faults.md", "internals/fault-aliases.md", "internals/simulation.md")
+    for page in (
+        "reference/faults.md",
+        "internals/fault-aliases.md",
+        "internals/simulation.md",
+        "internals/chaos.md",
+    )
 ]
 TARGETS = {
     TargetKind.NODE: "node",
@@ -82,7 +87,7 @@ def test_roles_and_requirements_are_listed():
 
 
 def test_every_live_fault_has_its_evidence_listed():
-    listed = [name for cell in pairs("## Evidence") for name in cell.split(", ")]
+    listed = [name for cell in pairs("## What counts as a hit") for name in cell.split(", ")]
 
     assert sorted(listed) == sorted(LIVE_FAULTS)
 
