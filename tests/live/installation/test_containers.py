@@ -36,7 +36,7 @@ def test_compose_lab_starts_passes_its_demo_and_is_removed() -> None:
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert "the console and the API need a token" in done.stdout
-    assert "Docker Compose version 5" in done.stdout.replace("version v", "version ")
+    assert "after a restart" in done.stdout
     assert "the host's connection survives its migration" in done.stdout
     assert "owned by the user" in done.stdout
     assert "2 scenarios on compose: 2 pass" in done.stdout
