@@ -9,7 +9,7 @@ services:
       dockerfile_inline: |
         FROM ${HVLAB_BASE:-python:3.13-slim}
         RUN command -v hey || (apt-get update && apt-get install --yes hey)
-    entrypoint: [sh, -c]
+    entrypoint: [/bin/sh, -c]
     command:
     - while :; do hey -z 10s -c 4 -q 10 -t 3 http://web01/ | grep -E 'Slowest|^ +\['; done
     networks: [management]  # the client network; in compose.one-wire.yaml it is lan
