@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
 from itertools import pairwise
 from math import inf
 
@@ -9,7 +10,7 @@ from hvlab.calls import Call
 from lab.rehearsal.exports import deleted_export, deletion_of
 from lab.rehearsal.findings import Code, Cure, Harm
 from lab.rehearsal.rotations import find_lost_renewals
-from lab.rehearsal.run import Run, is_about
+from lab.rehearsal.run import Place, Run, is_about
 from lab.rehearsal.snapshot import Item
 from lab.rehearsal.writes import Effect, has_effect, targets_of
 from protocol.event_ids import EventId
@@ -68,7 +69,7 @@ def _lost_after_failed_copy(clean: Run, run: Run) -> Iterator[Harm]:
     A script that reports the failure may clear its staging folder, as long as the VM is there.
     """
     lost = (clean.kept_exports & find_exported(run)) - run.kept_exports
-    for copy in (call for call in run.changes if call.result == "failed"):
+    for copy in _failed_copies(clean, run):
         deletion = next(
             (call for call in run.calls if call.at > copy.at and deleted_export(call)), None
         )
@@ -82,6 +83,15 @@ def _lost_after_failed_copy(clean: Run, run: Run) -> Iterator[Harm]:
                     cure=Cure.DELETE_LAST,
                     call=deletion,
                 )
+
+
+def _failed_copies(clean: Run, run: Run) -> Iterator[Call]:
+    """A copy to a share that is down fails before it becomes a call, and leaves only an error."""
+    yield from (call for call in run.changes if call.result == "failed")
+    for error in run.errors:
+        for meant in clean.changes:
+            if meant.cmdlet == error.cmdlet and Place.of(meant) == Place.of(error):
+                yield replace(error, writes=meant.writes)
 
 
 def count_items(items: Iterable[Item]) -> Counter[tuple[str, str]]:

@@ -146,3 +146,12 @@ def test_copy_of_an_older_export_is_not_tonights_backup():
     (finding,) = judge(COPIED, CallFails(call=EXPORT), faulted)
 
     assert "vm1 was not exported" in finding.consequence
+
+
+def test_copy_to_a_share_that_is_down_has_failed_too():
+    error = call(2, "Copy-Item", result="failed")
+    faulted = run(calls=[EXPORT, COPIED.calls[-1]], errors=[error])
+
+    (finding,) = judge(COPIED, CallFails(call=COPY), faulted)
+
+    assert finding.name == "data-loss@patch.ps1:4"
