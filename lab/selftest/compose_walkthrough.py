@@ -54,6 +54,8 @@ class Walkthrough:
         has_generator = build or "HVLAB_HEY_IMAGE" in project.env
         if has_generator and project.client_network == "management":
             await compose_clients.check_load(project)
+        else:
+            self._note("not checked: the load generator needs hey and the network management")
         if powershell:
             self._check_powershell()
         if linux:
