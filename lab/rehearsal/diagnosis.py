@@ -15,6 +15,9 @@ STUB_FILE = "stubs.ps1"
 SETUP_FILE = "setup.ps1"
 TIMEOUT_FACTOR = 4
 
+UNANSWERED_YES_OR_NO = re.compile(r"\by/n\b.*: *$", re.IGNORECASE | re.MULTILINE)
+"""In the script's output, where an answer follows its question's colon."""
+
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
@@ -28,6 +31,9 @@ class Diagnosis:
     preparation: str = ""
     """What only the user can supply before the command helps."""
 
+    is_in_text: bool = False
+    """`hvlab shell --check` can list this problem, and others of its kind."""
+
 
 def diagnose(clean: Run, outline: Outline) -> Diagnosis | None:
     """Return None if the cases can be compared with this run."""
@@ -40,7 +46,10 @@ def diagnose(clean: Run, outline: Outline) -> Diagnosis | None:
             reason += f", and {problem}"
         if clean.errors:
             reason += f". Its first error is {describe_error(clean.errors[0])}"
-        return Diagnosis(reason, ["--answer", "y"])
+        if len(clean.prompts) == 1 and UNANSWERED_YES_OR_NO.search(clean.output):
+            return Diagnosis(reason, ["--answer=y"])
+        answers = ["--answer=ANSWER"] * len(clean.prompts)
+        return Diagnosis(reason, answers, preparation="put in each ANSWER")
     if error := _first_error(clean):
         return _of_error(clean, error, f"{problem}. Its first error is {describe_error(error)}")
     if clean.unfinished:
@@ -59,9 +68,25 @@ def diagnose_failed_change(clean: Run) -> Diagnosis:
         f"It is {describe_error(failed)}"
     )
     diagnosis = _of_error(clean, failed, reason)
-    if diagnosis.options or failed.error_code == UNBOUND:
+    if diagnosis.options or diagnosis.is_in_text:
         return diagnosis
     return _with_setup(reason)
+
+
+def merge_options(given: Sequence[str], suggested: Sequence[str]) -> list[str]:
+    """A suggested value replaces the given one, but the user's own files stay in use."""
+    options = list(given)
+    match suggested:
+        case ["--timeout" | "--node-names" | "--cluster-name" as name, value] if name in given:
+            options[options.index(name) + 1] = value
+        case [option] if option.startswith("--setup="):
+            if not any(word.startswith("--setup=") for word in given):
+                options.append(option)
+        case [option] if option.startswith("--stubs=") and option in given:
+            pass
+        case _:
+            options += suggested
+    return options
 
 
 def describe_error(error: Call) -> str:
@@ -89,6 +114,8 @@ def _first_error(clean: Run) -> Call | None:
 
 
 def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
+    if error.error_code == UNBOUND and not clean.missing:
+        return Diagnosis(reason, is_in_text=True)
     match error.error_code:
         case "missing-parameter" if names := re.findall(r" (-\w+)", error.error):
             arguments = [word for name in names for word in (name, "VALUE")]
@@ -111,12 +138,13 @@ def _unknown_names(clean: Run, code: str) -> list[str]:
 
 
 def _with_setup(reason: str) -> Diagnosis:
-    preparation = f"write {SETUP_FILE}, which creates what the script expects"
-    return Diagnosis(reason, ["--setup", SETUP_FILE], preparation=preparation)
+    preparation = "write the commands that create what the script expects into the file of --setup"
+    return Diagnosis(reason, [f"--setup={SETUP_FILE}"], preparation=preparation)
 
 
 def _with_stubs(clean: Run, reason: str) -> Diagnosis:
     if not clean.missing:
-        return Diagnosis(reason)
-    preparation = f"save the lines of this report in {STUB_FILE}"
-    return Diagnosis(reason, ["--stubs", STUB_FILE], preparation=preparation)
+        preparation = "correct the script or its arguments, or prepare the lab with --setup"
+        return Diagnosis(reason, preparation=preparation)
+    preparation = f"add the stubs that this report lists to {STUB_FILE}"
+    return Diagnosis(reason, [f"--stubs={STUB_FILE}"], preparation=preparation)

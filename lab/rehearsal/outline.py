@@ -35,4 +35,4 @@ class Outline:
     """Those that change something, also in the files that the script loads."""
 
     uncalled: Sequence[str] = ()
-    """The functions that the script defines and does not call."""
+    """The functions that the script defines and does not call, first those that change a lab."""

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from lab.rehearsal.acceptances import Acceptances
-from lab.rehearsal.diagnosis import Diagnosis
+from lab.rehearsal.diagnosis import Diagnosis, merge_options
 from lab.rehearsal.faults.case import Case, NotTried
 from lab.rehearsal.findings import Code, Finding, Key
 from lab.rehearsal.history import describe_history
@@ -151,11 +151,9 @@ class Results:
             return ""
         if self._lacks_nodes_in_topology:
             return self._command([])
-        if diagnosis.options or diagnosis.arguments:
-            return self._command(diagnosis.options, diagnosis.arguments)
-        if self.subject.is_program:
-            return self.repeat_command(CLEAN)
-        return shlex.join(["hvlab", "shell", "--check", self.subject.path])
+        if diagnosis.is_in_text and not self.subject.is_program:
+            return shlex.join(["hvlab", "shell", "--check", self.subject.path])
+        return self._command(diagnosis.options, diagnosis.arguments)
 
     @property
     def preparation(self) -> str:
@@ -171,7 +169,7 @@ class Results:
         return "--node-names" in options and "--topology" in self.options
 
     def _command(self, options: Sequence[str], arguments: Sequence[str] = ()) -> str:
-        words = ["hvlab", "rehearse", self.subject.name, *self.options, *options]
+        words = ["hvlab", "rehearse", self.subject.name, *merge_options(self.options, options)]
         if arguments := [*self.subject.arguments, *arguments]:
             words += ["--", *arguments]
         return shlex.join(words)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.rehearsal.diagnosis import diagnose, diagnose_failed_change
+from lab.rehearsal.diagnosis import diagnose, diagnose_failed_change, merge_options
 from lab.rehearsal.judge import judge_clean
 from lab.rehearsal.outline import Outline
 from lab.rehearsal.report import as_text
@@ -24,6 +24,7 @@ def failed(line, cmdlet, code, *writes):
     )
 
 
+ASKED = [Place(SCRIPT, 2)]
 ERRORS = [failed(2, "New-VM", "unknown-node"), failed(4, "Start-VM", "unknown-vm")]
 MOVE = failed(2, "Move-VM", "no-memory", "POST /vms/vm1/migrate")
 NEEDLESS = failed(2, "Resume-ClusterNode", "node-not-paused", "POST /nodes/node1/resume")
@@ -32,7 +33,8 @@ NEEDLESS = failed(2, "Resume-ClusterNode", "node-not-paused", "POST /nodes/node1
 @pytest.mark.parametrize(
     ("clean", "cause", "option"),
     [
-        (run(prompts=[Place(SCRIPT, 2)]), "question at patch.ps1:2", "--answer y"),
+        (run(prompts=ASKED, output="Go on (Y/N)?: \n"), "question at patch.ps1:2", "--answer=y"),
+        (run(prompts=ASKED, output="Go on (Y/N)?: y\nNode: \n"), "no answer", "--answer=ANSWER"),
         (run(unfinished="late"), "late", "--timeout 40s"),
         (
             run(errors=ERRORS, exit_code=1),
@@ -80,3 +82,24 @@ def test_failed_change_has_its_error_and_a_command_that_fits_it(code, expected):
 
     assert change.error in diagnosis.reason
     assert expected in results_of(diagnosis=diagnosis).next_command
+
+
+def test_failure_that_no_option_can_mend_asks_for_a_correction():
+    results = results_of(diagnosis=diagnose(run(exit_code=3), Outline()))
+
+    assert "correct the script" in results.preparation
+    assert results.next_command == "hvlab rehearse patch.ps1"
+
+
+@pytest.mark.parametrize(
+    ("given", "suggested", "expected"),
+    [
+        ("--timeout 9s --strict", "--timeout 40s", "--timeout 40s --strict"),
+        ("--setup=mine.ps1", "--setup=setup.ps1", "--setup=mine.ps1"),
+        ("--stubs=stubs.ps1", "--stubs=stubs.ps1", "--stubs=stubs.ps1"),
+        ("--stubs=mine.ps1", "--stubs=stubs.ps1", "--stubs=mine.ps1 --stubs=stubs.ps1"),
+        ("--answer=y", "--answer=y", "--answer=y --answer=y"),
+    ],
+)
+def test_suggestion_fits_the_options_that_were_given(given, suggested, expected):
+    assert merge_options(given.split(), suggested.split()) == expected.split()

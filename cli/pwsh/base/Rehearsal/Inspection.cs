@@ -39,9 +39,24 @@ static class Inspection
     static IEnumerable<JsonNode> UncalledFunctions(ScriptBlockAst script)
     {
         var defined = script.EndBlock?.Statements.OfType<FunctionDefinitionAst>() ?? [];
-        return defined.Select(function => function.Name.Split(':')[^1])
+        var byName = defined.ToLookup(function => function.Name.Split(':')[^1], StringComparer.OrdinalIgnoreCase);
+        return byName.Select(functions => functions.Key)
             .Except(script.All<CommandAst>().Select(call => call.GetCommandName()), StringComparer.OrdinalIgnoreCase)
+            .OrderByDescending(name => CountChangingCommands(name, byName))
             .Select(name => (JsonNode)name);
+    }
+
+    /// <summary>Also counts those in the functions that this one calls.</summary>
+    static int CountChangingCommands(string function, ILookup<string, FunctionDefinitionAst> definitions)
+    {
+        List<string> reached = [function];
+        for (var index = 0; index < reached.Count; index++)
+        {
+            var calls = definitions[reached[index]].SelectMany(definition => definition.All<CommandAst>());
+            var names = calls.Select(call => call.GetCommandName()).OfType<string>();
+            reached.AddRange(names.Except(reached, StringComparer.OrdinalIgnoreCase).ToList());
+        }
+        return reached.Count(name => ChangingCommands.NameOf(name) != null);
     }
 
     /// <summary>Null for a script with a syntax error, which its run reports.</summary>
