@@ -19,7 +19,7 @@ INTRODUCTION = """\
 
 `hvlab COMMAND --help` gives a command's options and examples. Most examples work in the lab of
 `hvlab up sample`, and a test runs them. `python -m lab.command_reference`
-prints all of them as one Markdown page, with every alias. See also the [exit codes](exit-codes.md),
+prints all help as one Markdown page, with every alias. See also the [exit codes](exit-codes.md),
 and the [settings](vm-settings.md) that `vm create` and `vm set` take. Their `--help` leaves out the
 settings that are only stored, and `--help-all` shows them too.
 
@@ -28,9 +28,8 @@ Most commands take `--json` to print data, `--name LAB` to choose among several 
 clusters.
 
 `help` before a command, and `/?` or `-Help` after it, print the help too.
-If a command line is wrong in one of the usual ways, the error ends with the line that was probably
-meant, which hvlab does not run. A size without a unit is a number of bytes, and a small one gets a
-warning."""
+For a common mistake, such as `hvlab list vms`, the error suggests the right command, but does not
+run it. A size without a unit is a number of bytes, and a small one gets a warning."""
 
 
 def page():
