@@ -32,5 +32,12 @@ class BlockDevice(Protocol):
     async def write_zeros(self, lba: int, blocks: int) -> None:
         """Zero the blocks. They are on stable storage after the next `flush`."""
 
+    @property
+    def discard_blocks_max(self) -> int:
+        """The most blocks that one `discard` takes, or 0 if the disk cannot discard."""
+
+    async def discard(self, lba: int, blocks: int) -> None:
+        """Deallocate the blocks, whose content is then undefined. It is fenced like a write."""
+
     async def flush(self) -> None:
         """Wait until all earlier writes are on stable storage."""

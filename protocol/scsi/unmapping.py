@@ -23,3 +23,8 @@ def read_ranges(data: bytes) -> Ranges:
     body = data[HEAD_BYTES : HEAD_BYTES + announced]
     whole = len(body) // RANGE_BYTES * RANGE_BYTES
     return tuple(struct.iter_unpack(">QI4x", body[:whole]))
+
+
+def write_ranges(ranges: Ranges) -> bytes:
+    body = b"".join(struct.pack(">QI4x", lba, blocks) for lba, blocks in ranges)
+    return struct.pack(">HH4x", len(body) + HEAD_BYTES - 2, len(body)) + body

@@ -30,6 +30,7 @@ from protocol.scsi.inquiry import PAGES, BlockLimits, Designators, SupportedPage
 from protocol.scsi.persistent import InAction, Keys, Kind, OutAction, OutParameters
 from protocol.scsi.sense import IllegalRequest, read_sense
 from protocol.scsi.status import Status
+from protocol.scsi.unmapping import write_ranges
 from san.logical_unit import LogicalUnit, UnitProperties, is_ordered
 from san.medium import (
     AbortTasks,
@@ -45,7 +46,6 @@ from san.medium import (
 )
 from san.nexus import Nexus
 from san.results import CommandResult, Work
-from tests.protocol.scsi.unmap_lists import write_ranges
 
 NAA = "3abcdef012345678"
 BLOCKS = 1000

@@ -83,6 +83,24 @@ class FreeSpace:
             self._ends[at : at + 1] = [run[1] for run in kept]
             self.blocks -= extent.blocks
 
+    def exclude(self, extents: Iterable[Extent]) -> None:
+        """Allocate those parts of the extents that are free."""
+        for extent in extents:
+            low = bisect.bisect_right(self._ends, extent.start)
+            high = bisect.bisect_left(self._starts, extent.end)
+            for at in reversed(range(low, high)):
+                start = max(self._starts[at], extent.start)
+                end = min(self._ends[at], extent.end)
+                self.allocate((Extent(start, end - start),))
+
+    def take_first(self, blocks_max: int) -> Extent | None:
+        """Allocate up to `blocks_max` blocks of the first run, if there is one."""
+        if not self._starts or not blocks_max:
+            return None
+        extent = Extent(self._starts[0], min(blocks_max, self._ends[0] - self._starts[0]))
+        self.allocate((extent,))
+        return extent
+
     def release(self, extents: Iterable[Extent]) -> None:
         for extent in extents:
             start, end = extent.start, extent.end

@@ -5,7 +5,7 @@ from dataclasses import replace
 from agent.storage.csvfs import checkpoint, journal_records
 from agent.storage.csvfs.allocation import FreeSpace
 from agent.storage.csvfs.directory import EXTENT_COST, Metadata
-from agent.storage.csvfs.extents import Extent
+from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from agent.storage.csvfs.journal import Journal
 from agent.storage.csvfs.journal_records import Change
 from agent.storage.csvfs.layout import (
@@ -19,6 +19,9 @@ from agent.storage.errors import BatchFull, VolumeFull, VolumeReadOnly
 
 GROWTH_BYTES = 256
 """Upper bound on what a change adds to a checkpoint, beyond its encoding and its extents."""
+
+DISCARD_BLOCKS_MIN = (64 << 10) // BLOCK_BYTES
+"""Smaller extents, such as that of a replaced configuration, are not worth a round trip."""
 
 NEVER_REFUSED = (
     journal_records.Deleted,
@@ -48,6 +51,8 @@ class Committer:
         self._pending_bytes = 0
         self._zeros: list[Zero] = []
         self._freed: list[Extent] = []
+        self._to_discard = FreeSpace(Extent(0, 0))
+        """The part of `free` that still holds the data of files freed during this mount."""
 
     @property
     def is_batch_full(self) -> bool:
@@ -76,6 +81,7 @@ class Committer:
         self._check_metadata_space(change, len(encoded))
         delta = self.metadata.apply(change)
         self.free.allocate(delta.allocated)
+        self._to_discard.exclude(delta.allocated)
         # Freed blocks belong to the old file until the record is on disk. Reusing them earlier
         # could leave that file with another file's zeros after a crash.
         self._freed.extend(delta.freed)
@@ -109,8 +115,19 @@ class Committer:
         if self.journal.is_checkpoint_due:
             stages.append((self.checkpoint(),))
         self.free.release(self._freed)
+        self._to_discard.release(
+            freed for freed in self._freed if freed.written and freed.blocks >= DISCARD_BLOCKS_MIN
+        )
         self._pending, self._pending_bytes, self._zeros, self._freed = [], 0, [], []
         return Transaction(tuple(stages))
+
+    def next_discard(self, blocks_max: int) -> Extent | None:
+        """Take the next free blocks to discard, if there are any.
+
+        The last transaction must be on disk, or a crash would bring their file back. The next one
+        must wait until the discard has ended, because it may give the blocks to another file.
+        """
+        return self._to_discard.take_first(blocks_max)
 
     def checkpoint(self) -> Write:
         """Checkpoint the current metadata. Every applied change must already be in a record."""

@@ -14,11 +14,13 @@ from protocol.scsi.commands import (
     ReportLuns,
     SynchronizeCache,
     TestUnitReady,
+    Unmap,
     WriteSame,
 )
 from protocol.scsi.errors import BadResponse
 from protocol.scsi.inquiry import DESIGNATORS, LIMITS, BlockLimits, Designators, StandardInquiry
 from protocol.scsi.persistent import Capabilities, InAction, Kind, OutAction, OutParameters
+from protocol.scsi.unmapping import write_ranges
 
 RESPONSE_BYTES = 4096
 KEYS_BYTES = 8192
@@ -52,6 +54,12 @@ def write_cdb(lba: int, blocks: int, fua: bool) -> bytes:
 def write_same_cdb(lba: int, blocks: int) -> bytes:
     """Build a WRITE SAME (16) CDB. Without UNMAP, a thin LUN allocates the blocks."""
     return cdb(WriteSame(lba, blocks))
+
+
+def unmap(lba: int, blocks: int) -> tuple[bytes, bytes]:
+    """Build an UNMAP of one range. Unlike WRITE SAME, it never asks the target to write zeros."""
+    data = write_ranges(((lba, blocks),))
+    return cdb(Unmap(len(data))), data
 
 
 def register(present: int, key: int, persists: bool) -> tuple[bytes, bytes]:
@@ -108,6 +116,8 @@ class Unit:
     """The maximum transfer length in blocks; 0 means no limit."""
 
     write_same_blocks_max: int = 0
+    unmap_blocks_max: int = 0
+    """The maximum length of an UNMAP in blocks; 0 means that the unit lacks the command."""
 
 
 def is_disk(inquiry: bytes) -> bool:
@@ -127,6 +137,7 @@ def parse_unit(inquiry: bytes, ids: bytes, limits: bytes, capacity: bytes) -> Un
             capacity=Capacity.read16(capacity),
             transfer_blocks_max=block_limits.transfer_max,
             write_same_blocks_max=block_limits.write_same_max,
+            unmap_blocks_max=block_limits.unmap_max,
         )
     except BadResponse as error:
         raise MediumError(error.message) from None

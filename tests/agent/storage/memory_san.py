@@ -9,6 +9,8 @@ from protocol.disks import NO_KEY, DiskId, RegistrationKey
 
 BLOCK_BYTES = 512
 DISK = DiskId("6001405000000001")
+DISCARDED = b"\xdd"
+"""What discarded blocks read as. Nothing may rely on zeros there."""
 
 
 @dataclass(slots=True)
@@ -38,6 +40,7 @@ class MemoryLun:
         self.product = "MEMORY"
         self.block_bytes = BLOCK_BYTES
         self.offloads_zeroing = True
+        self.discard_blocks_max = there.blocks
         self.paths = 1
         self.paths_up = 1
         self.registrations = 0
@@ -133,6 +136,9 @@ class MemoryLun:
 
     async def write_zeros(self, lba: int, blocks: int) -> None:
         await self.write(lba, [bytes(blocks * BLOCK_BYTES)])
+
+    async def discard(self, lba: int, blocks: int) -> None:
+        await MemoryLun.write(self, lba, [DISCARDED * (blocks * BLOCK_BYTES)])
 
     def _byte(self, lba: int, length: int) -> int:
         if length % BLOCK_BYTES or lba * BLOCK_BYTES + length > len(self.there.content):

@@ -62,6 +62,10 @@ class ShapedLun(MemoryLun):
         await self._exchange(out_bytes=BLOCK_BYTES * (1 if self.offloads_zeroing else blocks))
         await super().write(lba, [bytes(blocks * BLOCK_BYTES)])
 
+    async def discard(self, lba, blocks):
+        await self._exchange()
+        await super().discard(lba, blocks)
+
     async def flush(self):
         await self._exchange()
         await super().flush()

@@ -7,8 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.scsi.sense import IllegalRequest
-from protocol.scsi.unmapping import Ranges, read_ranges
-from tests.protocol.scsi.unmap_lists import write_ranges
+from protocol.scsi.unmapping import Ranges, read_ranges, write_ranges
 
 RANGE = st.tuples(st.integers(0, (1 << 64) - 1), st.integers(0, (1 << 32) - 1))
 

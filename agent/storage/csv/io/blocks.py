@@ -1,5 +1,6 @@
 """Reads and writes of a volume's blocks: its metadata area, its transactions and file data."""
 
+import contextlib
 from collections.abc import Iterable, Iterator, Sequence
 
 from agent.storage.block_device import BlockDevice
@@ -7,7 +8,7 @@ from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, Run
 from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock
 from agent.storage.csvfs.recovery import metadata_reads
 from agent.storage.csvfs.transaction import Transaction, Write, Zero
-from agent.storage.errors import BadRange
+from agent.storage.errors import BadRange, MediumError, OutOfRange
 from agent.storage.io.concurrency import complete_all
 
 Buffers = Sequence[bytes | memoryview]
@@ -52,6 +53,13 @@ async def _write_part(device: BlockDevice, part: Write | Zero) -> None:
     else:
         blocks = part.extent.blocks * BLOCK_BYTES // device.block_bytes
         await device.write_zeros(_lba(device, part.extent.start * BLOCK_BYTES), blocks)
+
+
+async def discard_extent(device: BlockDevice, extent: Extent) -> None:
+    """Discard free blocks, and ignore a refusal. After `PathLost` the command may still arrive."""
+    blocks = extent.blocks * BLOCK_BYTES // device.block_bytes
+    with contextlib.suppress(MediumError, OutOfRange):
+        await device.discard(_lba(device, extent.start * BLOCK_BYTES), blocks)
 
 
 async def read_runs(device: BlockDevice, disk_runs: Sequence[Run], target: memoryview) -> None:

@@ -4,6 +4,8 @@ A metadata change returns once its transaction is on disk. Changes that arrive d
 the next transaction (group commit). A failed commit, a lost path or a reservation conflict ends the
 mount, except that a commit to a full thin LUN is repeated until there is room. Meanwhile requests
 for a guest's I/O fail with `NoSpace`, so that it is paused, and the others wait.
+
+Freed blocks are discarded in pieces, between transactions and never during one.
 """
 
 import asyncio
@@ -17,6 +19,7 @@ from agent.storage.block_device import BlockDevice
 from agent.storage.csv.io.blocks import (
     Buffers,
     capacity_blocks,
+    discard_extent,
     read_blocks,
     read_metadata,
     read_runs,
@@ -24,7 +27,7 @@ from agent.storage.csv.io.blocks import (
     write_transaction,
 )
 from agent.storage.csv.preallocation import Preallocator
-from agent.storage.csvfs.extents import BLOCK_BYTES, Run, blocks_for, map_range
+from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, Run, blocks_for, map_range
 from agent.storage.csvfs.filesystem import FileInfo, Filesystem
 from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_LOCATIONS, read_superblock
 from agent.storage.csvfs.recovery import mount
@@ -34,6 +37,12 @@ from protocol.names import Epoch
 T = TypeVar("T")
 
 NO_SPACE_RETRY_S = 0.2
+
+DISCARD_BYTES_MAX = 32 << 20
+"""A commit waits for at most one discard of this size."""
+
+DISCARD_GRACE_S = 0.5
+"""How long an unmount goes on discarding. Guests wait meanwhile if the volume is moving."""
 
 
 def _through_first_unwritten(file: FileInfo, offset: int, length: int) -> int:
@@ -58,6 +67,7 @@ class Mount:
         self._on_fault = on_fault
         self._end_reason = ""
         self._is_abandoned = False
+        self._may_discard = True
         self._converting = Counter[int]()
         """Pending conversions per file: blocks marked written whose zeros are not yet durable."""
 
@@ -119,17 +129,35 @@ class Mount:
         await asyncio.shield(commit)
 
     async def _commit_loop(self) -> None:
-        while (waiting := self._next_commit) is not None:
-            self._next_commit = None
-            try:
-                await self._commit()
-                if self._no_space.done():
-                    await self._commit()  # the conversions whose callers have given up
-                    self._no_space = asyncio.get_running_loop().create_future()
-            except DiskError as error:
-                self._fail(str(error), waiting)
+        """Commit and discard by turns, until neither is left to do."""
+        while True:
+            if (waiting := self._next_commit) is not None:
+                self._next_commit = None
+                try:
+                    await self._commit()
+                    if self._no_space.done():
+                        await self._commit()  # the conversions whose callers have given up
+                        self._no_space = asyncio.get_running_loop().create_future()
+                except DiskError as error:
+                    self._fail(str(error), waiting)
+                    return
+                waiting.set_result(None)
+            extent = self._next_discard()
+            if extent is not None:
+                try:
+                    await discard_extent(self.device, extent)
+                except DiskError as error:
+                    # It may still arrive, so nobody may reuse the blocks until this key is fenced.
+                    self._fail(str(error))
+                    return
+            elif self._next_commit is None:
                 return
-            waiting.set_result(None)
+
+    def _next_discard(self) -> Extent | None:
+        if self._is_abandoned or not self._may_discard:
+            return None
+        bytes_max = min(DISCARD_BYTES_MAX, self.device.discard_blocks_max * self.device.block_bytes)
+        return self.filesystem.committer.next_discard(bytes_max // BLOCK_BYTES)
 
     async def _commit(self) -> None:
         transaction = self.filesystem.commit()
@@ -144,7 +172,7 @@ class Mount:
                 raise PathLost("the disk was given up while it had no space")
 
     def abandon(self) -> None:
-        """Repeat no commit from now on, because another node may mount the volume."""
+        """Repeat no commit and start no discard, because another node may mount the volume."""
         self._is_abandoned = True
 
     def _fail(self, reason: str, *waiting: asyncio.Future[None]) -> None:
@@ -189,11 +217,15 @@ class Mount:
         """Read up to `length` bytes of a file without a grant, which would cost a transaction."""
         self._check_mounted()
         skipped = offset % BLOCK_BYTES
-        length = max(0, min(length, self.filesystem.stat(path).size_bytes - offset))
-        target = memoryview(bytearray(blocks_for(skipped + length) * BLOCK_BYTES))
+        entry = self.filesystem.stat(path)
+        available = max(0, min(length, entry.size_bytes - offset))
+        target = memoryview(bytearray(blocks_for(skipped + available) * BLOCK_BYTES))
         disk_runs = map_range(self.filesystem.extents(path), offset - skipped, len(target))
         await self._io(read_runs(self.device, disk_runs, target))
-        return bytes(target[skipped : skipped + length])
+        if self.filesystem.stat(path).file != entry.file:
+            # It was replaced meanwhile, and no grant has kept its blocks from being discarded.
+            return await self.read_start(path, length, offset)
+        return bytes(target[skipped : skipped + available])
 
     # ---- redirected file I/O
 
@@ -241,7 +273,10 @@ class Mount:
             raise
 
     async def close(self) -> None:
-        """Wait until no commit is being written, then refuse further operations."""
+        """Wait until no commit or discard is in flight, then refuse further operations."""
+        if self._writer is not None and not self._writer.done():
+            await asyncio.wait({self._writer}, timeout=DISCARD_GRACE_S)
+        self._may_discard = False
         while self._writer is not None and not self._writer.done():
             await asyncio.wait({self._writer})
         self._end_reason = self._end_reason or "it was unmounted"

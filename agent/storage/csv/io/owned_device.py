@@ -23,6 +23,10 @@ class OwnedDevice:
     def offloads_zeroing(self) -> bool:
         return self._device.offloads_zeroing
 
+    @property
+    def discard_blocks_max(self) -> int:
+        return self._device.discard_blocks_max
+
     async def read_into(self, lba: int, target: memoryview) -> None:
         await self._device.read_into(lba, target)
 
@@ -33,6 +37,10 @@ class OwnedDevice:
     async def write_zeros(self, lba: int, blocks: int) -> None:
         self._check_owned()
         await self._device.write_zeros(lba, blocks)
+
+    async def discard(self, lba: int, blocks: int) -> None:
+        self._check_owned()
+        await self._device.discard(lba, blocks)
 
     async def flush(self) -> None:
         await self._device.flush()

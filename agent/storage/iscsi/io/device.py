@@ -63,6 +63,7 @@ class IscsiLun:
                 self._write_same_blocks_max, unit.write_same_blocks_max
             )
         self.offloads_zeroing = True
+        self.discard_blocks_max = unit.unmap_blocks_max if unit.capacity.thin else 0
         self._lun_fields: dict[int, int] = {}
         """The encoded LUN field for each path on which the disk was discovered."""
 
@@ -173,6 +174,11 @@ class IscsiLun:
             self._check_same_key(stop_count)
             await self.write(lba + at, [bytes(count * self.block_bytes)])
         self.offloads_zeroing = False
+
+    async def discard(self, lba: int, blocks: int) -> None:
+        self._check_range(lba, blocks * self.block_bytes)
+        cdb, ranges = commands.unmap(lba, blocks)
+        await self._transfer(cdb, EMPTY_BUFFER, (memoryview(ranges),), writes=True)
 
     async def flush(self) -> None:
         await self._transfer(commands.SYNCHRONIZE, EMPTY_BUFFER, (), writes=True)

@@ -73,3 +73,11 @@ def test_files_that_grow_by_turns_stay_contiguous() -> None:
         ends[step % 2] = extent.end
 
     assert jumps == 1
+
+
+def test_exclude_takes_the_free_parts_of_an_extent_that_spans_several_runs() -> None:
+    free = FreeSpace(Extent(0, 50), used=[Extent(10, 10), Extent(30, 10)])
+
+    free.exclude([Extent(10, 10), Extent(5, 40)])
+
+    assert free.extents() == (Extent(0, 5), Extent(45, 5))

@@ -172,6 +172,8 @@ async def test_former_owner_starts_no_write_although_its_node_has_a_key(tmp_path
             await device.write(0, [SMALL])
         with pytest.raises(PathLost):
             await device.write_zeros(0, 8)
+        with pytest.raises(PathLost):
+            await device.discard(0, 8)
 
 
 @in_virtual_time

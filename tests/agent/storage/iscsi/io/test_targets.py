@@ -358,6 +358,26 @@ async def test_exactly_the_range_is_zeroed_with_or_without_write_same(begun, has
         assert await read(lun, 0, blocks + 2) == b"o" * 512 + bytes(blocks * 512) + b"o" * 512
 
 
+@pytest.mark.parametrize("running", [own], ids=["san"], indirect=True)
+async def test_discard_covers_exactly_the_range_and_is_fenced(begun):
+    async with begun(nodes=2, unguarded=False) as nodes:
+        owner, stale = map(only, nodes)
+        for lun, key in ((owner, KEY_A), (stale, KEY_B)):
+            lun.use(key)
+            lun.admit(9)
+        await until(lambda: owner.is_usable and stale.is_usable, "both are registered")
+        await owner.reserve()
+        await owner.write(0, [b"o" * 512 * 24])
+        await owner.preempt(KEY_B, abort=True)
+
+        await owner.discard(8, 8)
+        with pytest.raises(Conflict):
+            await stale.discard(0, 24)
+
+        assert owner.discard_blocks_max > 0
+        assert await read(owner, 0, 24) == b"o" * 4096 + bytes(4096) + b"o" * 4096
+
+
 async def test_writes_return_to_the_first_path(begun):
     relay = Relay()
     async with begun(portals=2, through=relay) as (luns,):
