@@ -16,7 +16,7 @@ from agent.migration.attempts import Attempts
 from agent.migration.context import LeaderConnected
 from agent.migration.io.source import OutgoingMigration
 from agent.migration.source_states import AwaitingDecision, ReadyToCommit
-from agent.storage.csvfs import removal
+from agent.storage.csvfs import allocation, removal
 from agent.storage.events import AttachVolume
 from agent.vm import registry
 from agent.witness import retirement
@@ -588,6 +588,11 @@ def accept_any_disk_path() -> Iterator[None]:
         instead(usage, "files_to_keep", lambda _: lambda *_: ()),
     ):
         yield
+
+
+def discard_reallocated_blocks() -> contextlib.AbstractContextManager[None]:
+    """Freed blocks stay in the queue of discards when another file gets them."""
+    return instead(allocation.FreeSpace, "exclude", lambda _: lambda *_: None)
 
 
 @contextlib.contextmanager

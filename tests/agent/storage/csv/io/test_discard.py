@@ -12,6 +12,7 @@ from agent.storage.csvfs.mkfs import format_volume
 from agent.storage.errors import MediumError, PathLost
 from protocol.disks import RegistrationKey
 from protocol.names import Epoch
+from tests import mutants
 from tests.agent.storage.memory_san import MemoryDisk, MemoryLun
 from tests.agent.storage.shaped_san import MIB, in_virtual_time
 from tests.support.virtual_time import advance
@@ -92,6 +93,11 @@ async def test_file_that_reuses_the_blocks_keeps_its_data():
 
     assert mount.filesystem.extents("/new")[0].start == start
     assert (await mount.read_start("/new", 6 * MIB)).count(b"n") == 6 * MIB
+
+
+def test_discard_of_reallocated_blocks_is_detected():
+    with mutants.discard_reallocated_blocks(), pytest.raises(AssertionError):
+        test_file_that_reuses_the_blocks_keeps_its_data()
 
 
 @in_virtual_time
