@@ -20,11 +20,17 @@ from protocol.workload import disk_bytes
 
 
 def check(
-    state: CoreState, vm: VmRow, subject: str, feature: Feature | None = None, obstacle: str = ""
+    state: CoreState,
+    vm: VmRow,
+    subject: str,
+    feature: Feature | None = None,
+    obstacle: str = "",
+    lab_obstacle: str = "",
 ) -> Declined | None:
     """Decline to change `subject`, such as "its disks", unless the VM is off or can take it live.
 
     `feature` and `obstacle`, a sentence that rules a hot plug out, count only if the VM runs.
+    So does `lab_obstacle`, which is one that only hvlab has.
     """
     if not vm.is_started:
         changeable = preconditions.vm_to_change(state, vm.name, subject)
@@ -32,6 +38,7 @@ def check(
     if feature is not None:
         obstacle = state.cache.personality.missing(feature) or obstacle
     windows_allows = not obstacle
+    obstacle = obstacle or lab_obstacle
     if not obstacle and vm.spec.guest is not None:
         obstacle = "hvlab cannot do that while a Linux guest runs"
     owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
@@ -71,10 +78,15 @@ def _may_be_stopping(state: CoreState, vm: VmRow) -> bool:
     )
 
 
-def disk_obstacle(vm: VmRow, slot: Slot, index: int) -> str:
-    """Return why the VM's disk at `index` cannot come, go or grow while the VM runs, or ""."""
+def slot_obstacle(slot: Slot) -> str:
+    """Return why a disk in `slot` cannot come, go or grow while its VM runs, or ""."""
     if slot.bus is not Bus.SCSI:
         return f"Only a disk on a SCSI controller can change while the VM runs, not one in {slot}"
+    return ""
+
+
+def workload_obstacle(vm: VmRow, index: int) -> str:
+    """Return why the running workload cannot take a change of the disk at `index`, or ""."""
     if index == 0 and disk_bytes(vm.spec):
         return f"Its {vm.spec.workload.name} workload is using the whole of that disk"
     return ""

@@ -121,7 +121,7 @@ def check_checkpoints_reached(vm: VmRow, copier: NodeName | None) -> Declined | 
         f"saved, on the one node that has their memory ({', '.join(sorted(nodes)) or 'any'}): "
         "stop it there, or delete checkpoints."
     )
-    return Declined(ErrorCode.LOCAL_STORAGE, message)
+    return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
 
 
 def source_unreachable(vm: VmRow) -> Declined:

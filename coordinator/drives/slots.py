@@ -137,7 +137,9 @@ def check(spec: VmSpec, settings: StoredSettings) -> Declined | None:
         if settings.generation == 1 and dvd.slot.bus is Bus.SCSI:
             return _invalid(_DVD_NEEDS_IDE)
         if problem := dvd.iso and iso_path_problem(dvd.iso):
-            return Declined(ErrorCode.BAD_ISO, f"Invalid ISO path {dvd.iso[:80]}: {problem}.")
+            message = f"Invalid ISO path {dvd.iso[:80]}: {problem}."
+            is_on_share = dvd.iso.startswith("\\\\")
+            return Declined(ErrorCode.BAD_ISO, message, is_lab_limit=is_on_share)
     for drive in hard_drives(spec, settings):
         if not 0 <= drive.minimum_iops <= (drive.maximum_iops or IOPS_MAX) <= IOPS_MAX:
             return _invalid(

@@ -281,7 +281,9 @@ def runs_its_guest(need: Need, node: NodeName) -> Obstacle | None:
     message = f"Node {node} cannot run Linux guests such as {need.vm.name}: {problem}."
     reason = f"cannot run Linux guests ({problem})"
     return Obstacle(
-        Declined(ErrorCode.NO_LINUX, message), reason, "prepare a node for Linux guests"
+        Declined(ErrorCode.NO_LINUX, message, is_lab_limit=True),
+        reason,
+        "prepare a node for Linux guests",
     )
 
 

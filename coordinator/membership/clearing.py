@@ -40,12 +40,12 @@ class ClearNodePlan(Operation[ClearNode]):
                 f"Node {self.body.node} is a member of the cluster: evict it, which also clears "
                 "its cluster configuration."
             )
-            return Declined(ErrorCode.NODE_IN_CLUSTER, message)
+            return Declined(ErrorCode.NODE_IN_CLUSTER, message, is_lab_limit=True)
         if (cluster := core_state.neighbours.nodes.get(self.body.node)) is not None:
             message = (
                 f"Node {self.body.node} is a member of cluster {cluster}: evict it from there."
             )
-            return Declined(ErrorCode.NODE_IN_CLUSTER, message)
+            return Declined(ErrorCode.NODE_IN_CLUSTER, message, is_lab_limit=True)
         return WriteSet()
 
 

@@ -64,7 +64,9 @@ def check_removable(state: CoreState) -> Declined | None:
     if cache.vms:
         names = ", ".join(sorted(cache.vms))
         message = f"The cluster still has groups (5937): delete {names} first."
-        return Declined(ErrorCode.GROUPS_REMAIN, message)
+        # In hvlab the cluster also keeps the VMs that are not clustered.
+        has_groups = any(vm.clustered for vm in cache.vms.values())
+        return Declined(ErrorCode.GROUPS_REMAIN, message, is_lab_limit=not has_groups)
     witness = None if cache.view is None else cache.view.view.votes.witness
     if witness is not None:
         message = (

@@ -57,8 +57,8 @@ def slot_for_new_cluster(vacant: Sequence[bool], grows: bool) -> int | Declined:
         message = (
             "Coordinators that share a store support only one cluster: join nodes to that one."
         )
-        return Declined(ErrorCode.CLUSTER_EXISTS, message)
+        return Declined(ErrorCode.CLUSTER_EXISTS, message, is_lab_limit=True)
     if len(vacant) >= SLOTS_MAX:
         message = f"A coordinator supports at most {SLOTS_MAX} clusters: remove one first."
-        return Declined(ErrorCode.TOO_MANY_CLUSTERS, message)
+        return Declined(ErrorCode.TOO_MANY_CLUSTERS, message, is_lab_limit=True)
     return len(vacant)

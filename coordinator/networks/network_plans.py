@@ -121,7 +121,7 @@ class SetMigrationNetworksPlan(Operation[SetMigrationNetworks]):
                 "No network would be left for live migration: do not exclude every network with "
                 "role 1 or 3."
             )
-            return Declined(ErrorCode.NO_NETWORK_LEFT, message)
+            return Declined(ErrorCode.NO_NETWORK_LEFT, message, is_lab_limit=True)
         log_entry = entries.migration_networks_set(resulting)
         return WriteSet(
             read_set=(CLUSTER,), puts=((MIGRATION_NETWORKS, row.data()),), log_entries=(log_entry,)

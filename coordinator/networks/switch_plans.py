@@ -79,7 +79,11 @@ def _find(state: CoreState, node: NodeName, name: str | None) -> Switch | Declin
         return preconditions.unknown_node(state, node)
     if agent is None or not agent.supports(Capability.CHANGE_SWITCHES):
         problem = "is not connected: start it" if agent is None else "is too old: upgrade it"
-        return Declined(ErrorCode.NODE_UNREACHABLE, f"The agent of node {node} {problem}.")
+        return Declined(
+            ErrorCode.NODE_UNREACHABLE,
+            f"The agent of node {node} {problem}.",
+            is_lab_limit=agent is not None,
+        )
     present = switches.of_node(state, node)
     if name is None or name_key(name) in present:
         return Switch() if name is None else present[name_key(name)]

@@ -69,7 +69,7 @@ def check_supported(
         )
     else:
         return None
-    return Declined(ErrorCode.BAD_WITNESS, message)
+    return Declined(ErrorCode.BAD_WITNESS, message, is_lab_limit=True)
 
 
 def check_location(
@@ -114,6 +114,7 @@ def check_location(
             "folder that they all reach, or use Set-ClusterQuorum in hvlab shell on the lab's "
             "machine, where a folder stands in for the share."
         )
+        return Declined(ErrorCode.BAD_WITNESS, message, is_lab_limit=True)
     else:
         return None
     return Declined(ErrorCode.BAD_WITNESS, message)

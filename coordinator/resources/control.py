@@ -195,7 +195,7 @@ class SetResourcePlan(Operation[SetResource]):
             f"Resource {self.body.resource} has no settings that can be changed: hvlab has restart "
             "policies and possible owners only for the resources of VMs."
         )
-        return Declined(ErrorCode.READ_ONLY, message)
+        return Declined(ErrorCode.READ_ONLY, message, is_lab_limit=True)
 
     def _keep_all_owners(self, state: CoreState) -> WriteSet | Declined:
         """Accept possible owners that exclude no node, which a core resource or disk always has."""
@@ -211,7 +211,7 @@ class SetResourcePlan(Operation[SetResource]):
             f"{subject} keeps every node as a possible owner: list all nodes, or set the preferred "
             "owners of its group. Only the resources of VMs can be restricted."
         )
-        return Declined(ErrorCode.READ_ONLY, message)
+        return Declined(ErrorCode.READ_ONLY, message, is_lab_limit=True)
 
     @property
     def _of_vm(self) -> operations.ConfigureResource:
@@ -283,7 +283,7 @@ class FailResourcePlan(Operation[FailResource]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         named = operations.find_resource(core_state, self.body.resource)
         if named is None:
-            return operations.unknown_resource(core_state, self.body.resource)
+            return _cannot_fail(core_state, self.body.resource)
         vm, part = named
         is_online = configuration_state(core_state, vm) is ResourceState.ONLINE
         if part == CONFIGURATION and is_online and not (vm.on or vm.live):
@@ -311,3 +311,11 @@ class FailResourcePlan(Operation[FailResource]):
     def follow_up(self, state: CoreState, vms: VmControl) -> None:
         if (named := operations.find_resource(state, self.body.resource)) is not None:
             vms.fail(named[0].name, named[1], operations.INJECTED)
+
+
+def _cannot_fail(state: CoreState, name: str) -> Declined:
+    """Return the refusal for a name that is not that of a VM's resource."""
+    if core_groups.find_resource(state, name) is None and queries.by_name(state, name) is None:
+        return operations.unknown_resource(state, name)
+    message = f"hvlab cannot simulate a failure of resource {name}: name a resource of a VM."
+    return Declined(ErrorCode.UNKNOWN_RESOURCE, message, is_lab_limit=True)

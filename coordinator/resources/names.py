@@ -162,6 +162,6 @@ class RenameResourcePlan(Operation[RenameResource]):
             return refusal
         if RESERVED.fullmatch(name_key(name)) and not same_name(name, may_take):
             message = f"{name!r} is reserved as another resource's default name: choose another."
-            return Declined(ErrorCode.BAD_NAME, message)
+            return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=True)
         log_entry = entries.core_changed(f"Resource {before}", f"renamed to {name}")
         return replace(writes, log_entries=(log_entry,))

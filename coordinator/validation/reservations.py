@@ -49,7 +49,7 @@ def _check_unused(state: CoreState, disk: str) -> Declined | None:
         f"The disk is {use}, and its reservation protects its data: remove it from the cluster "
         "first. To take it from nodes that are off, use `hvlab disk force`."
     )
-    return Declined(ErrorCode.DISK_IN_USE, message)
+    return Declined(ErrorCode.DISK_IN_USE, message, is_lab_limit=True)
 
 
 def _choose_agent(state: CoreState, node: NodeName | None) -> Agent | Declined:

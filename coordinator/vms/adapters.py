@@ -77,11 +77,14 @@ def _check_off(state: CoreState, vm: VmRow, subject: str) -> Declined | None:
 
 def _check_pluggable(state: CoreState, vm: VmRow, is_first: bool) -> Declined | None:
     obstacle = ""
+    lab_obstacle = ""
     if vm.settings.generation == 1:
         obstacle = "Only a VM of generation 2 can do that while it runs"
     elif is_first and vm.spec.workload.name == "service":
-        obstacle = "Its service workload is bound to the first adapter"
-    return hot_plug.check(state, vm, "its network adapters", Feature.HOT_ADD_ADAPTERS, obstacle)
+        lab_obstacle = "Its service workload is bound to the first adapter"
+    return hot_plug.check(
+        state, vm, "its network adapters", Feature.HOT_ADD_ADAPTERS, obstacle, lab_obstacle
+    )
 
 
 def _with_addresses(state: CoreState, vm: VmRow, spec: VmSpec) -> VmSpec | Declined:

@@ -92,16 +92,19 @@ def _write(state: CoreState, old: VmRow, new: VmRow, summary: str) -> WriteSet |
     return firmware.check(new.spec, new.settings) or write_change(state, old, new, summary)
 
 
-def _check_off(state: CoreState, vm: VmRow, subject: str) -> Declined | None:
+def _check_off(state: CoreState, vm: VmRow, subject: str, is_hot: bool = False) -> Declined | None:
+    """`is_hot` says that only SCSI drives change, so refusing a running VM is a lab limit."""
     changeable = preconditions.vm_to_change(state, vm.name, subject)
-    return changeable if isinstance(changeable, Declined) else None
+    if not isinstance(changeable, Declined):
+        return None
+    return replace(changeable, is_lab_limit=is_hot and vm.is_started)
 
 
 def _check_pluggable(state: CoreState, vm: VmRow, is_hot: bool) -> Declined | None:
     """Decline to add or remove a DVD drive, unless the VM is off or its guest can take that."""
     if is_hot and vm.spec.guest is None and vm.spec.saved is None:
         return None
-    return _check_off(state, vm, "its DVD drives")
+    return _check_off(state, vm, "its DVD drives", is_hot=is_hot)
 
 
 def _check_insert(state: CoreState, vm: VmRow, iso: str, is_unverified: bool) -> Declined | None:
@@ -176,7 +179,8 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         if to.bus in (None, old.bus):
             controller = old.controller if to.controller is None else to.controller
             to = SlotChoice(old.bus, controller, to.location)
-        refusal = _check_off(state, vm, "the slot of a drive")
+        is_hot = old.bus is Bus.SCSI and to.bus is Bus.SCSI
+        refusal = _check_off(state, vm, "the slot of a drive", is_hot=is_hot)
         return refusal or slots.free_slot(vm.spec, vm.settings, to, is_dvd=is_dvd)
 
     def _set_dvd(self, state: CoreState, vm: VmRow, index: int, slot: Slot) -> WriteSet | Declined:
@@ -214,7 +218,8 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
             message = "A hard drive cannot be empty: remove the drive instead."
             return Declined(ErrorCode.BAD_DRIVE, message, is_lab_limit=True)
         refusal = preconditions.check_not_checkpointed(vm, vm.spec.disks[index])
-        if refusal := refusal or _check_off(state, vm, "its disks"):
+        is_hot = slots.hard_drives(vm.spec, vm.settings)[index].slot.bus is Bus.SCSI
+        if refusal := refusal or _check_off(state, vm, "its disks", is_hot=is_hot):
             return refusal
         added = AddVmDiskPlan(self.request, AddVmDisk(vm.name, path=path)).prepare(state)
         if isinstance(added, Declined):
@@ -223,7 +228,11 @@ class SetDrivePlan(_DrivePlan[SetDrive]):
         old, longer = disks[index], VmRow.read(dict(added.puts)[key])
         disks[index] = replace(longer.spec.disks[-1], drive=old.drive)
         if problem := check_workload_disks(vm.spec.workload, tuple(d.size_bytes for d in disks)):
-            return Declined(ErrorCode.NO_DISK, f"VM {vm.name} could not start with it. {problem}")
+            return Declined(
+                ErrorCode.NO_DISK,
+                f"VM {vm.name} could not start with it. {problem}",
+                is_lab_limit=True,
+            )
         changed = replace(
             longer, spec=replace(longer.spec, disks=tuple(disks)), settings=vm.settings
         )
@@ -255,7 +264,7 @@ class RemoveScsiControllerPlan(_DrivePlan[RemoveScsiController]):
         scsi = [slot for slot in slots.used_slots(vm.spec, vm.settings) if slot.bus is Bus.SCSI]
         if own := [str(slot) for slot in scsi if slot.controller == number]:
             message = f"The controller has drives in {', '.join(own)}: remove or move them first."
-            return Declined(ErrorCode.SLOT_IN_USE, message)
+            return Declined(ErrorCode.SLOT_IN_USE, message, is_lab_limit=True)
         moved = {
             slot: replace(slot, controller=slot.controller - (slot.controller > number))
             for slot in scsi

@@ -139,7 +139,7 @@ class SetGroupPlan(Operation[SetGroup]):
             return refusal
         if validated.get("PersistentState") == 1 and not vm.on:
             message = f"Group {vm.name} is off: start it to set its PersistentState to 1."
-            return Declined(ErrorCode.GROUP_OFF, message)
+            return Declined(ErrorCode.GROUP_OFF, message, is_lab_limit=True)
         row = core_state.cache.group(vm.name)
         changed = replace(row, settings=with_settings(row.settings, validated))
         if "PreferredOwners" in validated and core_state.committed_view is not None:
@@ -317,7 +317,8 @@ class MoveGroupPlan(Operation[MoveGroup]):
                 f"VM {vm.name} has no shared storage for its saved state, so a quick migration is "
                 "not possible: live migrate it, or move it with the type TurnOff."
             )
-            return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
+            is_local = requirements.is_local(state, vm.spec)
+            return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message, is_lab_limit=not is_local)
         return None
 
     def _target(self, state: CoreState, vm: VmRow) -> NodeName | Declined:

@@ -62,7 +62,7 @@ def _check_owner(state: CoreState, vm: VmRow) -> Declined | None:
         f"The agent of node {vm.owner} is too old to change a running VM: stop VM {vm.name} "
         "first, or upgrade the node."
     )
-    return Declined(ErrorCode.VM_ON, message)
+    return Declined(ErrorCode.VM_ON, message, is_lab_limit=True)
 
 
 class _NamesVm(Protocol):

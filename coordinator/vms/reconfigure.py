@@ -169,7 +169,7 @@ def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
         return None
     if new.spec.workload.name == "service" and size < SERVICE_BYTES_MIN:
         message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
-        return Declined(ErrorCode.BAD_MEMORY, message)
+        return Declined(ErrorCode.BAD_MEMORY, message, is_lab_limit=True)
     if not takes_memory(state, old):
         return None
     available = free_bytes(state, old.owner) + before
@@ -178,7 +178,7 @@ def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
             f"Node {old.owner} has {format_size(max(0, available))} of memory for VM {old.name}, "
             f"but {format_size(size)} is needed: move the VM to another node or free up memory."
         )
-        return Declined(ErrorCode.NO_MEMORY, message)
+        return Declined(ErrorCode.NO_MEMORY, message, is_lab_limit=old.is_off)
     return None
 
 
@@ -187,7 +187,7 @@ def _check_switch(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
         return None
     if new.spec.workload.name == "service" and not new.spec.switch:
         message = f"{NEEDS_ADDRESS}, so the VM must keep a switch."
-        return Declined(ErrorCode.NO_ADDRESS, message, other_status=422)
+        return Declined(ErrorCode.NO_ADDRESS, message, is_lab_limit=True, other_status=422)
     return adapters.check_change(state, old, new.spec)
 
 

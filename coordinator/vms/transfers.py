@@ -155,7 +155,7 @@ class ImportVmPlan(Operation[ImportVm]):
             f"The agent of node {agent.node} is too old to import VM {vm} from a folder of another "
             "name: upgrade it, or give the folder and the VM the name that was exported."
         )
-        return Declined(ErrorCode.BAD_PATH, message)
+        return Declined(ErrorCode.BAD_PATH, message, is_lab_limit=True)
 
     def _with_saved_state(self, row: VmRow) -> VmRow:
         """Attach the imported saved state, with the processor that it was saved on."""

@@ -69,7 +69,7 @@ def check_agents_take_name(state: CoreState, vm: VmName) -> Declined | None:
                 f"The agent of node {agent.node} is too old for the VM name {vm!r}: upgrade it, or "
                 f"use a name such as {file_name(vm)!r}."
             )
-            return Declined(ErrorCode.BAD_NAME, message)
+            return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=True)
     return None
 
 
@@ -169,7 +169,7 @@ def check_spec(state: CoreState, spec: VmSpec, *, stays_off: bool = False) -> De
         )
         return Declined(ErrorCode.BAD_WORKLOAD, message)
     if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
-        return Declined(ErrorCode.NO_DISK, error)
+        return Declined(ErrorCode.NO_DISK, error, is_lab_limit=True)
     return None
 
 
@@ -200,7 +200,7 @@ def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
             f"This Linux guest cannot have {exact_size(spec.memory_bytes)} of memory: give it a "
             f"whole number of MiB, and at least {exact_size(minimum)}."
         )
-        return Declined(ErrorCode.BAD_MEMORY, message)
+        return Declined(ErrorCode.BAD_MEMORY, message, is_lab_limit=True)
     return None
 
 

@@ -113,7 +113,7 @@ def test_refusal_names_its_cause_and_changes_nothing(lab, requests, cause):
         refusal = refuse(world, request)
         assert refusal.code == "vm-on", refusal
         assert cause in refusal.message
-        assert refusal.is_lab_limit == (cause == "Linux")
+        assert refusal.is_lab_limit == (cause in ("Linux", "ledger"))
     assert row(world) == before
 
 

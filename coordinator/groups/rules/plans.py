@@ -102,7 +102,7 @@ class SetRulePlan(Operation[SetRule]):
                 f"A rule of the type {rule.type.value} needs fault domains, but no node has a "
                 "site: set the nodes' sites in the topology, or use a rule for nodes."
             )
-            return Declined(ErrorCode.NO_SITES, message)
+            return Declined(ErrorCode.NO_SITES, message, is_lab_limit=True)
         members = self._members(core_state, rule)
         if isinstance(members, Declined):
             return members

@@ -29,6 +29,7 @@ class Incompatibility(Answered):
     code: str = Field(description="the error code with which the request would be refused")
     message: str
     adapter: int | None = Field(description="for no-switch, the number of the network adapter")
+    lab_limit: bool = Field(description="whether only hvlab has this limit")
 
 
 class CompatibilityReport(Answered):
@@ -84,7 +85,12 @@ class CompatibilityHandlers:
             adapter.number for adapter in adapters_of(vm.spec) if spellings(adapter.switch, missing)
         ]
         rows = [
-            {"code": refusal.code.value, "message": refusal.message, "adapter": number}
+            {
+                "code": refusal.code.value,
+                "message": refusal.message,
+                "adapter": number,
+                "lab_limit": refusal.is_lab_limit,
+            }
             for refusal in refusals
             for number in (cut_off if refusal.code == ErrorCode.NO_SWITCH and cut_off else [None])
         ]

@@ -54,7 +54,7 @@ class AddClusterDiskPlan(Operation[AddClusterDisk]):
             return _not_available(core_state, self.body.disk)
         if not DISK_ID.fullmatch(self.body.disk) or len(cache.disks) >= DISKS_MAX:
             message = f"A cluster can have at most {DISKS_MAX} disks, and each needs a valid id."
-            return Declined(ErrorCode.TOO_MANY_DISKS, message)
+            return Declined(ErrorCode.TOO_MANY_DISKS, message, is_lab_limit=True)
         row = queries.new_row(core_state, status)
         tombstones = (
             (disk_tombstone_key(self.body.disk),) if self.body.disk in cache.gone_disks else ()

@@ -113,7 +113,8 @@ def _check_size_and_content(name: str, status: DiskStatus) -> Declined | None:
             f"Disk {name} holds {status.content.value}, which a witness would destroy: choose a "
             "blank disk."
         )
-        return Declined(ErrorCode.DISK_NOT_BLANK, message)
+        is_damaged = status.content is DiskContent.DAMAGED
+        return Declined(ErrorCode.DISK_NOT_BLANK, message, is_lab_limit=not is_damaged)
     return None
 
 

@@ -83,4 +83,4 @@ def check_workload(state: CoreState, vhd: usage.Vhd, new: VmDisk) -> Declined | 
     spec = state.cache.vms[vhd.vm].spec
     sizes = tuple((new if disk == vhd.disk else disk).size_bytes for disk in spec.disks)
     problem = check_workload_disks(spec.workload, sizes)
-    return Declined(ErrorCode.NO_DISK, problem) if problem else None
+    return Declined(ErrorCode.NO_DISK, problem, is_lab_limit=True) if problem else None

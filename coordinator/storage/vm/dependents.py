@@ -138,8 +138,7 @@ def _check_no_children(
     if any(is_on_evicted_node(state, child.disk.volume) for child in others):
         message += " `vhd delete` also takes a detached disk on an evicted node."
     # A running child holds its parent open. Otherwise only hvlab knows of the children.
-    vms = (state.cache.vms.get(child.vm) for child in others if child.vm)
-    is_open = any(vm is not None and vm.live for vm in vms)
+    is_open = usage.is_any_running(state, [child.vm for child in others])
     return Declined(ErrorCode.VHD_HAS_CHILDREN, message, is_lab_limit=not is_open)
 
 
@@ -155,13 +154,14 @@ def _check_no_other_checkpoints(
                 f"Checkpoints of VM {vm.name} may depend on {_name(disk)}, so it cannot be {verb}: "
                 "attach it to that VM, delete the checkpoints, and let their disks merge."
             )
-            return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)
+            return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
     if owner := layer_owner(state, disk):
         message = (
             f"{_name(disk)} belongs to the checkpoints of VM {owner}, so it cannot be {verb}: "
             "delete the checkpoints instead."
         )
-        return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)
+        is_open = usage.is_any_running(state, [owner])
+        return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=not is_open)
     configuration = _configuration_above(disk)
     if configuration and usage.vhd_at(state, disk.volume, configuration):
         message = (
@@ -169,7 +169,7 @@ def _check_no_other_checkpoints(
             f"cannot be {verb}: restore a backup that has the VM, copy the disk with "
             f"`vhd convert`, or delete {disk.volume}/{configuration} first."
         )
-        return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message)
+        return Declined(ErrorCode.DISK_HAS_CHECKPOINTS, message, is_lab_limit=True)
     return None
 
 
@@ -341,15 +341,17 @@ def check_volume_unused(state: CoreState, row: DiskRow) -> Declined | None:
             f"{row.volume} holds files of {', '.join(users)} (5947): move or delete these VMs "
             "first."
         )
-        return Declined(ErrorCode.VOLUME_IN_USE, message)
+        is_open = bool(moving) or usage.is_any_running(state, users)
+        return Declined(ErrorCode.VOLUME_IN_USE, message, is_lab_limit=not is_open)
     disks = [disk for job in cache.disk_jobs.values() for step in job.steps for disk in step.files]
+    has_job = any(disk.volume == row.volume for disk in disks)
     disks += [layer for child in _differencing_disks(state) for layer in child.chain]
     if paths := sorted({disk.path for disk in disks if disk.volume == row.volume}):
         message = (
             f"{row.volume} holds {', '.join(paths[:NAMED_MAX])}, which differencing disks or jobs "
             "refer to by the volume's name: merge or delete those disks, or wait for the jobs."
         )
-        return Declined(ErrorCode.VOLUME_IN_USE, message)
+        return Declined(ErrorCode.VOLUME_IN_USE, message, is_lab_limit=not has_job)
     for vhd in cache.detached_index.by_disk[row.id]:
         if refusal := usage.check_unlocked(state, vhd.on(row.volume)):
             return refusal

@@ -78,7 +78,7 @@ def check_not_reserved(path: str) -> Declined | None:
         f"Invalid virtual disk path {path!r}: it is reserved for the configuration, the saved "
         "state or the checkpoints of a VM. Choose another name."
     )
-    return Declined(ErrorCode.BAD_PATH, message)
+    return Declined(ErrorCode.BAD_PATH, message, is_lab_limit=True)
 
 
 def check_size(disk: VmDisk) -> Declined | None:

@@ -72,7 +72,7 @@ def _check_path(state: CoreState, node: NodeName, parts: list[str]) -> Declined 
             f"{windows_path('', '/'.join(parts))[:80]} is reserved for shared volumes or saved "
             "states: choose another folder."
         )
-        return Declined(ErrorCode.BAD_PATH, message)
+        return Declined(ErrorCode.BAD_PATH, message, is_lab_limit=is_reserved)
     return refusal
 
 
@@ -84,7 +84,7 @@ def check_agent(state: CoreState, node: NodeName) -> Declined | None:
         f"The agent of node {node} is too old to have files on local storage: upgrade it, or use a "
         "shared volume (`vm move-storage`)."
     )
-    return Declined(ErrorCode.LOCAL_STORAGE, message)
+    return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
 
 
 def row_at(state: CoreState, node: NodeName, folders: Sequence[str]) -> DiskRow:

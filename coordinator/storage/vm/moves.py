@@ -72,7 +72,7 @@ def _with_paths(vm: VmRow, paths: DiskPaths) -> VmSpec | Declined:
                 f"{disk.volume}/{disk.path} cannot become {path}, because the extension says what "
                 "format a disk has: keep the extension."
             )
-            return Declined(ErrorCode.BAD_PATH, message)
+            return Declined(ErrorCode.BAD_PATH, message, is_lab_limit=True)
         disks.append(replace(disk, path=path))
     for name, _ in paths:
         if file_key(name) in wanted:

@@ -71,13 +71,13 @@ def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | 
                 f"The folder {folder} on {volume} belongs to VM {other}, because file names ignore "
                 "case: choose another volume."
             )
-            return Declined(ErrorCode.FILE_EXISTS, message)
+            return Declined(ErrorCode.FILE_EXISTS, message, is_lab_limit=True)
         if vhd := usage.find_vhd(state, row, configuration_path(folder)[1:]):
             message = (
                 f"The folder {folder} on {volume} is that of another VM, or an older copy of this "
                 f"one ({volume}/{vhd.path}): choose another volume."
             )
-            return Declined(ErrorCode.FILE_EXISTS, message)
+            return Declined(ErrorCode.FILE_EXISTS, message, is_lab_limit=True)
         for earlier in tombstones(state, folder):
             if earlier.name != vm and row.id in earlier.files:
                 message = (

@@ -70,7 +70,8 @@ def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
         return None
     if vm.spec.saved is not None and vm.spec.saved.node:
         message = f"The memory of VM {vm.name} is saved on node {vm.owner}: start it there first."
-        return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message)
+        is_highly_available = vm.clustered and not is_local(state, vm.spec)
+        return Declined(ErrorCode.NOT_HIGHLY_AVAILABLE, message, is_lab_limit=is_highly_available)
     if local_node(vm.spec) is not None:
         message = (
             f"VM {vm.name} cannot leave its node, because {local_files_reason(vm)}: move it with "

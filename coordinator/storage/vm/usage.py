@@ -103,6 +103,12 @@ def mounted_on(state: CoreState, disk: VmDisk) -> NodeName | None:
     return next((mount[0] for mount in mounts if state.in_committed_view(*mount)), None)
 
 
+def is_any_running(state: CoreState, names: Iterable[VmName | None]) -> bool:
+    """Whether one of these VMs holds its files open. Only hvlab guards those of the others."""
+    vms = (state.cache.vms.get(name) for name in names if name)
+    return any(vm is not None and vm.live for vm in vms)
+
+
 def check_unlocked(state: CoreState, disk: VmDisk, is_changed: bool = True) -> Declined | None:
     """Decline to change, or to read, a file that is mounted or that a job has locked."""
     if node := mounted_on(state, disk):

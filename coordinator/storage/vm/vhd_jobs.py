@@ -171,12 +171,13 @@ def _check_free_to_resize(state: CoreState, disk: VmDisk, running: VmRow | None)
         return dependents.check_changeable(state, disk, "resized")
     index = running.spec.disks.index(disk)
     slot = slots.hard_drives(running.spec, running.settings)[index].slot
-    obstacle = hot_plug.disk_obstacle(running, slot, index)
+    obstacle = hot_plug.slot_obstacle(slot)
+    lab_obstacle = hot_plug.workload_obstacle(running, index)
     if not is_vhdx(disk.path):
         obstacle = "Only a VHDX can be resized while its VM runs"
     subject = f"{disk.volume}/{disk.path}"
     return (
-        hot_plug.check(state, running, subject, Feature.ONLINE_RESIZE, obstacle)
+        hot_plug.check(state, running, subject, Feature.ONLINE_RESIZE, obstacle, lab_obstacle)
         or preconditions.check_not_checkpointed(running, disk)
         or dependents.check_changeable(state, disk, "resized", by_vm=running.name)
         or files.check_node_access(state, running.owner, running.spec)
@@ -194,7 +195,11 @@ def _check_resizable(old: VmDisk, new: VmDisk) -> Declined | None:
         problem = "cannot shrink, because it is fixed: convert it to a dynamic disk first"
     else:
         return None
-    return Declined(ErrorCode.BAD_DISK_SIZE, f"{old.volume}/{old.path} {problem}.")
+    return Declined(
+        ErrorCode.BAD_DISK_SIZE,
+        f"{old.volume}/{old.path} {problem}.",
+        is_lab_limit=is_vhdx(old.path),
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -287,7 +292,7 @@ def _check_merge_target(
     if vhd is None:
         return chains.missing_parent(layer)
     if vhd.vm and not may_be_attached and len(dependents.children(state, layer)) <= 1:
-        return vhds.still_attached(vhd)
+        return vhds.still_attached(state, vhd)
     return dependents.check_changeable(state, layer, "changed by a merge", merged_child=child)
 
 

@@ -39,7 +39,7 @@ from protocol.naming import file_key, has_file, has_suffix, resolve, same_file
 from protocol.suggestions import unknown_name_message
 from protocol.units import exact_size
 from protocol.vm_files import disk_extension, initial_bytes, is_vhdx
-from protocol.vm_settings.drives import ANY_SLOT, HardDrive, SlotChoice
+from protocol.vm_settings.drives import ANY_SLOT, HardDrive, Slot, SlotChoice
 from protocol.vm_settings.setting import Value
 from protocol.workload import check_workload_disks
 
@@ -75,6 +75,9 @@ def parse_path(
         return Declined(ErrorCode.BAD_PATH, message)
     rows = {row.volume: row for row in state.cache.disks.values() if queries.has_files(row)}
     row = next((row for name, row in rows.items() if name == resolve(parts[0], rows)), None)
+    if row is None and text.startswith("\\\\"):
+        message = f"hvlab cannot keep a virtual disk on the share {text[:80]}: use a shared volume."
+        return Declined(ErrorCode.UNKNOWN_VOLUME, message, is_lab_limit=True)
     if row is None:
         return queries.unknown_volume(state, parts[0])
     path = "/".join(parts[1:])
@@ -112,10 +115,11 @@ def find_disk(
     return Declined(ErrorCode.BAD_PATH, message)
 
 
-def still_attached(vhd: usage.Vhd) -> Declined:
+def still_attached(state: CoreState, vhd: usage.Vhd) -> Declined:
     name = f"{vhd.disk.volume}/{vhd.path}"
     message = f"{name} is attached to VM {vhd.vm}: remove it from there first."
-    return Declined(ErrorCode.VHD_ATTACHED, message)
+    is_open = usage.is_any_running(state, [vhd.vm])
+    return Declined(ErrorCode.VHD_ATTACHED, message, is_lab_limit=not is_open)
 
 
 def find_detached(
@@ -127,7 +131,7 @@ def find_detached(
         return located
     row, vhd = located
     if vhd.vm is not None:
-        return still_attached(vhd)
+        return still_attached(state, vhd)
     refusal = dependents.check_changeable(state, vhd.disk, verb, by_vm)
     return refusal or (row, state.cache.detached_vhds[f"{row.id}/{vhd.path}"])
 
@@ -183,8 +187,9 @@ def _check_file_name(state: CoreState, path: str, allows_suffix: bool) -> Declin
     *folders, name = path.split("/")
     is_vm_folder = file_key(path) in state.cache.vm_index.by_folder
     if not allows_suffix and not has_suffix(name, *SUFFIXES):
-        problem = "its name must end in .vhd or .vhdx"
-    elif disk_extension(name) is None:
+        message = f"Invalid virtual disk path {path!r}: its name must end in .vhd or .vhdx."
+        return Declined(ErrorCode.BAD_PATH, message)
+    if disk_extension(name) is None:
         problem = "its name must keep .vhd or .vhdx, as in data.vhd or data.vhd.old"
     elif has_suffix(name, *RESERVED_SUFFIXES):
         problem = f"the endings {', '.join(RESERVED_SUFFIXES)} are reserved"
@@ -194,7 +199,9 @@ def _check_file_name(state: CoreState, path: str, allows_suffix: bool) -> Declin
         problem = "the folder `saved` is reserved for saved states"
     else:
         return files.check_not_reserved(path)
-    return Declined(ErrorCode.BAD_PATH, f"Invalid virtual disk path {path!r}: {problem}.")
+    return Declined(
+        ErrorCode.BAD_PATH, f"Invalid virtual disk path {path!r}: {problem}.", is_lab_limit=True
+    )
 
 
 def parse_new_path(
@@ -290,6 +297,12 @@ def _delete_on_evicted_node(state: CoreState, vhd: DetachedVhdRow) -> WriteSet |
     return WriteSet(puts=puts, deletes=(vhd.key,), log_entries=(log_entry,))
 
 
+def _check_pluggable(state: CoreState, vm: VmRow, slot: Slot, index: int) -> Declined | None:
+    obstacle = hot_plug.slot_obstacle(slot)
+    lab_obstacle = hot_plug.workload_obstacle(vm, index)
+    return hot_plug.check(state, vm, "its disks", obstacle=obstacle, lab_obstacle=lab_obstacle)
+
+
 def _running_or_changeable(state: CoreState, name: VmName) -> VmRow | Declined:
     vm = state.cache.vms.get(name)
     return vm if vm and vm.is_started else preconditions.vm_to_change(state, name, "its disks")
@@ -328,8 +341,7 @@ class AddVmDiskPlan(Operation[AddVmDisk]):
         slot = slots.free_slot(vm.spec, vm.settings, self.body.slot, is_dvd=False)
         if isinstance(slot, Declined):
             return slot
-        obstacle = hot_plug.disk_obstacle(vm, slot, len(vm.spec.disks))
-        if refusal := hot_plug.check(core_state, vm, "its disks", obstacle=obstacle):
+        if refusal := _check_pluggable(core_state, vm, slot, len(vm.spec.disks)):
             return refusal
         located = (
             find_attachable(core_state, self.body.path, vm.owner, by_vm=vm.name)
@@ -409,14 +421,13 @@ class RemoveVmDiskPlan(Operation[RemoveVmDisk]):
             return Declined(ErrorCode.UNKNOWN_VHD, message)
         index = self.body.number - 1
         disk, slot = disks.pop(index), slots.hard_drives(vm.spec, vm.settings)[index].slot
-        obstacle = hot_plug.disk_obstacle(vm, slot, index)
-        if refusal := hot_plug.check(core_state, vm, "its disks", obstacle=obstacle):
+        if refusal := _check_pluggable(core_state, vm, slot, index):
             return refusal
         if refusal := preconditions.check_not_checkpointed(vm, disk):
             return refusal
         if problem := check_workload_disks(vm.spec.workload, tuple(d.size_bytes for d in disks)):
             message = f"VM {vm.name} could not start without disk {self.body.number}. {problem}"
-            return Declined(ErrorCode.NO_DISK, message)
+            return Declined(ErrorCode.NO_DISK, message, is_lab_limit=True)
         row = queries.volume_row(core_state, disk.volume)
         puts = detach_puts(core_state, vm, disk)
         is_deleted = self.body.delete_file and bool(puts)

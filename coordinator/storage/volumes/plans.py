@@ -18,7 +18,7 @@ from coordinator.txn.writer import PART_ROWS, WriteSet
 from protocol.disks import DiskContent, DiskRole, volume_label
 from protocol.error_codes import ErrorCode
 from protocol.names import VolumeName
-from protocol.naming import name_key
+from protocol.naming import is_file_name, name_key
 
 SIZE_MIN_BYTES = 16 * 1024 * 1024
 """Smallest LUN that can hold a volume: the journal, the tables and one file must fit."""
@@ -121,7 +121,8 @@ def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declin
             f"{row.name} holds {content.value} (5964), and formatting would destroy it. Pass "
             "--force to `csv add` to format it anyway."
         )
-        return Declined(ErrorCode.DISK_NOT_BLANK, message)
+        is_damaged = content is DiskContent.DAMAGED
+        return Declined(ErrorCode.DISK_NOT_BLANK, message, is_lab_limit=not is_damaged)
     return None
 
 
@@ -191,7 +192,7 @@ class RenameSharedVolumePlan(Operation[RenameSharedVolume]):
             return row
         if not FOLDER_NAME.fullmatch(self.body.name):
             message = f"Invalid volume name {self.body.name[:80]!r}: {FOLDER_NAME_HINT}"
-            return Declined(ErrorCode.BAD_NAME, message)
+            return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=is_file_name(self.body.name))
         others = _names_of_others(core_state, row)
         if self.body.name.lower() in others or self.body.name == row.volume:
             message = f"A volume or resource named {self.body.name!r} exists: choose another name."

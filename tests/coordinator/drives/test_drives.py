@@ -116,7 +116,7 @@ def test_removing_a_drive_by_slot_leaves_a_gap_that_the_next_disk_fills():
         (SetVm(SQL, {"boot_order": "CD,CD,IDE,Floppy"}), "bad-boot-order"),
     ],
 )
-def test_generation_1_refuses_what_windows_refuses(request_, code):
+def test_invalid_change_to_a_generation_1_vm_is_refused(request_, code):
     assert Vm(disks=2).refusal(request_) == code
 
 
@@ -193,3 +193,17 @@ def test_running_vm_takes_a_disc_and_stored_settings_but_no_other_drives():
         SetVm(SQL, {"boot_order": "IDE,CD,Floppy,LegacyNetworkAdapter"}),
     ):
         assert vm.refusal(request) == "vm-on", request
+
+
+def test_iso_on_a_share_and_removal_of_a_used_controller_are_lab_limits():
+    world = Vm(disks=2).world
+    assert world.ask(AddDvdDrive(SQL, iso=r"\\files\isos\a.iso")).is_lab_limit
+    assert world.ask(RemoveScsiController(SQL, 0)).is_lab_limit
+
+
+@pytest.mark.parametrize("change", [{"path": "Volume1/new.vhd"}, {"to": parse_slot("SCSI:0:5")}])
+def test_change_to_a_drive_of_a_running_vm_is_a_lab_limit_only_on_scsi(change):
+    vm = Vm(disks=2)
+    vm.do(CreateVhd("Volume1/new.vhd", SIZE), StartVm(SQL))
+    assert vm.world.ask(SetDrive(SQL, slot("SCSI:0:0"), **change)).is_lab_limit
+    assert not vm.world.ask(SetDrive(SQL, slot("IDE:0:0"), **change)).is_lab_limit

@@ -62,6 +62,7 @@ def test_refusals_say_what_is_missing():
         admission.migration_target(harness.state, SQL, None),
     ):
         assert (refusal.status, refusal.code) == (409, "no-linux")
+        assert refusal.is_lab_limit
         assert NO_QEMU in refusal.message
     assert NO_QEMU in explain_unplaced(nowhere.state, nowhere.row())[0]
 
@@ -82,6 +83,7 @@ def test_invalid_specification_is_refused(changes, code, named):
     refusal = vm_checks.check_spec(harness_of("").state, replace(LINUX, **changes))
 
     assert refusal.code == code
+    assert refusal.is_lab_limit == (code == "bad-memory")
     assert named in refusal.message
 
 

@@ -37,12 +37,15 @@ def test_a_node_that_runs_vms_is_not_cleared():
     world.ask(ClearNode("d"))
     world.connect("d")
 
+    assert world.answers[2].is_lab_limit
     assert (world.answers[2].code, stranger.cluster) == ("node-owns-groups", "another")
 
 
 def test_a_member_and_an_absent_node_are_refused():
     world = formed()
-    assert refusal(world, ClearNode("a")).code == "node-in-cluster"
+    answer = refusal(world, ClearNode("a"))
+    assert answer.code == "node-in-cluster"
+    assert answer.is_lab_limit
 
     world.ask(ClearNode("x"))
     world.after(20)

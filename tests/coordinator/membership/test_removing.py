@@ -12,6 +12,7 @@ from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
 from coordinator.txn.writer import WriteSet
 from coordinator.vms.lifecycle import DeleteVm, StopVm
+from coordinator.vms.roles import SetVmRole
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import Evicted, ReadWitnessCopy
 from protocol.names import NodeName, View, ViewNumber, VmName, VoteConfig, Witness, WitnessKind
@@ -83,6 +84,7 @@ def test_removal_is_refused_while_groups_remain() -> None:
     refusal = world.ask(RemoveCluster())
     assert isinstance(refusal, Declined)
     assert refusal.code == "groups-remain"
+    assert not refusal.is_lab_limit
     assert "sql01" in refusal.message
     assert world.running()["a"] == ["sql01"]
 
@@ -129,3 +131,13 @@ def test_removal_refusal_names_the_blocker(change: Any, code: str) -> None:
     refusal = plan.prepare(harness.state)
     assert isinstance(refusal, Declined)
     assert refusal.code == code
+
+
+def test_vm_that_is_not_clustered_keeps_the_cluster_only_in_hvlab() -> None:
+    world = with_vm(formed())
+    assert isinstance(world.ask(SetVmRole(VmName("sql01"), False)), Accepted)
+
+    refusal = world.ask(RemoveCluster())
+
+    assert isinstance(refusal, Declined)
+    assert refusal.is_lab_limit

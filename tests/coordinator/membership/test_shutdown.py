@@ -1,5 +1,7 @@
 """Stop-Cluster, Start-Cluster and IgnorePersistentState."""
 
+import pytest
+
 from coordinator.membership.shutdown import StartCluster, StopCluster
 from coordinator.membership.stopping import StartNode, StopNode
 from coordinator.migration.migrate_request import MigrateVm
@@ -51,7 +53,9 @@ def test_nothing_starts_when_a_node_dies_or_the_leader_changes_during_a_stop():
     world.die("a")
     accepted(world, StopCluster(), 0)
     assert world.core.snapshot().status["state"] == "Stopping"
-    assert refusal(world, StartCluster()).code == "cluster-busy"
+    answer = refusal(world, StartCluster())
+    assert answer.code == "cluster-busy"
+    assert answer.is_lab_limit
 
     second = another(world)
     second.begin()
@@ -105,12 +109,17 @@ def test_a_start_of_a_running_cluster_starts_its_stopped_nodes_and_stops_nothing
     assert (node_states(world), world.running()["a"]) == (["Up"] * 3, ["sql01"])
 
 
-def test_a_stop_is_refused_during_a_migration():
+@pytest.mark.parametrize(
+    ("stop", "code"), [(StopCluster(), "cluster-busy"), (StopNode("b"), "node-busy")]
+)
+def test_a_stop_is_refused_during_a_migration(stop, code):
     world = with_vm(formed())
     world["a"].requests_commit = False
     accepted(world, MigrateVm("sql01", "b", "2008r2", Verify.OFF), 0)
 
-    assert refusal(world, StopCluster()).code == "cluster-busy"
+    answer = refusal(world, stop)
+    assert answer.code == code
+    assert answer.is_lab_limit
 
 
 def test_a_forced_start_that_ignores_persistent_state_restarts_nothing():

@@ -60,5 +60,7 @@ def test_new_cluster_is_refused_when_no_slot_is_available() -> None:
     )
     assert isinstance(shared, Declined)
     assert shared.code == "cluster-exists"
+    assert shared.is_lab_limit
     assert isinstance(full, Declined)
     assert full.code == "too-many-clusters"
+    assert full.is_lab_limit

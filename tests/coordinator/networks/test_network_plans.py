@@ -114,6 +114,7 @@ def test_invalid_network_change_is_refused(plan: Any, code: str, fragment: str) 
     refusal = PlanHarness().declined(plan)
 
     assert refusal.code == code, refusal
+    assert refusal.is_lab_limit == (code == "no-network-left")
     assert fragment in refusal.message
 
 

@@ -154,6 +154,7 @@ def test_unc_witness_is_refused_with_the_remedy() -> None:
 
     assert answer.code == "bad-witness"
     assert "Set-ClusterQuorum" in answer.message
+    assert answer.is_lab_limit
 
 
 def test_a_witness_at_a_nodes_address_is_refused() -> None:
@@ -204,7 +205,9 @@ def test_vote_change_is_refused_during_quiet_period() -> None:
 
 def test_disk_only_mode_requires_witness_disk_to_be_held_first() -> None:
     world = lab("abc")
-    assert "NodeAndDiskMajority" in refusal_of(world, SetQuorum(DISK_ONLY, DISK)).message
+    refusal = refusal_of(world, SetQuorum(DISK_ONLY, DISK))
+    assert "NodeAndDiskMajority" in refusal.message
+    assert refusal.is_lab_limit
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
     world.after(8)
 
@@ -317,7 +320,9 @@ def test_refusal_to_leave_disk_only_mode_with_older_agents_names_intermediate_mo
 
 def test_disk_only_with_a_witness_without_a_vote_names_a_remedy_that_works() -> None:
     world = lab("abc", NODES_DISK, DISK, Personality.R2012)
-    assert "DynamicQuorum to 0" in refusal_of(world, SetQuorum(DISK_ONLY, DISK)).message
+    refusal = refusal_of(world, SetQuorum(DISK_ONLY, DISK))
+    assert "DynamicQuorum to 0" in refusal.message
+    assert refusal.is_lab_limit
 
     world.ask(SetProperty("DynamicQuorum", 0))
     world.after(8)

@@ -5,7 +5,7 @@ import pytest
 from coordinator.membership.evicting import EvictNode
 from coordinator.membership.pauses import PauseNode
 from coordinator.membership.stopping import StopNode
-from coordinator.resources.control import SetResource, SwitchResource
+from coordinator.resources.control import FailResource, SetResource, SwitchResource
 from coordinator.vms.group_operations import MoveGroup, SetGroup, StartGroup
 from coordinator.vms.saving import StopGroup
 from protocol.names import QuorumMode, Witness, WitnessKind
@@ -124,7 +124,9 @@ def test_the_address_must_be_a_free_one_on_a_cluster_network():
     wanted = default.rpartition(".")[0] + ".50"
     accepted(world, SetResource(ADDRESS, (("address", wanted),)))
     assert world.core.snapshot().identity["address"] == wanted
-    assert refusal(world, SetResource(NAME, (("RestartAction", 1),))).code == "read-only"
+    answer = refusal(world, SetResource(NAME, (("RestartAction", 1),)))
+    assert answer.code == "read-only"
+    assert answer.is_lab_limit
 
 
 @pytest.mark.parametrize("name", [ADDRESS, NAME])
@@ -136,6 +138,15 @@ def test_core_resource_accepts_only_possible_owners_that_exclude_no_node(name):
 
     accepted(world, owners("C", "a", "b"))
     accepted(world, owners())
-    assert refusal(world, owners("a", "b", "B")).code == "read-only"
+    answer = refusal(world, owners("a", "b", "B"))
+    assert answer.code == "read-only"
+    assert answer.is_lab_limit
     assert refusal(world, owners("a", "b", "x")).code == "unknown-node"
     assert resource(world, name)["possible_owners"] == ["a", "b", "c"]
+
+
+def test_simulated_failure_of_a_core_resource_is_a_lab_limit():
+    world = formed()
+
+    assert refusal(world, FailResource(ADDRESS)).is_lab_limit
+    assert not refusal(world, FailResource("nothing")).is_lab_limit

@@ -154,3 +154,9 @@ def test_names_survive_a_new_leader_and_a_restore_from_the_witness():
             "Cluster Group",
         ]
         assert network_names(cluster)["csv"] == "Cluster"
+
+
+def test_reserved_name_is_a_lab_limit():
+    world, _, _ = shared()
+
+    assert refusal(world, RenameResource(DISK, "File Share Witness")).is_lab_limit

@@ -129,7 +129,9 @@ def test_the_move_type_overrides_the_offline_action(move_type, offline_action, h
 def test_a_quick_migration_needs_shared_storage():
     world = with_vm(formed())
 
-    assert refusal(world, MoveGroup("sql01", "b", MoveType.QUICK)).code == "not-highly-available"
+    answer = refusal(world, MoveGroup("sql01", "b", MoveType.QUICK))
+    assert answer.code == "not-highly-available"
+    assert answer.is_lab_limit
 
 
 def test_volume_state_distinguishes_lost_path_from_requested_redirection():

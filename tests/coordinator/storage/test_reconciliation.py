@@ -86,7 +86,9 @@ def test_newer_of_two_copies_is_used_and_other_is_listed_as_detached(epoch, used
 
     assert [order.spec.home for order in cluster.orders(messages.StartVm)] == [used]
     assert cluster.detached == {f"{listed}/{DISK}", f"{listed}/sql01/sql01.json"}
-    assert cluster.world.ask(MoveVmStorage(SQL, listed)).code == "file-exists"
+    answer = cluster.world.ask(MoveVmStorage(SQL, listed))
+    assert answer.code == "file-exists"
+    assert answer.is_lab_limit
     assert cluster.san.removed == []
 
 
@@ -444,7 +446,9 @@ def test_new_vm_cannot_have_a_disk_in_the_place_of_saved_memory(path):
     spec = on_volume()
     spec = replace(spec, disks=(replace(spec.disks[0], path=path),))
 
-    assert Cluster().world.ask(CreateVm("other", spec, A, False)).code == "bad-path"
+    answer = Cluster().world.ask(CreateVm("other", spec, A, False))
+    assert answer.code == "bad-path"
+    assert answer.is_lab_limit
 
 
 @pytest.mark.parametrize(

@@ -45,6 +45,7 @@ def test_checkpoint_layer_of_an_unknown_vm_is_kept_while_its_configuration_is():
         refusal = cluster.world.ask(request)
         assert refusal.code == "disk-has-checkpoints"
         assert "Volume2/web/web.json" in refusal.message
+        assert refusal.is_lab_limit
 
     cluster.ask(DeleteVhd("Volume2/web/web.json"))
     cluster.ask(DeleteVhd(layer))

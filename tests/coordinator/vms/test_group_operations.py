@@ -169,7 +169,9 @@ def test_setting_persistent_state_on_offline_group_is_refused() -> None:
     harness = PlanHarness()
     harness.vm(on=False, live=False)
 
-    assert harness.declined(set_group("PersistentState", 1)).code == "group-off"
+    answer = harness.declined(set_group("PersistentState", 1))
+    assert answer.code == "group-off"
+    assert answer.is_lab_limit
     harness.write(set_group("PersistentState", 0))
 
 

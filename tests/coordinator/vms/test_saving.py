@@ -241,7 +241,9 @@ def test_locally_saved_vm_is_pinned_to_its_node() -> None:
     harness.vm()
     saved(harness)
 
-    assert harness.declined(MoveGroupPlan(ASKER, MoveGroup(SQL, C))).code == "not-highly-available"
+    answer = harness.declined(MoveGroupPlan(ASKER, MoveGroup(SQL, C)))
+    assert answer.code == "not-highly-available"
+    assert answer.is_lab_limit
     assert harness.declined(DeleteVmPlan(ASKER, DeleteVm(SQL))).code == "vm-saved"
     assert harness.declined(SetVmPlan(ASKER, SetVm(SQL, {"compatible": True}))).code == "vm-saved"
     harness.die("a")

@@ -108,6 +108,7 @@ def test_local_vm_gets_neither_role_nor_disk(world):
         refusal = refuse(world, request)
         assert refusal.code == "local-storage"
         assert "node a" in refusal.message
+        assert refusal.is_lab_limit == isinstance(request, AddVmDisk)
         assert "move-storage" in refusal.message
 
 
@@ -228,7 +229,9 @@ def test_deleted_file_is_removed_by_the_next_leader_and_its_path_is_not_reused_a
 def test_disk_required_by_workload_cannot_be_removed(world):
     ledger = replace(WITH_DISK, workload=Workload("ledger"))
     accept(world, CreateVm(SQL, ledger, A, False))
-    assert refuse(world, RemoveVmDisk(SQL, 1)).code == "no-disk"
+    answer = refuse(world, RemoveVmDisk(SQL, 1))
+    assert answer.code == "no-disk"
+    assert answer.is_lab_limit
     assert refuse(world, RemoveVmDisk(SQL, 2)).code == "unknown-vhd"
 
 

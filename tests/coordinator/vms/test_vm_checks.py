@@ -66,6 +66,7 @@ def test_ledger_workload_without_disk_is_refused() -> None:
 
     assert refusal is not None
     assert (refusal.status, refusal.code) == (422, "no-disk")
+    assert refusal.is_lab_limit
     assert "the VM has none: give it a disk on a shared volume" in refusal.message
 
 

@@ -74,7 +74,9 @@ def test_invalid_request_is_refused(request_, code):
     accepted(world, new_set("app", providers=("db",)), 0)
     accepted(world, new_set("web", providers=("app",)), 0)
 
-    assert refusal(world, request_).code == code
+    answer = refusal(world, request_)
+    assert answer.code == code
+    assert answer.is_lab_limit == (code == "no-sites")
 
 
 @pytest.mark.parametrize(

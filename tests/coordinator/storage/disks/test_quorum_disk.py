@@ -189,6 +189,7 @@ def test_non_blank_or_too_small_disk_is_refused_as_witness(
     refusal = world.ask(chosen("Cluster Disk 1"))
 
     assert isinstance(refusal, Declined)
+    assert refusal.is_lab_limit == (content in (DiskContent.OURS, DiskContent.FOREIGN))
     assert fragment in refusal.message
 
 

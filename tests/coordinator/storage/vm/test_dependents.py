@@ -128,6 +128,8 @@ def test_change_is_refused_and_changes_no_row(lab, dependent, path, operations, 
         assert isinstance(refusal, Declined), operation
         assert refusal.code in codes, operation
         assert named in refusal.message, operation
+        if refusal.code == "disk-has-checkpoints":
+            assert refusal.is_lab_limit, operation
 
     assert export_rows(lab.state.cache) == before
 
@@ -254,7 +256,9 @@ def test_layer_of_a_vm_that_is_listed_as_detached_is_kept_and_leaves_the_list():
     lab.world.store._write([(row.key, pack(row.data()))])
     lab.state.cache.apply_row(lab.world.store.get(row.key))
 
-    assert lab.world.ask(DeleteVhdFile(f"Volume1/{path}")).code == "disk-has-checkpoints"
+    answer = lab.world.ask(DeleteVhdFile(f"Volume1/{path}"))
+    assert answer.code == "disk-has-checkpoints"
+    assert answer.is_lab_limit
     lab.relist()
     assert usage.vhd_at(lab.state, "Volume1", path) is None
 

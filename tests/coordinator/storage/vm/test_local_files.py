@@ -113,7 +113,9 @@ def migrate(to="b", storage=r"C:\Moved", options=()):
 @pytest.mark.parametrize("path", ["A:/vms/WEB/Disk1.vhd", r"\\a\C$\VMs\web\disk1.vhd"])
 def test_other_spellings_of_a_path_name_the_same_disk(cluster, path):
     assert cluster.refuse(CreateVhd(path, MIB)).code == "file-exists"
-    assert cluster.refuse(DeleteVhd(path)).code == "vhd-attached"
+    answer = cluster.refuse(DeleteVhd(path))
+    assert answer.code == "vhd-attached"
+    assert not answer.is_lab_limit
 
 
 @pytest.mark.parametrize(
@@ -343,7 +345,9 @@ def test_kept_disk_of_a_vm_that_is_called_saved_can_be_deleted(cluster):
     cluster.ask(DeleteVm("saved", keep_disks=True))
     cluster.ask(DeleteVhd("a:/VMs/saved/disk1.vhd"))
     assert cluster.detached() == []
-    assert cluster.refuse(DeleteVhd("a:/VMs/saved/other.vhd")).code == "bad-path"
+    answer = cluster.refuse(DeleteVhd("a:/VMs/saved/other.vhd"))
+    assert answer.code == "bad-path"
+    assert answer.is_lab_limit
 
 
 def test_parent_on_an_evicted_node_keeps_its_path(cluster):

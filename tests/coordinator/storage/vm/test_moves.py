@@ -195,6 +195,7 @@ def test_a_move_and_a_live_migration_exclude_each_other() -> None:
     away = world.ask(RemoveSharedVolume("Volume2"))
     assert isinstance(away, Declined)
     assert away.code == "volume-in-use"
+    assert not away.is_lab_limit
 
 
 def test_invalid_storage_move_is_refused() -> None:

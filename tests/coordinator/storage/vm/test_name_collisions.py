@@ -67,7 +67,9 @@ def test_a_released_agent_imports_only_from_a_folder_of_the_name_of_the_vm():
     for agent in world.core.state.agents:
         agent.hello = replace(agent.hello, revision=0)
 
-    assert world.ask(ImportVm(create("web"), "/srv/old-web")).code == "bad-path"
+    answer = world.ask(ImportVm(create("web"), "/srv/old-web"))
+    assert answer.code == "bad-path"
+    assert answer.is_lab_limit
     assert isinstance(world.ask(ImportVm(create("web"), "/srv/web")), Accepted)
 
 
@@ -100,7 +102,9 @@ def test_deleting_case_variant_on_other_volume_removes_its_folder():
 def test_files_do_not_move_into_the_folder_of_a_namesake():
     world, san, _ = with_two_volumes()
     store_namesake(world, V2)
-    assert world.ask(MoveVmStorage(SQL, V2)).code == "file-exists"
+    answer = world.ask(MoveVmStorage(SQL, V2))
+    assert answer.code == "file-exists"
+    assert answer.is_lab_limit
 
     with without(namesakes, "check_folder_free"), without(files, "check_path_free"):
         assert isinstance(world.ask(MoveVmStorage(SQL, V2)), Accepted)  # left open by 0.1.0

@@ -315,3 +315,23 @@ def test_parent_of_a_disk_on_an_evicted_node_outlives_its_vm(evicted_child):
 def test_disk_on_an_evicted_node_can_be_given_up_to_free_its_parent(evicted_child):
     evicted_child.do(DeleteVm(SQL), DeleteVhd(STRANDED.upper()), DeleteVhd(OWN))
     assert OWN not in evicted_child.disks()
+
+
+@pytest.mark.parametrize(
+    ("request_", "is_lab_limit"),
+    [
+        (DeleteVhd(OWN), True),
+        (RemoveSharedVolume("Volume2"), True),
+        (RenameSharedVolume("Volume2", "SQL data"), True),
+        (RenameSharedVolume("Volume2", "SQL?"), False),
+        (ResizeVhd(CHILD, 128 * GIB), True),
+        (ResizeVhd(OWN, 512), False),
+        (CreateVhd(r"\\files\vms\a.vhd", MIB), True),
+        (CreateVhd("Volume9/a.vhd", MIB), False),
+        (CreateVhd("Volume1/old/saved/a.vhd", MIB), True),
+        (CreateVhd("Volume1/a.txt", MIB), False),
+        (MoveVmStorage(SQL, "Volume2", ((OWN, "a/os.vhdx"),)), True),
+    ],
+)
+def test_refusal_says_whether_only_hvlab_has_the_limit(chain, request_, is_lab_limit):
+    assert chain.world.ask(request_).is_lab_limit == is_lab_limit

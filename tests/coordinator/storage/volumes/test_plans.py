@@ -113,6 +113,7 @@ def test_a_foreign_disk_is_formatted_by_force_only() -> None:
     refusal = world.ask(AddSharedVolume(disk))
     assert isinstance(refusal, Declined)
     assert (refusal.code, san.luns[disk].content) == ("disk-not-blank", DiskContent.FOREIGN)
+    assert refusal.is_lab_limit
     assert isinstance(world.ask(AddSharedVolume(disk, force=True)), Accepted)
     world.after(5)
     assert san.luns[disk].content is DiskContent.OURS
@@ -164,6 +165,7 @@ def test_a_volume_goes_back_to_available_storage_once_no_vm_has_files_there() ->
     refusal = world.ask(RemoveSharedVolume("Volume1"))
     assert isinstance(refusal, Declined)
     assert "files of sql01 (5947)" in refusal.message
+    assert refusal.is_lab_limit
     assert isinstance(world.ask(RenameSharedVolume("Volume1", "Data")), Declined)
 
     world, san, disk = shared()

@@ -209,3 +209,16 @@ def test_vm_without_a_home_has_its_tree_in_its_row():
     assert {order.ids for order in cluster.orders(DropCheckpoints)} == {(cluster.tree.current,)}
     row = VmRow.read(cluster.world.row(f"vm/{SQL}"))
     assert (row.checkpoints.tree.is_empty, row.checkpoints.needs_cleanup) == (True, False)
+
+
+def test_storage_move_of_a_running_vm_with_checkpoints_and_no_home_is_a_lab_limit():
+    cluster = Nodes(start=False)
+    cluster.ask(DeleteVm(SQL))
+    cluster.ask(CreateVm(SQL, spec(), "b", True, local=True))
+    cluster.ask(CreateCheckpoint(SQL, "one"))
+    cluster.finish()
+
+    refusal = cluster.world.ask(MoveVmStorage(SQL, "Volume2"))
+
+    assert refusal.code == "local-storage"
+    assert refusal.is_lab_limit
