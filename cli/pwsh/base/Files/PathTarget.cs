@@ -104,6 +104,6 @@ public sealed class PathTarget
             : ("", "hvlab vhd move");
         var message = $"{DataDrives.Show(path)} is both the virtual disk {location}{holder} and {file}. "
             + $"Move the disk away with {remedy}, or go to that folder and rename the other with /bin/mv.";
-        return new("path-conflict", message, ErrorCategory.ResourceExists, path);
+        return new("path-conflict", message, ErrorCategory.ResourceExists, path) { IsLabLimit = true };
     }
 }

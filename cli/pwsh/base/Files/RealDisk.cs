@@ -48,7 +48,10 @@ public sealed class RealDisk
     public T WithCopy<T>(Api api, string location, Func<T> request, bool adopts)
     {
         if (FileCalls.Unfiltered(() => ExportFolder.IsExport(Path.GetDirectoryName(real))))
-            throw new HvlabException("bad-path", $"{shown} belongs to an export: use a copy, or the file in {VMLayout.HardDisks}");
+            throw new HvlabException("bad-path", $"{shown} belongs to an export: use a copy, or the file in {VMLayout.HardDisks}")
+            {
+                IsLabLimit = true,
+            };
         Changes.Untracked(() => CopyTo(api, location));
         T result;
         try { result = request(); }

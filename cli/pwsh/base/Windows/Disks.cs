@@ -25,7 +25,10 @@ public sealed record NodeDisk(string Node, JsonNode Lun, Volume Volume)
     public static IEnumerable<NodeDisk> Luns(string node)
     {
         var api = Api.OfNode(node)
-            ?? throw new HvlabException("not-a-member", $"{node} is in no cluster, so hvlab does not know its disks", ErrorCategory.ResourceUnavailable, node);
+            ?? throw new HvlabException("not-a-member", $"{node} is in no cluster, so hvlab does not know its disks", ErrorCategory.ResourceUnavailable, node)
+            {
+                IsLabLimit = true,
+            };
         var seen = api.List($"/disks").Where(row => row.Rows("paths").Any(paths => paths.Str("node") == node)).ToList();
         var volumes = seen.Exists(row => row.Str("volume") is { Length: > 0 }) ? api.List($"/volumes") : [];
         var byDisk = volumes.ToDictionary(row => row.Str("disk_id"), Volume.Shared);

@@ -14,7 +14,10 @@ public sealed class PrincipalContext
 public sealed class GroupPrincipal(PrincipalContext context, string name)
 {
     public string Name { get; } = Names.Same(name.Split('\\')[^1], "Administrators") ? "Administrators"
-        : throw new HvlabException("unknown-account", $"there is no local group '{name}': hvlab has only Administrators");
+        : throw new HvlabException("unknown-account", $"there is no local group '{name}': hvlab has only Administrators")
+        {
+            IsLabLimit = true,
+        };
 
     public List<User> Members => [new("Administrator", new($"S-1-5-21-{string.Join('-', MachineId())}-500"))];
 

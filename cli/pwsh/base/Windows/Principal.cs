@@ -44,7 +44,11 @@ public abstract class IdentityReference(string value)
     {
         if (type == GetType()) return this;
         var (sid, account) = Array.Find(Accounts, one => new[] { one.Sid, one.Account, one.Account.Split('\\')[^1] }.Any(name => Names.Same(name, value)));
-        if (sid == null) throw new HvlabException("unknown-account", $"there is no account '{value}': hvlab has only Administrator and the built-in ones");
+        if (sid == null)
+            throw new HvlabException("unknown-account", $"there is no account '{value}': hvlab has only Administrator and the built-in ones")
+            {
+                IsLabLimit = true,
+            };
         return type == typeof(NTAccount) ? new NTAccount(account) : new SecurityIdentifier(sid);
     }
 

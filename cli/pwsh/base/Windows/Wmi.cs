@@ -113,7 +113,10 @@ public abstract class ManagementBaseObject(string path) : RepositoryObject(path)
     public object this[string name] => GetPropertyValue(name);
 
     public object GetPropertyValue(string name) => (PSObject.AsPSObject(this).Properties[name]
-        ?? throw new HvlabException("invalid-property", $"{HvlabPath.ClassName} has no property {name} in hvlab", ErrorCategory.ObjectNotFound, name)).Value;
+        ?? throw new HvlabException("invalid-property", $"{HvlabPath.ClassName} has no property {name} in hvlab", ErrorCategory.ObjectNotFound, name)
+        {
+            IsLabLimit = true,
+        }).Value;
 
     public DateTime ConvertToDateTime(string dmtf) => ManagementDateTimeConverter.ToDateTime(dmtf);
     public string ConvertFromDateTime(DateTime time) => ManagementDateTimeConverter.ToDmtfDateTime(time);

@@ -37,7 +37,10 @@ public sealed record Method(string Class, string Name, string[] Parameters, Func
     internal PSObject Call(RepositoryObject target, IEnumerable<(string Name, object Value)> arguments)
     {
         if (arguments.FirstOrDefault(one => !Parameters.Any(name => Names.Same(name, one.Name))).Name is { } extra)
-            throw new HvlabException("bad-request", $"{Class}.{Name} takes no argument {extra} in hvlab", ErrorCategory.InvalidArgument, extra);
+            throw new HvlabException("bad-request", $"{Class}.{Name} takes no argument {extra} in hvlab", ErrorCategory.InvalidArgument, extra)
+            {
+                IsLabLimit = true,
+            };
         var instance = Repository.Get(target.HvlabPath);
         var result = new PSObject();
         foreach (var (name, value) in Run(instance, arguments.ToDictionary(StringComparer.OrdinalIgnoreCase)))

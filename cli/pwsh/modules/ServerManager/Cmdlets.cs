@@ -45,7 +45,10 @@ public abstract class ChangeFeatureCommand(bool installs) : FeatureCommand
         var changing = Name.SelectMany(one => Feature.Select(features, (one.BaseObject as Feature)?.Name ?? one.ToString()))
             .Where(feature => feature.Installed != installs).ToList();
         if (changing.Find(feature => !feature.FollowsClustering) is { } fixture)
-            throw new HvlabException("feature-required", $"{fixture.Name} cannot be removed: every hvlab node has it", target: fixture);
+            throw new HvlabException("feature-required", $"{fixture.Name} cannot be removed: every hvlab node has it", target: fixture)
+            {
+                IsLabLimit = true,
+            };
         if (!ShouldProcess(node, $"{(installs ? "Install" : "Uninstall")} {string.Join(", ", Name.AsEnumerable())}")) return;
         if (changing.Count > 0)
         {

@@ -45,6 +45,7 @@ def listed(result):
         ("unheard.exe /x", "unheard.exe"),
         ('Invoke-Expression "`n`nGet-Unheard"', "Get-Unheard"),
         ("Get-ADUser x", "Get-ADUser"),
+        ("Remove-WindowsFeature Hyper-V", "WindowsFeature"),
         ('Start-BitsTransfer "$env:HVLAB_API/a" b', "Start-BitsTransfer"),
         ("Start-BitsTransfer a b -Asynchronous", "Start-BitsTransfer -Asynchronous"),
         ("Get-Command Get-ADUser -ErrorAction Ignore", "Get-ADUser"),

@@ -89,7 +89,10 @@ public abstract class SetClusterParameterBody : ParameterCmdlet
     object NewValue(ClusterParameter current, object value)
     {
         if (current.IsReadOnly)
-            throw new HvlabException("read-only", $"The parameter {current.Name} of {Subject} cannot be set.");
+            throw new HvlabException("read-only", $"The parameter {current.Name} of {Subject} cannot be set.")
+            {
+                IsLabLimit = !PrivateProperties.IsOfVM(Subject),
+            };
         if (Delete)
             return PrivateProperties.DefaultOf(current);
         // The API names the range of a value that is not a number.

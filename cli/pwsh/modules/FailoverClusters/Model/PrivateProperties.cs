@@ -51,6 +51,10 @@ static class PrivateProperties
 
     public static bool IsWritable(string name) => name == Threshold || Defaults.ContainsKey(name);
 
+    /// <summary>The read-only properties of a VM report its state. Those of other resources include settings.</summary>
+    public static bool IsOfVM(ClusterObject subject) =>
+        ResourceOf(subject)?.CurrentRow.Str("type") == ClusterResourceType.VirtualMachine;
+
     public static bool ListsNetworks(string name) => NetworkLists.ContainsKey(name);
 
     public static object DefaultOf(ClusterParameter parameter) =>

@@ -181,7 +181,10 @@ public abstract class MoveVMBody : MoveToNodeCmdlet
         var refusals = vm.Api.Get($"/vms/{vm.CurrentName}/compatibility?to={target}&storage={volume}").Rows("incompatibilities");
         // The report is stricter than the move of a VM that is off, which needs no switch yet. MoveStorage waits for old files.
         if (refusals.FirstOrDefault(row => row.Str("code") != "files-remain" && !(isOff && row.Str("code") == "no-switch")) is { } refusal)
-            throw new HvlabException(refusal.Str("code"), refusal.Str("message"), target: vm);
+            throw new HvlabException(refusal.Str("code"), refusal.Str("message"), target: vm)
+            {
+                IsLabLimit = refusal.Bool("lab_limit"),
+            };
     }
 
     static void Migrate(Operation operation, VirtualMachine vm, string target, string storage, Dictionary<string, string> disk_paths)

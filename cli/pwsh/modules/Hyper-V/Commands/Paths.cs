@@ -25,7 +25,7 @@ static class Paths
     /// <summary>A folder as the API takes it: the name of a shared volume, or a path such as hv1:/VMs.</summary>
     public static string OfFolder(Api api, string node, string path) => VolumePath.Parse(api, path)?.Volume ?? OnNode(node, OnDriveC(node, path))
         ?? throw new HvlabException("bad-path", $@"{path} is neither on a shared volume nor on drive C: of {node}: use a path such as C:\ClusterStorage\Volume1 or C:\VMs",
-            ErrorCategory.InvalidArgument, path);
+            ErrorCategory.InvalidArgument, path) { IsLabLimit = NetworkPaths.IsNetworkPath(path) };
 
     /// <summary>The local folder for a new VM that was asked to be in `path`, or null if it gets none or the default.</summary>
     /// <remarks>A VM without disks has a folder only where that does not keep it from being made highly available.</remarks>
