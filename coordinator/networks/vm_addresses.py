@@ -35,16 +35,16 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
         return spec
     if not spec.switch and spec.adapters is None:
         message = f"{NEEDS_ADDRESS}, on a virtual switch: specify one with --switch."
-        return Declined(ErrorCode.NO_ADDRESS, message, other_status=422)
+        return Declined(ErrorCode.NO_ADDRESS, message, is_lab_limit=True, other_status=422)
     if spec.memory_bytes < SERVICE_BYTES_MIN:
         message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
-        return Declined(ErrorCode.BAD_MEMORY, message)
+        return Declined(ErrorCode.BAD_MEMORY, message, is_lab_limit=True)
     network = client_network(state)
     if network is None:
         message = (
             f"{NEEDS_ADDRESS}, but no network allows clients: give one the role ClusterAndClient."
         )
-        return Declined(ErrorCode.NO_ADDRESS, message)
+        return Declined(ErrorCode.NO_ADDRESS, message, is_lab_limit=True)
     subnet, taken = IPv4Network(network.vms or network.subnet), _node_addresses(state, network)
     if not network.vms and any(address not in subnet for address in taken):
         message = (
@@ -52,7 +52,7 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
             "`switches` in the topology so that hvlab up starts one, or start the lab with "
             "--fabric netns."
         )
-        return Declined(ErrorCode.NO_ADDRESS, message)
+        return Declined(ErrorCode.NO_ADDRESS, message, is_lab_limit=True)
     return _with_free_address(state, spec, network, subnet)
 
 
@@ -94,7 +94,7 @@ def _with_free_address(
     )
     if free is None:
         message = f"Every address of {network.name} ({subnet}) is in use: delete a VM that has one."
-        return Declined(ErrorCode.NO_ADDRESS, message)
+        return Declined(ErrorCode.NO_ADDRESS, message, is_lab_limit=True)
     return replace(spec, address=free)
 
 

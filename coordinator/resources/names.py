@@ -43,7 +43,7 @@ def _check_name(name: str, taken: Iterable[str], owner: str) -> Declined | None:
             f"Invalid name {name!r}: use printable characters other than {' '.join(SEPARATORS)}, "
             "and no space at either end."
         )
-        return Declined(ErrorCode.BAD_NAME, message)
+        return Declined(ErrorCode.BAD_NAME, message, is_lab_limit=bool(is_text))
     if spellings(name, taken):
         message = f"{name!r} names another {owner}: choose another name."
         return Declined(ErrorCode.NAME_EXISTS, message)

@@ -227,7 +227,7 @@ def _check_configuration(state: CoreState, vm: VmRow, checkpoint: Checkpoint) ->
     spec = configuration.applied_spec(vm.spec, checkpoint)
     if len(spec.disks) < len(checkpoint.spec.disks):
         message = f"VM {vm.name} lacks a disk of checkpoint {checkpoint.name!r}: attach it."
-        return Declined(ErrorCode.DISK_MISSING, message)
+        return Declined(ErrorCode.DISK_MISSING, message, is_lab_limit=True)
     refusal = vm_checks.check_spec(state, spec, stays_off=vm.is_off) or slots.check(spec, settings)
     return refusal or firmware.check(spec, settings)
 
@@ -304,6 +304,6 @@ class ExportCheckpointPlan(_CheckpointPlan[ExportCheckpoint]):
                 f"The memory of {job.subject.name!r} is on node {saved.node}: move VM {vm.name} "
                 "there, or stop it."
             )
-            return Declined(ErrorCode.LOCAL_STORAGE, message)
+            return Declined(ErrorCode.LOCAL_STORAGE, message, is_lab_limit=True)
         spec = replace(configuration.applied_spec(vm.spec, job.subject), saved=saved)
         return replace(job, checkpoint=replace(job.subject, spec=spec), folder=self.body.folder)
