@@ -99,6 +99,7 @@ class DiskReconciler(Component):
         self._resend = ResendLimiter()
         self._backoff_until: dict[DiskId, dict[NodeName, float]] = {}
         self._first_seen_at: dict[DiskId, float] = {}
+        self._were_witnesses: set[DiskId] = set()
         self._fencing_since: dict[DiskId, float] = {}
         self._stranded_since: dict[DiskId, float] = {}
         self._balanced_at = self._context.state.now
@@ -206,6 +207,8 @@ class DiskReconciler(Component):
 
     def _reconcile_disk(self, row: DiskRow) -> None:
         if row.role is DiskRole.WITNESS:
+            self._were_witnesses.add(row.id)
+            self._first_seen_at.pop(row.id, None)
             return  # no owner; the quorum code decides who holds it
         state, writer = self._context.state, self._context.writer
         if group_disks.is_dedicated(row):
@@ -276,11 +279,9 @@ class DiskReconciler(Component):
     def _assign_owner(self, row: DiskRow) -> None:
         state, now = self._context.state, self._context.state.now
         since = self._first_seen_at.setdefault(row.id, now)
-        if (
-            not row.epoch
-            and now - since < FIRST_OWNER_DELAY_S
-            and queries.awaits_grants(state, row)
-        ):
+        # The nodes register with a former witness as they do with a disk that was just added.
+        is_new = not row.epoch or row.id in self._were_witnesses
+        if is_new and now - since < FIRST_OWNER_DELAY_S and queries.awaits_grants(state, row):
             return
         excluded = self._backoff_until.get(row.id, {})
         avoid = frozenset(node for node, until in excluded.items() if until > now)

@@ -18,7 +18,7 @@ from coordinator.storage.disks.plans import (
 )
 from coordinator.storage.volumes.plans import AddSharedVolume
 from protocol.disks import WITNESS_BYTES_MIN, DiskContent, DiskId, DiskRole
-from protocol.messages import UseDisks, WitnessStatus
+from protocol.messages import GrantDisk, UseDisks, WitnessStatus
 from protocol.names import NodeName, QuorumMode, Witness, WitnessKind, WitnessState
 from tests.coordinator.agent import Register
 from tests.coordinator.builders import TIMING
@@ -117,6 +117,29 @@ def test_witness_disk_returns_to_available_storage_after_mode_change() -> None:
     assert owner_of(world, first) in "abc"
     assert used(world, "a") == set(san.luns)
     assert 9091 in world.events()
+
+
+@pytest.mark.parametrize(("late_s", "expected"), [(2, "a"), (10, "c")])
+def test_former_witness_waits_briefly_for_its_best_owner_to_register(late_s, expected):
+    world, san, first = started()
+    slow = world["a"]
+    san.use(slow, first).granted = 0
+    san.silent.add("a")
+    san.report(slow)
+
+    world.ask_later(NO_WITNESS)
+    for _ in range(100):
+        if disk_row(world, first)["role"] == DiskRole.WITNESS.value:
+            world.after(0.1)
+    world.after(late_s)
+    san.silent.clear()
+    for order in slow.received:
+        if isinstance(order, GrantDisk):
+            san(slow, order)
+    world.drain()
+    world.after(10)
+
+    assert owner_of(world, first) == expected
 
 
 @pytest.mark.parametrize("has_heard", [True, False])
