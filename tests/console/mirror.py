@@ -167,13 +167,14 @@ def mirrored(browser, folders, topology, *options):
     with contextlib.ExitStack() as stack:
         labs = {}
 
-        def start(shell):
-            folder = folders.mktemp(shell)
+        def start(shell, folder):
             lab = running_lab(folder, topology, *options, has_console=shell == "console")
             labs[shell] = stack.enter_context(lab)
 
         with ThreadPoolExecutor() as pool:
-            list(pool.map(start, ("console", POWERSHELL, HVLAB)))
+            shells = ("console", POWERSHELL, HVLAB)
+            paths = [folders.mktemp(shell) for shell in shells]  # mktemp is not thread-safe
+            list(pool.map(start, shells, paths))
         lab = labs[POWERSHELL]
         options = {"default_node": "node1", "drives": Path(lab.started["state_dir"], "drives")}
         pwsh = stack.enter_context(PowerShell(lab.started["api"], environ=lab.env, **options))
