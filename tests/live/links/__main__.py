@@ -1,7 +1,6 @@
 """Measure emulated links, and clusters on them. It needs a quiet machine, and root for netns."""
 
 import argparse
-import contextlib
 import re
 import sys
 
@@ -33,8 +32,10 @@ def main():
             for case, measure in cases(fabric):
                 name = f"{fabric}/{case}"
                 if re.search(pattern, name):
-                    with contextlib.suppress(Unsupported):
+                    try:
                         results[name] = run_case(name, measure)
+                    except Unsupported:
+                        print(f"skip {name}: this fabric cannot emulate such a link")
     missed = [name for name, holds in results.items() if not holds]
     print(f"{len(results)} cases, {len(missed)} missed", *missed, sep="\n  ")
     return 1 if missed or not results else 0
