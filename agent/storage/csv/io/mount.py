@@ -11,7 +11,7 @@ Freed blocks are discarded in pieces, between transactions and never during one.
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from itertools import takewhile
 from typing import Any, TypeVar
 
@@ -217,15 +217,22 @@ class Mount:
         """Read up to `length` bytes of a file without a grant, which would cost a transaction."""
         self._check_mounted()
         skipped = offset % BLOCK_BYTES
-        entry = self.filesystem.stat(path)
-        available = max(0, min(length, entry.size_bytes - offset))
-        target = memoryview(bytearray(blocks_for(skipped + available) * BLOCK_BYTES))
-        disk_runs = map_range(self.filesystem.extents(path), offset - skipped, len(target))
-        await self._io(read_runs(self.device, disk_runs, target))
-        if self.filesystem.stat(path).file != entry.file:
-            # It was replaced meanwhile, and no grant has kept its blocks from being discarded.
-            return await self.read_start(path, length, offset)
-        return bytes(target[skipped : skipped + available])
+
+        def locate() -> tuple[int, int, Sequence[Run]]:
+            entry = self.filesystem.stat(path)
+            available = max(0, min(length, entry.size_bytes - offset))
+            aligned = blocks_for(skipped + available) * BLOCK_BYTES
+            disk_runs = map_range(self.filesystem.extents(path), offset - skipped, aligned)
+            return entry.file, available, disk_runs
+
+        while True:
+            location = locate()
+            _, available, disk_runs = location
+            target = memoryview(bytearray(blocks_for(skipped + available) * BLOCK_BYTES))
+            await self._io(read_runs(self.device, disk_runs, target))
+            # Without a grant, the file may have lost these blocks to a discard meanwhile.
+            if locate() == location:
+                return bytes(target[skipped : skipped + available])
 
     # ---- redirected file I/O
 

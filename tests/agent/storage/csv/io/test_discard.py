@@ -188,3 +188,15 @@ async def test_read_without_a_grant_does_not_return_discarded_blocks():
     await mount.change(lambda fs: fs.rename("/new", "/old", replace=True))
 
     assert await reading == b"nnnn"
+
+
+@in_virtual_time
+async def test_read_without_a_grant_does_not_return_truncated_blocks():
+    lun, mount = await with_old_file()
+    lun.read_s = LONG_S
+    reading = asyncio.create_task(mount.read_start("/old", 4, offset=MIB - 2))
+    await advance(1)
+
+    await mount.change(lambda fs: fs.truncate("/old", MIB))
+
+    assert await reading == b"oo"
