@@ -16,7 +16,7 @@ SETUP_FILE = "setup.ps1"
 TIMEOUT_FACTOR = 4
 
 UNANSWERED_YES_OR_NO = re.compile(r"\by/n\b.*: *$", re.IGNORECASE | re.MULTILINE)
-"""In the script's output, where an answer follows its question's colon."""
+"""Matches a y/n question in the script's output that has no answer after its colon."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class Diagnosis:
     preparation: str = ""
     """What only the user can supply before the command helps."""
 
-    is_in_text: bool = False
+    suggests_static_check: bool = False
     """`hvlab shell --check` can list this problem, and others of its kind."""
 
 
@@ -68,7 +68,7 @@ def diagnose_failed_change(clean: Run) -> Diagnosis:
         f"It is {describe_error(failed)}"
     )
     diagnosis = _of_error(clean, failed, reason)
-    if diagnosis.options or diagnosis.is_in_text:
+    if diagnosis.options or diagnosis.suggests_static_check:
         return diagnosis
     return _with_setup(reason)
 
@@ -115,7 +115,7 @@ def _first_error(clean: Run) -> Call | None:
 
 def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
     if error.error_code == UNBOUND and not clean.missing:
-        return Diagnosis(reason, is_in_text=True)
+        return Diagnosis(reason, suggests_static_check=True)
     match error.error_code:
         case "missing-parameter" if names := re.findall(r" (-\w+)", error.error):
             arguments = [word for name in names for word in (name, "VALUE")]
@@ -138,7 +138,7 @@ def _unknown_names(clean: Run, code: str) -> list[str]:
 
 
 def _with_setup(reason: str) -> Diagnosis:
-    preparation = "write the commands that create what the script expects into the file of --setup"
+    preparation = "make the --setup script create what your script expects"
     return Diagnosis(reason, [f"--setup={SETUP_FILE}"], preparation=preparation)
 
 

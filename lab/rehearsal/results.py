@@ -151,7 +151,7 @@ class Results:
             return ""
         if self._lacks_nodes_in_topology:
             return self._command([])
-        if diagnosis.is_in_text and not self.subject.is_program:
+        if diagnosis.suggests_static_check and not self.subject.is_program:
             return shlex.join(["hvlab", "shell", "--check", self.subject.path])
         return self._command(diagnosis.options, diagnosis.arguments)
 

@@ -55,7 +55,7 @@ class Walkthrough:
         if has_generator and project.client_network == "management":
             await compose_clients.check_load(project)
         else:
-            self._note("not checked: the load generator needs hey and the network management")
+            self._note("not checked: the load generator needs hey and a network named management")
         if powershell:
             self._check_powershell()
         if linux:
