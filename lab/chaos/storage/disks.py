@@ -9,7 +9,7 @@ import xxhash
 from agent.guests.checksummed_blocks import ENTRY, parse_block
 from agent.storage.vhd.blocks import merge_ranges
 from lab.chaos.storage.evidence import LedgerEntry
-from lab.chaos.storage.images import disk_pieces, files_in
+from lab.recording.images import disk_pieces, files_in
 
 LUN_BLOCK_BYTES = 512
 

@@ -8,7 +8,7 @@ import pytest
 from agent.guests.checksummed_blocks import ENTRY, write_block
 from agent.storage.vhd.io.operations import copy_file, merge_vhd, resize_vhd
 from lab.chaos.storage.disks import readable_entries, scan_entries
-from lab.chaos.storage.images import disk_pieces, files_in, read_pieces
+from lab.recording.images import disk_pieces, files_in, read_pieces
 from protocol.names import VhdKind
 from protocol.vm_files import VhdPath
 from tests.agent.storage.vhd.io.disks import SIZE, make_chain, scribble
