@@ -79,4 +79,4 @@ __all__ = [
     "Witness",
     "run_experiment",
 ]
-__version__ = "0.6.0"
+__version__ = "0.7.0"
