@@ -8,28 +8,28 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from random import Random
 
-from cli.errors import UsageError
 from cli.io.runner import run
 from cli.pwsh.io.install import find_pwsh
-from lab.chaos import live_runs, simulated
+from lab.chaos import simulated
 from lab.chaos.episodes import generate_schedule
+from lab.chaos.generator import ChaosConfig, ChaosGenerator
 from lab.chaos.live_actions import Need
-from lab.chaos.live_runs import LiveEnvironment, Progress
-from lab.chaos.replay import Replay
-from lab.chaos.result import ChaosResult
-from lab.chaos.schedule import Schedule, as_timed_lines, parse_schedule
 from lab.chaos.shrinking import shrink_episodes, shrink_schedule
 from lab.containers.temporary_lab import has_etcd_and_powershell
 from lab.deploy.etcd import installed_executable
-from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.scenarios.conditions import StepReached
-from lab.scenarios.execution import load_script, read_script, refuse_live_lines, script_file
+from lab.net.fabric.layout import COMPOSE
+from lab.scenarios.judged import live_runs
+from lab.scenarios.judged.live_runs import LiveEnvironment, Progress
+from lab.scenarios.judged.replay import Replay
+from lab.scenarios.judged.result import ChaosResult
+from lab.scenarios.judged.schedule import Schedule, as_timed_lines, new_schedule, parse_schedule
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD
 from lab.scenarios.live_commands import RECOVER
-from lab.scenarios.triggers import Trigger
 from lab.simulation.cluster import SimConfig
 from lab.simulation.seed_pool import map_seeds
+from protocol.names import QuorumMode
 
 MINUTE_S = 60.0
 SIMULATED_TRIES, LIVE_TRIES = 500, 10
@@ -40,6 +40,48 @@ SEEDS_PER_CANDIDATE = 5
 
 REPRODUCTION_SEEDS = 10
 """The number of seeds tried to reproduce a live failure in simulation."""
+
+
+RUN_DURATION_S = 120.0
+"""The maximum duration of one run."""
+
+STEPS = ("S5", "S6")
+"""The migration steps that last long enough to be observed: the pre-copy rounds.
+
+For a Linux guest only the first does.
+"""
+
+CONFIGURATIONS = (
+    *[(3, QuorumMode.NODE_MAJORITY, 0)] * 3,
+    (4, QuorumMode.NODE_AND_DISK, 0),
+    (2, QuorumMode.NODE_AND_SHARE, 0),
+    *[(3, QuorumMode.NODE_MAJORITY, 2)] * 2,
+)
+"""The lab configurations to choose from: nodes, quorum mode and shared volumes."""
+
+
+def initial_schedule(seed: int, *, is_linux: bool = False) -> Schedule:
+    """Return an empty schedule with the lab configuration of this seed."""
+    nodes, mode, volumes = Random(f"{seed}/made of").choice(CONFIGURATIONS)
+    return new_schedule(nodes, mode, volumes, "grace 10 guest linux" if is_linux else "grace 10")
+
+
+def generator_for(schedule: Schedule, seed: int, duration_s: float) -> ChaosGenerator:
+    script = schedule.script()
+    mode, lease_s = script.settings["mode"], DELAY_S * THRESHOLD
+    steps = STEPS[:1] if script.creates_linux_vms else STEPS
+    return ChaosGenerator(
+        seed,
+        ChaosConfig(
+            nodes=script.nodes,
+            mode=mode,
+            lease_s=lease_s,
+            duration_s=duration_s,
+            steps=steps,
+            is_live=True,
+            volumes=script.volumes,
+        ),
+    )
 
 
 def run_simulated_campaign(
@@ -66,7 +108,7 @@ async def run_live_campaign(
     try:
         while remaining_s > 0 or pending:
             while remaining_s > 0 and len(pending) < at_once:
-                duration_s = min(remaining_s, live_runs.RUN_DURATION_S)
+                duration_s = min(remaining_s, RUN_DURATION_S)
                 number = next(seeds)
                 note = env.note if at_once == 1 else partial(_note_with_seed, env.note, number)
                 result = _run_seed(number, duration_s, replace(env, note=note), is_linux=is_linux)
@@ -92,8 +134,8 @@ async def _run_seed(
     seed: int, duration_s: float, env: LiveEnvironment, *, is_linux: bool
 ) -> ChaosResult:
     if is_linux:  # Linux guests are too large for slow links
-        head = live_runs.initial_schedule(seed, is_linux=is_linux)
-        source = live_runs.generator_for(head, seed, duration_s)
+        head = initial_schedule(seed, is_linux=is_linux)
+        source = generator_for(head, seed, duration_s)
         return await live_runs.run_live_chaos(seed, head, source, env)
     if env.fabric.name == COMPOSE:
         has_etcd, has_powershell = await asyncio.to_thread(has_etcd_and_powershell)
@@ -133,28 +175,6 @@ def replay_schedule(
         return simulated.replay(schedule, seed)
     result: ChaosResult = run(env.interruptible(_replay_live(seed or 0, schedule, env)))
     return result
-
-
-def load_schedule(path: Path, fabric: Fabric | None) -> Schedule:
-    """Load a schedule from a script file. Raises a usage error if a line cannot be replayed."""
-    script = load_script(path)
-    if fabric is None:
-        refuse_live_lines(script, path)
-    for line in script.lines:
-        match line.when:
-            case float() | Trigger((StepReached(),)):
-                continue
-            case _ if script.first_live_line is not None:
-                raise UsageError(
-                    f"{script_file(path)}, line {line.number}: line {script.first_live_line} makes "
-                    "this script run by the clock: use a time, and at=STEP for a fault at a step"
-                )
-            case _ if fabric is not None:
-                raise UsageError(
-                    f"{script_file(path)}, line {line.number}: on a live lab, chaos can replay "
-                    "only timed lines and triggers on migration steps: use hvlab play"
-                )
-    return replace(parse_schedule(read_script(path)), folder=script_file(path).parent)
 
 
 def until_failure(results: Iterable[ChaosResult]) -> Iterator[ChaosResult]:

@@ -20,7 +20,7 @@ from lab.chaos.live_actions import (
     LiveAction,
     Need,
 )
-from lab.chaos.schedule import Schedule, join_episodes, new_schedule
+from lab.scenarios.judged.schedule import Schedule, join_episodes, new_schedule
 from lab.scenarios.live.lab import WITNESS, witness_kind
 from lab.scenarios.live_commands import LAB_FOLDER
 from lab.scenarios.script import Script

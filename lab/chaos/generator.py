@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from random import Random
 
 from lab.chaos.actions import COORDINATOR, FAULTS, OPERATIONS, SAN, WITNESS, ChaosAction
-from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
+from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
 from lab.topology.parts import WITNESS_KINDS
 from protocol.names import QuorumMode
 

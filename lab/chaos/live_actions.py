@@ -7,6 +7,8 @@ throughout a template, and `a|b` in parentheses is a choice.
 import enum
 from dataclasses import dataclass
 
+from lab.scenarios.judged.live_runs import SPARE_WITNESS
+
 
 class Need(enum.Enum):
     """What a lab must have for an action."""
@@ -29,9 +31,6 @@ class LiveAction:
     lasts_s: float | None = None
     """The length of a fault, if it is not random."""
 
-
-SPARE_WITNESS = "spare"
-"""A witness folder that each lab has, beside the one that it may use."""
 
 MIGRATE = "run migrate VM --queue"
 RESTART_NODE = "run power restart NODE"

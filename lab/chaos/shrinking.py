@@ -5,8 +5,8 @@ import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
 
-from lab.chaos.result import UNHEALTHY, ChaosResult, normalize_reason
-from lab.chaos.schedule import (
+from lab.scenarios.judged.result import UNHEALTHY, ChaosResult, normalize_reason
+from lab.scenarios.judged.schedule import (
     Schedule,
     as_timed_lines,
     group_with_undo,

@@ -7,10 +7,15 @@ from random import Random
 from typing import Any
 
 from lab.chaos.generator import ChaosConfig, ChaosGenerator
-from lab.chaos.result import UNHEALTHY, ChaosResult, RunStats, compute_stats
-from lab.chaos.schedule import Schedule, new_schedule, parse_schedule_line, with_fire_time
-from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.scenarios.execution import SIMULATED
+from lab.scenarios.judged.result import UNHEALTHY, ChaosResult, RunStats, compute_stats
+from lab.scenarios.judged.schedule import (
+    Schedule,
+    new_schedule,
+    parse_schedule_line,
+    with_fire_time,
+)
+from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
 from lab.scenarios.simulated.runner import HEALTHY, SimScenarioRunner
 from lab.simulation.cluster import SimCluster
 from lab.simulation.invariants.quorum import cluster_row

@@ -6,9 +6,9 @@ from operator import add
 from typing import Any
 
 from lab.chaos.intervals import Estimate, percentile, proportion, rate
-from lab.chaos.result import ChaosResult, RunStats
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.conditions import Unit, format_metric
+from lab.scenarios.judged.result import ChaosResult, RunStats
 from lab.scenarios.results import worst_verdict
 from protocol.names import Outcome
 from protocol.units import plural

@@ -18,7 +18,7 @@ from lab.errors import LabError
 
 RESULT_CLASSES = {
     "collections": ("Counter",),
-    "lab.chaos.result": ("ChaosResult", "RunStats"),
+    "lab.scenarios.judged.result": ("ChaosResult", "RunStats"),
     "lab.chaos.storage.rounds": ("Outcome",),
     "lab.containers.remote_messages": ("Reply", "_rebuild_error"),
     "lab.scenarios.expectations": ("Verdict",),

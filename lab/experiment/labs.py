@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.io.client import Client
-from lab.chaos.guard import guarded
 from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.fabrics import FABRICS
+from lab.deploy.guard import guarded
 from lab.deploy.reaper import reaping
 from lab.experiment.cluster_design import needs_relay
 from lab.experiment.design import Experiment

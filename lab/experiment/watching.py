@@ -15,8 +15,8 @@ from lab.errors import LabError
 from lab.experiment.runs import Run
 from lab.experiment.testbed import Case, Testbed
 from lab.polling import Poll
+from lab.recording.clients import LiveClients
 from lab.recording.live import LiveRecorder
-from lab.scenarios.live.clients import LiveClients
 from protocol.workload import DISK_WORKLOADS, block_bytes, parse_workload
 
 MARGIN_S = 0.5

@@ -39,7 +39,6 @@ from cli.results import OperationFailed
 from cli.waiting import GroupFailed, MovedElsewhere, Superseded, VmFailed
 from coordinator.migration.machine import State
 from lab.bench.linux.clients import GuestLost
-from lab.chaos.live import InvariantViolated
 from lab.checker.record import KINDS
 from lab.commands.program import program
 from lab.commands.traces import BadTrace
@@ -60,6 +59,7 @@ from lab.experiment.conditions import Unsupported
 from lab.experiment.testbed import NotAvailable
 from lab.faults.catalog import CATALOG
 from lab.scenarios.execution import Diverged
+from lab.scenarios.judged.runner import InvariantViolated
 from lab.scenarios.live.triggers import TriggerMissed
 from lab.selftest.matrix.cell_runner import CellResult, Verdict
 from lab.selftest.matrix.cells import CELLS

@@ -19,15 +19,15 @@ from agent.guests.ledger_log import WINDOW
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from cli.errors import CliError
-from lab.chaos.live import InvariantViolated
-from lab.chaos.live_runs import CheckedLab, LiveEnvironment, checked_lab
-from lab.chaos.live_state import REQUEST_TIMEOUT_S
 from lab.chaos.storage.disks import LUN_BLOCK_BYTES, readable_entries
 from lab.chaos.storage.evidence import Findings, LedgerEntry, Ownership, check_storage
 from lab.chaos.storage.monitor import LedgerMonitor
 from lab.errors import LabError
 from lab.polling import until
 from lab.scenarios.expectations import Verdict
+from lab.scenarios.judged.live_runs import CheckedLab, LiveEnvironment, checked_lab
+from lab.scenarios.judged.live_state import REQUEST_TIMEOUT_S
+from lab.scenarios.judged.runner import InvariantViolated
 from lab.scenarios.live.faults import LiveFaults
 from lab.topology.topology import Topology, parse_topology
 from protocol.disks import key_prefix

@@ -17,10 +17,10 @@ from lab.home import Home
 from lab.process.interrupts import cancel_on_signals
 
 if TYPE_CHECKING:
-    from lab.chaos.live_runs import LiveEnvironment
-    from lab.chaos.result import ChaosResult
-    from lab.chaos.schedule import Schedule
     from lab.net.fabric.layout import Fabric
+    from lab.scenarios.judged.live_runs import LiveEnvironment
+    from lab.scenarios.judged.result import ChaosResult
+    from lab.scenarios.judged.schedule import Schedule
 
 SEED_RANGE = 1_000_000
 """Without --seed, the seed is drawn from this range."""
@@ -112,6 +112,7 @@ def chaos(
     from lab.chaos import campaign  # deferred: slow to import
     from lab.chaos.summary import format_summary, summarize
     from lab.scenarios.execution import SIMULATED, find_fabric
+    from lab.scenarios.judged.playing import load_schedule
     from lab.scenarios.results import EXIT_CODES, worst_verdict
 
     note = progress_printer(as_json)
@@ -142,7 +143,7 @@ def chaos(
     if not save.is_dir():
         raise UsageError(f"folder {save} does not exist: pass an existing folder to --save")
     backend = find_fabric(SIMULATED if fabric is None else fabric)
-    schedule = None if replay is None else campaign.load_schedule(replay, backend)
+    schedule = None if replay is None else load_schedule(replay, backend)
     is_linux = _prepare_guests(guest, schedule, backend, note)
     if seed is None and schedule is None:
         note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")
@@ -258,10 +259,10 @@ def lab_environment(
     lab_home: Home, backend: "Fabric", note: Callable[[str], None]
 ) -> "Iterator[LiveEnvironment]":
     """Yield an environment whose labs are stopped when this process ends, even if it is killed."""
-    from lab.chaos.guard import guarded
-    from lab.chaos.live_runs import LiveEnvironment
     from lab.containers.temporary_lab import engine_for
+    from lab.deploy.guard import guarded
     from lab.deploy.reaper import reaping
+    from lab.scenarios.judged.live_runs import LiveEnvironment
 
     with engine_for(backend.name, note), guarded(lab_home), reaping(lab_home) as reaper:
         yield LiveEnvironment(lab_home, backend, reaper.register, note, cancel_on_signals)

@@ -112,13 +112,12 @@ def run_scripts(
 
     All are validated before the first one runs.
     """
-    from lab.chaos.campaign import load_schedule
-    from lab.chaos.live_runs import LiveEnvironment
-    from lab.chaos.playing import play_judged
     from lab.cluster import prepare_linux_guests
     from lab.containers.temporary_lab import engine_for
     from lab.deploy.reaper import reaping
     from lab.scenarios import execution as playing  # deferred: slow to import
+    from lab.scenarios.judged.live_runs import LiveEnvironment
+    from lab.scenarios.judged.playing import load_schedule, play_judged
 
     backend, note = playing.find_fabric(fabric), progress_printer(as_json)
     loaded = {path: playing.load_script(path) for path in scripts}

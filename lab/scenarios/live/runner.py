@@ -20,9 +20,9 @@ from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.faults import witness_folders
 from lab.polling import Poll, until
+from lab.recording.clients import LiveClients
 from lab.scenarios.history import History
 from lab.scenarios.lab_state import END, LabState
-from lab.scenarios.live.clients import LiveClients
 from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.lab import DISK_BYTES, WITNESS, guest_for, migration_options_for
 from lab.scenarios.live.observe import LabObserver

@@ -3,12 +3,12 @@
 import pytest
 
 from lab.chaos.episodes import generate_schedule
-from lab.chaos.impacts import FAULT_IMPACTS, SLOWS, fault_impact
 from lab.chaos.live_actions import LIVE_FAULT_ACTIONS, Need
-from lab.chaos.result import ChaosResult
-from lab.chaos.schedule import join_episodes, split_episodes
 from lab.chaos.shrinking import shrink_episodes
 from lab.faults.live import LIVE_FAULTS
+from lab.scenarios.judged.impacts import FAULT_IMPACTS, SLOWS, fault_impact
+from lab.scenarios.judged.result import ChaosResult
+from lab.scenarios.judged.schedule import join_episodes, split_episodes
 from lab.scenarios.live.lab import topology_for
 from lab.scenarios.live_commands import parse_live_command
 from lab.scenarios.script_checks import find_error

@@ -3,15 +3,15 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.chaos.result import ChaosResult
-from lab.chaos.schedule import (
+from lab.chaos.shrinking import minimize, shrink_schedule
+from lab.scenarios.judged.result import ChaosResult
+from lab.scenarios.judged.schedule import (
     Schedule,
     as_timed_lines,
     group_with_undo,
     parse_schedule,
     with_fire_time,
 )
-from lab.chaos.shrinking import minimize, shrink_schedule
 
 HEAD = ("# It goes on.", "with nodes 3")
 LINES = (

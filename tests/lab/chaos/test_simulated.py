@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from lab.chaos import campaign
-from lab.chaos.schedule import parse_schedule
 from lab.chaos.simulated import SimChaos, run_seed
 from lab.chaos.summary import format_summary, summarize
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.execution import run_simulated
 from lab.scenarios.expectations import Verdict
+from lab.scenarios.judged.schedule import parse_schedule
 from lab.scenarios.simulated.runner import SimScenarioRunner
 from tests import mutants
 

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from cli.errors import RequestRefused, error_json
-from lab.chaos.result import ChaosResult, compute_stats
 from lab.chaos.storage.rounds import Outcome
 from lab.containers.remote_messages import Reply, decode_reply, decode_request, encode
 from lab.errors import LabError
 from lab.scenarios.execution import Diverged, load_script, run_simulated
 from lab.scenarios.expectations import Verdict
+from lab.scenarios.judged.result import ChaosResult, compute_stats
 from lab.scenarios.live.triggers import TriggerMissed
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"

@@ -19,7 +19,7 @@ from lab.start import main
 
 SLOW_MODULES = (
     "cli.pwsh.io.command",
-    "lab.chaos.live_runs",
+    "lab.scenarios.judged.live_runs",
     "lab.demo.runner",
     "lab.deploy.form_cluster",
     "lab.deploy.doctor",

@@ -288,7 +288,7 @@ from pathlib import Path
 from hvlab._paths import ROOT
 sys.path.insert(0, str(ROOT))
 from lab.bench.storage import initiators
-from lab.chaos.guard import guarded
+from lab.deploy.guard import guarded
 from lab.home import Home
 with guarded(Home(Path("home"))), initiators.run_san(Path()) as place:
     print(place.port)

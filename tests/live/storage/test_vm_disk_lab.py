@@ -5,8 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from lab.chaos.live import OnlineChecker
-from lab.chaos.live_runs import recording
 from lab.chaos.storage.disks import scan_entries
 from lab.checker.blocks import check_linearizability
 from lab.checker.record import Access, Record
@@ -14,6 +12,8 @@ from lab.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
 from lab.home import Home
 from lab.polling import until
+from lab.scenarios.judged.live_runs import recording
+from lab.scenarios.judged.runner import OnlineChecker
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live

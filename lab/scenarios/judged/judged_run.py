@@ -7,20 +7,20 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 from cli.errors import CliError
-from lab.chaos import recovery
-from lab.chaos.activities import Activities
-from lab.chaos.impacts import LOSES_ANY
-from lab.chaos.live_state import health_problems, leader_following_client
-from lab.chaos.monitors import ApiMonitor, LoadMonitor
-from lab.chaos.result import UNHEALTHY
-from lab.chaos.verdicts import Activity, Move, Problem, find_problems, was_requested
 from lab.checker.disruptions import find_disruptions, find_unobserved
 from lab.checker.record import Attempt, Line, Record
 from lab.cluster import Cluster
 from lab.faults.active import ActiveFaults
 from lab.home import read_record
 from lab.polling import Poll
-from lab.scenarios.live.clients import LiveClients
+from lab.recording.clients import LiveClients
+from lab.scenarios.judged import recovery
+from lab.scenarios.judged.activities import Activities
+from lab.scenarios.judged.impacts import LOSES_ANY
+from lab.scenarios.judged.live_state import health_problems, leader_following_client
+from lab.scenarios.judged.monitors import ApiMonitor, LoadMonitor
+from lab.scenarios.judged.result import UNHEALTHY
+from lab.scenarios.judged.verdicts import Activity, Move, Problem, find_problems, was_requested
 from lab.scenarios.live_commands import HealFault, InjectFault, LiveCommand, Recover, RunCommands
 from lab.scenarios.script import Script
 

@@ -8,11 +8,6 @@ from typing import Protocol
 
 from cli.errors import CliError, Inconclusive
 from coordinator.requests import Request
-from lab.chaos.judged_run import JudgedRun
-from lab.chaos.live_state import REQUEST_TIMEOUT_S, fetch_snapshot, health_problems
-from lab.chaos.result import UNHEALTHY
-from lab.chaos.schedule import parse_schedule_line, with_fire_time
-from lab.chaos.snapshot import ClusterSnapshot
 from lab.checker.finding import Counterexample
 from lab.checker.online import SingleCopyMonitor
 from lab.checker.record import Line
@@ -20,6 +15,11 @@ from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.polling import Poll
 from lab.scenarios.history import ExecutedCommand
+from lab.scenarios.judged.judged_run import JudgedRun
+from lab.scenarios.judged.live_state import REQUEST_TIMEOUT_S, fetch_snapshot, health_problems
+from lab.scenarios.judged.result import UNHEALTHY
+from lab.scenarios.judged.schedule import parse_schedule_line, with_fire_time
+from lab.scenarios.judged.snapshot import ClusterSnapshot
 from lab.scenarios.live.faults import LiveFaults
 from lab.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST, guest_for
 from lab.scenarios.live.observe import LabObserver

@@ -1,4 +1,4 @@
-"""A watchdog process that stops the labs of a chaos run if the runner is killed.
+"""A watchdog process that stops the labs of a chaos run or an experiment if the runner is killed.
 
 It blocks on a pipe whose write end only the runner holds, so it wakes however the runner exits.
 After an orderly exit there is nothing left to clean up.
@@ -21,7 +21,7 @@ def guarded(home: Home) -> Iterator[None]:
     """Run the watchdog during the block, so that labs registered with the reaper end with this
     process.
     """
-    argv = [sys.executable, "-m", "lab.chaos.guard", str(home.root)]
+    argv = [sys.executable, "-m", "lab.deploy.guard", str(home.root)]
     # Use a new session, so that killing the runner's terminal does not kill the watchdog.
     with subprocess.Popen(
         argv, stdin=subprocess.PIPE, start_new_session=True, env=child_environment()

@@ -1,6 +1,6 @@
 import pytest
 
-from lab.chaos.result import normalize_reason
+from lab.scenarios.judged.result import normalize_reason
 
 
 @pytest.mark.parametrize(

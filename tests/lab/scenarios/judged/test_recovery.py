@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.chaos.recovery import network_problems, rate_problems, vote_problems
+from lab.scenarios.judged.recovery import network_problems, rate_problems, vote_problems
 
 QUORUM = {
     "mode": "NodeAndDiskMajority",

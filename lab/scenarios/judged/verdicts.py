@@ -9,8 +9,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from cli.errors import UsageError
-from lab.chaos.impacts import LOSES_ANY, Impact, Scope
 from lab.checker.disruptions import Disruption
+from lab.scenarios.judged.impacts import LOSES_ANY, Impact, Scope
 from protocol.error_codes import ErrorCode
 
 STAND_MAX_S = 3.0

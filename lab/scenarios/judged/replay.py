@@ -1,8 +1,8 @@
 """Replay of a schedule on a live lab: the same commands at the same times or migration steps."""
 
-from lab.chaos.schedule import Schedule, parse_schedule_line
-from lab.chaos.snapshot import ClusterSnapshot
 from lab.scenarios.conditions import StepReached
+from lab.scenarios.judged.schedule import Schedule, parse_schedule_line
+from lab.scenarios.judged.snapshot import ClusterSnapshot
 from lab.scenarios.triggers import Trigger
 
 

@@ -10,14 +10,6 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from lab.chaos.generator import ChaosConfig, ChaosGenerator
-from lab.chaos.live import CommandSource, InvariantViolated, JudgedChaos, LiveChaos, OnlineChecker
-from lab.chaos.live_actions import SPARE_WITNESS
-from lab.chaos.live_state import leader_following_client
-from lab.chaos.monitors import LoadMonitor
-from lab.chaos.replay import Replay
-from lab.chaos.result import ChaosResult, RunStats, compute_stats
-from lab.chaos.schedule import Schedule, new_schedule
 from lab.checker.copies import find_runs
 from lab.checker.invariants import check_record
 from lab.checker.record import Event, Record, View, serialize_line
@@ -29,30 +21,27 @@ from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.recording.live import LiveRecorder
 from lab.scenarios.history import History, Span, build_history
+from lab.scenarios.judged.live_state import leader_following_client
+from lab.scenarios.judged.monitors import LoadMonitor
+from lab.scenarios.judged.replay import Replay
+from lab.scenarios.judged.result import ChaosResult, RunStats, compute_stats
+from lab.scenarios.judged.runner import (
+    CommandSource,
+    InvariantViolated,
+    JudgedChaos,
+    LiveChaos,
+    OnlineChecker,
+)
+from lab.scenarios.judged.schedule import Schedule
 from lab.scenarios.lab_state import LabState
-from lab.scenarios.live.lab import DELAY_S, THRESHOLD, topology_for
+from lab.scenarios.live.lab import topology_for
 from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.script import Script
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.topology import Topology
-from protocol.names import QuorumMode
 
-RUN_DURATION_S = 120.0
-"""The maximum duration of one run."""
-
-STEPS = ("S5", "S6")
-"""The migration steps that last long enough to be observed: the pre-copy rounds.
-
-For a Linux guest only the first does.
-"""
-
-CONFIGURATIONS = (
-    *[(3, QuorumMode.NODE_MAJORITY, 0)] * 3,
-    (4, QuorumMode.NODE_AND_DISK, 0),
-    (2, QuorumMode.NODE_AND_SHARE, 0),
-    *[(3, QuorumMode.NODE_MAJORITY, 2)] * 2,
-)
-"""The lab configurations to choose from: nodes, quorum mode and shared volumes."""
+SPARE_WITNESS = "spare"
+"""A witness folder that each lab has, beside the one that it may use."""
 
 ATTEMPTS_MAX = 1000
 """More attempts than any run makes."""
@@ -60,34 +49,10 @@ ATTEMPTS_MAX = 1000
 Progress = Callable[[str], None]
 
 
-def initial_schedule(seed: int, *, is_linux: bool = False) -> Schedule:
-    """Return an empty schedule with the lab configuration of this seed."""
-    nodes, mode, volumes = Random(f"{seed}/made of").choice(CONFIGURATIONS)
-    return new_schedule(nodes, mode, volumes, "grace 10 guest linux" if is_linux else "grace 10")
-
-
 def clock_rates(seed: int, nodes: Iterable[str]) -> dict[str, float]:
     """Return a random clock rate for each node."""
     random = Random(f"{seed}/clocks")
     return {node: random.uniform(*CLOCK_RATES) for node in nodes}
-
-
-def generator_for(schedule: Schedule, seed: int, duration_s: float) -> ChaosGenerator:
-    script = schedule.script()
-    mode, lease_s = script.settings["mode"], DELAY_S * THRESHOLD
-    steps = STEPS[:1] if script.creates_linux_vms else STEPS
-    return ChaosGenerator(
-        seed,
-        ChaosConfig(
-            nodes=script.nodes,
-            mode=mode,
-            lease_s=lease_s,
-            duration_s=duration_s,
-            steps=steps,
-            is_live=True,
-            volumes=script.volumes,
-        ),
-    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from lab.chaos.impacts import commands_impact, fault_impact
-from lab.chaos.monitors import LoadMonitor
-from lab.chaos.verdicts import Activity, CommandError, Move, find_problems
 from lab.checker.disruptions import Disruption
+from lab.scenarios.judged.impacts import commands_impact, fault_impact
+from lab.scenarios.judged.monitors import LoadMonitor
+from lab.scenarios.judged.verdicts import Activity, CommandError, Move, find_problems
 from lab.scenarios.live_commands import parse_live_command
 
 RESTART = Disruption("vm1", "restart", at_s=101, length_s=5, node="node1")

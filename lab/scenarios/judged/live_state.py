@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from cli.errors import CliError
 from cli.io.client import Client
-from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.cluster import Cluster
 from lab.deploy import worker_probe
 from lab.home import LabRecord
+from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
 from protocol.api.attempts import Attempt
 
 REQUEST_TIMEOUT_S = 1.0

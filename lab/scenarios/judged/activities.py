@@ -12,12 +12,12 @@ from cli.errors import EXIT_OK, Inconclusive, UsageError
 from cli.io.runner import INTERNAL_ERROR
 from hvlab._paths import child_environment
 from hvlab.io.command import PLAIN_BATCH, Command, in_thread
-from lab.chaos.impacts import SLOWS, Impact, commands_impact, fault_impact
-from lab.chaos.verdicts import Activity, CommandError, is_plain_refusal
 from lab.faults.armed import FAULT_ERRORS, ArmedFault
 from lab.faults.options import parse_options, parse_trigger
 from lab.home import Home, LabRecord
 from lab.polling import Poll
+from lab.scenarios.judged.impacts import SLOWS, Impact, commands_impact, fault_impact
+from lab.scenarios.judged.verdicts import Activity, CommandError, is_plain_refusal
 from lab.scenarios.live_commands import LAB_FOLDER, SINGLE_WORD_COMMANDS, InjectFault, RunCommands
 from lab.topology.topology import load_topology
 from protocol.error_codes import ErrorCode

@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Collection, Iterator, Mapping
 from typing import Any
 
 from cli.io.client import Client
-from lab.chaos.live_state import OFF_STATES
 from lab.deploy import worker_probe
 from lab.home import LabRecord
+from lab.scenarios.judged.live_state import OFF_STATES
 from protocol.names import QuorumMode
 
 RATE_WINDOW_S = 1.0
