@@ -17,6 +17,7 @@ WAIT_MIN_S = 0.1
 """A shorter wait for the processor, a disk or a reply is normal operation."""
 
 GROUP_ONLINE = 1201
+GROUP_GOING_OFFLINE = 1203
 MIGRATION_COMMITTED = 20418
 HOLD_CAUSES = {
     "attempt": "migration",
@@ -91,7 +92,7 @@ def find_disruptions(record: Record, outages: Iterable[Disruption] = ()) -> list
 def find_unobserved(record: Record) -> dict[str, str]:
     """Return the VMs whose account may be incomplete, each with the reason."""
     online = {vm for line in record.lines_of(Status) for vm in line.vms if line.vms[vm] == "Online"}
-    online |= {event.vm for event in _arrivals(record) if event.vm}
+    online |= {event.vm for event in _arrivals(record.lines_of(Event)) if event.vm}
     reasons = {}
     for vm in sorted(online | set(record.copies)):
         spans = _spans(record, vm)
@@ -113,6 +114,15 @@ def account_as_data(record: Record, outages: Iterable[Disruption] = ()) -> dict[
     }
 
 
+def find_spans(record: Record) -> Iterator[tuple[Guest, Span]]:
+    """Yield each span, by VM and time, with the first line that has it."""
+    for vm in sorted(record.copies):
+        for each in _spans(record, vm):
+            number = each.span.number
+            lines = (line for line in each.lines if line.spans and line.spans[-1].number >= number)
+            yield next(lines, each.copy), each.span
+
+
 def _spans(record: Record, vm: str) -> list[_CopySpan]:
     spans = []
     for lines in record.copies.get(vm, ()):
@@ -125,9 +135,9 @@ def _spans(record: Record, vm: str) -> list[_CopySpan]:
     return sorted(spans, key=lambda each: each.span.began_s)
 
 
-def _arrivals(record: Record) -> Iterator[Event]:
+def _arrivals(events: Iterable[Event]) -> Iterator[Event]:
     ids = (GROUP_ONLINE, MIGRATION_COMMITTED)
-    return (event for event in record.lines_of(Event) if event.id in ids)
+    return (event for event in events if event.id in ids)
 
 
 def _missed_arrivals(record: Record, vm: str) -> list[Event]:
@@ -138,8 +148,8 @@ def _missed_arrivals(record: Record, vm: str) -> list[Event]:
     waiting = [lines for lines in copies if not lines[-1].spans and not lines[-1].booted]
     return [
         event
-        for event in _arrivals(record)
-        if event.vm == vm and event.epoch is not None and event.epoch not in epochs
+        for event in _arrivals(record.lines_about(vm, Event))
+        if event.epoch is not None and event.epoch not in epochs
         if not any(
             lines[0].at <= event.at <= lines[-1].at + record.lab.late_s
             for lines in waiting
@@ -177,9 +187,7 @@ def _find_stops(record: Record, vm: str, end_s: float) -> Iterator[Disruption]:
 
 def _aliases(record: Record, copy: Guest) -> Iterator[Guest]:
     """Yield the last line of the same copy under each other name that its VM has had."""
-    for vm, copies in record.copies.items():
-        if vm != copy.vm:
-            yield from (lines[-1] for lines in copies if lines[-1].copy == copy.copy)
+    yield from (line for line in record.last_lines[copy.copy].values() if line.vm != copy.vm)
 
 
 def _stop_between(before: _CopySpan, after: _CopySpan) -> Disruption | None:
@@ -222,9 +230,17 @@ def _stop_cause(record: Record, stop: Disruption, before: _CopySpan) -> str | No
     if held_for in ("lease-expired", "storage"):
         return held_for
     lost_s = min(before.copy.at, stop.until_s) + record.lab.late_s
-    if "gone" in _program_states(record, before.copy.node, stop.at_s, lost_s):
+    events = list(_during(record, record.lines_about(stop.vm, Event), stop))
+    # A node that dies just after its guest was turned off is not the cause.
+    was_turned_off = not held_for and any(
+        event.id == GROUP_GOING_OFFLINE and event.epoch == before.copy.epoch
+        for event in events
+        if event.at <= before.copy.at
+    )
+    node_states = _program_states(record, before.copy.node, stop.at_s, lost_s)
+    if "gone" in node_states and not was_turned_off:
         return "node-down"
-    ids = {event.id for event in _events_during(record, stop) if event.vm == stop.vm}
+    ids = {event.id for event in events}
     return next((cause for id_, cause in RESTART_CAUSES.items() if id_ in ids), held_for)
 
 
@@ -247,17 +263,17 @@ def _in_force(lines: Sequence[L], from_s: float, until_s: float) -> list[L]:
     return [*earlier[-1:], *(line for line in lines if from_s <= line.at <= until_s)]
 
 
-def _events_during(record: Record, disruption: Disruption) -> Iterator[Event]:
+def _during(record: Record, events: Iterable[Event], disruption: Disruption) -> Iterator[Event]:
     from_s = disruption.at_s - record.lab.late_s  # a request is logged before it takes effect
-    return (event for event in record.lines_of(Event) if from_s <= event.at <= disruption.until_s)
+    return (event for event in events if from_s <= event.at <= disruption.until_s)
 
 
 def _find_disk_stalls(record: Record, vm: str) -> Iterator[Disruption]:
     spans = _spans(record, vm)
     slow = [
         access
-        for access in record.lines_of(Access)
-        if access.vm == vm and (access.ended_s or 0.0) - access.began_s > WAIT_MIN_S
+        for access in record.lines_about(vm, Access)
+        if (access.ended_s or 0.0) - access.began_s > WAIT_MIN_S
     ]
     for lines in record.copies[vm]:
         for stall in _longest_waits(_disk_waits(lines, slow, record.lab.at)):
@@ -311,7 +327,7 @@ def _stall_cause(record: Record, stall: Disruption) -> str | None:
         return "san-down"
     if "frozen" in _program_states(record, stall.node or "", *interval):
         return "frozen"
-    if any(event.id in VOLUME_EVENTS for event in _events_during(record, stall)):
+    if any(event.id in VOLUME_EVENTS for event in _during(record, record.lines_of(Event), stall)):
         return "storage"
     if any(line.hurt for line in _in_force(record.lines_of(Wires), *interval)):
         return "link-fault"

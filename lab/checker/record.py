@@ -298,15 +298,26 @@ class Record:
         self._by_type: defaultdict[type[Line], list[Any]] = defaultdict(list)
         copies: defaultdict[str, defaultdict[str, list[Guest]]]
         copies = defaultdict(lambda: defaultdict(list))
+        self._by_vm: defaultdict[tuple[type[Line], str | None], list[Any]] = defaultdict(list)
+        self.last_lines: dict[str, dict[str, Guest]] = {}
+        """For each copy, its last line under each name that its VM has had."""
+
         for line in self.lines:
             self._by_type[type(line)].append(line)
+            if isinstance(line, Event | Access):
+                self._by_vm[type(line), line.vm].append(line)
             if isinstance(line, Guest):
                 copies[line.vm][line.copy].append(line)
+                self.last_lines.setdefault(line.copy, {})[line.vm] = line
         self.copies = {vm: list(seen.values()) for vm, seen in copies.items()}
         """For each VM, the lines of each of its copies."""
 
     def lines_of(self, kind: type[L]) -> Sequence[L]:
         return self._by_type[kind]
+
+    def lines_about(self, vm: str, kind: type[L]) -> Sequence[L]:
+        """Return the events or the accesses of one VM."""
+        return self._by_vm[kind, vm]
 
     @property
     def lab(self) -> Lab:

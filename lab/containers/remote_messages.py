@@ -18,6 +18,7 @@ from lab.errors import LabError
 
 RESULT_CLASSES = {
     "collections": ("Counter",),
+    "lab.checker.disruptions": ("Disruption",),
     "lab.scenarios.judged.result": ("ChaosResult", "RunStats"),
     "lab.chaos.storage.rounds": ("Outcome",),
     "lab.containers.remote_messages": ("Reply", "_rebuild_error"),

@@ -92,6 +92,8 @@ def gaps(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
     lacking = [run for run in runs if any(run.get(plot.y) is None for plot in experiment.plots)]
     for reason, count in Counter(filter(None, (run.get("unobserved") for run in lacking))).items():
         lines.append(f"Results are missing in {plural(count, 'run')}, because {reason}.")
+    if count := sum(bool(run.get("still_down")) for run in runs):
+        lines.append(f"An outage had not ended in {plural(count, 'run')}: it is longer than shown.")
     return lines
 
 

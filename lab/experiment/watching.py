@@ -10,13 +10,11 @@ from dataclasses import dataclass, field
 from lab.checker import disruptions
 from lab.checker.disruptions import Disruption
 from lab.checker.record import Access, Line, Record
-from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.experiment.runs import Run
 from lab.experiment.testbed import Case, Testbed
-from lab.polling import Poll
+from lab.recording.background import recording_guests
 from lab.recording.clients import LiveClients
-from lab.recording.live import LiveRecorder
 from protocol.workload import DISK_WORKLOADS, block_bytes, parse_workload
 
 MARGIN_S = 0.5
@@ -47,7 +45,10 @@ async def watching(testbed: Testbed, case: Case) -> AsyncIterator[Watch]:
         return
     lines: list[Line] = []
     clients = LiveClients(cluster, connections=case.settings.clients)
-    async with _recording(cluster, lines), contextlib.aclosing(clients):
+    async with (
+        recording_guests(cluster.lab, cluster.api, lines.append),
+        contextlib.aclosing(clients),
+    ):
         try:
             await clients.add(testbed.vms if case.settings.clients else ())
         except OSError as error:
@@ -72,24 +73,6 @@ async def watching(testbed: Testbed, case: Case) -> AsyncIterator[Watch]:
     watch.results |= sum_up(record, watch.account, case, testbed.vms, (began_at, ended_at))
 
 
-@contextlib.asynccontextmanager
-async def _recording(cluster: Cluster, lines: list[Line]) -> AsyncIterator[None]:
-    recorder = LiveRecorder(cluster.lab, cluster.api, lines.append)
-    task = asyncio.create_task(recorder.record())
-    try:
-        async for _ in Poll(START_TIMEOUT_S):
-            if lines or task.done():
-                break
-        yield
-        if task.done():
-            raise LabError(f"The recording ended early: {task.exception() or 'the lab stopped'}.")
-        lines.append(await recorder.catch_up())
-    finally:
-        recorder.stop.set()
-        task.cancel()  # it would go on to read the SAN's log
-        await asyncio.gather(task, return_exceptions=True)
-
-
 def _felt_s(stall: Disruption, account: Sequence[Disruption]) -> float:
     """A request of a guest that has failed over stays open, but nobody waits for it."""
     restarts = [each for each in account if each.kind == "restart" and each.vm == stall.vm]
@@ -109,14 +92,16 @@ def sum_up(
     for vm in vms:
         if vm in unobserved or vm not in record.copies:
             return {"unobserved": unobserved.get(vm, "the guest's process was not found")}
-    if not all(each.has_ended for each in account if each.kind == "restart"):
-        return {"unobserved": "a guest was not seen to run again"}
-    stops_s = [
-        each.length_s
+    outages = [
+        each
         for each in account
-        if each.kind in ("pause", "restart") and each.cause != disruptions.HOST_OVERLOAD
+        if each.kind != "disk-stall" and each.cause != disruptions.HOST_OVERLOAD
     ]
+    stops_s = [each.length_s for each in outages if each.kind != "client-outage"]
     results: Run = {"outage_s": max(stops_s, default=0.0)}
+    if still_down := {each.vm for each in outages if not each.has_ended}:
+        results["still_down"] = len(still_down)
+        results["unobserved"] = "an outage had not ended"
     workload = parse_workload(case.workload)
     if workload.name not in DISK_WORKLOADS:
         return results

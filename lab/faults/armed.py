@@ -86,6 +86,14 @@ class ArmedFault:
         return tuple(fault.victim for fault in self.faults if fault.victim)
 
     @property
+    def hosts(self) -> tuple[str, ...]:
+        """The victims, with each group and each network replaced by its hosts."""
+        if self.faults and self._row.target_kind is TargetKind.NETWORK:
+            only = self._options.get("node")
+            return (str(only),) if only else tuple(node.name for node in self._active.lab.nodes)
+        return tuple(" ".join(self.victims).replace(",", " ").split())
+
+    @property
     def needs_holder(self) -> bool:
         return self.trigger is not None or self._sample.needs_holder
 

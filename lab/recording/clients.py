@@ -83,6 +83,12 @@ class LiveClients:
         results = await asyncio.gather(*self._tasks.values())
         return max((result.gap_s(1.0) for result in results), default=0.0)
 
+    async def waits(self) -> dict[str, tuple[int, float]]:
+        """Stop the clients and return the number of replies and the longest wait of each VM."""
+        await self.finish()
+        results = {vm: task.result() for vm, task in self._tasks.items()}
+        return {vm: (result.answers, result.gap_s(1.0)) for vm, result in results.items()}
+
     async def disruptions(self) -> list[Disruption]:
         """Stop the clients and return their outages, for `find_disruptions` to explain."""
         await self.finish()

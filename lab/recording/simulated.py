@@ -5,7 +5,7 @@ It samples after every event and changes nothing, so recording a seed does not a
 """
 
 import contextlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -100,6 +100,7 @@ class SimRecorder:
         """
         with contextlib.suppress(Violation):  # it has already ended the run
             self._cluster.run(settle_s)
+        self._guests.sample(refresh=True)
         for access in self._cluster.disk_history.lines():
             self._write(access)
         self._write(End(at=self._world.now))
@@ -168,10 +169,7 @@ class SimRecorder:
 
     def _on_event(self, row: Row) -> None:
         if row.value is not None:
-            known = {
-                key: row.value[key] for key in ("id", "term", "node", "vm", "epoch", "attempt")
-            }
-            self._write(Event(at=self._world.now, **known))
+            self._write(event_line(row.value, self._world.now))
 
     # ---- SAN writes
 
@@ -206,7 +204,7 @@ class SimRecorder:
             cluster.san is not None and not cluster.san.is_healthy
         )
         for node, machine in cluster.machines.items():
-            state, disk = _process_state([machine.agent]), machine.disk
+            state, disk = process_state([machine.agent]), machine.disk
             self._write_if_changed(
                 Program, node, does=state, term=disk.highest_term, view=disk.view
             )
@@ -215,7 +213,7 @@ class SimRecorder:
         self._write_if_changed(
             Program,
             "coordinator",
-            does=_process_state([coordinator.process for coordinator in coordinators]),
+            does=process_state([coordinator.process for coordinator in coordinators]),
         )
         fault_count += sum(coordinator.store.is_in_outage for coordinator in coordinators)
         for path, witness in cluster.witnesses.items():
@@ -243,7 +241,12 @@ class SimRecorder:
             self._write(kind(at=self._world.now, name=name, **now))
 
 
-def _process_state(
+def event_line(event: Mapping[str, Any], at: float) -> Event:
+    known = {key: event[key] for key in ("id", "term", "node", "vm", "epoch", "attempt")}
+    return Event(at=at, **known)
+
+
+def process_state(
     processes: Sequence[SimAgent | CoordinatorProcess | None],
 ) -> Literal["runs", "frozen", "gone"]:
     """Return the state of the healthiest of these processes."""

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.checker.evidence import Evidence
 from lab.scenarios.lab_state import Placement
 from lab.topology.marked_yaml import did_you_mean
 from protocol.names import STEPS_BY_NAME, Outcome, Step
@@ -88,6 +89,14 @@ Condition = Comparison | EventLogged | RunsOn | AttemptEnded | StepReached
 
 
 @dataclass(frozen=True, slots=True)
+class Sample:
+    """A metric's value for one subject. It is only a lower bound if evidence is missing."""
+
+    evidence: Evidence
+    value: float
+
+
+@dataclass(frozen=True, slots=True)
 class Observation:
     """The cluster state against which conditions are evaluated.
 
@@ -103,6 +112,12 @@ class Observation:
 
     isolation_waits: tuple[str, ...] = ()
     """Sentences about the VMs that still waited for an isolated node at the end of the run."""
+
+    samples: Mapping[str, Sequence[Sample]] = field(default_factory=dict)
+    """What each metric was computed from. Like the fields below, only for a whole run."""
+
+    events_read: int = 0
+    vms: Collection[str] = ()
 
 
 def evaluate(condition: Condition, observation: Observation) -> bool | None:

@@ -18,19 +18,21 @@ from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.incidents import library
 from lab.net.fabric.layout import COMPOSE, Fabric
-from lab.scenarios.expectations import ExpectationResult, Verdict, check_expectation
+from lab.scenarios.expectations import ExpectationResult, check_expectation
 from lab.scenarios.history import History
 from lab.scenarios.lab_state import LabState
 from lab.scenarios.live.lab import check_container_support, check_live_support, topology_for
 from lab.scenarios.live.runner import Checkpoint, LiveScenarioRunner
 from lab.scenarios.live.speed import faster_expectation
 from lab.scenarios.live.triggers import TriggerMissed
+from lab.scenarios.metrics import FINAL_STATE, find_open_outages, guest_evidence, summarize
 from lab.scenarios.results import ScenarioResult
 from lab.scenarios.script import Line, Script, ScriptError, parse
 from lab.scenarios.script_checks import find_error
 from lab.scenarios.simulated.runner import HEALTHY, SETTLED, SimScenarioRunner
 from lab.simulation.cluster import ClusterHook, no_hook
 from lab.simulation.invariants.votes import Violation
+from lab.simulation.topology.model import name_list
 from lab.topology.topology import Topology
 from protocol.io.text_file import read_text_file
 
@@ -134,16 +136,16 @@ def play(runner: SimScenarioRunner, name: str) -> ScenarioResult:
         log = runner.run()
     except Violation as exc:
         log = "\n".join([*runner.log, f"invariant violated: {exc}", ""])
-        results = (ExpectationResult(IMPLICIT_EXPECTATION, Verdict.FAIL, str(exc)),)
+        results = (ExpectationResult.failed(IMPLICIT_EXPECTATION, str(exc)),)
     else:
         history = runner.history()
         last_line = log.splitlines()[-1].split(maxsplit=1)[1]
-        has_ended = last_line in (HEALTHY, SETTLED)
-        final_state = ExpectationResult(
-            IMPLICIT_EXPECTATION, Verdict.PASS if has_ended else Verdict.FAIL, last_line
-        )
+        if last_line in (HEALTHY, SETTLED):
+            final_state = ended_well(history, last_line)
+        else:
+            final_state = ExpectationResult.failed(IMPLICIT_EXPECTATION, last_line)
         ineffective = [
-            ExpectationResult(text, Verdict.INCONCLUSIVE, reason)
+            ExpectationResult.not_checked(text, reason)
             for text, reason in runner.ineffective_commands()
         ]
         results = (final_state, *ineffective, *check_expectations(script, history))
@@ -151,10 +153,24 @@ def play(runner: SimScenarioRunner, name: str) -> ScenarioResult:
     return ScenarioResult(name, script, SIMULATED, results, history, log, seconds)
 
 
+def ended_well(history: History, observed: str) -> ExpectationResult:
+    """Return the result of a run that reached its final state, with no VM seen to run twice."""
+    seen = [each for each in guest_evidence(history).values() if not each.reason]
+    if still_down := find_open_outages(history):
+        observed += f"; still down: {name_list(still_down)}"
+    if history.unobserved:
+        observed += f"; not checked throughout: {name_list(history.unobserved)}"
+    elif not seen:
+        observed += "; no VM ran"
+    return ExpectationResult(IMPLICIT_EXPECTATION, [FINAL_STATE, *seen], observed)
+
+
 def check_expectations(
     script: Script, history: History, speed: int = 1
 ) -> tuple[ExpectationResult, ...]:
-    observation = history.summarize()
+    if not script.expectations:
+        return ()
+    observation = summarize(history)
     expectations = (faster_expectation(expectation, speed) for expectation in script.expectations)
     return tuple(check_expectation(expectation, observation) for expectation in expectations)
 
@@ -241,13 +257,11 @@ async def run_and_check_live(
     try:
         history = await run_live(reference, home, fabric, note=seen, name=name)
     except Inconclusive as exc:
-        results = (ExpectationResult(IMPLICIT_EXPECTATION, Verdict.INCONCLUSIVE, str(exc)),)
+        results = (ExpectationResult.not_checked(IMPLICIT_EXPECTATION, str(exc)),)
     except Diverged as exc:
-        results = (ExpectationResult(IMPLICIT_EXPECTATION, Verdict.FAIL, str(exc)),)
+        results = (ExpectationResult.failed(IMPLICIT_EXPECTATION, str(exc)),)
     else:
-        as_simulated = ExpectationResult(
-            IMPLICIT_EXPECTATION, Verdict.PASS, "same as in simulation"
-        )
+        as_simulated = ended_well(history, "same as in simulation")
         results = (as_simulated, *check_expectations(script, history, script.speed))
     text, seconds = "\n".join([*log, ""]), time.monotonic() - began_s
     return ScenarioResult(

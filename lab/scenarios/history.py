@@ -1,15 +1,15 @@
-"""The history of a scenario run, and the metrics computed from it.
+"""The history of a scenario run: its commands, faults, events and disruptions.
 
 All times are seconds since the cluster formed.
 """
 
-import itertools
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.checker.disruptions import Disruption, find_disruptions, find_spans, find_unobserved
+from lab.checker.record import Record
 from lab.scenarios.aliases import LINK_CUTS, NAMED_CUTS, spellings, standard_form
-from lab.scenarios.conditions import Observation
 from lab.scenarios.lab_state import LabState
 from lab.scenarios.live_commands import RECOVER
 from protocol.api.attempts import AttemptRecord
@@ -41,25 +41,16 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
-class Interruption:
-    """The interval between two consecutive spans of a VM."""
-
-    before: Span
-    after: Span
-    is_restart: bool
-    """The guest restarted instead of resuming."""
-
-    @property
-    def gap_s(self) -> float:
-        return max(0.0, self.after.began_s - self.before.ended_s)
-
-
-@dataclass(frozen=True, slots=True)
 class ExecutedCommand:
     """A script command and the time at which it ran."""
 
     at_s: float
     text: str
+    victims: tuple[str, ...] = ()
+    """What a `fault` line has hit. Its words may name only a role or a network."""
+
+    fired_s: float | None = None
+    """When a `fault` line took effect, which may have waited for a trigger."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,90 +76,64 @@ class History:
     events: tuple[Event, ...]
     attempts: tuple[AttemptRecord, ...]
     end: LabState
-    client_gap_s: float | None = None
-    """None if the run had no clients. The longest gap between spans is then used instead."""
+    disruptions: tuple[Disruption, ...] = ()
+    unobserved: Mapping[str, str] = field(default_factory=dict)
+    """The VMs whose disruptions may be incomplete, each with the reason."""
+
+    clients: Mapping[str, tuple[int, float]] | None = None
+    """The number of replies and the longest wait of each VM's client, if the run had clients."""
+
+    earlier_events: int = 0
+    """The number of events that were read, but left out because they precede the run."""
 
     isolation_waits: tuple[str, ...] = ()
     """Sentences about the VMs that still waited for an isolated node at the end of the run."""
-
-    def summarize(self) -> Observation:
-        """Summarize the whole run for checking expectations."""
-        outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in self.attempts}
-        steps = {attempt["attempt"]: tuple(attempt.get("steps", ())) for attempt in self.attempts}
-        return Observation(
-            metrics=compute_metrics(self),
-            running_on=self.end.running_on,
-            events=self.events,
-            outcomes=outcomes,
-            steps=steps,
-            isolation_waits=self.isolation_waits,
-        )
 
 
 def build_history(
     began_s: float,
     duration_s: float,
-    spans: Iterable[Span],
+    record: Record,
     commands: Iterable[ExecutedCommand],
     events: Iterable[Event],
     attempts: Iterable[AttemptRecord],
     end: LabState,
     isolation_waits: Iterable[Mapping[str, Any]] = (),
+    outages: Iterable[Disruption] = (),
 ) -> History:
-    """Build a history, making event and attempt times relative to `began_s`, when the cluster
-    formed.
+    """Build a history, making times relative to `began_s`, when the cluster formed.
+
+    `outages` are those of the VMs' clients.
     """
 
     def since(attempt: AttemptRecord) -> AttemptRecord:
         ended_at = None if attempt["ended_at"] is None else attempt["ended_at"] - began_s
         return {**attempt, "asked_at": attempt["asked_at"] - began_s, "ended_at": ended_at}
 
+    spans = (
+        Span(
+            vm=guest.vm,
+            node=guest.node,
+            copy=guest.copy,
+            epoch=guest.epoch,
+            began_s=max(0.0, span.began_s - began_s),
+            ended_s=span.ended_s - began_s,
+        )
+        for guest, span in find_spans(record)
+        if span.ended_s >= began_s
+    )
+    account = find_disruptions(record, outages)
     return History(
-        duration_s,
-        tuple(sorted(spans, key=lambda span: (span.vm, span.began_s))),
-        tuple(commands),
-        tuple({**event, "at": event["at"] - began_s} for event in events),
-        tuple(since(attempt) for attempt in attempts),
-        end,
+        duration_s=duration_s,
+        spans=tuple(spans),
+        commands=tuple(commands),
+        events=tuple({**event, "at": event["at"] - began_s} for event in events),
+        attempts=tuple(since(attempt) for attempt in attempts),
+        end=end,
+        disruptions=tuple(replace(each, at_s=each.at_s - began_s) for each in account),
+        unobserved=find_unobserved(record),
         isolation_waits=tuple(wait["sentence"] for wait in isolation_waits),
     )
-
-
-def compute_metrics(history: History) -> dict[str, float]:
-    """Compute the metrics of a run. Those of things that never happened are absent."""
-    completed = [attempt for attempt in history.attempts if attempt["outcome"] == "completed"]
-    blackouts = [
-        attempt["blackout_s"] for attempt in completed if attempt["blackout_s"] is not None
-    ]
-    rounds = [float(len(attempt["rounds"])) for attempt in history.attempts if attempt["rounds"]]
-    interruptions = list(find_interruptions(history))
-    restarts = [gap.gap_s for gap in interruptions if gap.is_restart]
-    gap_s = max((gap.gap_s for gap in interruptions), default=0.0)
-    metrics = {
-        "gap": gap_s,
-        "client-gap": gap_s if history.client_gap_s is None else history.client_gap_s,
-        "restarts": float(len(restarts)),
-        "running": float(len(history.end.running_on)),
-        "false-downs": float(sum(1 for _ in find_false_downs(history))),
-    }
-    samples = {"blackout": blackouts, "rounds": rounds, "failover": restarts}
-    metrics |= {name: float(max(values)) for name, values in samples.items() if values}
-    if history.end.stored is not None:
-        metrics["members"] = float(len(history.end.stored.members))
-    return metrics
-
-
-def find_interruptions(history: History) -> Iterator[Interruption]:
-    """Yield the interruption between each two consecutive spans of a VM."""
-    moved = {
-        (event["vm"], event["epoch"])
-        for event in history.events
-        if event["id"] == EventId.MIGRATION_COMMITTED
-    }
-    for before, after in itertools.pairwise(history.spans):
-        if before.vm == after.vm:
-            is_restart = before.copy != after.copy and (after.vm, after.epoch) not in moved
-            yield Interruption(before, after, is_restart)
 
 
 def find_false_downs(history: History) -> Iterator[Event]:
@@ -204,7 +169,13 @@ def find_fault_periods(history: History) -> Iterator[FaultPeriod]:
                 for following in history.commands[number:]
                 if _standardize(following.text) in (*undo, RECOVER)
             )
-            yield FaultPeriod(executed.text, hosts, executed.at_s, next(later, history.duration_s))
+            began_s = executed.at_s if executed.fired_s is None else executed.fired_s
+            yield FaultPeriod(
+                text=executed.text,
+                hosts=executed.victims or hosts,
+                began_s=began_s,
+                ended_s=max(began_s, next(later, history.duration_s)),
+            )
 
 
 def undo_commands(command: str) -> tuple[str, ...]:
@@ -234,14 +205,13 @@ def _standardize(command: str) -> str:
 
 
 def _fault_hosts_and_undo(command: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the hosts that a fault command affects and the commands that undo it.
+    """Return the hosts that a fault command names and the commands that undo it.
 
     Both are empty for other commands.
     """
     match command:
-        case ["fault", name, *arguments]:
-            hosts = ",".join(word for word in arguments if "=" not in word) or name
-            return tuple(hosts.split(",")), (f"heal {' '.join(command)}",)
+        case ["fault", *_]:  # only the run can tell its victims
+            return (), (f"heal {' '.join(command)}",)
         case ["kill", target]:
             return (target,), (f"restart {target}",)
         case ["pause" | "pause-agent", target]:

@@ -26,7 +26,7 @@ def render_report(machine: Machine, command: str, results: Sequence[ScenarioResu
 
 def _summary(results: Sequence[ScenarioResult]) -> Summary:
     counts = Counter(result.verdict for result in results)
-    verdict = worst_verdict(counts) if results else Verdict.INCONCLUSIVE
+    verdict = worst_verdict(counts)
     verdicts = ", ".join(f"{counts[each]} {each.value}" for each in Verdict if counts[each])
     lines = [f"{plural(len(results), 'scenario')}: {verdicts or 'none has ended'}."]
     return Summary(TONES[verdict.value], verdict.value.capitalize(), lines)

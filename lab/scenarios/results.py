@@ -50,6 +50,7 @@ class ScenarioResult:
                     "words": expectation.text,
                     "verdict": expectation.verdict.value,
                     "found": expectation.observed,
+                    "evidence": [each.as_data() for each in expectation.evidence],
                 }
                 for expectation in self.expectations
             ],
@@ -57,12 +58,12 @@ class ScenarioResult:
 
 
 def worst_verdict(verdicts: Iterable[Verdict]) -> Verdict:
-    """Combine verdicts: fail outranks inconclusive, which outranks pass."""
+    """Combine verdicts: fail outranks inconclusive, which outranks pass. None is no pass."""
     distinct = set(verdicts)
     for verdict in (Verdict.FAIL, Verdict.INCONCLUSIVE):
         if verdict in distinct:
             return verdict
-    return Verdict.PASS
+    return Verdict.PASS if distinct else Verdict.INCONCLUSIVE
 
 
 def as_junit(results: Sequence[ScenarioResult]) -> str:

@@ -45,6 +45,7 @@ class SimWorker:
         "dirty",
         "epoch",
         "frozen",
+        "has_booted",
         "holds",
         "incarnation",
         "is_cold",
@@ -95,6 +96,9 @@ class SimWorker:
         self.running = False
         self.is_cold = True
         """True if the guest boots from scratch and not from migrated or saved pages."""
+
+        self.has_booted = False
+        """True once the guest has run, if it was cold then."""
 
         self.is_restored = False
         """True if the guest's pages came from a saved state."""
@@ -222,6 +226,7 @@ class SimWorker:
         if not self.running and self.may_run():
             self.running = True
             self.on_start(self)
+            self.has_booted |= self.is_cold
             self.is_cold, self.attempt = False, None
             if self.on_resumed is not None:
                 callback, self.on_resumed = self.on_resumed, None

@@ -11,13 +11,15 @@ import signal
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial
 from multiprocessing.connection import Connection
 from typing import Any
 
+from lab.checker.evidence import Evidence
 from lab.scenarios.execution import play
 from lab.scenarios.expectations import Verdict
-from lab.scenarios.history import History, find_interruptions
+from lab.scenarios.history import History
+from lab.scenarios.metrics import find_handovers, find_stops, guest_evidence, summarize
 from lab.scenarios.results import worst_verdict
 from lab.scenarios.script import parse
 from lab.scenarios.simulated.runner import SimScenarioRunner
@@ -30,6 +32,7 @@ from lab.whatif.remedies import Finding, Level
 from lab.whatif.votes import Choice, Votes
 from protocol.names import VmName
 
+CLUSTER = "the cluster"
 FAULT_AT_S = 2
 PREPARATION_LEASES = 4
 """Enough for the cluster to move a vote."""
@@ -39,7 +42,7 @@ TIME_MARGIN, TIME_MARGIN_S = 1.25, 3
 """What a script's bound on the failover adds to the simulated time, for a live lab's delays."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Answer:
     """What became of the cluster in one case."""
 
@@ -69,10 +72,25 @@ class Answer:
     choice: str = ""
     """What Windows must choose for this answer, if another choice gives a better verdict."""
 
+    examined: Sequence[Evidence] = ()
+    """What the simulation showed of the cluster, and of each VM that ran."""
+
     @property
+    def evidence(self) -> list[Evidence]:
+        """What was examined, with the findings on each subject."""
+        by_subject = {each.subject: each for each in self.examined}
+        for finding in self.findings:
+            subject = finding.vm or CLUSTER
+            known = by_subject.get(subject) or Evidence(subject=subject, examined=0, unit="spans")
+            if finding.level is Level.FAIL:
+                by_subject[subject] = replace(known, violations=known.violations + 1)
+            elif finding.level is Level.INCONCLUSIVE:
+                by_subject[subject] = replace(known, missing=finding.cause)
+        return list(by_subject.values())
+
+    @cached_property
     def verdict(self) -> Verdict:
-        levels = {finding.level for finding in self.findings} - {Level.WARNING}
-        return worst_verdict(Verdict(level.value) for level in levels)
+        return Verdict.of(self.evidence)
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -86,6 +104,8 @@ class Answer:
             "stay_down": list(self.stay_down),
             "moved_to": self.moved_to,
             "findings": [finding.to_json() for finding in self.findings],
+            "vms_examined": sum(each.subject != CLUSTER for each in self.examined),
+            "not_checked": {each.subject: each.reason for each in self.evidence if each.reason},
             "choice": self.choice,
             "script": self.script,
         }
@@ -234,6 +254,10 @@ def _answer(runner: SimScenarioRunner, trial: _Trial) -> Answer:
         replace(finding, node=owners[VmName(finding.vm)]) if finding.vm else finding
         for finding in settled.findings()
     ]
+    findings += [
+        Finding("no-answer", vm, f"Its downtime is not known: {reason}.", Level.INCONCLUSIVE)
+        for vm, reason in history.unobserved.items()
+    ]
     displaced = {
         vm for vm, nodes in before.items() if nodes != after.get(vm) or case.drained in nodes
     }
@@ -250,23 +274,31 @@ def _answer(runner: SimScenarioRunner, trial: _Trial) -> Answer:
         memory_down=sum(demands[vm] for vm in settled.stay_down),
         members=settled.members,
         choice=trial.choice.clause,
+        examined=[
+            Evidence(subject=CLUSTER, examined=len(topology.members_up), unit="nodes"),
+            *(each for each in guest_evidence(history).values() if each.examined),
+        ],
     )
 
 
 def _downtimes(history: History) -> dict[str, float]:
     """Add up each VM's restarts and pauses, without the blackouts of live migrations."""
     totals: dict[str, float] = defaultdict(float)
-    for gap in find_interruptions(history):
-        if gap.is_restart or gap.before.copy == gap.after.copy:
-            totals[gap.after.vm] += gap.gap_s
+    blackouts = {stop for stop in find_handovers(history) if stop.cause == "migration"}
+    for stop in find_stops(history):
+        if stop not in blackouts:
+            totals[stop.vm] += stop.length_s
     return totals
 
 
 def _expectations(history: History, *, has_quorum: bool) -> str:
-    metrics = history.summarize().metrics
+    observation = summarize(history)
+    metrics = observation.metrics
     counted = ("running", "restarts", "members") if has_quorum else ("running",)
-    lines = [f"{metric} = {metrics[metric]:.0f}" for metric in counted]
-    if "failover" in metrics:
+    lines = [f"{metric} = {metrics[metric]:.0f}" for metric in counted if metric in metrics]
+    failovers = observation.samples.get("failover", ())
+    # No bound holds for a VM that stays down.
+    if Verdict.of(sample.evidence for sample in failovers) is Verdict.PASS:
         lines.append(f"failover < {math.ceil(metrics['failover'] * TIME_MARGIN + TIME_MARGIN_S)}s")
     return "".join(f"expect {line}\n" for line in lines)
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from lab.scenarios.expectations import Verdict
+from lab.simulation.topology.model import name_list
 from lab.topology.topology import Topology
 from lab.whatif.answers import Answer, overall_verdict
 from lab.whatif.cases import Kind, Scope, all_cases
@@ -33,7 +34,17 @@ def paragraphs(topology: Topology, answers: Sequence[Answer]) -> dict[Scope, str
         Scope.MULTIPLE: _multiple(topology, answers),
         Scope.STORAGE: _storage(within(answers, Scope.STORAGE)),
     }
-    return {scope: " ".join(sentences[scope]) for scope in Scope if within(answers, scope)}
+    texts = {scope: " ".join(sentences[scope]) for scope in Scope if within(answers, scope)}
+    if texts:
+        texts[min(texts)] += _not_checked(topology)
+    return texts
+
+
+def _not_checked(topology: Topology) -> str:
+    off = [name for name, vm in topology.vms.items() if not vm.start]
+    if len(off) == len(topology.vms):
+        return " No VM runs, so no failover or live migration was checked."
+    return f" Failover was not checked for VMs that are off: {name_list(off)}." if off else ""
 
 
 def headline(topology: Topology, answers: Sequence[Answer]) -> str:

@@ -1,7 +1,7 @@
 """The times in which the clients of one VM got no reply."""
 
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 OUTAGE_MIN_S = 0.1
 OUTAGES_MAX = 1000
@@ -44,7 +44,9 @@ class OutageLog:
             return
         outage = Outage(since + self._wall_s, now - since, has_ended)
         if self.outages and _is_same_incident(self.outages[-1], outage):
-            outage = max(outage, self.outages.pop(), key=lambda each: each.length_s)
+            other = self.outages.pop()
+            longest = max(outage, other, key=lambda each: each.length_s)
+            outage = replace(longest, has_ended=has_ended and other.has_ended)
         self.outages.append(outage)
         if len(self.outages) > OUTAGES_MAX:
             self.outages.remove(min(self.outages, key=lambda each: each.length_s))

@@ -40,6 +40,9 @@ class Activities:
         self.ineffective: dict[int, str] = {}
         """Why a command had no effect, by its number."""
 
+        self.hits: dict[int, tuple[float, tuple[str, ...]]] = {}
+        """When each fault fired and the hosts that it hit, by its command's number."""
+
         self._lab = lab
         self._sole_networks = _sole_networks(lab)
         self._seed = seed
@@ -129,6 +132,7 @@ class Activities:
 
     def _note_victims(self, held: _HeldFault, fault: ArmedFault) -> None:
         if fault.fired.is_set():
+            self.hits[held.number] = (held.activity.began_s, fault.hosts)
             held.activity.names = frozenset(fault.victims)
             held.activity.impact = self._impact(held.command, fault.victims)
 

@@ -10,7 +10,6 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from lab.checker.copies import find_runs
 from lab.checker.invariants import check_record
 from lab.checker.record import Event, Record, View, serialize_line
 from lab.cluster import Cluster, running_cluster
@@ -20,7 +19,7 @@ from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.recording.live import LiveRecorder
-from lab.scenarios.history import History, Span, build_history
+from lab.scenarios.history import History, build_history
 from lab.scenarios.judged.live_state import leader_following_client
 from lab.scenarios.judged.monitors import LoadMonitor
 from lab.scenarios.judged.replay import Replay
@@ -255,14 +254,19 @@ async def _full_history(chaos: JudgedChaos) -> History:
     observer = LabObserver(chaos.cluster)
     stored, _ = await observer.fetch_stored_state()
     began_s = chaos.began_wall_s
-    events = [event for event in await chaos.cluster.events() if event["at"] >= began_s]
+    logged = await chaos.cluster.events()
+    events = [event for event in logged if event["at"] >= began_s]
     ineffective = chaos.judged.activities.ineffective
+    commands = list(chaos.commands)
+    for number, (fired_at, victims) in chaos.judged.activities.hits.items():
+        commands[number] = replace(commands[number], victims=victims, fired_s=fired_at - began_s)
     return replace(
         await _history(chaos),
         end=replace(observer.sample_guests(), stored=stored),
         events=tuple({**event, "at": event["at"] - began_s} for event in events),
+        earlier_events=len(logged) - len(events),
         commands=tuple(
-            command for number, command in enumerate(chaos.commands) if number not in ineffective
+            command for number, command in enumerate(commands) if number not in ineffective
         ),
     )
 
@@ -283,19 +287,7 @@ async def recording(cluster: Cluster, checker: OnlineChecker) -> AsyncIterator[N
 async def _history(chaos: LiveChaos) -> History:
     """Build the history from the run record and the coordinator's list of migration attempts."""
     record, began_s = Record(chaos.checker.lines), chaos.began_wall_s
-    spans = [
-        Span(
-            vm,
-            run.first.node,
-            run.copy,
-            run.first.epoch,
-            run.began_s - began_s,
-            run.ended_s - began_s,
-        )
-        for vm, copies in record.copies.items()
-        for run in find_runs(copies)
-    ]
     attempts = await chaos.cluster.api.attempts(limit=ATTEMPTS_MAX)
     events = map(asdict, record.lines_of(Event))
     end = LabState({}, {})
-    return build_history(began_s, chaos.now_s, spans, chaos.commands, events, attempts, end)
+    return build_history(began_s, chaos.now_s, record, chaos.commands, events, attempts, end)

@@ -9,12 +9,13 @@ from lab.scenarios.conditions import StepReached
 from lab.scenarios.execution import (
     IMPLICIT_EXPECTATION,
     check_expectations,
+    ended_well,
     load_script,
     read_script,
     refuse_live_lines,
     script_file,
 )
-from lab.scenarios.expectations import ExpectationResult, Verdict
+from lab.scenarios.expectations import ExpectationResult
 from lab.scenarios.judged.live_runs import LiveEnvironment, run_judged
 from lab.scenarios.judged.schedule import Schedule, parse_schedule
 from lab.scenarios.results import ScenarioResult
@@ -46,10 +47,15 @@ def load_schedule(path: Path, fabric: Fabric | None) -> Schedule:
 async def play_judged(path: Path, schedule: Schedule, env: LiveEnvironment) -> ScenarioResult:
     script = schedule.script()
     result = await run_judged(script.seed, schedule, env)
-    observed = result.failure or result.inconclusive_reason or "every disruption has a cause"
-    expectations = [ExpectationResult(IMPLICIT_EXPECTATION, result.verdict, observed)]
+    if result.failure:
+        implicit = ExpectationResult.failed(IMPLICIT_EXPECTATION, result.failure)
+    elif result.inconclusive_reason or result.history is None:
+        implicit = ExpectationResult.not_checked(IMPLICIT_EXPECTATION, result.inconclusive_reason)
+    else:
+        implicit = ended_well(result.history, "every disruption has a cause")
+    expectations = [implicit]
     for command, reason in result.ineffective:
-        expectations.append(ExpectationResult(command, Verdict.INCONCLUSIVE, reason))
+        expectations.append(ExpectationResult.not_checked(command, reason))
     if result.history is not None:
         expectations += check_expectations(script, result.history, script.speed)
     return ScenarioResult(

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.expectations import Verdict
-from lab.scenarios.history import History, Interruption, find_interruptions
+from lab.scenarios.history import History
 from lab.scenarios.live_commands import SINGLE_WORD_COMMANDS
 from protocol.names import Outcome
 
@@ -14,8 +14,6 @@ UNHEALTHY = "not healthy"
 """The prefix of a liveness failure, as opposed to a violated safety invariant."""
 
 REFUSED = Outcome.REFUSED.value
-STOP_WITHIN_S = 5.0
-"""A guest stops within this time after a stop command."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +57,11 @@ def compute_stats(history: History, settled_s: float) -> RunStats:
             normalize_reason(attempt["reason"]) for attempt in started if attempt not in completed
         ),
         tuple(attempt["blackout_s"] for attempt in completed if attempt["blackout_s"] is not None),
-        tuple(gap.gap_s for gap in find_interruptions(history) if _was_lost(gap, history)),
+        tuple(
+            stop.length_s
+            for stop in history.disruptions
+            if stop.kind == "restart" and stop.cause != "stop"
+        ),
         (settled_s,),
     )
 
@@ -74,17 +76,6 @@ def _count_key(text: str) -> str:
     if verb == "pause" and arguments in (["coordinator"], ["san"]):
         return "freeze"
     return next((old for old, new in OLD_VERBS.items() if new == verb), verb)
-
-
-def _was_lost(interruption: Interruption, history: History) -> bool:
-    """Return whether the guest restarted without having been stopped by a command."""
-    since_s = interruption.before.ended_s - STOP_WITHIN_S
-    stop_commands = (f"stop {interruption.after.vm}", "stop-node")
-    return interruption.is_restart and not any(
-        command.text.startswith(stop_commands)
-        and since_s <= command.at_s <= interruption.after.began_s
-        for command in history.commands
-    )
 
 
 def normalize_reason(reason: str) -> str:

@@ -7,13 +7,15 @@ agent.
 import os
 import time
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Any
 
-from agent.vm.io.control_block import WorkerState
 from agent.vm.qemu.integration import LINE_BYTES_MAX, IntegrationMonitor
 from cli.errors import NoApi
 from cli.io.client import Client
+from lab.checker.disruptions import Disruption
+from lab.checker.finding import Counterexample
+from lab.checker.online import SingleCopyMonitor
+from lab.checker.record import Line, Record
 from lab.cluster import Cluster
 from lab.deploy import worker_probe
 from lab.errors import LabError
@@ -21,13 +23,14 @@ from lab.net.clients.ssh import BOOT_TIMEOUT_S
 from lab.polling import Poll
 from lab.process.procfs import is_frozen, stat
 from lab.scenarios.conditions import Observation
-from lab.scenarios.history import ExecutedCommand, History, Span, build_history
+from lab.scenarios.history import ExecutedCommand, History, build_history
 from lab.scenarios.lab_state import LabState, StoredState, group_by_vm
 from protocol.api.attempts import Attempt
 from protocol.io.clock import boottime
 from protocol.messages.power import GuestHeartbeat
 
 BOOT_POLL_INTERVAL_S = 0.1
+ATTEMPTS_MAX = 1000
 
 
 class LabObserver:
@@ -37,8 +40,19 @@ class LabObserver:
         self.cluster = cluster
         self._began_s, self._began_wall_s = boottime(), time.time()
         self._commands: list[ExecutedCommand] = []
-        self._spans: dict[tuple[str, float], Span] = {}
-        """Keyed by copy and start time."""
+        self._lines: list[Line] = []
+        self._monitor = SingleCopyMonitor()
+        self._overlap: Counterexample | None = None
+
+    def on_line(self, line: Line) -> None:
+        """Take a line of the run record."""
+        self._lines.append(line)
+        self._overlap = self._overlap or self._monitor.on_line(line)
+
+    def raise_on_overlap(self) -> None:
+        """Raise LabError if the record so far shows two copies of a VM that ran at once."""
+        if self._overlap is not None:
+            raise LabError(self._overlap.text)
 
     def record_command(self, text: str) -> None:
         """Record that a script command runs now."""
@@ -48,12 +62,9 @@ class LabObserver:
 
     def sample_guests(self) -> LabState:
         """Return where guests exist and where they run. Raises LabError if a VM runs twice."""
+        self.raise_on_overlap()
         by_vm = worker_probe.all_workers(self.cluster.lab)
         try:
-            for vm, copies in by_vm.items():
-                check_single_copy(vm, copies)
-                for probe in copies:
-                    self._update_spans(probe)
             alive = [(vm, copy) for vm, copies in by_vm.items() for copy in copies]
             return LabState(
                 group_by_vm((vm, copy.node) for vm, copy in alive if is_executing(copy)),
@@ -76,20 +87,6 @@ class LabObserver:
             if not booting:
                 return
         raise LabError(f"{', '.join(booting)} did not boot within {BOOT_TIMEOUT_S:.0f} s")
-
-    def _update_spans(self, probe: worker_probe.WorkerProbe) -> None:
-        """Update a worker's spans from the start, stop and heartbeat times in its control block."""
-        copy, control = str(probe.process.pid), probe.control
-        changed_s, beat_s = probe.changed_s - self._began_s, probe.beat_s - self._began_s
-        if control.reply.state is WorkerState.RUNNING:
-            span = Span(
-                probe.vm, probe.node, copy, control.epoch, changed_s, max(changed_s, beat_s)
-            )
-            self._spans[copy, changed_s] = span
-            return
-        ran = [key for key in self._spans if key[0] == copy]
-        if ran and changed_s > (key := max(ran))[1]:
-            self._spans[key] = replace(self._spans[key], ended_s=changed_s)
 
     # ---- state reported by the coordinator
 
@@ -133,19 +130,21 @@ class LabObserver:
     async def _events(self) -> list[dict[str, Any]]:
         return [event for event in await self.cluster.events() if event["at"] >= self._began_wall_s]
 
-    async def history(self, end: LabState) -> History:
-        attempts = await self.cluster.api.attempts()
+    async def history(self, end: LabState, outages: Sequence[Disruption]) -> History:
+        self.raise_on_overlap()
+        attempts = await self.cluster.api.attempts(limit=ATTEMPTS_MAX)
         duration_s = boottime() - self._began_s
         status = await self.cluster.api.get("/status")
         return build_history(
             began_s=self._began_wall_s,
             duration_s=duration_s,
-            spans=self._spans.values(),
+            record=Record(self._lines),
             commands=self._commands,
             events=await self.cluster.events(),
             attempts=attempts,
             end=end,
             isolation_waits=status.get("isolation_waits", ()),
+            outages=outages,
         )
 
 
@@ -180,19 +179,3 @@ def _has_booted(probe: worker_probe.WorkerProbe) -> bool:
 
     line = worker_probe.open_shared(probe.process, "vm-", read_line, os.O_RDONLY) or b""
     return IntegrationMonitor().sample(line, 0.0, 0.0, 0.0).heartbeat is GuestHeartbeat.OK
-
-
-def check_single_copy(vm: str, copies: Sequence[worker_probe.WorkerProbe]) -> None:
-    """Raise LabError if copies of a VM run at once, that is, if each has a heartbeat later than the
-    start of the others.
-    """
-    running = []
-    for probe in copies:
-        reply = probe.control.reply
-        beat_s, began_s = probe.beat_s, probe.changed_s
-        # If the reply differs, the worker started or stopped between the reads.
-        if reply.state is WorkerState.RUNNING and probe.control.reply == reply:
-            running.append((beat_s, began_s, probe.node))
-    if len(running) > 1 and min(run[0] for run in running) > max(run[1] for run in running):
-        nodes = " and ".join(run[2] for run in running)
-        raise LabError(f"{vm} runs more than once: on {nodes}")

@@ -14,12 +14,14 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from cli.errors import NoApi, RequestRefused
+from cli.io.client import Client
 from coordinator.migration.migrate_request import MigrateVm
 from coordinator.requests import Request
 from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.faults import witness_folders
 from lab.polling import Poll, until
+from lab.recording.background import recording_guests
 from lab.recording.clients import LiveClients
 from lab.scenarios.history import History
 from lab.scenarios.lab_state import END, LabState
@@ -41,6 +43,7 @@ POLL_INTERVAL_S = 0.05
 BATCH_WINDOW_S = 1.0
 """Lines at most this far apart run back to back, without waiting for a state in between."""
 
+LAST_REPLY_TIMEOUT_S = 3.0
 AT_END = "the end"
 RETRY_STATUSES = (404, 409, 503)
 """HTTP statuses to retry. The simulated cluster accepted the request, so it may just be early."""
@@ -84,10 +87,17 @@ class LiveScenarioRunner:
         `checkpoints` maps the text of a command, or `AT_END`, to a callback. It is called before
         that command, once the lab has reached the expected state.
         """
+        lab = self.cluster.lab
+        api = Client(",".join(coordinator.api for coordinator in lab.coordinators))
         async with contextlib.aclosing(self.clients):
-            return await self._run(checkpoints or {})
+            async with recording_guests(lab, api, self.observer.on_line):
+                end = await self._run(checkpoints or {})
+            history = await self.observer.history(end, await self.clients.disruptions())
+            if self.script.needs_clients:
+                return replace(history, clients=await self.clients.waits())
+        return history
 
-    async def _run(self, checkpoints: Mapping[str, Checkpoint]) -> History:
+    async def _run(self, checkpoints: Mapping[str, Checkpoint]) -> LabState:
         last_s, tried = -math.inf, 0
         for number, lines in group_lines(self.script.lines):
             when = lines[0].when
@@ -121,16 +131,17 @@ class LiveScenarioRunner:
         end = await self.wait_for_state(self.expected_states[END], AT_END)
         if AT_END in checkpoints:
             await checkpoints[AT_END](self.cluster)
-        history = await self.observer.history(end)
         if self.script.needs_clients:
-            return replace(history, client_gap_s=await self.clients.finish())
-        return history
+            await self.clients.add(end.running_on)
+            with contextlib.suppress(LabError):  # the account shows whose outage has not ended
+                await self.clients.wait_for_replies(LAST_REPLY_TIMEOUT_S)
+        return end
 
     async def _let_react(self, at_most_s: float = math.inf) -> None:
         """Give the lab the time to notice a fault: the expected state may be the current one."""
         timing = load_topology(self.cluster.lab.topology_path).clocks
         async for _ in Poll(min(at_most_s, QUIET_LEASES * timing.grant_s), POLL_INTERVAL_S):
-            self.observer.sample_guests()
+            self.observer.raise_on_overlap()
 
     async def _run_repeats(self, before: Line | None) -> None:
         """Run repeating lines until they have fired as often as in simulation before the line
@@ -172,17 +183,7 @@ class LiveScenarioRunner:
         for line in lines:
             self.note(line.text)
             self.observer.record_command(line.text)
-        pending = asyncio.gather(*[self._execute(line) for line in lines])
-        # Some commands take a second. Keep sampling meanwhile, or a guest that restarts in that
-        # time would seem to have been down throughout.
-        try:
-            while not pending.done():
-                await asyncio.wait([pending], timeout=POLL_INTERVAL_S)
-                self.observer.sample_guests()
-        finally:  # on cancellation, cancel the commands too and discard their errors
-            pending.cancel()
-            await asyncio.gather(pending, return_exceptions=True)
-        await pending
+        await asyncio.gather(*[self._execute(line) for line in lines])
 
     async def _execute(self, line: Line) -> None:
         tokens = faster_command(line.command, self.script.speed)

@@ -1,14 +1,17 @@
 """Recording of guest activity in a simulated lab, and the observations that triggers evaluate."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import Any
 
 from coordinator.migration.records import attempt_record
 from coordinator.status.isolation import isolation_waits
+from coordinator.store.interface import Row
 from coordinator.store.rows import AttemptRow
+from lab.checker.record import End, Lab, Line, Program, Record
+from lab.recording.simulated import event_line, process_state
+from lab.recording.simulated_guests import SimGuestRecorder
 from lab.scenarios.conditions import Observation
-from lab.scenarios.history import ExecutedCommand, History, Span, build_history
+from lab.scenarios.history import ExecutedCommand, History, build_history
 from lab.scenarios.lab_state import LabState, group_by_vm
 from lab.scenarios.simulated.settling import leader_state
 from lab.simulation.cluster import SimCluster
@@ -18,6 +21,8 @@ from lab.simulation.migration import SourceStreams
 from protocol.names import AttemptId
 
 EVENTS, ATTEMPTS = "event/", "attempt/"
+LATE_S = 1.0
+"""A guest stops within this time after the request that the event log shows."""
 
 
 class HistoryRecorder:
@@ -31,14 +36,14 @@ class HistoryRecorder:
 
         self._began_s = 0.0
         self._previous_hook = cluster.world.after_event
-        self._open_spans: dict[SimWorker, Span] = {}
-        """The unfinished span of each running worker."""
+        self._lines: list[Line] = []
+        """A run record with only what the account of disruptions needs."""
 
+        self._guests = SimGuestRecorder(cluster, self._lines.append)
+        self._node_states: dict[str, str] = {}
         self._running: list[SimWorker] | None = None
         """The running workers at the last sample."""
 
-        self._copies: dict[SimWorker, str] = {}
-        self._spans: list[Span] = []
         self._new_events: list[Mapping[str, Any]] = []
 
     def begin(self) -> None:
@@ -46,7 +51,14 @@ class HistoryRecorder:
         self._previous_hook = self.cluster.world.after_event  # other hooks may have been added
         self._began_s = self.cluster.world.now
         self.cluster.world.after_event = self._sample
-        self.cluster.store.on_change(EVENTS, lambda row: self._new_events.append(row.value or {}))
+        self.cluster.store.on_change(EVENTS, self._on_event)
+        self._lines.append(Lab(at=self._began_s, late_s=LATE_S))
+        self._guests.sample()
+
+    def _on_event(self, row: Row) -> None:
+        if row.value is not None:
+            self._new_events.append(row.value)
+            self._lines.append(event_line(row.value, self.cluster.world.now))
 
     @property
     def now_s(self) -> float:
@@ -60,32 +72,20 @@ class HistoryRecorder:
         running = self.cluster.checker.running_guests.get()
         if running is not self._running:
             self._running = running
-            still = set(running)
-            for worker in [worker for worker in self._open_spans if worker not in still]:
-                self._close_span(worker)
-            for worker in running:
-                if worker not in self._open_spans:
-                    self._open_spans[worker] = self._new_span(worker)
+            self._guests.sample(set(running))
+            self._sample_nodes()
         new_events, self._new_events = self._new_events, []
         if self.on_observation is not None:
             for event in new_events:
                 self.on_observation(self._observe(running, (event,)))
             self.on_observation(self._observe(running, ()))
 
-    def _new_span(self, worker: SimWorker) -> Span:
-        copy = self._copies.setdefault(worker, str(len(self._copies)))
-        return Span(worker.vm, _node(worker), copy, worker.epoch, self.now_s, self.now_s)
-
-    def _close_span(self, worker: SimWorker) -> None:
-        """Close a worker's span.
-
-        Its lease may have expired between two events; a lease end of 0 means that it was revoked
-        just now.
-        """
-        span, ended_s = self._open_spans.pop(worker), self.now_s
-        if worker.lease.end_s:
-            ended_s = min(ended_s, worker.clock.to_world_time(worker.lease.end_s) - self._began_s)
-        self._spans.append(replace(span, ended_s=max(span.began_s, ended_s)))
+    def _sample_nodes(self) -> None:
+        for node, machine in self.cluster.machines.items():
+            state = process_state([machine.agent])
+            if state != self._node_states.get(node, "runs"):
+                self._node_states[node] = state
+                self._lines.append(Program(at=self.cluster.world.now, name=node, does=state))
 
     def _observe(
         self, running: list[SimWorker], events: tuple[Mapping[str, Any], ...]
@@ -110,10 +110,8 @@ class HistoryRecorder:
         return {}
 
     def history(self, end: LabState) -> History:
-        """Close all open spans and return the history since the cluster formed."""
-        for worker in list(self._open_spans):
-            self._close_span(worker)
-        self._running = None
+        """Return the history since the cluster formed."""
+        self._guests.sample(refresh=True)
         store = self.cluster.store
         events = [row.value for row in store.range(EVENTS, limit=ROWS_MAX) if row.value is not None]
         attempts = [
@@ -124,7 +122,7 @@ class HistoryRecorder:
         return build_history(
             began_s=self._began_s,
             duration_s=self.now_s,
-            spans=self._spans,
+            record=Record([*self._lines, End(at=self.cluster.world.now)]),
             commands=self.commands,
             events=events,
             attempts=records,

@@ -45,3 +45,16 @@ def test_stall_ends_when_its_guest_is_lost():
 
     assert found["disk_stall_s"] == 2.0
     assert found["outage_s"] == 1.0
+
+
+def test_outage_that_has_not_ended_counts_and_is_marked():
+    found = results([GUEST], [Disruption("vm", "restart", 13.0, 7.0, has_ended=False)])
+
+    assert found["outage_s"] == 7.0
+    assert found["still_down"] == 1
+
+
+def test_client_that_still_waits_is_marked():
+    outage = Disruption("vm", "client-outage", 13.0, 7.0, has_ended=False)
+
+    assert results([GUEST], [outage])["still_down"] == 1

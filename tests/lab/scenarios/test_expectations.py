@@ -1,10 +1,20 @@
 import pytest
 
-from lab.scenarios.conditions import Observation
+from lab.checker.evidence import Evidence
+from lab.scenarios.conditions import Observation, Sample
 from lab.scenarios.expectations import Verdict, check_expectation, parse_expectation
 
 LOST = {"id": 1135, "text": "Node node1 was removed."}
-SIGHT = Observation({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST], {1: "failed"})
+SEEN = Evidence(subject="a", examined=2, unit="spans")
+SIGHT = Observation(
+    metrics={"gap": 0.25, "false-downs": 0.0},
+    running_on={"a": ("node2",)},
+    events=[LOST],
+    outcomes={1: "failed"},
+    samples={"gap": [Sample(SEEN, 0.25)], "false-downs": [Sample(SEEN, 0.0)]},
+    events_read=1,
+    vms=["a"],
+)
 
 
 @pytest.mark.parametrize(
@@ -16,6 +26,7 @@ SIGHT = Observation({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST]
         ("event 1135", Verdict.PASS, "1"),
         ("no event 1135", Verdict.FAIL, "1"),
         ("no event 1177", Verdict.PASS, "0"),
+        ("no event 11350", Verdict.INCONCLUSIVE, "no event 11350"),
         ("no false down", Verdict.PASS, "0"),
         ("a on node2", Verdict.PASS, "a runs on node2"),
         ("a on node1", Verdict.FAIL, "a runs on node2"),

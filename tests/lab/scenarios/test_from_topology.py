@@ -6,6 +6,7 @@ import pytest
 
 from lab.scenarios.execution import play
 from lab.scenarios.live.lab import check_live_support, topology_for
+from lab.scenarios.metrics import summarize
 from lab.scenarios.script import ScriptError, parse
 from lab.scenarios.script_checks import find_error
 from lab.scenarios.simulated.runner import HEALTHY, SETTLED, SimScenarioRunner
@@ -65,7 +66,7 @@ def test_settled_run_ends_soon_after_all_vms_run_again():
     runner = SimScenarioRunner(parse("with until settled\n0 vm a on node1\n5 kill node1"))
     runner.run()
 
-    assert runner.history().summarize().metrics["restarts"] == 1
+    assert summarize(runner.history()).metrics["restarts"] == 1
     assert runner.now_s < 30
 
 

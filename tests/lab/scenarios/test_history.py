@@ -1,15 +1,20 @@
+from dataclasses import replace
 from typing import Any
 
+import pytest
+
+from lab.checker.disruptions import Disruption
+from lab.checker.record import End, Guest, Record, Span
+from lab.scenarios.expectations import Verdict, check_expectation, parse_expectation
 from lab.scenarios.history import (
     Event,
     ExecutedCommand,
     History,
-    Span,
     build_history,
-    compute_metrics,
     find_fault_periods,
 )
 from lab.scenarios.lab_state import LabState, StoredState
+from lab.scenarios.metrics import summarize
 
 END = LabState(
     {"a": ("node2",)}, {"a": ("node2",)}, stored=StoredState({"a": "node2"}, ("node1", "node2"))
@@ -20,16 +25,37 @@ def event(number: int, at: float, **more: Any) -> Event:
     return {"id": number, "at": at, "node": None, "vm": None, "epoch": None, "text": "", **more}
 
 
+def ran(vm, node, copy, epoch, began_s, ended_s, *holds, number=0) -> Guest:
+    return Guest(
+        at=ended_s,
+        vm=vm,
+        copy=copy,
+        node=node,
+        epoch=epoch,
+        does="runs",
+        since_s=began_s,
+        spans=(Span(number=number, began_s=began_s, ended_s=ended_s, holds=holds),),
+    )
+
+
+def compute_metrics(history: History):
+    return summarize(history).metrics
+
+
+def check(text: str, history: History):
+    return check_expectation(parse_expectation(text.split(), text, 1), summarize(history))
+
+
 def run(
-    *spans: Span, events: tuple[Event, ...] = (), deeds: tuple[ExecutedCommand, ...] = ()
+    *guests: Guest, events: tuple[Event, ...] = (), deeds: tuple[ExecutedCommand, ...] = ()
 ) -> History:
-    return History(60.0, spans, deeds, events, (), END)
+    return build_history(0.0, 60.0, Record([*guests, End(at=60.0)]), deeds, events, (), END)
 
 
 def test_migration_counts_as_a_gap_without_a_restart() -> None:
     moved = run(
-        Span("a", "node1", "1", 1, 0.0, 5.0),
-        Span("a", "node2", "2", 2, 5.25, 60.0),
+        ran("a", "node1", "1", 1, 0.0, 5.0, "attempt"),
+        ran("a", "node2", "2", 2, 5.25, 60.0),
         events=(event(20418, 5.2, vm="a", epoch=2),),
     )
 
@@ -40,7 +66,7 @@ def test_migration_counts_as_a_gap_without_a_restart() -> None:
 
 
 def test_lost_guest_counts_as_a_restart_and_its_gap_as_failover_time() -> None:
-    lost = run(Span("a", "node1", "1", 1, 0.0, 5.0), Span("a", "node2", "2", 2, 11.0, 60.0))
+    lost = run(ran("a", "node1", "1", 1, 0.0, 5.0), ran("a", "node2", "2", 2, 11.0, 60.0))
 
     figures = compute_metrics(lost)
 
@@ -48,13 +74,15 @@ def test_lost_guest_counts_as_a_restart_and_its_gap_as_failover_time() -> None:
 
 
 def test_pause_in_the_same_process_counts_as_a_gap_without_a_restart() -> None:
-    paused = run(Span("a", "node1", "1", 1, 0.0, 5.0), Span("a", "node1", "1", 2, 8.0, 60.0))
+    paused = run(
+        ran("a", "node1", "1", 1, 0.0, 5.0), ran("a", "node1", "1", 2, 8.0, 60.0, number=1)
+    )
 
     assert (compute_metrics(paused)["gap"], compute_metrics(paused)["restarts"]) == (3.0, 0.0)
 
 
 def test_gaps_are_computed_per_vm() -> None:
-    two = run(Span("a", "node1", "1", 1, 0.0, 5.0), Span("b", "node1", "2", 1, 9.0, 60.0))
+    two = run(ran("a", "node1", "1", 1, 0.0, 5.0), ran("b", "node1", "2", 1, 9.0, 60.0))
 
     assert compute_metrics(two)["gap"] == 0.0
 
@@ -93,10 +121,67 @@ def test_a_fault_lasts_until_the_line_that_heals_it_or_to_the_end() -> None:
 
 def test_times_count_from_when_the_cluster_was_formed() -> None:
     attempt = {"attempt": 1, "asked_at": 103.0, "ended_at": None}
-    spans = [Span("b", "n", "1", 1, 0.0, 1.0), Span("a", "n", "2", 1, 2.0, 3.0)]
+    spans = [ran("b", "n", "1", 1, 100.0, 101.0), ran("a", "n", "2", 1, 102.0, 103.0)]
 
-    history = build_history(100.0, 9.0, spans, [], [event(1, 101.5)], [attempt], END)
+    history = build_history(100.0, 9.0, Record(spans), [], [event(1, 101.5)], [attempt], END)
 
     assert [row["at"] for row in history.events] == [1.5]
     assert [(row["asked_at"], row["ended_at"]) for row in history.attempts] == [(3.0, None)]
     assert [span.vm for span in history.spans] == ["a", "b"]
+
+
+LOST = replace(ran("b", "node1", "3", 1, 0.0, 5.0), does="gone")
+FAILED_OVER = (ran("a", "node1", "1", 1, 0.0, 5.0), ran("a", "node2", "2", 2, 11.0, 60.0))
+
+
+@pytest.mark.parametrize("metric", ["gap", "client-gap", "failover"])
+def test_outage_that_has_not_ended_never_passes(metric) -> None:
+    history = run(*FAILED_OVER, LOST)
+
+    exceeded = check(f"{metric} < 10s", history)
+    assert [each.subject for each in exceeded.evidence if each.violations] == ["b"]
+    assert check(f"{metric} < 100s", history).verdict is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize("text", ["gap < 10s", "failover < 10s", "restarts = 1", "restarts = 2"])
+def test_observed_vm_does_not_vouch_for_an_unobserved_one(text) -> None:
+    result = check(text, run(*FAILED_OVER, replace(LOST, spans=None)))
+
+    assert result.verdict is Verdict.INCONCLUSIVE
+    assert "not checked: b" in result.observed
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "gap < 1s",
+        "client-gap < 1s",
+        "restarts = 0",
+        "no false down",
+        "no event 1135",
+        "no attempt 1 failed",
+        "no attempt 1 at S6",
+        "no b on node1",
+    ],
+)
+def test_run_in_which_nothing_was_seen_passes_nothing(text) -> None:
+    assert check(text, run()).verdict is Verdict.INCONCLUSIVE
+
+
+def test_client_that_still_waits_does_not_pass() -> None:
+    history = replace(run(*FAILED_OVER), clients={"a": (100, 6.5)})
+    outage = Disruption("a", "client-outage", 59.0, 1.0, has_ended=False)
+
+    assert check("client-gap < 10s", history).verdict is Verdict.PASS
+    assert check("client-gap < 10s", replace(history, disruptions=(outage,))).is_unmet
+    assert check("client-gap < 10s", replace(history, clients={})).is_unmet
+
+
+@pytest.mark.parametrize(
+    ("victim", "fired_s", "false_downs"), [("node1", 6.0, 0), ("node2", 6.0, 1), ("node1", 20.0, 1)]
+)
+def test_fault_on_a_role_explains_its_victim_once_it_has_fired(victim, fired_s, false_downs):
+    fault = ExecutedCommand(5.0, "fault kill source at=commit", (victim,), fired_s)
+    history = run(events=(event(1135, 10.0, node="node1"),), deeds=(fault,))
+
+    assert compute_metrics(history)["false-downs"] == false_downs

@@ -1,16 +1,23 @@
 import junitparser
 import pytest
 
+from lab.checker.evidence import Evidence
 from lab.scenarios.expectations import ExpectationResult, Verdict
 from lab.scenarios.results import ScenarioResult, as_junit, worst_verdict
 from lab.scenarios.script import parse
 
 PASS, FAIL, OPEN = Verdict.PASS, Verdict.FAIL, Verdict.INCONCLUSIVE
+EVIDENCE = {
+    PASS: [Evidence(subject="a", examined=1, unit="spans")],
+    FAIL: [Evidence(subject="a", examined=1, unit="spans", violations=1)],
+    OPEN: [],
+}
 
 
 def played(name: str, *verdicts: Verdict) -> ScenarioResult:
     judged = tuple(
-        ExpectationResult(f"gap < {n}s", verdict, "<9 s>") for n, verdict in enumerate(verdicts, 1)
+        ExpectationResult(f"gap < {n}s", EVIDENCE[verdict], "<9 s>")
+        for n, verdict in enumerate(verdicts, 1)
     )
     return ScenarioResult(
         name, parse("# Well."), "simulated", judged, None, "   0.000 # kill a\n", 1.5
@@ -19,7 +26,7 @@ def played(name: str, *verdicts: Verdict) -> ScenarioResult:
 
 @pytest.mark.parametrize(
     ("verdicts", "verdict"),
-    [((), PASS), ((PASS, PASS), PASS), ((PASS, OPEN), OPEN), ((OPEN, FAIL, PASS), FAIL)],
+    [((), OPEN), ((PASS, PASS), PASS), ((PASS, OPEN), OPEN), ((OPEN, FAIL, PASS), FAIL)],
 )
 def test_worst_verdict_ranks_fail_over_inconclusive_over_pass(
     verdicts: tuple[Verdict, ...], verdict: Verdict

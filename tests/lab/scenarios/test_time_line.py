@@ -2,7 +2,7 @@ from dataclasses import replace
 from typing import Any
 
 from lab.report.page import Machine
-from lab.scenarios.expectations import ExpectationResult, Verdict
+from lab.scenarios.expectations import ExpectationResult
 from lab.scenarios.history import ExecutedCommand, History, Span
 from lab.scenarios.lab_state import LabState
 from lab.scenarios.report import render_report
@@ -71,7 +71,7 @@ def test_report_escapes_markup_from_the_scenario():
             attempts=({**ATTEMPT, "vm": text, "reason": text},),
         )
         script = parse(f"# {text}\n0 vm a on node1\n")
-        judged = (ExpectationResult(text, Verdict.PASS, text),)
+        judged = (ExpectationResult.failed(text, text),)
         played = ScenarioResult(text, script, "simulated", judged, history, "", 1.0)
         return ParsedHtml(render_report(Machine("", (0, 0, 0)), text, [played]))
 

@@ -8,6 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
+from lab.checker.evidence import Evidence
 from lab.commands.program import program
 from lab.scenarios.execution import run_simulated
 from lab.scenarios.expectations import Verdict
@@ -22,6 +23,7 @@ from lab.whatif.page import render_html
 from lab.whatif.remedies import Finding, Level
 
 OFFICE = Path(__file__).parents[3] / "docs/examples/whatif/office.yaml"
+SEEN = [Evidence(subject="web", examined=1, unit="spans")]
 NETWORKS = "{lan: {subnet: 10.0.1.0/24, gateway: true}, csv: {subnet: 10.0.2.0/24}}"
 
 
@@ -285,7 +287,7 @@ def test_html_report_has_the_answer_and_its_chart_then_the_fixes_then_rarer_even
 def test_html_report_is_green_only_without_a_warning(level, tone):
     topology = lab("{web: {memory: 1GiB}}")
     found = [Finding("no-memory", "web", "It stays down.", level=level)] if level else []
-    answers = [Answer(cases_of(topology)[0], "", True, findings=found)]
+    answers = [Answer(cases_of(topology)[0], "", True, examined=SEEN, findings=found)]
 
     page = render_html(topology, answers, date(2025, 1, 1))
 
@@ -296,7 +298,9 @@ def test_html_report_is_green_only_without_a_warning(level, tone):
 def made_up_answers(topology, failing):
     failure = [Finding("no-memory", "web", "It stays down.")]
     return [
-        Answer(case, "", True, findings=failure if case.name.startswith(failing) else [])
+        Answer(
+            case, "", True, examined=SEEN, findings=failure if case.name.startswith(failing) else []
+        )
         for case in cases_of(topology)
     ]
 
@@ -327,3 +331,21 @@ def test_name_stays_text_in_a_remedy():
     command = Finding("no-iso", "a'; $(b) {node}", "", node="n").command
 
     assert "-eq 'a''; $(b) {node}' |" in command
+
+
+def test_answer_without_evidence_is_no_pass():
+    assert Answer(cases_of(lab("{}"))[0], "", True).verdict is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize(
+    ("vms", "examined", "words"),
+    [
+        ("{}", 0, "No VM runs"),
+        ("{web: {memory: 1GiB}, old: {memory: 1GiB, start: false}}", 1, "are off: old."),
+    ],
+)
+def test_summary_names_what_was_not_checked(vms, examined, words):
+    outcome = answer(lab(vms), "fail-a")
+
+    assert outcome.to_json()["vms_examined"] == examined
+    assert words in summary.headline(lab(vms), [outcome])

@@ -26,3 +26,11 @@ def test_full_log_keeps_the_longest_outages():
         log.add(second, second + 0.5)
     assert len(log.outages) == OUTAGES_MAX
     assert log.outages[0] == Outage(0, 5)
+
+
+def test_incident_has_not_ended_while_one_client_still_waits():
+    log = OutageLog(wall_s=0)
+    log.add(1, 9)
+    log.add(5, 10, has_ended=False)
+
+    assert [outage.has_ended for outage in log.outages] == [False]

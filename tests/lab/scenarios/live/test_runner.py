@@ -1,55 +1,23 @@
-from collections.abc import Iterator
-
 import pytest
 
-from agent.vm.io.control_block import ControlBlock, WorkerState
-from lab.deploy.worker_probe import WorkerProbe
 from lab.errors import LabError
-from lab.process.procfs import Process
-from lab.scenarios.live.observe import check_single_copy
+from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live.runner import group_lines
 from lab.scenarios.script import parse
-from protocol.names import Epoch
-
-RUNNING, PAUSED = WorkerState.RUNNING, WorkerState.PAUSED
+from tests.lab.checker.lines import runs
 
 
-@pytest.fixture
-def copies() -> Iterator[list[WorkerProbe]]:
-    made = [
-        WorkerProbe(node, "a", Process(1, 1), ControlBlock.create(node))
-        for node in ("node1", "node2")
-    ]
-    yield made
-    for probe in made:
-        probe.close()
+def test_two_copies_are_an_error_only_if_they_ran_at_once() -> None:
+    observer = LabObserver(cluster=None)
+    for line in (*runs("node1", 1, 4), *runs("node2", 5, 8)):
+        observer.on_line(line)
+    observer.raise_on_overlap()
 
+    for line in runs("node3", 6, 7):
+        observer.on_line(line)
 
-def set_worker_state(probe: WorkerProbe, state: WorkerState, changed_s: int, beat_s: int) -> None:
-    probe.control.write_reply(1, state, Epoch(1), changed_s * 10**9)
-    probe.control.write_progress(0, 0, beat_s * 10**9)
-
-
-def test_two_instances_running_concurrently_are_an_error(
-    copies: list[WorkerProbe],
-) -> None:
-    set_worker_state(copies[0], RUNNING, changed_s=1, beat_s=7)
-    set_worker_state(copies[1], RUNNING, changed_s=5, beat_s=6)
-
-    with pytest.raises(LabError, match="a runs more than once: on node1 and node2"):
-        check_single_copy("a", copies)
-
-
-@pytest.mark.parametrize("state", [PAUSED, RUNNING])
-def test_instance_that_stopped_before_the_other_started_is_no_error(
-    copies: list[WorkerProbe], state: WorkerState
-) -> None:
-    set_worker_state(copies[0], state, changed_s=1, beat_s=4)
-    set_worker_state(copies[1], RUNNING, changed_s=5, beat_s=6)
-
-    check_single_copy("a", copies)
-
-    assert copies[1].control.reply.state is RUNNING
+    with pytest.raises(LabError, match=r"on node2 .* on node3"):
+        observer.sample_guests()
 
 
 def test_simultaneous_kills_are_grouped_and_other_lines_stay_sequential() -> None:

@@ -1,6 +1,12 @@
 """The history recorded for a simulated run, in addition to its log."""
 
-from lab.scenarios.history import History, compute_metrics
+import pytest
+
+from lab.checker.disruptions import find_disruptions, find_unobserved
+from lab.checker.record import Record
+from lab.recording.simulated import SimRecorder
+from lab.scenarios.history import History
+from lab.scenarios.metrics import summarize
 from lab.scenarios.script import parse
 from lab.scenarios.simulated.runner import SimScenarioRunner
 
@@ -17,7 +23,7 @@ def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blacko
     (attempt,) = history.attempts
     assert (first.node, first.epoch, second.node, second.epoch) == ("node1", 1, "node2", 2)
     assert abs(second.began_s - first.ended_s - attempt["blackout_s"]) < 0.01
-    assert compute_metrics(history)["restarts"] == 0
+    assert summarize(history).metrics["restarts"] == 0
 
 
 def test_guest_span_ends_at_lease_expiry_not_at_observation() -> None:
@@ -53,3 +59,32 @@ def test_fault_without_effect_is_reported() -> None:
     runner.run()
 
     assert [words for words, _ in runner.ineffective_commands()] == ["line 2: kill node2"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "kind", "cause", "has_ended"),
+    [
+        ("5 migrate a to node2", "pause", "migration", True),
+        ("5 pause node1\n6 unpause node1", "pause", "frozen", True),
+        ("5 save a\n9 start a", "pause", "save", True),
+        ("5 stop a", "restart", "stop", False),
+        ("5 stop a\n5.5 kill node1", "restart", "stop", False),
+        ("5 kill node1", "restart", "node-down", True),
+        ("5 isolate node1", "restart", "lease-expired", True),
+        ("5 kill node1\n5 kill node2", "restart", "node-down", False),
+    ],
+)
+def test_scenario_and_its_record_have_the_same_account(lines, kind, cause, has_ended) -> None:
+    runner = SimScenarioRunner(parse(f"with until settled\n0 vm a on node1\n{lines}"))
+    written = []
+    recorder = SimRecorder(runner.cluster, written.append)
+    runner.run()
+    recorder.end(settle_s=0)
+
+    (of_scenario,) = runner.history().disruptions
+    (of_record,) = find_disruptions(Record(written))
+    assert of_scenario.kind == of_record.kind == kind
+    assert of_scenario.cause == of_record.cause == cause
+    assert of_scenario.has_ended == of_record.has_ended == has_ended
+    assert of_scenario.length_s == pytest.approx(of_record.length_s)
+    assert find_unobserved(Record(written)) == {}
