@@ -229,6 +229,8 @@ class Lab:
         try:
             if error is None:
                 self._conclude()
+            elif isinstance(error, Exception):
+                self._add_violations(error)
         finally:
             try:
                 if self._is_connected:
@@ -324,6 +326,15 @@ class Lab:
             if verdict["doubt"]:
                 raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
         return self._faults.conclude(lambda: self._find_site().ask("fault", "list"))
+
+    def _add_violations(self, error: Exception) -> None:
+        """End the check of a test that has failed, and note the violations, which may say why."""
+        if self._checker is not None and self._is_checking:
+            self._is_checking = False
+            with contextlib.suppress(LabError):
+                verdict = self._checker.ask("stop")
+                for text in (*verdict["violations"], *verdict.get("overdue", ())):
+                    error.add_note(f"Violated: {text}")
 
     def _heal_own_faults(self) -> None:
         for held in reversed(self._faults.active):

@@ -52,7 +52,12 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     """Fail a test that passed despite a violation, an unfired fault or a call never awaited."""
-    yield
+    try:
+        yield
+    except Exception as failure:
+        for lab, _ in item.stash.get(USED, []):
+            lab._add_violations(failure)
+        raise
     try:
         for lab in _labs_among_fixtures(item):
             lab._unawaited.conclude()

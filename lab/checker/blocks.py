@@ -10,7 +10,7 @@ An unacknowledged write may or may not have taken effect, and counts only if its
 must then have taken effect before the next copy of the VM completed its first access, because the
 old copy is fenced from that point on.
 
-A Linux guest's values are not unique. Its blocks are checked as long as no value returns.
+A Linux guest's values are not unique. Once a value returns, only the rule in `writes.py` applies.
 """
 
 import math
@@ -20,9 +20,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.record import Access, Guest, Record
-from lab.checker.rollbacks import Rollbacks
+from lab.checker.finding import Counterexample, counterexample
+from lab.checker.record import Access
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,49 +50,26 @@ class Zone:
         return self.entered_s < self.left_s
 
 
-def check_linearizability(record: Record) -> Iterator[Counterexample]:
-    """Check every block, except those to which an earlier value was written again."""
-    accesses = record.lines_of(Access)
-    if not accesses:
-        raise NotCheckable("the record has no disk accesses")
-    replaced_s = replacement_times(accesses)
-    missed = {line.vm for line in accesses if line.missed} | vms_with_unseen_copies(record)
-    rollbacks = Rollbacks(record)
-    blocks: defaultdict[tuple[str, int, int], list[Access]] = defaultdict(list)
-    for line in accesses:
-        blocks[line.vm, rollbacks.history_at(line.vm, line.began_s), line.block].append(line)
-    checked = 0
-    for (vm, _, block), seen in blocks.items():
-        zones = [*find_zones(seen, replaced_s, is_complete=vm not in missed)]
-        if has_rewritten_value(zones):
-            continue
-        if seen[0].repeats and (vm in missed or any(z.entered_s < z.since_s for z in zones)):
-            continue  # an unobserved write, or the initial content, may have had the same value
-        checked += 1
-        where = f"block {block} of {vm}"
-        for zone in zones:
-            if zone.entered_s < zone.since_s:
-                text = f"{where} held {zone.value or 'zeros'} before that value was written"
-                yield counterexample(text, zone.entered, zone.left)
-        for zone, other in find_conflicts(zones):
-            text = (
-                f"{where} holds {zone.value or 'zeros'} again after it was overwritten with "
-                f"{other.value or 'zeros'}"
-            )
-            yield counterexample(text, zone.entered, other.entered, other.left, zone.left)
-    if not checked:
-        raise NotCheckable("every block had an earlier value written to it again")
-
-
-def vms_with_unseen_copies(record: Record) -> set[str]:
-    """Return the VMs with a gap in their observed epochs: a short-lived copy may have written
-    unobserved.
-    """
-    ran: defaultdict[str, set[int]] = defaultdict(set)
-    for guest in record.lines_of(Guest):
-        if guest.does == "runs":
-            ran[guest.vm].add(guest.epoch)
-    return {vm for vm, epochs in ran.items() if max(epochs) - min(epochs) >= len(epochs)}
+def find_nonlinearizable(
+    where: str, accesses: Sequence[Access], replaced_s: Mapping[str, float], is_complete: bool
+) -> Iterator[Counterexample]:
+    """Check the accesses to one block, unless an earlier value was written to it again."""
+    zones = [*find_zones(accesses, replaced_s, is_complete)]
+    if has_rewritten_value(zones):
+        return
+    read_early = [zone for zone in zones if zone.entered_s < zone.since_s]
+    if accesses[0].repeats and (read_early or not is_complete):
+        return  # an unobserved write, or the initial content, may have had the same value
+    for zone in read_early:
+        text = f"{where} held {zone.value or 'zeros'} before that value was written"
+        yield counterexample(text, zone.entered, zone.left, at_s=zone.entered_s)
+    for zone, other in find_conflicts(zones):
+        text = (
+            f"{where} holds {zone.value or 'zeros'} again after it was overwritten with "
+            f"{other.value or 'zeros'}"
+        )
+        lines = (zone.entered, other.entered, other.left, zone.left)
+        yield counterexample(text, *lines, at_s=zone.left_s)
 
 
 def replacement_times(accesses: Iterable[Access]) -> dict[str, float]:

@@ -1,11 +1,15 @@
 """Rules on the copies of a VM: one runs at a time (I1, I17), and no ledger entry is lost (I4)."""
 
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.record import Guest, Record
+from lab.checker.record import Guest, Record, Status
 from lab.checker.rollbacks import Rollbacks
+
+UNOBSERVED = "the guest is idle, or ran too briefly to be seen"
 
 
 @dataclass(slots=True)
@@ -60,49 +64,69 @@ def find_overlap(vm: str, first: Run, second: Run) -> Counterexample | None:
         return None
     overlap_s = min(second.ended_s, first.ended_s) - second.began_s
     text = f"{vm} runs {first.location} and {second.location} at once, for {overlap_s:.3f} s"
-    return counterexample(text, first.first, first.last, second.first, second.last)
+    return counterexample(
+        text, first.first, first.last, second.first, second.last, at_s=second.began_s
+    )
 
 
-def copies_by_vm(record: Record) -> dict[str, list[list[Guest]]]:
-    """Return the lines of each copy of each VM. Raises NotCheckable if there are none."""
-    if not record.copies:
+def _unobserved_vms(record: Record, unit: str) -> Iterator[Evidence]:
+    """Yield the VMs that were Online without a copy. Raises NotCheckable if there was no VM."""
+    statuses = record.lines_of(Status)
+    online = {vm for line in statuses for vm, state in line.vms.items() if state == "Online"}
+    if not record.copies and not online:
         raise NotCheckable("the record has no guests")
-    return record.copies
+    for vm in sorted(online - record.copies.keys()):
+        yield evidence_on(vm, 0, unit, missing=UNOBSERVED)
 
 
-def check_single_copy(record: Record) -> Iterator[Counterexample]:
-    """I1: no copy starts while another one runs. Each pair of copies is reported once."""
-    for vm, copies in copies_by_vm(record).items():
-        reported = set[tuple[str, str]]()
-        longest: Run | None = None
-        for run in find_runs(copies):
-            if longest is not None and (overlap := find_overlap(vm, longest, run)) is not None:
-                if (longest.copy, run.copy) not in reported:
-                    yield overlap
-                reported.add((longest.copy, run.copy))
-            if longest is None or run.ended_s > longest.ended_s:
-                longest = run
+def check_single_copy(record: Record) -> Iterator[Evidence]:
+    """I1: no copy starts while another one runs."""
+    yield from _unobserved_vms(record, "runs")
+    for vm, copies in record.copies.items():
+        runs = find_runs(copies)
+        yield evidence_on(vm, len(runs), "runs", _find_overlaps(vm, runs))
 
 
-def check_no_start_within_lease(record: Record) -> Iterator[Counterexample]:
+def _find_overlaps(vm: str, runs: Iterable[Run]) -> Iterator[Counterexample]:
+    """Each pair of copies is reported once."""
+    reported = set[tuple[str, str]]()
+    longest: Run | None = None
+    for run in runs:
+        if longest is not None and (overlap := find_overlap(vm, longest, run)) is not None:
+            if (longest.copy, run.copy) not in reported:
+                yield overlap
+            reported.add((longest.copy, run.copy))
+        if longest is None or run.ended_s > longest.ended_s:
+            longest = run
+
+
+def first_running_lines(copies: Iterable[Sequence[Guest]]) -> list[Guest]:
+    """Return the line with which each copy began to run, oldest first."""
+    firsts = (next((line for line in copy if line.does == "runs"), None) for copy in copies)
+    return sorted(filter(None, firsts), key=lambda line: line.since_s)
+
+
+def check_no_start_within_lease(record: Record) -> Iterator[Evidence]:
     """I17: when a copy starts, every other copy has stopped or its last observed lease has expired.
 
     A copy whose process is merely suspended could resume within its lease.
     """
-    for vm, copies in copies_by_vm(record).items():
-        for seen in copies:
-            began = next((line for line in seen if line.does == "runs"), None)
-            for other in copies:
-                if began is None or other is seen:
-                    continue
-                last = _state_at(other, began.since_s)
-                if last is not None and last.does == "runs" and last.until_s > began.since_s:
-                    yield counterexample(
-                        f"{vm} starts on {began.node} while it could still run on {last.node} for "
-                        f"{last.until_s - began.since_s:.3f} s",
-                        last,
-                        began,
-                    )
+    yield from _unobserved_vms(record, "starts")
+    for vm, copies in record.copies.items():
+        starts = first_running_lines(copies)
+        found = (example for began in starts for example in _find_leases_at(began, copies))
+        yield evidence_on(vm, len(starts), "starts", found)
+
+
+def _find_leases_at(began: Guest, copies: Iterable[list[Guest]]) -> Iterator[Counterexample]:
+    for other in copies:
+        last = None if other[0].copy == began.copy else _state_at(other, began.since_s)
+        if last is not None and last.does == "runs" and last.until_s > began.since_s:
+            text = (
+                f"{began.vm} starts on {began.node} while it could still run on {last.node} for "
+                f"{last.until_s - began.since_s:.3f} s"
+            )
+            yield counterexample(text, last, began, at_s=began.since_s)
 
 
 def _state_at(lines: list[Guest], when_s: float) -> Guest | None:
@@ -116,18 +140,18 @@ def _state_at(lines: list[Guest], when_s: float) -> Guest | None:
     return next((line for line in reversed(known) if line.at <= when_s), None)
 
 
-def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
+def check_ledger_entries(record: Record) -> Iterator[Evidence]:
     """I4: every new copy of a ledger guest finds all entries that were acknowledged before.
 
     A ledger counts an entry once the disk has acknowledged it, strictly in order, so comparing
     counts is enough. The count begins again after a rollback that was requested.
     """
     ledger_lines = [line for line in record.lines_of(Guest) if line.entries is not None]
-    if not ledger_lines:
-        raise NotCheckable("the record has no ledger guests")
     rollbacks = Rollbacks(record)
     highest: dict[tuple[str, int], Guest] = {}
     started = set[str]()
+    compared = Counter[str]()
+    found: defaultdict[str, list[Counterexample]] = defaultdict(list)
     with_steps = {line.copy for line in ledger_lines if line.steps is not None}
     for line in ledger_lines:
         ledger = (line.vm, rollbacks.history_at(line.vm, line.ran_s or line.since_s))
@@ -138,13 +162,16 @@ def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
         if line.steps is None and line.copy in with_steps:
             continue  # before its first step, a target shows the count of its cached image
         acknowledged = 0 if known is None else known.entries or 0
-        if known is not None and entries < acknowledged and line.copy not in started:
-            yield counterexample(
-                f"{line.vm} finds the ledger at entry {entries} on {line.node}, but entry "
-                f"{acknowledged} was acknowledged on {known.node}",
-                known,
-                line,
-            )
+        if known is not None and line.copy not in started:
+            compared[line.vm] += 1
+            if entries < acknowledged:
+                text = (
+                    f"{line.vm} finds the ledger at entry {entries} on {line.node}, but entry "
+                    f"{acknowledged} was acknowledged on {known.node}"
+                )
+                found[line.vm].append(counterexample(text, known, line))
         started.add(line.copy)
         if entries >= acknowledged:
             highest[ledger] = line
+    for vm, count in compared.items():
+        yield evidence_on(f"the ledger of {vm}", count, "starts", found[vm])

@@ -100,7 +100,7 @@ def find_unobserved(record: Record) -> dict[str, str]:
             reasons[vm] = "the record does not have the spans in which it ran"
         elif vm in online and not spans:
             reasons[vm] = "it was never seen running, and an idle guest has no process to watch"
-        elif missed := _missed_arrivals(record, vm):
+        elif missed := missed_arrivals(record, vm):
             reasons[vm] = f"the recorder did not find its process of epoch {missed[0].epoch}"
         elif any(each.follows_lost_spans and each.span.began_s > record.lab.at for each in spans):
             reasons[vm] = "it paused more often than the recorder could follow"
@@ -140,7 +140,7 @@ def _arrivals(events: Iterable[Event]) -> Iterator[Event]:
     return (event for event in events if event.id in ids)
 
 
-def _missed_arrivals(record: Record, vm: str) -> list[Event]:
+def missed_arrivals(record: Record, vm: str) -> list[Event]:
     """Return the events by which the VM ran at an epoch that no observed copy had."""
     copies = record.copies.get(vm, ())
     epochs = {line.epoch for lines in copies for line in lines}
@@ -163,7 +163,7 @@ def _find_stops(record: Record, vm: str, end_s: float) -> Iterator[Disruption]:
     spans = _spans(record, vm)
     if not spans:
         return
-    missed = _missed_arrivals(record, vm)
+    missed = missed_arrivals(record, vm)
     # A worker's spans reach back before the record, and before a change of the VM's name.
     renamed_s = [line.at for line in _aliases(record, spans[0].copy) if line.at < spans[0].copy.at]
     start_s = max([record.lab.at, *renamed_s])

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from lab.checker.finding import Verdict
+from lab.checker.finding import Counterexample, Verdict
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,6 +23,9 @@ class Evidence:
     violations: int = 0
     missing: str = ""
     """Why some or all of the subject could not be examined."""
+
+    counterexamples: tuple[Counterexample, ...] = ()
+    """The violations, if a run record shows them."""
 
     @property
     def verdict(self) -> Verdict:
@@ -47,6 +50,21 @@ class Evidence:
             "unit": self.unit,
             "why": self.reason,
         }
+
+
+def evidence_on(
+    subject: str, examined: int, unit: str, found: Iterable[Counterexample] = (), missing: str = ""
+) -> Evidence:
+    """Return the evidence of a rule that has `found` these violations in a run record."""
+    counterexamples = tuple(found)
+    return Evidence(
+        subject=subject,
+        examined=examined,
+        unit=unit,
+        violations=len(counterexamples),
+        missing=missing,
+        counterexamples=counterexamples,
+    )
 
 
 def overall_verdict(evidence: Iterable[Evidence]) -> Verdict:

@@ -4,13 +4,26 @@ The titles summarize docs/internals/invariants.md.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from lab.checker import blocks, copies, limits, migrations, owners, recovery, status, votes
+from lab.checker import (
+    copies,
+    fencing,
+    leases,
+    limits,
+    migrations,
+    owners,
+    recovery,
+    status,
+    votes,
+    writes,
+)
+from lab.checker.evidence import Evidence, overall_verdict
 from lab.checker.finding import Counterexample, NotCheckable, Verdict
+from lab.checker.operations import describe_time, find_operations
 from lab.checker.record import End, Record, View
 
-Rule = Callable[[Record], Iterable[Counterexample]]
+Rule = Callable[[Record], Iterable[Evidence]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,21 +35,46 @@ class Invariant:
     rule: Rule
     needs_quorum: bool = False
 
+    @property
+    def is_safety(self) -> bool:
+        """Whether it holds at every moment, however slow the machine is."""
+        return self.id.startswith("I")
+
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The result for one invariant. `reason` says why it could not be checked."""
+    """The result for one invariant. It holds only if it holds for each subject of `evidence`."""
 
     invariant: Invariant
-    verdict: Verdict
-    counterexamples: tuple[Counterexample, ...] = ()
-    reason: str = ""
+    evidence: tuple[Evidence, ...] = ()
+    missing: str = ""
+    """What keeps the whole invariant from being checked."""
+
+    @property
+    def verdict(self) -> Verdict:
+        verdict = overall_verdict(self.evidence)
+        return Verdict.NOT_JUDGED if self.missing and verdict is Verdict.KEPT else verdict
+
+    @property
+    def counterexamples(self) -> tuple[Counterexample, ...]:
+        return tuple(example for each in self.evidence for example in each.counterexamples)
+
+    @property
+    def reason(self) -> str:
+        """Why it was not checked, or nothing if it was."""
+        if self.verdict is not Verdict.NOT_JUDGED:
+            return ""
+        unchecked = [each for each in self.evidence if each.reason]
+        if self.missing or not unchecked:
+            return self.missing or "nothing happened to which it applies"
+        more = f" (and {len(unchecked) - 1} more)" if len(unchecked) > 1 else ""
+        return f"{unchecked[0].subject}, because {unchecked[0].reason}{more}"
 
 
 def not_checkable(reason: str) -> Rule:
     """Return a rule for an invariant that no record can show."""
 
-    def rule(_: Record) -> Iterator[Counterexample]:
+    def rule(_: Record) -> Iterator[Evidence]:
         raise NotCheckable(reason)
 
     return rule
@@ -45,15 +83,17 @@ def not_checkable(reason: str) -> Rule:
 def all_of(*rules: Rule) -> Rule:
     """Combine rules for one invariant. The result is checkable if any of them is."""
 
-    def rule(record: Record) -> Iterator[Counterexample]:
-        missing = list[str]()
+    def rule(record: Record) -> list[Evidence]:
+        evidence: list[Evidence] = []
+        missing: list[str] = []
         for subrule in rules:
             try:
-                yield from subrule(record)
+                evidence += subrule(record)
             except NotCheckable as exc:
                 missing.append(str(exc))
-        if len(missing) == len(rules):
+        if missing and not evidence:
             raise NotCheckable(", and ".join(missing))
+        return evidence
 
     return rule
 
@@ -66,11 +106,15 @@ INVARIANTS = (
         owners.check_vm_epochs,
         True,
     ),
-    Invariant("I3", "No disk accepts a write from a replaced owner", owners.check_fencing),
+    Invariant(
+        "I3",
+        "No disk accepts a write from a replaced owner",
+        all_of(fencing.check_fencing, fencing.check_keys_removed),
+    ),
     Invariant(
         "I4",
         "No acknowledged write is lost",
-        all_of(copies.check_ledger_entries, blocks.check_linearizability),
+        all_of(writes.check_writes, copies.check_ledger_entries),
     ),
     Invariant(
         "I5",
@@ -124,6 +168,12 @@ INVARIANTS = (
         "I18", "No quorum forgets a view that took effect", votes.check_views_remembered, True
     ),
     Invariant(
+        "I19",
+        "A node's lease ends before the node is removed",
+        all_of(leases.check_lease_ends_before_removal, leases.check_lease_length),
+        True,
+    ),
+    Invariant(
         "L1", "A dead node is removed within the failover bound", recovery.check_dead_nodes_removed
     ),
     Invariant(
@@ -170,23 +220,35 @@ def check_record(record: Record) -> CheckResult:
     forced = next((view for view in record.lines_of(View) if view.forced), None)
     findings = tuple(_check_invariant(invariant, record, forced) for invariant in INVARIANTS)
     inconclusive_reason = ""
-    if findings[0].verdict is Verdict.NOT_JUDGED:
-        inconclusive_reason = f"cannot tell whether a VM ran twice: {findings[0].reason}"
+    single_copy = findings[0]
+    has_seen_guests = any(each.examined for each in single_copy.evidence)
+    if single_copy.verdict is Verdict.NOT_JUDGED and (single_copy.missing or not has_seen_guests):
+        inconclusive_reason = f"cannot tell whether a VM ran twice: {single_copy.reason}"
     elif not record.lines_of(End):
         inconclusive_reason = "the record is truncated: it has no end line"
     return CheckResult(findings, inconclusive_reason)
 
 
 def _check_invariant(invariant: Invariant, record: Record, forced: View | None) -> Finding:
-    is_exempt = forced is not None and invariant.needs_quorum
+    missing = ""
+    if forced is not None and invariant.needs_quorum:
+        record = record.before(forced.number)
+        missing = f"quorum was forced at line {forced.number}"
     try:
-        checked = record.before(forced.number) if forced is not None and is_exempt else record
-        violations = tuple(invariant.rule(checked))
+        evidence = tuple(_with_times(each, record) for each in invariant.rule(record))
     except NotCheckable as exc:
-        return Finding(invariant, Verdict.NOT_JUDGED, reason=str(exc))
-    if violations:
-        return Finding(invariant, Verdict.BROKEN, violations)
-    if forced is not None and is_exempt:
-        reason = f"quorum was forced at line {forced.number}"
-        return Finding(invariant, Verdict.NOT_JUDGED, reason=reason)
-    return Finding(invariant, Verdict.KEPT)
+        return Finding(invariant, missing=str(exc))
+    return Finding(invariant, evidence, missing)
+
+
+def _with_times(evidence: Evidence, record: Record) -> Evidence:
+    """Add to each violation when it happened, and during which operation."""
+    if not evidence.counterexamples:
+        return evidence
+    operations = find_operations(record)
+    start_s = record.lines[0].at
+    examples = (
+        replace(example, text=f"{example.text} ({describe_time(example, operations, start_s)})")
+        for example in evidence.counterexamples
+    )
+    return replace(evidence, counterexamples=tuple(examples))

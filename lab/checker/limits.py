@@ -2,22 +2,22 @@
 
 from collections.abc import Iterator
 
-from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.migrations import find_migrations
-from lab.checker.record import Attempt, Networks, Record
-
-ROUNDING_S = 0.01
-"""A tolerance, because a migration may start at the instant at which another ends."""
+from lab.checker.evidence import Evidence
+from lab.checker.finding import NotCheckable, counterexample
+from lab.checker.migrations import ENDED_TOO_SOON, ROUNDING_S, find_migrations
+from lab.checker.record import Attempt, Lab, Networks, Record
 
 CLEANUP_TIMEOUT_S = 60.0
 """Both nodes of a decided attempt clean up, or leave the view, well within this time."""
 
 
-def check_migration_slots(record: Record) -> Iterator[Counterexample]:
+def check_migration_slots(record: Record) -> Iterator[Evidence]:
     """I12: no node is the source or target of more concurrent migrations than it has slots."""
+    slots = max(lab.places for lab in (record.lab, *record.lines_of(Lab)))
     busy: dict[str, list[Attempt]] = {}
     for migration in sorted(find_migrations(record), key=lambda migration: migration.last.began_s):
         new = migration.last
+        found = []
         for node in (new.source, new.target):
             active = [
                 old
@@ -25,51 +25,45 @@ def check_migration_slots(record: Record) -> Iterator[Counterexample]:
                 if old.ended_s is None or old.ended_s > new.began_s + ROUNDING_S
             ]
             busy[node] = [*active, new]
-            if len(active) >= record.lab.places:
-                count = len(busy[node])
-                yield counterexample(
-                    f"{node} takes part in {count} migrations at once", *busy[node]
-                )
+            if len(active) >= slots:
+                text = f"{node} takes part in {len(busy[node])} migrations at once"
+                found.append(counterexample(text, *busy[node], at_s=new.began_s))
+        yield migration.checked(found)
 
 
-def check_migration_networks(record: Record) -> Iterator[Counterexample]:
+def check_migration_networks(record: Record) -> Iterator[Evidence]:
     """I13: pages travel over a network that is enabled for live migration."""
     settings = record.lines_of(Networks)
-    migrations = [
-        migration.last
-        for migration in find_migrations(record)
-        if migration.last.network is not None
-    ]
+    migrations = [each for each in find_migrations(record) if each.last.network is not None]
     if not settings or not migrations:
         raise NotCheckable(
             "the record lacks the enabled migration networks or a migration that used one"
         )
-    for line in migrations:
-        # The enabled networks may have changed during the migration.
-        until_s = line.at if line.ended_s is None else line.ended_s
-        before = [setting for setting in settings if setting.at <= line.began_s][-1:] or [
-            settings[0]
-        ]
-        known = [
-            *before,
-            *(setting for setting in settings if line.began_s < setting.at <= until_s),
-        ]
+    for migration in migrations:
+        line = migration.last
+        # The networks may have changed during the migration, or so shortly before it that the
+        # change was seen only together with its end.
+        before = [setting for setting in settings if setting.at <= line.began_s]
+        during = [setting for setting in settings if line.began_s < setting.at <= line.at]
+        known = [*(before[-1:] or settings[:1]), *during]
+        found = []
         if all(line.network not in setting.names for setting in known):
             text = (
                 f"{line.vm} migrated over {line.network}, which is not enabled for live migration"
             )
-            yield counterexample(text, known[-1], line)
+            found.append(counterexample(text, known[-1], line, at_s=line.began_s))
+        yield migration.checked(found)
 
 
-def check_migrations_end(record: Record) -> Iterator[Counterexample]:
+def check_migrations_end(record: Record) -> Iterator[Evidence]:
     """L4: both nodes clean up after an attempt is decided. An open attempt may still be copying."""
-    migrations = find_migrations(record)
-    decided = [migration.decided for migration in migrations if migration.decided is not None]
-    if not decided:
-        raise NotCheckable("no migration was decided")
-    end_s = record.lines[-1].at
-    for migration in migrations:
+    end = record.lines[-1]
+    for migration in find_migrations(record):
         since = migration.decided
-        if since and migration.last.ended_s is None and end_s > since.at + CLEANUP_TIMEOUT_S:
-            text = f"migration {since.attempt} of {since.vm} was {since.decision} but never ended"
-            yield counterexample(text, since, record.lines[-1])
+        if migration.last.ended_s is not None:
+            yield migration.checked([])
+        elif since is None or end.at <= since.at + CLEANUP_TIMEOUT_S:
+            yield migration.not_checked(ENDED_TOO_SOON)
+        else:
+            text = f"{migration.name} was {since.decision} but never ended"
+            yield migration.checked([counterexample(text, since, end)])

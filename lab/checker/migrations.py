@@ -1,8 +1,11 @@
 """Rules on the outcome of a migration: I5, I6, I9, I10 and I16."""
 
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from lab.checker.copies import UNOBSERVED
+from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Attempt, Event, Guest, Record
 
@@ -11,6 +14,11 @@ COMMITTED, ABORTED = (20418,), (21502, 9040)
 
 REMOVED = 1135
 """The event id for a node that was removed from the cluster."""
+
+ROUNDING_S = 0.01
+"""A tolerance for the times of two things that may happen at the same instant."""
+
+ENDED_TOO_SOON = "the record ends before the migration has been cleaned up"
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +31,16 @@ class Migration:
     @property
     def is_committed(self) -> bool:
         return self.last.decision == "committed"
+
+    @property
+    def name(self) -> str:
+        return f"migration {self.last.attempt} of {self.last.vm}"
+
+    def checked(self, found: Iterable[Counterexample]) -> Evidence:
+        return evidence_on(self.name, 1, "migrations", found)
+
+    def not_checked(self, reason: str) -> Evidence:
+        return evidence_on(self.name, 0, "migrations", missing=reason)
 
 
 def find_migrations(record: Record) -> list[Migration]:
@@ -92,113 +110,125 @@ def was_removed(record: Record, last: Attempt, node: str) -> bool:
     )
 
 
-def check_memory_verified(record: Record) -> Iterator[Counterexample]:
-    """I5: memory that was compared was identical on source and target.
+def check_memory_verified(record: Record) -> Iterator[Evidence]:
+    """I5: the memory was identical on source and target.
 
     A difference counts even if it aborted the migration: no fault excuses it.
     """
-    compared = [
-        migration.last
-        for migration in find_migrations(record)
-        if migration.last.verified is not None
-    ]
-    if not compared:
-        raise NotCheckable("no migration verified its memory")
-    for line in compared:
-        if line.decision == "committed" and not line.verified:
-            yield counterexample(
-                f"{line.vm} was handed over although its memory failed verification", line
+    for migration in find_migrations(record):
+        line = migration.last
+        if line.verified:
+            yield migration.checked([])
+        elif line.verified is not None:
+            text = f"{migration.name} was aborted because the memory differed"
+            if migration.is_committed:
+                text = f"{line.vm} was handed over although its memory failed verification"
+            yield migration.checked([counterexample(text, line, at_s=line.ended_s)])
+        elif line.decision == "aborted":
+            continue
+        elif line.ended_s is None:
+            yield migration.not_checked(ENDED_TOO_SOON)
+        else:
+            yield migration.not_checked(
+                "a node reported no digest of the memory: it was lost, is too old, or the "
+                "comparison is off"
             )
-        elif not line.verified:
-            text = f"migration {line.attempt} of {line.vm} was aborted because the memory differed"
-            yield counterexample(text, line)
 
 
-def check_abort_cleanup(record: Record) -> Iterator[Counterexample]:
+def check_abort_cleanup(record: Record) -> Iterator[Evidence]:
     """I6: an aborted attempt runs nothing on its target and leaves nothing there."""
-    late_s = record.lab.late_s
     aborted = [
         migration for migration in find_migrations(record) if migration.last.decision == "aborted"
     ]
     if not aborted:
         raise NotCheckable("no migration was aborted")
     for migration in aborted:
-        ended_s = migration.last.ended_s
-        if was_removed(record, migration.last, migration.last.target):
+        last = migration.last
+        if was_removed(record, last, last.target):
             continue
-        for line in target_copy(record, migration):
-            if line.does == "runs":
-                yield counterexample(f"{line.vm} runs on the target of an aborted migration", line)
-                break
-            if ended_s is not None and line.does != "gone" and line.at > ended_s + late_s:
-                text = f"{line.vm} is still on the target of a migration that has ended"
-                yield counterexample(text, migration.last, line)
-                break
+        copy = target_copy(record, migration)
+        due_s = math.inf if last.ended_s is None else last.ended_s + record.lab.late_s
+        if ran := [line for line in copy if line.does == "runs"]:
+            text = f"{last.vm} runs on the target of an aborted migration"
+            yield migration.checked([counterexample(text, ran[0])])
+        elif left := [line for line in copy if line.does != "gone" and line.at > due_s]:
+            text = f"{last.vm} is still on the target of a migration that has ended"
+            yield migration.checked([counterexample(text, last, left[0])])
+        elif last.vm not in record.copies:
+            yield migration.not_checked(UNOBSERVED)
+        elif copy and copy[-1].does != "gone":
+            yield migration.not_checked(ENDED_TOO_SOON)
+        else:
+            yield migration.checked([])
 
 
-def check_decided_once(record: Record) -> Iterator[Counterexample]:
+def check_decided_once(record: Record) -> Iterator[Evidence]:
     """I9: an attempt is decided once, and its row, the event log and the source agree."""
-    outcome_events = [
-        event for event in record.lines_of(Event) if event.id in (*COMMITTED, *ABORTED)
-    ]
+    outcome_events = record.events(*COMMITTED, *ABORTED)
     for migration in find_migrations(record):
-        if migration.decided is None:
-            continue
-        name = f"migration {migration.last.attempt} of {migration.last.vm}"
-        rows = [line for line in record.lines_of(Attempt) if line.attempt == migration.last.attempt]
-        for line in rows[rows.index(migration.decided) :]:
-            if line.decision != migration.decided.decision:
-                text = f"{name} changed from {migration.decided.decision} to {line.decision}"
-                yield counterexample(text, migration.decided, line)
-                break
-        for event in outcome_events:
-            if event.attempt == migration.last.attempt and (
-                (event.id in COMMITTED) != (migration.decided.decision == "committed")
-            ):
-                text = (
-                    f"{name} was {migration.decided.decision}, but event {event.id} reports the "
-                    "opposite"
-                )
-                yield counterexample(text, migration.decided, event)
-        yield from _check_source_stopped(record, migration, name)
+        if (decided := migration.decided) is not None:
+            events = [event for event in outcome_events if event.attempt == decided.attempt]
+            yield migration.checked(_find_disagreements(record, migration, decided, events))
 
 
-def _check_source_stopped(
-    record: Record, migration: Migration, name: str
+def _find_disagreements(
+    record: Record, migration: Migration, decided: Attempt, events: Sequence[Event]
 ) -> Iterator[Counterexample]:
-    """Find a source that resumes its guest after the migration was committed."""
-    if not migration.is_committed or migration.decided is None:
+    name = migration.name
+    rows = [line for line in record.lines_of(Attempt) if line.attempt == decided.attempt]
+    for row in rows[rows.index(decided) :]:
+        if row.decision != decided.decision:
+            text = f"{name} changed from {decided.decision} to {row.decision}"
+            yield counterexample(text, decided, row)
+            break
+    for event in events:
+        if (event.id in COMMITTED) != (decided.decision == "committed"):
+            text = f"{name} was {decided.decision}, but event {event.id} reports the opposite"
+            yield counterexample(text, decided, event)
+    if not migration.is_committed:
         return
     for line in source_copy(record, migration):
-        if line.does == "runs" and line.since_s > migration.decided.at:
-            yield counterexample(
-                f"{name} was committed, but the guest resumed on the source",
-                migration.decided,
-                line,
-            )
+        # The row is seen late, so the guest may have resumed before that and still run.
+        if line.does == "runs" and max(line.since_s, line.ran_s or 0.0) > decided.at:
+            text = f"{name} was committed, but the guest resumed on the source"
+            yield counterexample(text, decided, line, at_s=line.since_s)
             break
 
 
-def check_guest_released(record: Record) -> Iterator[Counterexample]:
+def check_guest_released(record: Record) -> Iterator[Evidence]:
     """I10: after a migration has ended, its guest is no longer paused or throttled for it."""
-    late_s = record.lab.late_s
     migrations = find_migrations(record)
     for migration in migrations:
-        ended_s = migration.last.ended_s
-        if ended_s is None or was_removed(record, migration.last, migration.last.source):
+        last = migration.last
+        if last.ended_s is None:
             continue
-        later = [m.last.began_s for m in migrations if m.last.vm == migration.last.vm]
-        next_s = min((s for s in later if s > migration.last.began_s), default=float("inf"))
-        for line in source_copy(record, migration):
-            is_over = ended_s + late_s < line.at < next_s and line.does != "gone"
-            if is_over and (line.held or line.slowed):
-                state = "paused" if line.held else f"throttled by {line.slowed:.0%}"
-                text = f"{line.vm} is still {state} for a migration that has ended"
-                yield counterexample(text, migration.last, line)
-                break
+        copies = {last.source: source_copy(record, migration)}
+        if migration.is_committed:
+            copies[last.target] = target_copy(record, migration)
+        members = [copy for node, copy in copies.items() if not was_removed(record, last, node)]
+        later = [other.last.began_s for other in migrations if other.last.vm == last.vm]
+        next_s = min((at_s for at_s in later if at_s > last.began_s), default=math.inf)
+        due_s = last.ended_s + record.lab.late_s
+        overdue = (line for copy in members for line in copy if due_s < line.at < next_s)
+        if line := next(filter(_is_restrained, overdue), None):
+            state = "paused" if line.held else f"throttled by {line.slowed:.0%}"
+            text = f"{line.vm} is still {state} for a migration that has ended"
+            yield migration.checked([counterexample(text, last, line)])
+        elif not members:
+            continue
+        elif not any(members):
+            yield migration.not_checked(UNOBSERVED)
+        elif next_s == math.inf and any(_is_restrained(copy[-1]) for copy in members if copy):
+            yield migration.not_checked(ENDED_TOO_SOON)
+        else:
+            yield migration.checked([])
 
 
-def check_guest_continues(record: Record) -> Iterator[Counterexample]:
+def _is_restrained(line: Guest) -> bool:
+    return line.does != "gone" and bool(line.held or line.slowed)
+
+
+def check_guest_continues(record: Record) -> Iterator[Evidence]:
     """I16: the guest on the target of a committed migration continues from the source's step
     count.
     """
@@ -208,18 +238,35 @@ def check_guest_continues(record: Record) -> Iterator[Counterexample]:
     for migration in migrations:
         runs = (line for line in target_copy(record, migration) if line.does == "runs")
         on_target = next((line for line in runs if line.steps is not None), None)
-        if on_target is None or on_target.steps is None:
+        counts = [line for line in source_copy(record, migration) if line.steps is not None]
+        before = [line for line in counts if on_target is None or line.at <= on_target.at]
+        if not before:
+            yield migration.not_checked(UNOBSERVED)
+        elif on_target is None:
+            yield migration.not_checked("the guest was not seen running on the target")
+        else:
+            on_source = max(reversed(before), key=lambda line: line.steps or 0)
+            yield migration.checked(_find_lost_steps(on_source, on_target))
+
+
+def _find_lost_steps(on_source: Guest, on_target: Guest) -> Iterator[Counterexample]:
+    if (on_target.steps or 0) < (on_source.steps or 0):
+        text = (
+            f"{on_source.vm} reached step {on_source.steps} on {on_source.node} but continues "
+            f"from step {on_target.steps} on {on_target.node}"
+        )
+        yield counterexample(text, on_source, on_target, at_s=on_target.since_s)
+
+
+def awaits_cleanup(record: Record) -> bool:
+    """Return whether a little more of the record would decide I5, I6 or I10 for a migration."""
+    for last in {line.attempt: line for line in record.lines_of(Attempt)}.values():
+        if last.ended_s is None:
+            if last.decision == "committed":
+                return True
             continue
-        before = [
-            (line.steps, line.number, line)
-            for line in source_copy(record, migration)
-            if line.steps is not None and line.at <= on_target.at
-        ]
-        steps, _, on_source = max(before, default=(0, 0, on_target))
-        if on_target.steps < steps:
-            yield counterexample(
-                f"{migration.last.vm} reached step {steps} on {on_source.node} but continues from "
-                f"step {on_target.steps} on {on_target.node}",
-                on_source,
-                on_target,
-            )
+        newest = (copy[-1] for copy in record.copies.get(last.vm, ()))
+        due_s = last.ended_s + record.lab.late_s
+        if any(_is_restrained(line) and line.at <= due_s for line in newest):
+            return True
+    return False

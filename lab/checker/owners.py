@@ -1,123 +1,95 @@
-"""Rules on ownership and leadership: I2, I3, I8 and I11."""
+"""Rules on ownership and leadership: I2, I8 and I11."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from typing import Literal
 
+from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.record import (
-    End,
-    Event,
-    Guest,
-    Keys,
-    Leader,
-    Line,
-    Owner,
-    Program,
-    Record,
-    Write,
-)
+from lab.checker.record import Event, Guest, Leader, Line, Owner, Program, Record
 
 OWNER_EVENTS = (1200, 1201, 20418)
 """The ids of events that name a VM's new owner and epoch."""
+
+LEADER_ELECTED = 9001
 
 Claim = tuple[str, str, Line]
 """An epoch or term, its holder, and the line that says so."""
 
 
-def check_vm_epochs(record: Record) -> Iterator[Counterexample]:
+def check_vm_epochs(record: Record) -> Iterator[Evidence]:
     """I2: a VM's epoch never decreases, and the store, the event log and guests agree on each
     owner.
     """
-    rows = [line for line in record.lines_of(Owner) if line.kind == "vm"]
-    claims: list[Claim] = [(_epoch(line.name, line.epoch), line.node, line) for line in rows]
-    for event in record.lines_of(Event):
-        if event.id in OWNER_EVENTS and event.vm and event.epoch and event.node:
-            claims.append((_epoch(event.vm, event.epoch), event.node, event))
-    guests = [line for line in record.lines_of(Guest) if line.does == "runs"]
-    claims += [(_epoch(line.vm, line.epoch), line.node, line) for line in guests]
+    claims = _stored_claims(record, "vm")
+    for event in record.events(*OWNER_EVENTS):
+        if event.vm and event.epoch and event.node:
+            claims[event.vm].append((_epoch(event.vm, event.epoch), event.node, event))
+    for line in record.lines_of(Guest):
+        if line.does == "runs":
+            claims[line.vm].append((_epoch(line.vm, line.epoch), line.node, line))
     if not claims:
         raise NotCheckable("the record has no VM owners")
-    yield from _find_decreases((f"the epoch of {line.name}", line.epoch, line) for line in rows)
-    yield from _find_double_claims(claims)
+    yield from _check_epochs(claims)
 
 
-def check_volume_epochs(record: Record) -> Iterator[Counterexample]:
+def check_volume_epochs(record: Record) -> Iterator[Evidence]:
     """I11: a volume's epoch never decreases, and each epoch has one owner.
 
     The owner handles the volume's metadata and all redirected writes.
     """
-    rows = [line for line in record.lines_of(Owner) if line.kind == "volume"]
-    if not rows:
+    claims = _stored_claims(record, "volume")
+    if not claims:
         raise NotCheckable("the record has no shared volumes")
-    yield from _find_decreases((f"the epoch of {line.name}", line.epoch, line) for line in rows)
-    yield from _find_double_claims(
-        (_epoch(line.name, line.epoch), line.node, line) for line in rows
-    )
+    yield from _check_epochs(claims)
 
 
-def check_terms(record: Record) -> Iterator[Counterexample]:
+def _stored_claims(record: Record, kind: str) -> defaultdict[str, list[Claim]]:
+    claims: defaultdict[str, list[Claim]] = defaultdict(list)
+    for line in record.lines_of(Owner):
+        if line.kind == kind:
+            claims[line.name].append((_epoch(line.name, line.epoch), line.node, line))
+    return claims
+
+
+def _check_epochs(claims_by_name: dict[str, list[Claim]]) -> Iterator[Evidence]:
+    for name, claims in claims_by_name.items():
+        rows = [line for _, _, line in claims if isinstance(line, Owner)]
+        found = [*_find_decreases((f"the epoch of {name}", row.epoch, row) for row in rows)]
+        found += _find_double_claims(claims)
+        yield evidence_on(name, len({epoch for epoch, _, _ in claims}), "epochs", found)
+
+
+def check_terms(record: Record) -> Iterator[Evidence]:
     """I8: each term has one leader, and terms never decrease in the event log or on a node, unless
     the node has lost its state.
     """
     leaders = record.lines_of(Leader)
-    if not leaders and not record.lines_of(Event):
+    events = record.lines_of(Event)
+    if not leaders and not events:
         raise NotCheckable("the record has no leaders or events")
-    yield from _find_double_claims((f"term {line.term}", line.name, line) for line in leaders)
-    yield from _find_decreases(
-        ("the term of the event log", line.term, line) for line in record.lines_of(Event)
-    )
-    yield from _find_decreases(
+    found = [*_find_double_claims((f"term {line.term}", line.name, line) for line in leaders)]
+    found += _find_reused_terms(record)
+    found += _find_decreases(("the term of the event log", line.term, line) for line in events)
+    found += _find_decreases(
         (f"the term stored by {line.name}", line.term, line)
         for line in record.lines_of(Program)
         if line.term is not None
     )
+    terms = {line.term for line in leaders} | {line.term for line in events}
+    yield evidence_on("the cluster", len(terms), "terms", found)
 
 
-def check_fencing(record: Record) -> Iterator[Counterexample]:
-    """I3: a disk accepts no write with an unregistered key or a stale epoch.
-
-    Each writer is reported once.
-    """
-    is_truncated = any(end.writes_missing for end in record.lines_of(End))
-    if not record.lines_of(Write) and not is_truncated:
-        raise NotCheckable("the record has no writes to a shared disk")
-    keys: dict[str, Keys] = {}
-    epochs: dict[tuple[Literal["vm", "volume"], str], Owner] = {}
-    reported = set[tuple[str, str, int | None]]()
-    for line in record.lines:
-        match line:
-            case Keys():
-                keys[line.disk] = line
-            case Owner():
-                epochs[line.kind, line.name] = line
-            case Write() if (line.disk, line.key, line.epoch) not in reported:
-                if violation := _check_write(line, keys.get(line.disk), epochs):
-                    reported.add((line.disk, line.key, line.epoch))
-                    yield violation
-    if is_truncated and not reported:
-        raise NotCheckable("the SAN's write log was truncated during the recording")
-
-
-def _check_write(
-    write: Write, keys: Keys | None, epochs: dict[tuple[Literal["vm", "volume"], str], Owner]
-) -> Counterexample | None:
-    """Return a counterexample if the disk should have rejected the write."""
-    if keys is not None and keys.keys and write.key not in keys.keys:
-        text = f"{write.disk} accepted a write with the unregistered key {write.key}"
-        return counterexample(text, keys, write)
-    if write.kind is None or write.name is None or write.epoch is None:
-        return None
-    row = epochs.get((write.kind, write.name))
-    if row is None or write.epoch >= row.epoch:
-        return None
-    if write.kind == "vm" and write.life == row.life:
-        return None  # an aborted migration raises the epoch of a VM that stays on its node
-    return counterexample(
-        f"{write.disk} accepted a write for {write.name} at epoch {write.epoch}, but {row.node} "
-        f"already owned epoch {row.epoch}",
-        row,
-        write,
-    )
+def _find_reused_terms(record: Record) -> Iterator[Counterexample]:
+    """A coordinator that has restarted is another leader, although it has the same name."""
+    exits = [line for line in record.lines_of(Program) if line.does == "gone"]
+    leaders = {line.term: line for line in reversed(record.lines_of(Leader))}
+    for event in record.events(LEADER_ELECTED):
+        leader = leaders.get(event.term)
+        if leader and any(
+            line.name == leader.name and leader.at < line.at < event.at for line in exits
+        ):
+            text = f"term {event.term} began again after {leader.name} had exited"
+            yield counterexample(text, leader, event)
 
 
 def _epoch(name: str, epoch: int) -> str:

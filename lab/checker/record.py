@@ -35,7 +35,7 @@ class Lab(Line):
     """The first line: the lab's name and timing.
 
     `late_s` is the maximum delay between a fact and its observation. `places` is the number of
-    migration slots per node.
+    migration slots per node. The line is written again if a migration meets other settings.
     """
 
     what: ClassVar[str] = "lab"
@@ -149,6 +149,8 @@ class Program(Line):
     does: Literal["runs", "frozen", "gone"]
     term: int | None = None
     view: int | None = None
+    lease_s: float | None = None
+    """The length of a lease, by the cluster's timing on the node's disk."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -201,6 +203,17 @@ class Keys(Line):
     what: ClassVar[str] = "keys"
     disk: str
     keys: Annotated[tuple[str, ...], FailFast()]
+    nodes: Annotated[dict[str, str], FailFast()] = field(default_factory=dict)
+    """The node of each key."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Storage(Line):
+    """The SAN's disks that hold a VM's virtual disks from now on."""
+
+    what: ClassVar[str] = "storage"
+    vm: str
+    disks: Annotated[tuple[str, ...], FailFast()]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -241,6 +254,27 @@ class Access(Line):
     repeats: bool = False
     """The guest may write a value that the block has had before, as a real file system does."""
 
+    disk: int = 1
+    """The position of the virtual disk among those of the VM."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReadBack(Line):
+    """What the recorder has found in the files of a virtual disk, between `began_s` and `at`."""
+
+    what: ClassVar[str] = "read_back"
+    vm: str
+    disk: int = 1
+    began_s: float
+    values: Annotated[dict[int, str], FailFast()] = field(default_factory=dict)
+    """By block, as in `Access`."""
+
+    error: str | None = None
+    """Why the files could not be read."""
+
+    doubt: str | None = None
+    """Why a wrong value or an error need not be a lost write."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event(Line):
@@ -279,7 +313,7 @@ class End(Line):
 
 LINES: tuple[type[Line], ...] = (
     *(Lab, Guest, Owner, Leader, View, Program, Witness, Wires),
-    *(Attempt, Networks, Keys, Write, Access, Event, End, Status),
+    *(Attempt, Networks, Keys, Write, Access, Event, End, Status, Storage, ReadBack),
 )
 KINDS: dict[str, TypeAdapter[Line]] = {kind.what: TypeAdapter(kind) for kind in LINES}
 
@@ -323,6 +357,9 @@ class Record:
     def lab(self) -> Lab:
         """The `lab` line, or defaults if there is none, as in a plain event log."""
         return next(iter(self.lines_of(Lab)), Lab(at=0.0))
+
+    def events(self, *ids: int) -> list[Event]:
+        return [event for event in self.lines_of(Event) if event.id in ids]
 
     def view_at(self, when_s: float) -> View | None:
         """Return the newest view that was known to be committed at that time."""

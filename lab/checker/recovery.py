@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from lab.checker.copies import find_runs
-from lab.checker.finding import Counterexample, NotCheckable, counterexample
+from lab.checker.evidence import Evidence, evidence_on
+from lab.checker.finding import NotCheckable, counterexample
 from lab.checker.outages import (
     LEADER_CHANGE_S,
     VM_START_S,
@@ -46,17 +47,19 @@ class NodeLoss:
     deadline_s: float
 
 
-def check_dead_nodes_removed(record: Record) -> Iterator[Counterexample]:
+def check_dead_nodes_removed(record: Record) -> Iterator[Evidence]:
     """L1: a view without a dead node is committed within the failover bound."""
     for loss in _find_losses(record, 0.0):
         name, since = loss.outage.name, loss.outage.line
         views = [v for v in record.lines_of(View) if v.holds and since.at < v.at <= loss.deadline_s]
+        found = []
         if all(name in view.members for view in views):
             text = f"{name} is still a member {loss.deadline_s - since.at:.1f} s after it died"
-            yield counterexample(text, since, record.view_at(loss.deadline_s) or since)
+            found.append(counterexample(text, since, record.view_at(loss.deadline_s) or since))
+        yield evidence_on(name, 1, "failures", found)
 
 
-def check_failover(record: Record) -> Iterator[Counterexample]:
+def check_failover(record: Record) -> Iterator[Evidence]:
     """L2: the VMs of a dead node start elsewhere in time, unless the event log says why not.
 
     The time that a guest takes to fill its memory does not count.
@@ -77,30 +80,39 @@ def check_failover(record: Record) -> Iterator[Counterexample]:
             was_there = before and before[-1].first.node == node
             if not was_there or before[-1].ended_s < since.at - SAMPLING_SLACK_S or vm in exempt:
                 continue
+            found = []
             if not any(since.at < copy[0].since_s <= loss.deadline_s for copy in copies):
                 waited_s = loss.deadline_s - since.at
                 text = f"{vm} was lost with {node} and has not restarted {waited_s:.1f} s later"
-                yield counterexample(text, before[-1].last, since)
+                found.append(counterexample(text, before[-1].last, since))
+            yield evidence_on(vm, 1, "failovers", found)
 
 
-def check_live_nodes_stay(record: Record) -> Iterator[Counterexample]:
+def check_live_nodes_stay(record: Record) -> Iterator[Evidence]:
     """L3: no view removes a node that runs and is reachable."""
     outages = find_outages(record)
     views = [view for view in record.lines_of(View) if view.holds]
-    if len(views) < 2:
-        raise NotCheckable("the membership never changed")
+    if not views:
+        raise NotCheckable("the record has no committed view")
+    end_s = record.lines[-1].at
+    stable_s = end_s - _failover_bound_s(record, views[-1])
+    if views[-1].at < stable_s and is_fault_free(outages, stable_s, end_s):
+        yield evidence_on("the last view", 1, "views")  # it has outlasted a failure detection
     for before, after in itertools.pairwise(views):
         from_s = after.at - 2 * _failover_bound_s(record, after)
         if record.lines[0].at > from_s or not is_fault_free(outages, from_s, after.at):
             continue
         left = {e.node for e in record.lines_of(Event) if e.id in LEAVE_EVENTS and from_s <= e.at}
-        for name in sorted({*before.members} - {*after.members} - left):
-            yield counterexample(
+        found = (
+            counterexample(
                 f"{name} was removed although it was running and reachable", before, after
             )
+            for name in sorted({*before.members} - {*after.members} - left)
+        )
+        yield evidence_on(f"view {after.view}", 1, "views", found)
 
 
-def check_queue_progress(record: Record) -> Iterator[Counterexample]:
+def check_queue_progress(record: Record) -> Iterator[Evidence]:
     """L5: a queued migration starts when no other is running and no fault is active."""
     outages, end = find_outages(record), record.lines[-1]
     waiting = {event.attempt: event for event in record.lines_of(Event) if event.id == QUEUED_EVENT}
@@ -108,16 +120,22 @@ def check_queue_progress(record: Record) -> Iterator[Counterexample]:
         raise NotCheckable("no migration was queued")
     began = {event.attempt for event in record.lines_of(Event) if event.id in DEQUEUED_EVENTS}
     newest = {line.attempt: line for line in record.lines_of(Attempt)}.values()
+    began |= {line.attempt for line in newest}
     busy_s = max((line.ended_s or end.at for line in newest), default=0.0)
     for attempt, event in waiting.items():
         since_s = max(event.at, busy_s)
         is_due = end.at > since_s + LEADER_CHANGE_S + record.lab.late_s
-        if attempt not in began and is_due and is_fault_free(outages, since_s, end.at):
-            text = f"migration {attempt} of {event.vm} is still queued although no other is running"
-            yield counterexample(text, event, end)
+        name = f"migration {attempt} of {event.vm}"
+        if attempt in began:
+            yield evidence_on(name, 1, "migrations")
+        elif is_due and is_fault_free(outages, since_s, end.at):
+            text = f"{name} is still queued although no other is running"
+            yield evidence_on(name, 1, "migrations", [counterexample(text, event, end)])
+        else:
+            yield evidence_on(name, 0, "migrations", missing="the record ends before it is due")
 
 
-def check_no_stray_copies(record: Record) -> Iterator[Counterexample]:
+def check_no_stray_copies(record: Record) -> Iterator[Evidence]:
     """L6: after a long enough time without faults, a VM is on its owner's node or nowhere."""
     end = record.lines[-1]
     views = record.lines_of(View)
@@ -129,19 +147,23 @@ def check_no_stray_copies(record: Record) -> Iterator[Counterexample]:
     ):
         raise NotCheckable(f"the record does not end with {quiet_s:.0f} s without faults")
     if views and not views[-1].holds:
-        yield counterexample(f"view {views[-1].view} is not committed at the end", views[-1])
+        text = f"view {views[-1].view} is not committed at the end"
+        yield evidence_on("the cluster", 1, "views", [counterexample(text, views[-1])])
     owners = {line.name: line for line in record.lines_of(Owner) if line.kind == "vm"}
-    moving = {
-        line.vm
-        for line in record.lines_of(Attempt)
-        if (line.ended_s or end.at) > end.at - LEADER_CHANGE_S
-    }
+    attempts = {line.attempt: line for line in record.lines_of(Attempt)}.values()
+    moving = {line.vm for line in attempts if (line.ended_s or end.at) > end.at - LEADER_CHANGE_S}
     for vm, copies in record.copies.items():
-        left = [copy[-1] for copy in copies if copy[-1].does != "gone"]
         row = owners.get(vm)
-        lost = [line for line in left if row is not None and line.node != row.node]
-        if vm not in moving and row is not None and (lost or len(left) > 1):
-            yield counterexample(f"{vm} is owned by {row.node} but has a stray copy", row, *left)
+        if row is None or vm in moving:
+            reason = "its owner is not known" if row is None else "it migrates at the end"
+            yield evidence_on(vm, 0, "copies", missing=reason)
+            continue
+        left = [copy[-1] for copy in copies if copy[-1].does != "gone"]
+        found = []
+        if len(left) > 1 or any(line.node != row.node for line in left):
+            text = f"{vm} is owned by {row.node} but has a stray copy"
+            found.append(counterexample(text, row, *left))
+        yield evidence_on(vm, len(copies), "copies", found)
 
 
 def _find_losses(record: Record, start_s: float) -> list[NodeLoss]:

@@ -1,17 +1,18 @@
 """The checker's result as text and as JSON data, with the record lines that show each violation."""
 
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.checker.finding import Counterexample, Verdict
 from lab.checker.invariants import CheckResult, Finding
-from lab.checker.record import Access, Attempt, End, Record, Status
 
 VERDICT_LABELS = {
     Verdict.KEPT: "holds",
     Verdict.BROKEN: "violated",
     Verdict.NOT_JUDGED: "not checked",
 }
+QUOTED_CHARS_MAX = 600
 COUNTEREXAMPLES_SHOWN = 5
 """The number of counterexamples printed per invariant. The first is usually the most useful."""
 
@@ -24,8 +25,13 @@ def format_report(result: CheckResult, text: Sequence[str]) -> Iterator[str]:
     for finding in result.findings:
         reason = f": {finding.reason}" if finding.reason else ""
         label = VERDICT_LABELS[finding.verdict]
-        yield f"{finding.invariant.id:<4} {label:<11} {finding.invariant.title}{reason}"
+        invariant = finding.invariant
+        yield f"{invariant.id:<4} {label:<11} {invariant.title}{_counts(finding)}{reason}"
     yield ""
+    if unchecked := list(unchecked_parts(result)):
+        yield "Not checked:"
+        yield from (f"  {part}" for part in unchecked)
+        yield ""
     violated = [finding for finding in result.findings if finding.verdict is Verdict.BROKEN]
     for finding in violated:
         yield from _format_counterexamples(finding, text)
@@ -38,11 +44,20 @@ def format_report(result: CheckResult, text: Sequence[str]) -> Iterator[str]:
         yield f"No violations. Invariants checked: {checked}."
 
 
+def _counts(finding: Finding) -> str:
+    counts = Counter[str]()
+    for each in finding.evidence:
+        counts[each.unit] += each.examined
+    text = ", ".join(f"{unit}: {count:,}" for unit, count in counts.items() if count)
+    return f" ({text})" if text else ""
+
+
 def _format_counterexamples(finding: Finding, text: Sequence[str]) -> Iterator[str]:
     for example in finding.counterexamples[:COUNTEREXAMPLES_SHOWN]:
         yield f"{finding.invariant.id}: {example.text}"
         yield from (
-            f"  line {number}: {raw}" for number, raw in _quoted_lines(example, text).items()
+            f"  line {number}: {_shorten(raw)}"
+            for number, raw in _quoted_lines(example, text).items()
         )
         yield ""
     if len(finding.counterexamples) > COUNTEREXAMPLES_SHOWN:
@@ -52,36 +67,26 @@ def _format_counterexamples(finding: Finding, text: Sequence[str]) -> Iterator[s
         )
 
 
+def _shorten(raw: str) -> str:
+    return raw if len(raw) <= QUOTED_CHARS_MAX else f"{raw[:QUOTED_CHARS_MAX]}..."
+
+
 def _quoted_lines(example: Counterexample, text: Sequence[str]) -> dict[int, str]:
     return {number: text[number - 1].rstrip() for number in example.lines}
 
 
-def unchecked_parts(record: Record, result: CheckResult) -> Iterator[str]:
-    """Yield what happened in the record and could not be checked for safety.
+def unchecked_parts(result: CheckResult) -> Iterator[str]:
+    """Yield each VM, disk and migration that could not be checked for safety.
 
     An invariant that had no occasion, such as I6 without an aborted migration, is left out.
     """
-    online = {
-        vm
-        for status in record.lines_of(Status)
-        for vm, state in status.vms.items()
-        if state == "Online"
-    }
-    for vm in sorted(online - record.copies.keys()):
-        yield f"I1: whether {vm} ran twice, because its guest is idle or ran too briefly to be seen"
-    has_occasion = {
-        "I3": any(end.writes_missing for end in record.lines_of(End)),
-        "I4": bool(record.lines_of(Access)),
-    }
+    ids: defaultdict[str, list[str]] = defaultdict(list)
     for finding in result.findings:
-        if finding.verdict is Verdict.NOT_JUDGED and has_occasion.get(finding.invariant.id):
-            yield f"{finding.invariant.id}: the writes to disks, because {finding.reason}"
-    for line in {line.attempt: line for line in record.lines_of(Attempt)}.values():
-        if line.decision != "aborted" and line.verified is None:
-            cause = "a node reported no digest: it was lost, is too old, or the comparison is off"
-            if line.ended_s is None:
-                cause = "the migration had not ended"
-            yield f"I5: the memory of {line.vm} in migration {line.attempt}, because {cause}"
+        for each in finding.evidence:
+            if finding.invariant.is_safety and each.reason:
+                ids[f"{each.subject}, because {each.reason}"].append(finding.invariant.id)
+    for text, invariants in ids.items():
+        yield f"{', '.join(invariants)}: {text}"
 
 
 def as_data(result: CheckResult, text: Sequence[str]) -> dict[str, Any]:
@@ -96,8 +101,13 @@ def as_data(result: CheckResult, text: Sequence[str]) -> dict[str, Any]:
                 "promise": finding.invariant.title,
                 "verdict": finding.verdict.value,
                 "why": finding.reason,
+                "evidence": [each.as_data() for each in finding.evidence],
                 "contradictions": [
-                    {"text": example.text, "lines": _quoted_lines(example, text)}
+                    {
+                        "text": example.text,
+                        "at_s": example.at_s,
+                        "lines": _quoted_lines(example, text),
+                    }
                     for example in finding.counterexamples
                 ],
             }

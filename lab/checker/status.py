@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.limits import ROUNDING_S
+from lab.checker.migrations import ROUNDING_S
 from lab.checker.outages import LEADER_CHANGE_S, failover_bound_s
 from lab.checker.record import Guest, Line, Program, Record, Status, View, Wires
 
@@ -22,6 +23,16 @@ class _Facts:
     programs: dict[str, str] = field(default_factory=dict)
     guests: dict[str, dict[str, Guest]] = field(default_factory=dict)
     """The copies of each observed VM that are not gone."""
+
+    @property
+    def stopped(self) -> set[str]:
+        return {name for name, state in self.programs.items() if state != "runs"}
+
+    def current_status(self) -> Status | None:
+        if self.status is None or self.status.has_quorum is None:
+            return None
+        # While a coordinator or its store is away, the last answer may be an old one.
+        return None if self.stopped - self.status.nodes.keys() else self.status
 
     def apply(self, line: Line) -> bool:
         """Apply a line. Return whether a fault began or ended with it."""
@@ -44,37 +55,39 @@ class _Facts:
         return False
 
 
-def check_status(record: Record) -> Iterator[Counterexample]:
+def check_status(record: Record) -> Iterator[Evidence]:
     """L10: no statement stays false for longer than the bound after the last fault."""
     if not record.lines_of(Status) or not record.lines_of(Program):
         raise NotCheckable("the record lacks the API's status or the states of programs")
     nodes = max(len(status.nodes) for status in record.lines_of(Status))
     bound_s = failover_bound_s(record.lab, nodes, True) + ARBITRATION_S + LEADER_CHANGE_S
-    facts, false_since, reported = _Facts(), dict[str, Line](), set[str]()
-    fault_at, is_checked = record.lines[0].at, False
+    facts = _Facts()
+    false_since: dict[str, Line] = {}
+    found: dict[str, Counterexample] = {}
+    examined = set[float]()
+    fault_at = record.lines[0].at
     for line in record.lines:
-        if facts.status is not None and line.at - fault_at > bound_s:
-            is_checked = True
+        if line.at - fault_at > bound_s and (status := facts.current_status()):
+            examined.add(status.at)
             for text, since in false_since.items():
-                if line.at - since.at > bound_s and text not in reported:
-                    reported.add(text)
+                if line.at - since.at > bound_s and text not in found:
                     waited = f"for {line.at - since.at:.0f} s {text}"
-                    yield counterexample(waited, facts.status, since, line)
+                    found[text] = counterexample(waited, status, since, line, at_s=since.at)
         if facts.apply(line):
             fault_at, false_since = line.at, {}
         if isinstance(line, Status | View | Guest | Wires | Program):
             false_since = {text: false_since.get(text, line) for text in _differences(facts)}
-    if not is_checked:
-        raise NotCheckable(f"the faults never stayed the same for {bound_s:.0f} s")
+    if not examined:
+        raise NotCheckable(f"the API never answered after {bound_s:.0f} s of unchanged faults")
+    yield evidence_on("the cluster", len(examined), "statuses", found.values())
 
 
 def _differences(facts: _Facts) -> Iterator[str]:
-    status, view = facts.status, facts.view
-    if status is None or status.has_quorum is None:
+    status = facts.current_status()
+    if status is None:
         return
-    stopped = {name for name, state in facts.programs.items() if state != "runs"}
-    if stopped - status.nodes.keys():
-        return  # a coordinator or its store is away, so the last answer may be an old one
+    view = facts.view
+    stopped = facts.stopped
     if view is not None and view.votes:
         total = sum(view.votes.values()) + view.witness_votes
         alive = sum(votes for name, votes in view.votes.items() if name not in stopped)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Line, Program, Record, View, Witness
 
@@ -9,22 +10,25 @@ StoredStates = dict[str, Program | Witness]
 """The last observed stored state of each node and witness."""
 
 
-def check_view_quorum(record: Record) -> Iterator[Counterexample]:
+def check_view_quorum(record: Record) -> Iterator[Evidence]:
     """I7: a view is committed only with a majority in its own vote configuration and in the
     previous one, unless it was forced.
     """
     before: View | None = None
     for view in _committed_views(record):
         disks = _stored_states(record, view.at + record.lab.late_s)
+        found = []
         for config in (view,) if before is None or before.votes == view.votes else (view, before):
             have, total = _count_votes(config, disks, view.view)
             if not (view.forced or config.forced) and 2 * have <= total:
                 text = f"view {view.view} was committed with {have} of {total} votes"
-                yield counterexample(text, view, *disks.values())
+                found.append(counterexample(text, view, *disks.values(), at_s=view.at))
+        if not view.forced:
+            yield evidence_on(f"view {view.view}", 1, "views", found)
         before = view
 
 
-def check_views_remembered(record: Record) -> Iterator[Counterexample]:
+def check_views_remembered(record: Record) -> Iterator[Evidence]:
     """I18: the nodes whose stored view is older than the newest committed one never form a quorum.
 
     A node that has lost its state does not count: it has no view and must ask for one.
@@ -32,20 +36,23 @@ def check_views_remembered(record: Record) -> Iterator[Counterexample]:
     committed = {view.number: view for view in _committed_views(record)}
     disks: StoredStates = {}
     newest: View | None = None
-    reported = 0
+    examined = set[int]()
+    found: dict[int, Counterexample] = {}
     for line in record.lines:
         newest = committed.get(line.number, newest)
         if isinstance(line, Program) and line.view is not None:
             disks[line.name] = line
-        if newest is None or line.at <= newest.at + record.lab.late_s or reported == newest.view:
+        if newest is None or line.at <= newest.at + record.lab.late_s or newest.view in found:
             continue
+        examined.add(newest.view)
         behind = {name: seen for name, seen in disks.items() if 0 < (seen.view or 0) < newest.view}
         total = sum(newest.votes.values()) + newest.witness_votes
         if 2 * sum(newest.votes.get(name, 0) for name in behind) > total:
-            reported = newest.view
             names = ", ".join(sorted(behind))
             text = f"{names} could form a quorum with views older than {newest.view}"
-            yield counterexample(text, newest, *behind.values())
+            found[newest.view] = counterexample(text, newest, *behind.values())
+    if examined:
+        yield evidence_on("the cluster", len(examined), "views", found.values())
 
 
 def _committed_views(record: Record) -> list[View]:

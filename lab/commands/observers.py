@@ -21,8 +21,9 @@ from cli.errors import CliError
 from cli.io.client import Client
 from cli.io.runner import run
 from lab.checker.disruptions import Disruption, account_as_data
-from lab.checker.invariants import check_record
-from lab.checker.record import Attempt, Line, Record, Status
+from lab.checker.invariants import Finding, check_record
+from lab.checker.migrations import awaits_cleanup
+from lab.checker.record import Guest, Line, Record, Status
 from lab.checker.report import unchecked_parts
 from lab.commands.clients import run_clients
 from lab.commands.labs import reach_lab
@@ -36,26 +37,37 @@ Data = dict[str, Any]
 
 MEMORY_CHECK = "MigrationMemoryCheck"
 REQUEST_TIMEOUT_S = 3.0
-CLEANUP_WAIT_S = 1.0
-"""How long to wait for a committed migration to end. Only then is its memory compared."""
+CLEANUP_WAIT_S = 2.0
+"""How long to wait for the nodes to clean up after a migration. Only then can it be checked."""
 
 
 def safety_verdict(lines: Sequence[Line]) -> Data:
-    """Check the safety invariants. The time bounds of the others depend on the machine's load."""
+    """Check the safety invariants.
+
+    The time bounds of the others depend on the machine's load, so those in `overdue` only explain
+    a test that has failed.
+    """
     record = Record(replace(line, number=number) for number, line in enumerate(lines, start=1))
     result = check_record(record)
-    violations = [
-        f"{finding.invariant.id} ({finding.invariant.title}): {finding.counterexamples[0].text}"
-        for finding in result.findings
-        if finding.invariant.id.startswith("I") and finding.counterexamples
-    ]
+    violated = [finding for finding in result.findings if finding.counterexamples]
     statuses = record.lines_of(Status)
-    ran_vms = record.copies or any("Online" in (line.vms or {}).values() for line in statuses)
-    doubt = result.inconclusive_reason if ran_vms else ""
+    was_online = any("Online" in line.vms.values() for line in statuses)
+    has_run = any(line.does == "runs" for line in record.lines_of(Guest))
+    doubt = result.inconclusive_reason if has_run or (was_online and not record.copies) else ""
     if doubt and not record.copies:
         doubt += ". An idle guest has no process to watch: give a VM another workload"
-    unchecked = list(unchecked_parts(record, result))
-    return {"violations": violations, "doubt": doubt, "unchecked": unchecked}
+    return {
+        "violations": [_describe(each) for each in violated if each.invariant.is_safety],
+        "overdue": [_describe(each) for each in violated if not each.invariant.is_safety],
+        "doubt": doubt,
+        "unchecked": list(unchecked_parts(result)),
+    }
+
+
+def _describe(finding: Finding) -> str:
+    first, *others = finding.counterexamples
+    more = f", and {len(others)} more" if others else ""
+    return f"{finding.invariant.id} ({finding.invariant.title}): {first.text}{more}"
 
 
 async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> Data:
@@ -81,18 +93,25 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
         lines.append(line)
         begun.set()
 
+    async def finish() -> None:
+        async for _ in Poll(CLEANUP_WAIT_S, 0.05):  # a test may end right after a migration
+            if recorder.stop.is_set():
+                break
+            await recorder.catch_up()
+            if not awaits_cleanup(Record(lines)):
+                break
+        recorder.stop.set()
+
     api = Client(url)
     recorder = LiveRecorder(lab, api, keep)
     has_enabled = "memory" in words and await _enable_memory_check(api)
-    await _until_next_line(recorder.record(), begun, recorder.stop.set, account)
-    is_current = False
-    with contextlib.suppress(CliError, TimeoutError):  # the test may have left no leader
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
-            is_current = await _record_last_migrations(recorder, lines)
-            if has_enabled and "restore" in words:
+    await _until_next_line(recorder.record(), begun, finish, account)
+    if has_enabled and "restore" in words:
+        with contextlib.suppress(CliError, TimeoutError):  # the test may have left no leader
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 await api.patch("/cluster/properties", {MEMORY_CHECK: 0})
     verdict = safety_verdict(lines)
-    if not is_current:
+    if not recorder.has_leader:
         verdict["unchecked"].append("I5: the last migrations, if any, because the API was down")
     return verdict
 
@@ -107,21 +126,10 @@ async def _enable_memory_check(api: Client) -> bool:
     return False
 
 
-async def _record_last_migrations(recorder: LiveRecorder, lines: Sequence[Line]) -> bool:
-    """Poll again, as a test may end right after a migration. Return whether the API answered."""
-    async for _ in Poll(CLEANUP_WAIT_S, 0.05):
-        await recorder.poll_api()
-        attempts = {line.attempt: line for line in lines if isinstance(line, Attempt)}
-        if all(line.ended_s or line.decision != "committed" for line in attempts.values()):
-            break
-    status = next(line for line in reversed(lines) if isinstance(line, Status))
-    return status.has_quorum is not None
-
-
 async def _until_next_line(
     work: Coroutine[Any, Any, Any],
     begun: asyncio.Event,
-    stop: Callable[[], None],
+    stop: Callable[[], Awaitable[None] | None],
     account: Callable[[str], Awaitable[Data]] | None = None,
 ) -> Any:
     """Run `work` until the next line, other than `disruptions OUTAGES`, which `account` answers."""
@@ -137,7 +145,8 @@ async def _until_next_line(
                 print_failure(LabError("the checker has stopped recording: is the lab running?"))
             else:
                 print_reply(0, await account(words[1]))
-        stop()
+        if not task.done() and (stopping := stop()) is not None:
+            await stopping
     return await task
 
 

@@ -9,6 +9,21 @@ from lab.checker.record import Access, Line
 from lab.deploy.worker_probe import WorkerProbe, open_shared
 
 
+class WrittenBlocks:
+    """The blocks that guests have written, by VM and disk."""
+
+    def __init__(self) -> None:
+        self.numbers: dict[tuple[str, int], set[int]] = {}
+        self.block_bytes: dict[tuple[str, int], int] = {}
+
+    def add(self, write: Access, block_bytes: int) -> None:
+        disk = (write.vm, write.disk)
+        if self.block_bytes.get(disk) != block_bytes:  # another workload has other block numbers
+            self.block_bytes[disk] = block_bytes
+            self.numbers[disk] = set()
+        self.numbers[disk].add(write.block)
+
+
 class AccessRecorder:
     """Records the accesses of one worker.
 
@@ -16,17 +31,26 @@ class AccessRecorder:
     as in `WorkerRecorder`.
     """
 
-    def __init__(self, worker: WorkerProbe, write: Callable[[Line], None], wall_s: float) -> None:
+    def __init__(
+        self,
+        worker: WorkerProbe,
+        write: Callable[[Line], None],
+        wall_s: float,
+        written: WrittenBlocks,
+    ) -> None:
+        self._written = written
         self._worker, self._write, self._wall_s = worker, write, wall_s
         self._ring = open_shared(worker.process, "ring-", Ring)  # None without a disk
         self._read_count = 0
 
-    def sample(self, now_s: float) -> None:
+    def sample(self, now_s: float) -> list[Logged]:
+        """Record and return the accesses that have completed since the last sample."""
         if self._ring is None or self._ring.log.count == self._read_count:
-            return
+            return []
         missed, accesses = self._ring.log.read_since(self._read_count)
         self._read_count += missed + len(accesses)
         self._write_accesses(accesses, now_s, missed)
+        return accesses
 
     def waiting_since_s(self) -> float | None:
         """Return the wall-clock time of the oldest unanswered request, on any of the disks."""
@@ -38,11 +62,16 @@ class AccessRecorder:
         ring.
         """
         if self._ring is not None:
-            self.sample(now_s)
-            self._write_accesses(self._ring.unfinished_writes(), now_s)
+            # In this order, a write that a running guest completes meanwhile is not missed.
+            in_flight = self._ring.unfinished_writes()
+            completed = {access.began_ns for access in self.sample(now_s)}
+            unfinished = [write for write in in_flight if write.began_ns not in completed]
+            self._write_accesses(unfinished, now_s)
             self._ring.close()
 
     def _write_accesses(self, accesses: Iterable[Logged], now_s: float, missed: int = 0) -> None:
+        assert self._ring is not None
+        log = self._ring.log
         for logged in accesses:
             access = Access(
                 at=now_s + self._wall_s,
@@ -54,8 +83,11 @@ class AccessRecorder:
                 began_s=self._to_wall_s(logged.began_ns),
                 ended_s=None if logged.ended_ns is None else self._to_wall_s(logged.ended_ns),
                 missed=missed,
-                repeats=self._ring is not None and self._ring.log.values_repeat,
+                repeats=log.values_repeat,
+                disk=logged.disk + 1,
             )
+            if access.does == "writes":
+                self._written.add(access, log.block_bytes)
             self._write(access)
             missed = 0
 

@@ -63,6 +63,8 @@ class ApiRecorder:
         self._api, self._changes, self._votes, self._now = api, changes, votes, now
         self._last_index, self._began_at = 0, 0.0
         self._epochs: dict[str, int] = {}
+        self.newest_attempt = 0
+        self.has_leader = False
 
     async def begin(self) -> None:
         """Mark the start of the record. Earlier events and finished migrations are left out."""
@@ -70,8 +72,8 @@ class ApiRecorder:
         newest = await self._api.get("/log", limit=1)
         self._last_index = newest[-1]["index"] if newest else 0
 
-    async def poll(self) -> set[str]:
-        """Poll once, and return the names of the VMs with a ledger workload."""
+    async def poll(self) -> list[Vm]:
+        """Poll once, and return the VMs."""
         status = await self._api.get("/status")
         self._record_status(status)
         for row in await self._api.get("/volumes"):
@@ -88,13 +90,15 @@ class ApiRecorder:
                 self._changes.write(Event(**{key: row[key] for key in EVENT_FIELDS}))
         vms = await self._api.vms()
         self._changes.write_if_changed("", status_line(status, vms, self._now()))
-        return {row["name"] for row in vms if row["workload"].startswith("ledger")}
+        return vms
 
     def on_no_answer(self) -> None:
+        self.has_leader = False
         self._changes.write_if_changed("", Status(at=self._now()))
 
     def _record_status(self, status: Data) -> None:
-        if status["leader"] is None:
+        self.has_leader = status["leader"] is not None
+        if not self.has_leader:
             return  # not the leader, so its state may be stale
         at = self._now()
         self._changes.write_if_changed(
@@ -145,4 +149,5 @@ class ApiRecorder:
             network=row["network"],
             verified=row["verified"],
         )
+        self.newest_attempt = max(self.newest_attempt, attempt.attempt)
         self._changes.write_if_changed(str(row["attempt"]), attempt)

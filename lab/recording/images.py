@@ -12,7 +12,7 @@ import os
 import posixpath
 import re
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,6 +24,7 @@ from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.csvfs.recovery import replay_journal
 from agent.storage.errors import NotMountable
 from protocol.naming import file_key
+from protocol.vm_files import VHD_BYTES_MAX
 
 SECTOR_BYTES = 512
 FIXED, DIFFERENCING = 2, 4
@@ -124,10 +125,15 @@ def _path(metadata: Metadata, node: Node) -> str:
 
 def disk_pieces(file: ImageFile, start: int = 0, stop: int | None = None) -> Iterator[Piece]:
     """Yield where the bytes that a guest would read are, through the whole chain."""
+    return pieces_of_ranges(file, [range(start, VHD_BYTES_MAX if stop is None else stop)])
+
+
+def pieces_of_ranges(file: ImageFile, ranges: Iterable[range]) -> Iterator[Piece]:
+    """Like `disk_pieces`, for several ranges of whole sectors."""
     if (footer := file.footer()) is None:
         return
     kind, header_at, size, _ = footer
-    wanted = [range(start, size if stop is None else min(stop, size))]
+    wanted = [range(part.start, min(part.stop, size)) for part in ranges if part.start < size]
     while kind != FIXED:
         header = file.read(header_at, 1024)
         # A merge appends a header, which extents that were read a moment ago do not cover.
@@ -150,11 +156,14 @@ def _runs(file: ImageFile, header: bytes, part: range) -> Iterator[tuple[range, 
     """Yield the runs of `part`, each with its offset in the file if the file has it."""
     table_at, entries, block_bytes = struct.unpack_from(">16xQ4xII", header)
     bitmap_bytes = -(-block_bytes // (8 * SECTOR_BYTES**2)) * SECTOR_BYTES
-    table = np.frombuffer(file.read(table_at, 4 * entries), ">u4")
-    for block in range(part.start // block_bytes, -(-part.stop // block_bytes)):
-        first, at = block * block_bytes, int(table[block]) * SECTOR_BYTES
+    blocks = range(part.start // block_bytes, -(-part.stop // block_bytes))
+    assert blocks.stop <= entries, f"the block table of {file.path} is too short"
+    table = np.frombuffer(file.read(table_at + 4 * blocks.start, 4 * len(blocks)), ">u4")
+    for block, sector in zip(blocks, table.tolist(), strict=True):
+        first = block * block_bytes
+        at = sector * SECTOR_BYTES
         run = range(max(first, part.start), min(first + block_bytes, part.stop))
-        if table[block] == UNUSED:
+        if sector == UNUSED:
             yield run, None
             continue
         bits = np.unpackbits(np.frombuffer(file.read(at, bitmap_bytes), np.uint8))

@@ -1,7 +1,6 @@
 """The recorder for a lab of real processes."""
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Awaitable, Callable, Iterator
 
@@ -15,6 +14,7 @@ from lab.process.procfs import Stat, newest_pid, stat
 from lab.recording.api import ApiRecorder, lab_line
 from lab.recording.file import ChangeFilter
 from lab.recording.programs import ProgramRecorder
+from lab.recording.read_back import DiskReader
 from lab.recording.workers import WorkerRecorder
 from protocol.io.clock import boottime
 from san.io.write_log import KeysEntry, keeping_write_log, read_write_log, write_log_files
@@ -45,12 +45,15 @@ class LiveRecorder:
         self._programs = ProgramRecorder(self._changes)
         self._workers = WorkerRecorder(write, self._wall_s)
         self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, self._now)
+        self._disks = DiskReader(lab, self._workers.written, self._changes, self._now)
         self._newest_pid, self._search_until_s = 0, 0.0
         self._pids = set(psutil.pids())
         self._forks: dict[Stat, float] = {}
         """The nodes' new processes, which may turn out to be workers, and when each appeared."""
 
         self._poll_lock = asyncio.Lock()
+        self._is_sampling = True
+        self._newest_attempt = 0
 
     async def record(self) -> None:
         """Record until stopped.
@@ -61,7 +64,7 @@ class LiveRecorder:
             current_file = write_log_files(self.lab.write_log_dir)[-1:]
             first_line = await lab_line(self._api, self.lab.name, self._now())
             await self._api_recorder.begin()
-            self._write(first_line)
+            self._changes.write_if_changed("", first_line)
             await self._sample_until_stopped()
             for line in read_san_log(self.lab, self._began_s, self._wall_s):
                 self._write(line)
@@ -70,10 +73,27 @@ class LiveRecorder:
 
     async def catch_up(self) -> End:
         """Bring the record up to the present, and return the line that would end it now."""
-        with contextlib.suppress(TimeoutError):  # no coordinator answers
-            await asyncio.wait_for(self.poll_api(), CATCH_UP_TIMEOUT_S)
+        await self._poll_leader()
         await self._sample_everything()
         return End(at=self._now())
+
+    async def read_back(self) -> None:
+        """Record what the disks hold of all that was written so far. The guests may go on."""
+        began_s = self._now()
+        await self._sample_everything()
+        await self._disks.read_back(began_s, self._poll_leader)
+
+    @property
+    def has_leader(self) -> bool:
+        """Whether a leader answered the last poll."""
+        return self._api_recorder.has_leader
+
+    async def _poll_leader(self) -> bool:
+        try:
+            await asyncio.wait_for(self.poll_api(), CATCH_UP_TIMEOUT_S)
+        except TimeoutError:
+            self._api_recorder.on_no_answer()
+        return self.has_leader
 
     async def _sample_everything(self) -> None:
         self._workers.sample(boottime())
@@ -84,12 +104,20 @@ class LiveRecorder:
     async def _sample_until_stopped(self) -> None:
         try:
             await self._sample_everything()  # before whoever waits for the first line goes on
+            samplers = (
+                (self._sample_workers, SAMPLE_INTERVAL_S),
+                (self._discover, DISCOVERY_INTERVAL_S),
+                (self._follow_forks, FORK_INTERVAL_S),
+                (self._sample_links, POLL_INTERVAL_S),
+                (self.poll_api, POLL_INTERVAL_S),
+            )
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._repeat(self._sample_workers, SAMPLE_INTERVAL_S))
-                group.create_task(self._repeat(self._discover, DISCOVERY_INTERVAL_S))
-                group.create_task(self._repeat(self._follow_forks, FORK_INTERVAL_S))
-                for sample in (self._sample_links, self.poll_api):  # these may block on a reply
-                    group.create_task(self._repeat(sample, POLL_INTERVAL_S))
+                tasks = [group.create_task(self._repeat(*sampler)) for sampler in samplers]
+                await self.stop.wait()
+                await self.read_back()
+                self._is_sampling = False
+                for task in tasks:
+                    task.cancel()
             await self._sample_everything()
         finally:
             self._workers.close()
@@ -98,7 +126,7 @@ class LiveRecorder:
         return boottime() + self._wall_s
 
     async def _repeat(self, sample: Callable[[], Awaitable[None]], interval_s: float) -> None:
-        while not self.stop.is_set():
+        while self._is_sampling:
             await sample()
             await asyncio.sleep(interval_s)
 
@@ -145,7 +173,15 @@ class LiveRecorder:
     async def poll_api(self) -> None:
         try:
             async with self._poll_lock:
-                self._workers.ledgers = await self._api_recorder.poll()
+                vms = await self._api_recorder.poll()
+                ledgers = (vm["name"] for vm in vms if vm["workload"].startswith("ledger"))
+                self._workers.ledgers = set(ledgers)
+                await self._disks.locate(self._api, vms)
+                if self._api_recorder.newest_attempt > self._newest_attempt:
+                    # The limit on migrations may have been raised for this one.
+                    settings = await lab_line(self._api, self.lab.name, self._now())
+                    self._changes.write_if_changed("", settings)
+                    self._newest_attempt = self._api_recorder.newest_attempt
         except CliError:  # no leader; the program lines show why
             self._api_recorder.on_no_answer()
 
@@ -163,7 +199,12 @@ def read_san_log(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys
         at_s, disk = logged.at_ns / 1e9, names[logged.lun]
         if isinstance(logged, KeysEntry):
             # Keep older registrations, since a recorded write may depend on one.
-            keys = tuple(f"{writer} {key:016x}" for writer, key in logged.keys)
-            yield Keys(at=at_s + wall_s, disk=disk, keys=keys)
+            nodes = {f"{port} {key:016x}": _node_of(lab, port) for port, key in logged.keys}
+            yield Keys(at=at_s + wall_s, disk=disk, keys=tuple(nodes), nodes=nodes)
         elif at_s >= began_s:
             yield Write(at=at_s + wall_s, disk=disk, key=f"{logged.writer} {logged.key:016x}")
+
+
+def _node_of(lab: LabRecord, port: str) -> str:
+    """Return the node of an initiator port, such as `iqn.2026-01.hvlab:lab.node1,i,0x80...`."""
+    return next((node.name for node in lab.nodes if f".{node.name},".lower() in port.lower()), "")

@@ -39,8 +39,14 @@ class ProgramRecorder:
             stored = read_record(lab.state_dir / "nodes" / node.name)
             if stored.votes is not None:
                 self.votes[stored.votes.index] = stored.votes
-            view = stored.view
-            yield Program(at=at, name=node.name, does=state, term=stored.highest_term, view=view)
+            yield Program(
+                at=at,
+                name=node.name,
+                does=state,
+                term=stored.highest_term,
+                view=stored.view,
+                lease_s=None if stored.cluster is None else stored.timing.grant_s,
+            )
         for program in (*lab.coordinators, *lab.stores, *lab.sans, *lab.relays):
             yield Program(at=at, name=program.name, does=process_state(program.process))
         for path in {votes.witness.path for votes in self.votes.values() if votes.witness}:

@@ -12,7 +12,7 @@ from lab.checker.record import Guest, Line, Span
 from lab.deploy.worker_probe import WorkerProbe, all_workers, open_shared
 from lab.home import LabRecord
 from lab.process.procfs import Process, Stat, run_queue_wait_s, stat
-from lab.recording.accesses import AccessRecorder
+from lab.recording.accesses import AccessRecorder, WrittenBlocks
 from lab.recording.programs import process_state
 from protocol.names import Hold
 
@@ -48,6 +48,7 @@ class WorkerRecorder:
     def __init__(self, write: Callable[[Line], None], wall_s: float) -> None:
         self._write, self._wall_s = write, wall_s
         self.ledgers = set[str]()
+        self.written = WrittenBlocks()
         self._copies: dict[Process, Copy] = {}
         self._leases: dict[Process, LeasePage] = {}
         self._agents: dict[str, Process] = {}
@@ -62,7 +63,7 @@ class WorkerRecorder:
             if probe.process in self._copies or entry is None or entry.parent in pids:
                 probe.close()
             else:
-                accesses = AccessRecorder(probe, self._write, self._wall_s)
+                accesses = AccessRecorder(probe, self._write, self._wall_s, self.written)
                 self._copies[probe.process] = Copy(probe, accesses, now_s)
         self._agents = {node.name: node.process for node in lab.nodes}
         for agent in self._agents.values():
@@ -121,7 +122,18 @@ class WorkerRecorder:
         if control.is_boot and not control.beat_ns and not control.span_count:
             return  # it only fills memory so far, and an idle guest's worker never does more
         held, slowed = bool(control.command.holds & Hold.ATTEMPT), control.throttle
-        fields = (state, since_s, control.epoch, held, slowed, control.span_count, copy.is_frozen)
+        # A guest that has just started publishes its step count at its first step boundary.
+        has_steps = control.beat_ns >= control.changed_ns
+        fields = (
+            state,
+            since_s,
+            control.epoch,
+            held,
+            slowed,
+            control.span_count,
+            copy.is_frozen,
+            has_steps,
+        )
         if fields == copy.last_written and now_s < copy.written_s + REFRESH_INTERVAL_S:
             return
         copy.last_written, copy.written_s = fields, now_s
@@ -138,8 +150,7 @@ class WorkerRecorder:
             since_s=since_s + self._wall_s,
             ran_s=None if copy.ran_s is None else copy.ran_s + self._wall_s,
             until_s=0.0 if lease is None else worker.to_boottime_s(lease.end_s) + self._wall_s,
-            # A guest that has just started publishes its step count at its first step boundary.
-            steps=control.steps if control.beat_ns >= control.changed_ns else None,
+            steps=control.steps if has_steps else None,
             entries=control.steps if worker.vm in self.ledgers else None,
             held=held,
             slowed=slowed,

@@ -203,10 +203,10 @@ class StorageChecks:
         """
         for vm, count in sorted(self.entries.items()):
             for number in range(count):
-                if self._read_stable(vm, FIRST_BLOCK + number) != entry_block(vm, number):
+                if self.read_stable(vm, FIRST_BLOCK + number) != entry_block(vm, number):
                     raise Violation("I4", f"entry {number} of {vm} was acknowledged but is lost")
 
-    def _read_stable(self, vm: str, block: int) -> bytes | None:
+    def read_stable(self, vm: str, block: int) -> bytes | None:
         for medium in self.san.media.values():
             head = VolumeFiles.read(medium.read(0))
             for path, file in () if head is None else head.files.items():

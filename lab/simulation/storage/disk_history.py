@@ -5,12 +5,13 @@ The record checker evaluates it, independently of the components under test.
 
 import contextlib
 import itertools
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from lab.checker.blocks import check_linearizability
 from lab.checker.finding import NotCheckable
-from lab.checker.record import Access, Record
+from lab.checker.record import Access, ReadBack, Record
+from lab.checker.writes import check_writes
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.world import World
@@ -83,10 +84,20 @@ class DiskHistory:
                     ended_s=operation.ended_s,
                 )
 
+    def read_back(self, read: Callable[[str, int], bytes | None]) -> Iterator[ReadBack]:
+        """Yield what `read` finds in the blocks that each VM has written."""
+        values: defaultdict[str, dict[int, str]] = defaultdict(dict)
+        for write in self._last_writes.values():
+            data = read(write.vm, write.block) or b""
+            values[write.vm][write.block] = data.rstrip(b"\0").decode()
+        for vm, found in values.items():
+            yield ReadBack(at=self._world.now, vm=vm, began_s=self._world.now, values=found)
+
     def check(self) -> None:
         """Raise Violation if a read returned a value that no ordering of the writes explains
         (I4).
         """
         with contextlib.suppress(NotCheckable):  # for example if no guest has a disk
-            for contradiction in check_linearizability(Record(self.lines())):
-                raise Violation("I4", contradiction.text)
+            for disk in check_writes(Record(self.lines())):
+                if disk.counterexamples:
+                    raise Violation("I4", disk.counterexamples[0].text)

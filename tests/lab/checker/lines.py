@@ -68,3 +68,8 @@ def moved(
     begun = Attempt(at=began_s, attempt=number, vm="vm1", decision="open", began_s=began_s, **ends)
     decided = replace(begun, at=(began_s + ended_s) / 2, decision=decision)
     return [begun, decided, replace(decided, at=ended_s, ended_s=ended_s)]
+
+
+def violations(evidence) -> list:
+    """Return the counterexamples that a rule has found."""
+    return [example for each in evidence for example in each.counterexamples]

@@ -9,14 +9,14 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from lab.checker.blocks import (
-    check_linearizability,
     find_zones,
     has_rewritten_value,
     replacement_times,
 )
-from lab.checker.finding import NotCheckable, Verdict
+from lab.checker.finding import Verdict
 from lab.checker.record import Access, Event, Record
-from tests.lab.checker.lines import runs, verdict
+from lab.checker.writes import check_writes
+from tests.lab.checker.lines import runs, verdict, violations
 
 
 def access(does: str, value: str, began_s: float, ended_s: float | None, copy: str = "a") -> Access:
@@ -42,7 +42,7 @@ def read(value: str, began_s: float, ended_s: float | None, copy: str = "a") -> 
 
 
 def is_wrong(*history: Access) -> bool:
-    return bool([*check_linearizability(Record(history))])
+    return bool(violations(check_writes(Record(history))))
 
 
 def has_an_order(history: Sequence[Access], replaced_s: Mapping[str, float]) -> bool:
@@ -125,11 +125,22 @@ RIGHT = {
     "a write without an answer was not done": [
         *(wrote("1", 1, 2), wrote("2", 3, None), read("1", 9, 10, "b"), read("1", 11, 12, "b")),
     ],
-    "a read meets a write": [wrote("1", 1, 2), wrote("2", 3, 9), read("1", 4, 5), read("2", 6, 7)],
+    "a read meets a write": [
+        wrote("1", 1, 2),
+        wrote("2", 3, 9),
+        read("1", 4, 5),
+        read("2", 6, 7),
+        read("2", 10, 11),
+    ],
     "the same is written again": [
         *(wrote("1", 1, 2), wrote("2", 3, None), wrote("2", 9, 10, "b"), read("2", 11, 12, "b")),
     ],
-    "what was there before anybody looked": [read("0", 1, 2), read("0", 3, 4), wrote("1", 5, 6)],
+    "what was there before anybody looked": [
+        read("0", 1, 2),
+        read("0", 3, 4),
+        wrote("1", 5, 6),
+        read("1", 7, 8),
+    ],
 }
 
 
@@ -152,27 +163,34 @@ def test_gap_in_recorded_accesses_causes_no_false_violation() -> None:
 
 def test_unobserved_instance_excuses_unknown_values_but_not_lost_writes() -> None:
     seen = [read("0", 1, 2), read("1", 21, 22, "b")]
-    first, second = runs("node1", 0, 10, epoch=1), runs("node2", 20, 30, epoch=2)
-    later = runs("node2", 20, 30, epoch=3)
+    seen += [*runs("node1", 0, 10, epoch=1), *runs("node2", 20, 30, epoch=3)]
+    unobserved = Event(at=15.0, id=1201, vm="vm1", node="node3", epoch=2)
 
-    assert verdict("I4", [*first, *second, *seen]) is Verdict.BROKEN
-    assert verdict("I4", [*first, *later, *seen]) is Verdict.KEPT
-    assert verdict("I4", [*first, *later, *seen, read("0", 23, 24, "b")]) is Verdict.BROKEN
+    assert verdict("I4", seen) is Verdict.BROKEN
+    assert verdict("I4", [*seen, unobserved]) is Verdict.NOT_JUDGED
+    assert verdict("I4", [*seen, unobserved, read("0", 23, 24, "b")]) is Verdict.BROKEN
 
 
 def test_vm_recreated_under_the_same_name_has_a_new_block_history() -> None:
-    history = [read("0", 1, 2), wrote("1", 3, 4), read("0", 7, 8, "b")]
+    history = [read("0", 1, 2), wrote("1", 3, 4), read("1", 4.2, 4.4), read("0", 7, 8, "b")]
     deletion = Event(at=5.0, id=9031, vm="vm1")
 
     assert verdict("I4", history) is Verdict.BROKEN
     assert verdict("I4", [*history, deletion]) is Verdict.KEPT
 
 
-def test_block_rewritten_with_an_earlier_value_is_not_checkable() -> None:
-    history = [wrote("1", 1, 2), wrote("2", 3, 4), wrote("1", 5, 6), read("2", 7, 8)]
+def test_block_rewritten_with_an_earlier_value_must_hold_the_last_one() -> None:
+    history = [wrote("1", 1, 2), wrote("2", 3, 4), wrote("1", 5, 6)]
 
-    with pytest.raises(NotCheckable):
-        is_wrong(*history)
+    assert verdict("I4", [*history, read("1", 7, 8)]) is Verdict.KEPT
+    assert verdict("I4", [*history, read("2", 7, 8)]) is Verdict.BROKEN
+
+
+@given(st.lists(ACCESSES, min_size=1, max_size=6))
+def test_values_that_repeat_cause_no_false_violation(history: list[Access]) -> None:
+    assume(has_an_order(history, replacement_times(history)))
+
+    assert not is_wrong(*history)
 
 
 def test_linux_guest_may_write_the_initial_content_again() -> None:

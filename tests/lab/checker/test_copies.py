@@ -10,7 +10,7 @@ from lab.checker.copies import (
     check_single_copy,
 )
 from lab.checker.record import Line
-from tests.lab.checker.lines import record, runs
+from tests.lab.checker.lines import record, runs, violations
 
 Run = tuple[float, float]
 
@@ -32,7 +32,7 @@ def test_single_copy_check_finds_exactly_the_overlapping_instances(times: list[R
         for span, other in combinations(times, 2)
     )
 
-    assert bool(list(check_single_copy(record(*lines)))) == at_once
+    assert bool(violations(check_single_copy(record(*lines)))) == at_once
 
 
 def test_repeated_overlap_of_two_instances_is_reported_once() -> None:
@@ -42,20 +42,22 @@ def test_repeated_overlap_of_two_instances_is_reported_once() -> None:
         begun, ended, _ = runs("node2", began, began + 1.0, copy="other")
         again += [begun, ended]
 
-    assert len(list(check_single_copy(record(first, last, *again)))) == 1
+    assert len(violations(check_single_copy(record(first, last, *again)))) == 1
 
 
 def test_start_within_old_lease_is_allowed_if_the_old_instance_has_paused() -> None:
     first, last, _ = runs("node1", 1.0, 9.0, until_s=30.0)
     stood = replace(last, at=9.5, does="stands", since_s=9.2)
 
-    assert not list(check_no_start_within_lease(record(first, stood, *runs("node2", 9.3, 40.0))))
-    assert list(check_no_start_within_lease(record(first, *runs("node2", 9.3, 40.0))))
+    assert not violations(
+        check_no_start_within_lease(record(first, stood, *runs("node2", 9.3, 40.0)))
+    )
+    assert violations(check_no_start_within_lease(record(first, *runs("node2", 9.3, 40.0))))
 
 
 def test_ledger_still_reading_its_disk_at_boot_is_not_data_loss() -> None:
     before = runs("node1", 1.0, 5.0, entries=9)
     boots, knows, _ = runs("node2", 8.0, 9.0, entries=0)
 
-    assert not list(check_ledger_entries(record(*before, boots, replace(knows, entries=9))))
-    assert list(check_ledger_entries(record(*before, boots, replace(knows, entries=1))))
+    assert not violations(check_ledger_entries(record(*before, boots, replace(knows, entries=9))))
+    assert violations(check_ledger_entries(record(*before, boots, replace(knows, entries=1))))

@@ -106,6 +106,10 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
         [*knows(1.0, 2), view(2.0, 2), *knows(3.0, 1, ["node1", "node2"])],
         [*knows(1.0, 2), view(2.0, 2), *knows(3.0, 1, ["node1"]), *knows(3.0, 0, ["node2"])],
     ),
+    "I19": (
+        [*SLEEPS, Event(at=29.9, id=1135, node="node1")],
+        [*SLEEPS, Event(at=30.0, id=1135, node="node1")],
+    ),
     "L1": (
         [*LOST, replace(STAYED[0], at=99.0, vm="other")],
         [*LOST, view(60.0, 2, NODES[:2]), replace(STAYED[0], at=99.0, vm="other")],
@@ -183,7 +187,7 @@ def test_target_removed_in_an_unobserved_view_may_keep_its_copy() -> None:
     removed = Event(at=11.9, id=1135, node="node2")
 
     assert verdict("I6", [*aborted, *asleep, *views]) is Verdict.BROKEN
-    assert verdict("I6", [*aborted, *asleep, *views, removed]) is Verdict.KEPT
+    assert verdict("I6", [*aborted, *asleep, *views, removed]) is Verdict.NOT_JUDGED
     assert verdict("I6", [*aborted, *asleep, *views, replace(removed, node="node3")]) is (
         Verdict.BROKEN
     )
@@ -191,3 +195,28 @@ def test_target_removed_in_an_unobserved_view_may_keep_its_copy() -> None:
 
 def test_memory_that_differs_is_a_violation_even_if_the_migration_was_aborted():
     assert verdict("I5", moved(1.0, 3.0, "aborted", verified=False)) is Verdict.BROKEN
+
+
+@pytest.mark.parametrize("identity", ["I6", "I10", "I16"])
+def test_migration_of_a_guest_that_was_not_seen_is_not_checked(identity):
+    decision = "aborted" if identity == "I6" else "committed"
+
+    assert verdict(identity, moved(1.0, 3.0, decision)) is Verdict.NOT_JUDGED
+
+
+def test_one_compared_migration_does_not_vouch_for_another():
+    lines = [*moved(1.0, 3.0, verified=True), *moved(4.0, 6.0, number=2)]
+
+    assert verdict("I5", lines) is Verdict.NOT_JUDGED
+
+
+def test_idle_vm_is_named_but_leaves_the_check_conclusive():
+    result = check_record(record(*STAYED, Status(at=2.0, vms={"vm1": "Online", "web": "Online"})))
+
+    assert result.findings[0].verdict is Verdict.NOT_JUDGED
+    assert result.findings[0].reason.startswith("web, ")
+    assert not result.inconclusive_reason
+
+
+def test_stray_copy_is_found_long_after_a_migration():
+    assert verdict("L6", [*CASES["L6"][0], *moved(2.0, 4.0)]) is Verdict.BROKEN

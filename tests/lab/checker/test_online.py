@@ -4,7 +4,7 @@ from hypothesis import strategies as st
 from lab.checker.copies import check_single_copy
 from lab.checker.online import SingleCopyMonitor
 from lab.checker.record import Line
-from tests.lab.checker.lines import record, runs
+from tests.lab.checker.lines import record, runs, violations
 
 TIMES = st.lists(
     st.tuples(st.integers(0, 30), st.integers(1, 10)),
@@ -22,7 +22,7 @@ def test_online_monitor_agrees_with_the_offline_check(times: list[tuple[int, int
     watching = SingleCopyMonitor()
     seen = [violation for line in lines if (violation := watching.on_line(line))]
 
-    assert bool(seen) == bool([*check_single_copy(record(*lines))])
+    assert bool(seen) == bool(violations(check_single_copy(record(*lines))))
 
 
 def test_monitor_detects_overlap_when_a_long_paused_instance_resumes() -> None:

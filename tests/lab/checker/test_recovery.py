@@ -9,7 +9,7 @@ from lab.checker.recovery import (
     check_failover,
     check_live_nodes_stay,
 )
-from tests.lab.checker.lines import NODES, knows, record, runs, view
+from tests.lab.checker.lines import NODES, knows, record, runs, view, violations
 
 WHOLE = [Wires(at=0.0, hurt=0), *knows(0.0, 1), view(0.0, 1)]
 GONE = Program(at=50.0, name="node3", does="gone")
@@ -26,20 +26,20 @@ LOST = [*WHOLE, *runs("node3", 1.0, 50.0), GONE, *runs("node1", 1.0, 99.0, vm="o
     ],
 )
 def test_recovery_is_not_checked_while_another_fault_is_active(excuse: Line) -> None:
-    assert list(check_dead_nodes_removed(record(*LOST)))
+    assert violations(check_dead_nodes_removed(record(*LOST)))
     with pytest.raises(NotCheckable):
-        list(check_dead_nodes_removed(record(*LOST, excuse)))
+        violations(check_dead_nodes_removed(record(*LOST, excuse)))
 
 
 def test_failover_is_not_required_if_no_node_can_host_the_group() -> None:
     nowhere = Event(at=60.0, id=1205, vm="vm1")
 
-    assert list(check_failover(record(*LOST)))
-    assert not list(check_failover(record(*LOST, nowhere)))
+    assert violations(check_failover(record(*LOST)))
+    assert not violations(check_failover(record(*LOST, nowhere)))
 
 
 def test_partitioned_node_may_be_removed_from_membership() -> None:
     fewer = view(90.0, 2, NODES[:2])
 
-    assert list(check_live_nodes_stay(record(*WHOLE, fewer)))
-    assert not list(check_live_nodes_stay(record(*WHOLE, Wires(at=80.0, hurt=1), fewer)))
+    assert violations(check_live_nodes_stay(record(*WHOLE, fewer)))
+    assert not violations(check_live_nodes_stay(record(*WHOLE, Wires(at=80.0, hurt=1), fewer)))

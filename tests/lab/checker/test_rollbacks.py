@@ -20,10 +20,10 @@ BLOCK_GOES_BACK = [
 @pytest.mark.parametrize(
     ("event", "expected"),
     [
-        (Event(at=6.0, id=9192, vm="vm1"), Verdict.KEPT),
-        (Event(at=6.0, id=9031, vm="vm1"), Verdict.KEPT),
-        (Event(at=6.0, id=9111, vm="vm1"), Verdict.KEPT),
-        (Event(at=6.0, id=9030, vm="vm1"), Verdict.KEPT),
+        (Event(at=6.0, id=9192, vm="vm1"), Verdict.NOT_JUDGED),
+        (Event(at=6.0, id=9031, vm="vm1"), Verdict.NOT_JUDGED),
+        (Event(at=6.0, id=9111, vm="vm1"), Verdict.NOT_JUDGED),
+        (Event(at=6.0, id=9030, vm="vm1"), Verdict.NOT_JUDGED),
         (Event(at=6.0, id=9190, vm="vm1"), Verdict.BROKEN),
         (Event(at=6.0, id=9192, vm="vm2"), Verdict.BROKEN),
         (Event(at=0.5, id=9192, vm="vm1"), Verdict.BROKEN),

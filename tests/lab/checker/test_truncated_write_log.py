@@ -1,10 +1,10 @@
 """Fencing is not judged from a record that lacks some of the SAN's writes."""
 
-import pytest
-
-from lab.checker.finding import NotCheckable
-from lab.checker.owners import check_fencing
+from lab.checker.evidence import overall_verdict
+from lab.checker.fencing import check_fencing
+from lab.checker.finding import Verdict
 from lab.checker.record import End, Keys, Record, Write
+from tests.lab.checker.lines import violations
 
 
 def truncated_record(key):
@@ -13,10 +13,12 @@ def truncated_record(key):
 
 
 def test_fencing_is_not_judged_if_writes_are_missing():
-    with pytest.raises(NotCheckable, match="truncated"):
-        list(check_fencing(truncated_record("a")))
+    evidence = list(check_fencing(truncated_record("a")))
+
+    assert overall_verdict(evidence) is Verdict.NOT_JUDGED
+    assert "truncated" in evidence[0].reason
 
 
 def test_violation_among_the_remaining_writes_is_reported():
-    (violation,) = check_fencing(truncated_record("b"))
+    (violation,) = violations(check_fencing(truncated_record("b")))
     assert "unregistered key b" in violation.text

@@ -1,15 +1,15 @@
 from lab.checker.record import Line, Witness
 from lab.checker.votes import check_view_quorum
-from tests.lab.checker.lines import knows, record, view
+from tests.lab.checker.lines import knows, record, view, violations
 
 BOTH = {"votes": {"node1": 1, "node2": 1}, "witness": "share", "witness_votes": 1}
 ALONE: list[Line] = [*knows(1.0, 2, ["node1"]), view(3.0, 2, ["node1"], **BOTH)]
 
 
 def test_witness_vote_counts_if_it_has_the_view_or_is_unobserved() -> None:
-    assert not list(check_view_quorum(record(Witness(at=2.0, name="share", view=2), *ALONE)))
-    assert list(check_view_quorum(record(Witness(at=2.0, name="share", view=1), *ALONE)))
-    assert not list(check_view_quorum(record(*ALONE)))
+    assert not violations(check_view_quorum(record(Witness(at=2.0, name="share", view=2), *ALONE)))
+    assert violations(check_view_quorum(record(Witness(at=2.0, name="share", view=1), *ALONE)))
+    assert not violations(check_view_quorum(record(*ALONE)))
 
 
 def test_forced_view_needs_no_quorum_of_the_old_votes() -> None:
@@ -17,7 +17,7 @@ def test_forced_view_needs_no_quorum_of_the_old_votes() -> None:
 
     alone = record(*knows(1.0, 1), view(2.0, 1), *knows(4.0, 2, ["node1"]), forced)
 
-    assert not list(check_view_quorum(alone))
+    assert not violations(check_view_quorum(alone))
 
 
 def test_changed_votes_need_a_quorum_of_the_old_ones_too() -> None:
@@ -26,7 +26,7 @@ def test_changed_votes_need_a_quorum_of_the_old_ones_too() -> None:
     alone = record(*knows(1.0, 1), view(2.0, 1), *knows(4.0, 2, ["node1"]), few)
     together = record(*knows(1.0, 1), view(2.0, 1), *knows(4.0, 2, ["node1", "node2"]), few)
 
-    assert [violation.text for violation in check_view_quorum(alone)] == [
+    assert [violation.text for violation in violations(check_view_quorum(alone))] == [
         "view 2 was committed with 1 of 3 votes"
     ]
-    assert not list(check_view_quorum(together))
+    assert not violations(check_view_quorum(together))

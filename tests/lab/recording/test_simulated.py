@@ -8,16 +8,17 @@ from typing import Any
 
 import pytest
 
-from lab.checker.blocks import check_linearizability
 from lab.checker.finding import Verdict
 from lab.checker.invariants import CheckResult, check_record
 from lab.checker.record import Access, Line, Record, read_record, serialize_line
+from lab.checker.writes import check_writes
 from lab.recording.simulated import SimRecorder
 from lab.selftest.seeds import migration_seeds, storage_seeds
 from lab.simulation.cluster import SimCluster
 from lab.simulation.invariants.checker import Checker
 from lab.simulation.invariants.votes import Violation
 from tests import directed_scenarios, mutants, vote_scenarios
+from tests.lab.checker.lines import violations
 from tests.mutants import instead
 
 EARS = (
@@ -146,7 +147,7 @@ def test_storage_seed_record_passes_and_tampered_block_histories_fail() -> None:
     assert not broken(report)
     assert kept(report) >= {"I3", "I4", "I11"}
     accesses = [*player.cluster.disk_history.lines()]
-    assert not [*check_linearizability(Record(accesses))]
+    assert not violations(check_writes(Record(accesses)))
     read, (oldest, newest) = a_read_after_writes(accesses)
     older = replace(read, value=oldest.value)
     lies = {
@@ -160,7 +161,7 @@ def test_storage_seed_record_passes_and_tampered_block_histories_fail() -> None:
         ],
     }
     for lie, lines in lies.items():
-        assert [*check_linearizability(Record(lines))], lie
+        assert violations(check_writes(Record(lines))), lie
 
 
 def a_read_after_writes(accesses: Sequence[Access]) -> tuple[Access, tuple[Access, Access]]:

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lab.chaos.storage.disks import scan_entries
-from lab.checker.blocks import check_linearizability
 from lab.checker.record import Access, Record
+from lab.checker.writes import check_writes
 from lab.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
 from lab.home import Home
@@ -15,6 +15,7 @@ from lab.polling import until
 from lab.scenarios.judged.live_runs import recording
 from lab.scenarios.judged.runner import OnlineChecker
 from lab.topology.topology import parse_topology
+from tests.lab.checker.lines import violations
 
 pytestmark = pytest.mark.live
 
@@ -78,7 +79,7 @@ async def test_dedicated_disk_keeps_acknowledged_writes_across_migration_and_fai
     accesses = Record(judge.lines).lines_of(Access)
     assert {access.does for access in accesses if access.ended_s is not None} == {"reads", "writes"}
     assert len({access.copy for access in accesses}) > PING_PONGS
-    assert not [*check_linearizability(Record(judge.lines))]
+    assert not violations(check_writes(Record(judge.lines)))
 
 
 async def lived(cluster: Cluster) -> None:

@@ -9,7 +9,7 @@ byte   0  total number of entries written; the newest 8192 are retained
       16  1 if the guest may write a value that a block has had before, as Linux does
       24  the entries, 40 bytes each, native byte order
           word 0  block      block number on the disk
-               1  operation  the request type
+               1  operation  the disk's index among those of the VM << 8 | the request type
                2  value      XXH64 of the data written or read
                3  began      node clock, ns, before the request was submitted
                4  ended      node clock, ns, after it completed
@@ -40,6 +40,7 @@ class Access:
     value: int
     began_ns: int
     ended_ns: int | None = None
+    disk: int = 0
 
 
 class AccessLog:
@@ -55,6 +56,10 @@ class AccessLog:
         return self._head[_COUNT]
 
     @property
+    def block_bytes(self) -> int:
+        return self._head[_BLOCK_BYTES]
+
+    @property
     def values_repeat(self) -> bool:
         return bool(self._head[_VALUES_REPEAT])
 
@@ -65,6 +70,7 @@ class AccessLog:
         data: memoryview,
         began_ns: int,
         ended_ns: int | None = None,
+        disk: int = 0,
     ) -> Iterator[Access]:
         """Split a disk request into one access per block. A request without data yields none."""
         size = self._head[_BLOCK_BYTES]
@@ -72,7 +78,7 @@ class AccessLog:
             return
         for at in range(0, len(data), size):
             value = xxhash.xxh64_intdigest(data[at : at + size])
-            yield Access((offset + at) // size, operation, value, began_ns, ended_ns)
+            yield Access((offset + at) // size, operation, value, began_ns, ended_ns, disk)
 
     def read_since(self, seen: int) -> tuple[int, list[Access]]:
         """Return the number of lost entries after the first `seen`, and the rest in order."""
@@ -84,7 +90,8 @@ class AccessLog:
         # The writer may have overwritten some entries while they were being read.
         lost = min(max(0, self.count - LOG_ENTRIES - first), len(entries))
         retained = [
-            Access(block, DiskOp(operation), *rest) for block, operation, *rest in entries[lost:]
+            Access(block, DiskOp(word & 0xFF), value, began_ns, ended_ns, disk=word >> 8)
+            for block, word, value, began_ns, ended_ns in entries[lost:]
         ]
         return first + lost - seen, retained
 
@@ -98,7 +105,8 @@ class AccessLog:
         """Append completed accesses."""
         count = self.count
         for access in accesses:
-            row = (access.block, access.operation, access.value, access.began_ns, access.ended_ns)
+            word = access.disk << 8 | access.operation
+            row = (access.block, word, access.value, access.began_ns, access.ended_ns)
             _ENTRY.pack_into(self._bytes, _entry_offset(count), *row)
             count += 1
         self._head[_COUNT] = count

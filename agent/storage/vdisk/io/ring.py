@@ -14,7 +14,7 @@ slot i, 64 bytes at 64 i, native byte order
           5  began      submission time, node clock, ns
           6  disk       the disk's index among those of the VM
 data of slot i: 64 KiB at 4096 + 65536 i
-after the data: the log of the first disk's completed requests (`access_log`)
+after the data: the log of completed requests (`access_log`)
 ```
 
 The side that hands a slot over writes the state last, then wakes the other side with an eventfd.
@@ -134,10 +134,9 @@ class Ring:
 
     def _accesses(self, slot: int, ended_ns: int | None) -> Iterator[Access]:
         at, data = slot * _SLOT_WORDS, self.data(slot, self.length_bytes(slot))
-        if self._words[at + _DISK]:
-            return iter(())
+        disk = self._words[at + _DISK]
         offset, began_ns = self._words[at + _OFFSET], self._words[at + _BEGAN]
-        return self.log.split_request(self.operation(slot), offset, data, began_ns, ended_ns)
+        return self.log.split_request(self.operation(slot), offset, data, began_ns, ended_ns, disk)
 
     # ---- agent side
 

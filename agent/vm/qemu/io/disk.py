@@ -64,7 +64,7 @@ class Disks(Device):
         config = context.config
         sizes = (config.disk_bytes, *(disk.size_bytes for disk in config.spec.disks[1:]))
         self._disks = [_Connection(size, is_flushed=not config.boot) for size in sizes]
-        ring.log.set_block_size(self._disks[0].block_bytes, values_repeat=True)
+        ring.log.set_block_size(min(disk.block_bytes for disk in self._disks), values_repeat=True)
         self._in_flight: dict[int, tuple[_Connection, Piece]] = {}
         self._turns = collections.deque(enumerate(self._disks))
 
