@@ -322,7 +322,7 @@ class Lab:
             verdict = self._checker.ask("stop")
             _UNCHECKED.extend(verdict.get("unchecked", ()))  # an older container has none
             if verdict["violations"]:
-                raise Violated("\n".join(verdict["violations"]))
+                raise Violated("\n".join([*verdict["violations"], *verdict.get("overdue", ())]))
             if verdict["doubt"]:
                 raise Inconclusive(f"the checker {verdict['doubt']}", "inconclusive")
         return self._faults.conclude(lambda: self._find_site().ask("fault", "list"))

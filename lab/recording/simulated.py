@@ -101,8 +101,12 @@ class SimRecorder:
         with contextlib.suppress(Violation):  # it has already ended the run
             self._cluster.run(settle_s)
         self._guests.sample(refresh=True)
-        for access in self._cluster.disk_history.lines():
+        history = self._cluster.disk_history
+        for access in history.lines():
             self._write(access)
+        if self._cluster.san is not None:
+            for line in history.read_back(self._cluster.storage_checks.read_stable):
+                self._write(line)
         self._write(End(at=self._world.now))
 
     # ---- store rows
