@@ -72,7 +72,7 @@ async def run_validation(session: Session, body: Data) -> Data:
 
 
 def summary(row: Data) -> Renderables:
-    """Render the summary table, followed by failures, warnings and cancelled tests."""
+    """Render the summary table, followed by failures, warnings and what was not checked."""
     seconds = (row["ended_at"] or row["begun_at"]) - row["begun_at"]
     cells = [
         [category["category"], category["result"], *_counts(row["tests"], category["category"])]
@@ -85,6 +85,7 @@ def summary(row: Data) -> Renderables:
         for line in test["lines"]
         if line["result"] in PRINTED_RESULTS
     ]
+    details += [f"Not checked: {line}" for line in row.get("not_checked", ())]
     head = f"{', '.join(row['nodes'])}, {plural(row['tested'], 'test')} in {seconds:.1f} s"
     return [table(head, headings, cells), *details, f"{_result(row)}: {row['sentence']}"]
 

@@ -6,17 +6,18 @@ They evaluate `facts.cluster`, which holds the same data as the API.
 from typing import Any
 
 from coordinator.validation.facts import Facts
-from coordinator.validation.findings import Finding, Table, inapplicable
+from coordinator.validation.findings import Finding, Table, inapplicable, not_checked
 from protocol.names import QuorumMode, ResourceState
 from protocol.units import plural
 
 Data = dict[str, Any]
+CLUSTER = "the cluster"
 NO_CLUSTER = "These nodes do not form a cluster yet."
 
 
 def _table(title: str, columns: tuple[str, ...], rows: list[Data], *fields: str) -> Finding:
     cells = tuple(tuple(_cell(row[field]) for field in fields) for row in rows)
-    return Finding(tables=[Table(title, columns, cells)])
+    return Finding(tables=[Table(title, columns, cells)], examined={CLUSTER: 1})
 
 
 def _cell(value: Any) -> str:
@@ -78,6 +79,7 @@ def quorum(facts: Facts) -> Finding:
     if facts.cluster is None:
         return inapplicable(NO_CLUSTER)
     status, finding = facts.cluster["quorum"], Finding()
+    finding.examine(CLUSTER, status["votes"], "votes")
     witness = status["witness"]
     if status["forced"]:
         finding.fail("The cluster is running without quorum because an operator forced it.")
@@ -103,6 +105,7 @@ def resource_status(facts: Facts) -> Finding:
     if facts.cluster is None:
         return inapplicable(NO_CLUSTER)
     finding = Finding()
+    finding.examine(CLUSTER, len(_resources(facts.cluster)), "resources")
     for group in facts.cluster["groups"]:
         for part in group["resources"]:
             if part["state"] == ResourceState.FAILED.value:
@@ -122,10 +125,14 @@ def consistency(facts: Facts) -> Finding:
         return inapplicable(NO_CLUSTER)
     rows, finding = facts.cluster["volumes"], Finding()
     if not rows:
-        return inapplicable("The cluster has no shared volumes.")
+        return not_checked("The cluster has no shared volumes.")
     for row in rows:
+        is_mounted = row["state"] == ResourceState.ONLINE.value
+        finding.examined[row["name"]] = int(is_mounted)
         if row["reason"]:
             finding.warn(f"Volume {row['name']} is {row['state']}: {row['reason']}")
+        elif not is_mounted:
+            finding.skip(f"Volume {row['name']} is {row['state']}, so no owner has read it.")
         else:
             finding.ok(f"Volume {row['name']} is {row['state']}.")
     return finding

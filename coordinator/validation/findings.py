@@ -22,8 +22,8 @@ BY_SEVERITY = tuple(Verdict)
 
 
 def worst(verdicts: Iterable[Verdict]) -> Verdict:
-    """Return the worst verdict, or success if there is none."""
-    return min(verdicts, key=BY_SEVERITY.index, default=Verdict.SUCCESS)
+    """Return the worst verdict, or "not applicable" if there is none."""
+    return min(verdicts, key=BY_SEVERITY.index, default=Verdict.NOT_APPLICABLE)
 
 
 class Category(enum.Enum):
@@ -40,6 +40,7 @@ class LineCode(enum.Enum):
     """What a line means, where a decision needs more than its verdict. The values are stored."""
 
     INCONCLUSIVE = "inconclusive"
+    NOT_CHECKED = "not-checked"
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,12 +67,28 @@ class Finding:
 
     lines: list[Line] = field(default_factory=list)
     tables: list[Table] = field(default_factory=list)
+    examined: dict[str, int] = field(default_factory=dict)
+    """For each subject, such as a node or a disk, the number of facts that the test examined."""
 
     @property
     def verdict(self) -> Verdict:
-        """The worst verdict of the lines. A warning does not hide that the test is incomplete."""
-        verdicts = {line.verdict for line in self.lines}
+        """The worst verdict of the lines. Success follows from what was examined, not from a line.
+
+        A warning does not hide that the test is incomplete.
+        """
+        verdicts = {line.verdict for line in self.lines} - {Verdict.SUCCESS}
+        if any(self.examined.values()):
+            verdicts.add(Verdict.SUCCESS)
         return worst(verdicts - {Verdict.WARNING} if Verdict.CANCELED in verdicts else verdicts)
+
+    def examine(self, subject: str, count: int, unit: str) -> None:
+        """Count the evidence on a subject. Without any, report that it was not checked."""
+        self.examined[subject] = count
+        if not count:
+            self.skip(f"There were no {unit} to examine for {subject}.")
+
+    def skip(self, text: str) -> None:
+        self.lines.append(Line(Verdict.NOT_APPLICABLE, text, LineCode.NOT_CHECKED))
 
     def ok(self, text: str) -> None:
         self.lines.append(Line(Verdict.SUCCESS, text))
@@ -98,6 +115,13 @@ def inapplicable(reason: str) -> Finding:
     return Finding([Line(Verdict.NOT_APPLICABLE, reason)])
 
 
+def not_checked(reason: str) -> Finding:
+    """Return the finding of a test that applies to hvlab, but had nothing to examine."""
+    finding = Finding()
+    finding.skip(reason)
+    return finding
+
+
 def canceled(reason: str) -> Finding:
     return Finding([Line(Verdict.CANCELED, reason)])
 
@@ -110,6 +134,10 @@ APPROVAL_MESSAGES = {
     Approval.NOT_APPROVED: "These nodes are not suitable for a cluster: fix the failures and "
     "validate again.",
 }
+PARTLY_CHECKED_MESSAGE = (
+    "These nodes are suitable for a cluster as far as they were tested; review what was not "
+    "checked."
+)
 INCONCLUSIVE_MESSAGE = (
     "No test failed, but some timed out on an overloaded machine and are inconclusive: validate "
     "again when it is less busy."
@@ -123,6 +151,6 @@ def approval(verdicts: Iterable[Verdict]) -> Approval:
     distinct = set(verdicts)
     if distinct & {Verdict.FAILED, Verdict.CANCELED}:
         return Approval.NOT_APPROVED
-    if Verdict.NOT_SELECTED in distinct:
+    if Verdict.NOT_SELECTED in distinct or distinct <= {Verdict.NOT_APPLICABLE}:
         return Approval.SKIPPED
     return Approval.CONDITIONALLY if Verdict.WARNING in distinct else Approval.APPROVED

@@ -1,9 +1,9 @@
 """Helpers for validation tests: inventory tables, preconditions and comparisons between nodes."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sized
 
 from coordinator.validation.facts import TIMED_OUT, Facts, NodeFacts, Rows
-from coordinator.validation.findings import Finding, Table, canceled, inapplicable
+from coordinator.validation.findings import Finding, Table, canceled, not_checked
 from protocol.messages.validations import Topic
 from protocol.units import plural
 
@@ -38,10 +38,24 @@ def new_finding(facts: Facts) -> Finding:
     return finding
 
 
+def examine_nodes(facts: Facts, unit: str, items: Callable[[NodeFacts], Sized]) -> Finding:
+    """Start a finding that examines these items of each node."""
+    finding = new_finding(facts)
+    finding.examined = {node.name: len(items(node)) for node in facts.measured}
+    if lacking := [name for name, count in finding.examined.items() if not count]:
+        finding.skip(f"There were no {unit} to examine on {join_names(lacking)}.")
+    return finding
+
+
+def new_listing(facts: Facts) -> Finding:
+    """Start a finding that only lists a part of the inventory, which may be empty."""
+    return examine_nodes(facts, "inventory sections", lambda node: node.inventory.listings)
+
+
 def require_two_nodes(facts: Facts) -> Finding | None:
     """Return the finding for a test that needs two nodes and has fewer, or None if it can run."""
     if len(facts.nodes) < 2:
-        return inapplicable("This test needs at least two nodes.")
+        return not_checked("This test needs at least two nodes.")
     if len(facts.measured) < 2:
         return canceled("Fewer than two nodes responded.")
     return None
@@ -51,7 +65,7 @@ def inventory_test(topic: Topic, *columns: str) -> Callable[[Facts], Finding]:
     """Return a test that only lists the inventory on a topic."""
 
     def evaluate(facts: Facts) -> Finding:
-        finding = new_finding(facts)
+        finding = new_listing(facts)
         finding.tables = tables_by_node(facts, columns, lambda node: node.rows(topic))
         for node in facts.measured:
             if not node.rows(topic):

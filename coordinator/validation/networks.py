@@ -1,7 +1,7 @@
 """The Network tests."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, ip_interface
@@ -11,8 +11,10 @@ from coordinator.validation import timeouts
 from coordinator.validation.facts import Facts, NodeFacts
 from coordinator.validation.findings import Finding, Table, inapplicable
 from coordinator.validation.listing import (
+    examine_nodes,
     join_names,
     new_finding,
+    new_listing,
     require_two_nodes,
     tables_by_node,
 )
@@ -25,7 +27,7 @@ LOSS_MAX = 0.1
 
 
 def binding_order(facts: Facts) -> Finding:
-    result = new_finding(facts)
+    result = new_listing(facts)
     columns = ("Network", "Address", "Adapter", "MTU")
     result.tables = tables_by_node(facts, columns, lambda node: node.rows(Topic.INTERFACES))
     return result
@@ -33,13 +35,15 @@ def binding_order(facts: Facts) -> Finding:
 
 def network_configuration(facts: Facts) -> Finding:
     """Check each network's adapters, addresses and MTUs, and add the configuration warnings."""
-    result, rows = new_finding(facts), []
+    result = new_finding(facts)
+    rows = []
     for network in facts.networks:
         addresses = {node.name: _address(node, network) for node in facts.measured}
         on = [f"{name} {address}" for name, address in addresses.items() if address]
         role = {0: "not used by the cluster", 1: "cluster only"}.get(
             network.role, "cluster and client"
         )
+        result.examine(f"network {network.name}", len(on), "adapters")
         rows.append((network.name, network.subnet, role, join_names(on)))
         if missing := [name for name, address in addresses.items() if not address]:
             result.warn(f"Network {network.name} has no adapter on {join_names(missing)}.")
@@ -102,7 +106,7 @@ def _adapters(node: NodeFacts) -> Iterator[Adapter]:
 
 def ip_configuration(facts: Facts) -> Finding:
     """Check for unique addresses, one adapter per subnet, and more than one adapter per node."""
-    result = new_finding(facts)
+    result = examine_nodes(facts, "addresses", lambda node: node.endpoint.addresses)
     addresses = Counter(at for node in facts.measured for _, at in node.endpoint.addresses)
     for address, count in sorted(addresses.items()):
         if count > 1:
@@ -148,7 +152,8 @@ def communication(facts: Facts) -> Finding:
     """Check every pair of interfaces in both directions."""
     if (unmet := require_two_nodes(facts)) is not None:
         return unmet
-    result, rows = new_finding(facts), []
+    result = _examine_pairs(facts, _shared_paths, "tested no shared network with")
+    rows = []
     for node in facts.measured:
         for path in node.paths:
             if path.node == node.name:
@@ -162,6 +167,30 @@ def communication(facts: Facts) -> Finding:
     columns = ("From", "To", "Result", "Round trip", "Lost")
     result.tables = [Table("Interface pairs", columns, tuple(rows))]
     return result
+
+
+def _shared_paths(node: NodeFacts) -> list[PathProbe]:
+    return [
+        path for path in node.paths if path.node != node.name and path.network == path.peer_network
+    ]
+
+
+def _answered_paths(node: NodeFacts) -> list[PathProbe]:
+    return [path for path in node.paths if path.node != node.name and path.received]
+
+
+def _examine_pairs(
+    facts: Facts, paths_of: Callable[[NodeFacts], list[PathProbe]], lacks: str
+) -> Finding:
+    """Start a finding on pairs of nodes. A path to one peer says nothing about another."""
+    finding = new_finding(facts)
+    names = {node.name for node in facts.measured}
+    for node in facts.measured:
+        paths = paths_of(node)
+        finding.examined[node.name] = len(paths)
+        if others := names - {node.name} - {path.node for path in paths}:
+            finding.skip(f"Node {node.name} {lacks} {join_names(sorted(others))}.")
+    return finding
 
 
 def _row(node: NodeFacts, path: PathProbe) -> tuple[str, ...]:
@@ -230,14 +259,13 @@ def firewall(facts: Facts) -> Finding:
     """Check that the TCP services are reachable wherever datagrams arrive."""
     if (unmet := require_two_nodes(facts)) is not None:
         return unmet
-    result = new_finding(facts)
+    result = _examine_pairs(facts, _answered_paths, "did not reach")
     for node in facts.measured:
-        for path in node.paths:
-            if path.node != node.name and path.received:
-                for service in path.closed_ports:
-                    text = f"Node {node.name} reaches {path.node}, but not {service}."
-                    overload = _overload(facts, node, path) if NO_RESPONSE in service else ""
-                    result.time_out(text, overload)
+        for path in _answered_paths(node):
+            for service in path.closed_ports:
+                text = f"Node {node.name} reaches {path.node}, but not {service}."
+                overload = _overload(facts, node, path) if NO_RESPONSE in service else ""
+                result.time_out(text, overload)
     if not result.lines:
         result.ok("Heartbeat, migration and volume traffic is allowed between all nodes.")
     return result

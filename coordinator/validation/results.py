@@ -5,11 +5,12 @@ from datetime import UTC, datetime
 from typing import Any
 
 from coordinator.store.interface import pack
-from coordinator.store.validation_row import RUNNING
+from coordinator.store.validation_row import RUNNING, Approval
 from coordinator.validation.catalogue import ValidationTest, applicable_tests
 from coordinator.validation.findings import (
     APPROVAL_MESSAGES,
     INCONCLUSIVE_MESSAGE,
+    PARTLY_CHECKED_MESSAGE,
     Category,
     Finding,
     Line,
@@ -25,6 +26,7 @@ Data = dict[str, Any]
 BYTES_MAX = 768 * 1024
 ROWS_MAX = 1000
 LINES_MAX = 500
+REASONS_MAX = 4
 CELL_CHARS_MAX = 400
 
 
@@ -64,6 +66,12 @@ def final_row(
     is_inconclusive = Verdict.FAILED not in verdicts and any(
         line.get("code") == LineCode.INCONCLUSIVE.value for test in tests for line in test["lines"]
     )
+    not_checked = _not_checked(tests)
+    sentence = APPROVAL_MESSAGES[overall]
+    if is_inconclusive:
+        sentence = INCONCLUSIVE_MESSAGE
+    elif not_checked and overall is Approval.APPROVED:
+        sentence = PARTLY_CHECKED_MESSAGE
     return {
         **row,
         "state": state,
@@ -71,10 +79,24 @@ def final_row(
         "ended_at": at,
         "result": overall.value,
         "inconclusive": is_inconclusive,
-        "sentence": INCONCLUSIVE_MESSAGE if is_inconclusive else APPROVAL_MESSAGES[overall],
+        "sentence": sentence,
+        "not_checked": not_checked,
         "categories": categories(tests),
         "tests": tests,
     }
+
+
+def _not_checked(tests: Collection[Data]) -> list[str]:
+    """Return a line for each group of tests that lacked the same evidence, with the reasons."""
+    names: dict[tuple[str, ...], list[str]] = {}
+    for test in tests:
+        skipped = [line for line in test["lines"] if line.get("code") == LineCode.NOT_CHECKED.value]
+        reasons = [line["text"] for line in skipped[:REASONS_MAX]]
+        if len(skipped) > REASONS_MAX:
+            reasons.append(f"The report has {len(skipped) - REASONS_MAX} more.")
+        if reasons:
+            names.setdefault(tuple(reasons), []).append(test["name"])
+    return [f"{', '.join(group)}: {' '.join(reasons)}" for reasons, group in names.items()]
 
 
 def _fit_to_row(tests: list[Data]) -> list[Data]:
@@ -111,6 +133,7 @@ def result_data(test: ValidationTest, finding: Finding, begun_at: float, ended_a
         "category": test.category.value,
         "description": test.description,
         "result": finding.verdict.value,
+        "examined": finding.examined,
         "begun_at": begun_at,
         "ended_at": ended_at,
         "lines": [_line(line) for line in finding.lines[:LINES_MAX]],

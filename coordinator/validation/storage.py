@@ -8,8 +8,8 @@ from collections.abc import Iterable
 
 from coordinator.validation.disk_tests import OperationResult, Phase, describe_failure
 from coordinator.validation.facts import Facts, NodeFacts
-from coordinator.validation.findings import Finding, Table, canceled, inapplicable
-from coordinator.validation.listing import join_names, new_finding, require_two_nodes
+from coordinator.validation.findings import Finding, Table, canceled, not_checked
+from coordinator.validation.listing import join_names, new_finding, new_listing, require_two_nodes
 from protocol.disks import DiskContent, DiskId
 from protocol.messages.validations import DiskInventory, DiskTestOp, DiskTestOutcome
 from protocol.units import exact_size
@@ -54,14 +54,14 @@ def testable_disks(facts: Facts) -> tuple[DiskId, ...]:
 def _require_visible_disk(facts: Facts) -> Finding | None:
     """Return the finding for a disk test if no node sees a disk, else None."""
     seen = any(True for _ in facts.disks())
-    return None if seen else inapplicable("No node sees a SAN disk.")
+    return None if seen else not_checked("No node sees a SAN disk.")
 
 
 def _require_testable_disk(facts: Facts) -> Finding | None:
     """Return the finding for a disk test if no disk can be tested, else None."""
     if (unmet := _require_visible_disk(facts)) is not None or testable_disks(facts):
         return unmet
-    finding = inapplicable("No disk is available for testing.")
+    finding = not_checked("No disk is available for testing.")
     _report_skipped(finding, facts)
     return finding
 
@@ -69,7 +69,11 @@ def _require_testable_disk(facts: Facts) -> Finding | None:
 def _report_skipped(finding: Finding, facts: Facts) -> None:
     for disk, views in facts.disks():
         if reason := skip_reason(facts, disk, views):
-            finding.ok(f"Disk {facts.number(disk)} was skipped: {reason}.")
+            finding.skip(f"Disk {facts.number(disk)} was skipped: {reason}.")
+
+
+def _subject(facts: Facts, disk: DiskId) -> str:
+    return f"disk {facts.number(disk)}"
 
 
 # ---- Listings
@@ -78,7 +82,7 @@ def _report_skipped(finding: Finding, facts: Facts) -> None:
 def list_all(facts: Facts) -> Finding:
     if (unmet := _require_visible_disk(facts)) is not None:
         return unmet
-    result = new_finding(facts)
+    result = new_listing(facts)
     rows = [
         (*_row(disk, node.name, view), facts.number(disk))
         for disk, views in facts.disks()
@@ -97,7 +101,7 @@ def _row(disk: DiskId, node: str, view: DiskInventory) -> tuple[str, ...]:
 def list_potential(facts: Facts) -> Finding:
     if (unmet := _require_testable_disk(facts)) is not None:
         return unmet
-    result = new_finding(facts)
+    result = new_listing(facts)
     rows = tuple((disk, facts.number(disk)) for disk in testable_disks(facts))
     result.tables = [Table("Disks to be tested", ("Disk", "Number"), rows)]
     _report_skipped(result, facts)
@@ -115,6 +119,7 @@ def vital_product_data(facts: Facts) -> Finding:
     serials: dict[DiskId, str] = {}
     for disk, views in facts.disks():
         reported = {view.serial for _, view in views if not view.reason}
+        result.examine(_subject(facts, disk), len(reported), "serial numbers")
         if len(reported) > 1:
             result.fail(
                 f"Disk {facts.label(disk)} reports different serial numbers to different nodes: "
@@ -143,6 +148,7 @@ def multipath(facts: Facts) -> Finding:
         return unmet
     result = new_finding(facts)
     for disk, views in facts.disks():
+        result.examine(_subject(facts, disk), sum(view.paths for _, view in views), "paths")
         for node, view in views:
             if view.paths_up < view.paths:
                 result.warn(
@@ -172,14 +178,17 @@ def file_system(facts: Facts) -> Finding:
     for disk, views in facts.disks():
         if disk not in free:
             continue
+        read = sum(view.content is not DiskContent.UNKNOWN for _, view in views)
+        result.examine(_subject(facts, disk), read, "contents")
         contents = {view.content for _, view in views}
         if contents - {DiskContent.BLANK, DiskContent.UNKNOWN}:
             contents.discard(DiskContent.BLANK)  # an agent before 0.3.0 does not read it again
         if DiskContent.DAMAGED in contents:
             result.fail(f"Disk {facts.number(disk)} holds a volume that cannot be mounted.")
-        else:
+        elif read:
             description = join_names(sorted(CONTENTS[content] for content in contents))
             result.ok(f"Disk {facts.number(disk)}: {description}.")
+    _report_skipped(result, facts)
     return result
 
 
@@ -218,8 +227,12 @@ def latency(facts: Facts) -> Finding:
         return canceled("No disk could be written to: see Validate SCSI-3 Persistent Reservation.")
     columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms", "Number")
     result.tables = [Table("Latency", columns, tuple(rows))]
+    writes = Counter(disk for disk, *_ in rows)
+    for disk in testable_disks(facts):
+        result.examine(_subject(facts, disk), writes[disk], "writes")
     if not result.lines:
-        result.ok(f"Every disk responds within {LATENCY_WARNING_S * 1000:.0f} ms.")
+        result.ok(f"Every tested disk responds within {LATENCY_WARNING_S * 1000:.0f} ms.")
+    _report_skipped(result, facts)
     return result
 
 
@@ -253,7 +266,7 @@ def failover(facts: Facts) -> Finding:
 def simultaneous_failover(facts: Facts) -> Finding:
     """Check the failover rounds, in which all disks moved at the same time."""
     if len(testable_disks(facts)) == 1:
-        return inapplicable("Simultaneous failover needs at least two disks.")
+        return not_checked("Simultaneous failover needs at least two disks.")
     return _evaluate_multi_node(facts, Phase.FAILOVER, "fails over together with the other disks")
 
 
@@ -268,6 +281,7 @@ def multiple_arbitration(facts: Facts) -> Finding:
             for outcome in _results_in(facts, Phase.CONTEST)
             if outcome.test_result.disk == disk
         ]
+        result.examined[_subject(facts, disk)] = len(outcomes)
         _report_failures(result, facts, outcomes)
         reached = [
             outcome for outcome in outcomes if outcome.test_result.operation is DiskTestOp.RESERVE
@@ -287,6 +301,7 @@ def multiple_arbitration(facts: Facts) -> Finding:
                 f"Disk {facts.number(disk)} was acquired by {join_names(owners) or 'no node'}; "
                 "expected exactly one node."
             )
+    _report_skipped(result, facts)
     return result
 
 
@@ -312,6 +327,7 @@ def _evaluate_phase(facts: Facts, phase: Phase, success_text: str) -> Finding:
         outcomes = [
             outcome for outcome in _results_in(facts, phase) if outcome.test_result.disk == disk
         ]
+        result.examined[_subject(facts, disk)] = len(outcomes)
         _report_failures(result, facts, outcomes)
         if outcomes and all(outcome.is_expected for outcome in outcomes):
             result.ok(f"Disk {facts.number(disk)} {success_text}.")

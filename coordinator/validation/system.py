@@ -6,11 +6,12 @@ from coordinator.validation.facts import Facts, NodeFacts, Rows
 from coordinator.validation.findings import Finding, Table, inapplicable
 from coordinator.validation.listing import (
     describe_differences,
+    examine_nodes,
     join_names,
-    new_finding,
+    new_listing,
     tables_by_node,
 )
-from protocol.messages.validations import NO_RESPONSE, Topic
+from protocol.messages.validations import NO_RESPONSE, PathProbe, Topic
 from protocol.windows.personalities import Personality
 
 UNSIGNED = "E"
@@ -25,7 +26,7 @@ def installation(facts: Facts) -> Finding:
 
     Hyper-V Server counts as Server Core.
     """
-    result = new_finding(facts)
+    result = examine_nodes(facts, "installations", lambda node: [node.installation])
     rows = tuple(
         (node.name, node.installation.edition.full_name(node.personality))
         for node in facts.measured
@@ -51,12 +52,12 @@ def system_drive(facts: Facts) -> Finding:
 
 def signed_drivers(facts: Facts) -> Finding:
     """Warn about modules that the kernel marks as unsigned."""
-    result = new_finding(facts)
+    result = examine_nodes(facts, "drivers", lambda node: node.rows(Topic.DRIVERS))
     for node in facts.measured:
         unsigned = [row[0] for row in unsigned_drivers(node)]
         if unsigned:
             result.warn(f"Node {node.name} has unsigned drivers: {join_names(unsigned)}.")
-        else:
+        elif node.rows(Topic.DRIVERS):
             result.ok(f"Node {node.name} has no unsigned drivers.")
     return result
 
@@ -66,14 +67,14 @@ def unsigned_drivers(node: NodeFacts) -> Rows:
 
 
 def list_unsigned(facts: Facts) -> Finding:
-    result = new_finding(facts)
+    result = new_listing(facts)
     result.tables = tables_by_node(facts, ("Driver", "State", "Marks"), unsigned_drivers)
     return result
 
 
 def service_settings(facts: Facts) -> Finding:
     """Compare the dirty page trackers, which affect migration speed. Ports may differ."""
-    result = new_finding(facts)
+    result = examine_nodes(facts, "settings", _tracker)
     result.tables = tables_by_node(
         facts, ("Service", "Setting"), lambda node: node.rows(Topic.SERVICES)
     )
@@ -87,7 +88,7 @@ def _tracker(node: NodeFacts) -> Rows:
 
 
 def dumps(facts: Facts) -> Finding:
-    result = new_finding(facts)
+    result = examine_nodes(facts, "settings", lambda node: node.rows(Topic.DUMPS))
     result.tables = tables_by_node(facts, ("Setting", "Value"), lambda node: node.rows(Topic.DUMPS))
     for node in facts.measured:
         if ("restart pending", "yes") in node.rows(Topic.DUMPS):
@@ -101,16 +102,12 @@ def dumps(facts: Facts) -> Finding:
 
 def services(facts: Facts) -> Finding:
     """Check that Failover Clustering is installed and that each node can reach its own services."""
-    result = new_finding(facts)
+    result = examine_nodes(facts, "services", _own_paths)
     for node in facts.measured:
         if reason := ineligible_reason(node.name, node.installation, node.personality):
             result.fail(reason)
     for node in facts.measured:
-        own = [
-            path
-            for path in node.paths
-            if path.node == node.name and path.network == path.peer_network
-        ]
+        own = _own_paths(node)
         unreachable = [path.network for path in own if not path.received]
         blocked = [service for path in own for service in path.closed_ports]
         overload = timeouts.possible_overload(facts, node)
@@ -123,9 +120,15 @@ def services(facts: Facts) -> Finding:
         for service in blocked:
             text = f"Node {node.name} does not serve {service}."
             result.time_out(text, overload if NO_RESPONSE in service else "")
-        if not unreachable and not blocked and node.installation.clustering:
+        if own and not unreachable and not blocked and node.installation.clustering:
             result.ok(f"All services of node {node.name} respond.")
     return result
+
+
+def _own_paths(node: NodeFacts) -> list[PathProbe]:
+    return [
+        path for path in node.paths if path.node == node.name and path.network == path.peer_network
+    ]
 
 
 def processors(facts: Facts) -> Finding:
@@ -133,7 +136,7 @@ def processors(facts: Facts) -> Finding:
 
     Warn about vendors and features that restrict live migration.
     """
-    result = new_finding(facts)
+    result = examine_nodes(facts, "processors", _architecture)
     for message in describe_differences(facts, _architecture):
         result.fail(message)
     rows = [
@@ -153,7 +156,7 @@ def processors(facts: Facts) -> Finding:
             "The processors have different features: a VM needs processor compatibility to "
             "migrate to a node with fewer."
         )
-    elif facts.measured:
+    elif not result.lines:
         result.ok("All processors have the same architecture and features.")
     return result
 
@@ -168,7 +171,8 @@ def service_packs(facts: Facts) -> Finding:
     if len(set(releases.values())) < 2:
         same = "All nodes run the same operating system and release."
         return _compare_nodes(facts, Topic.SYSTEM, same)
-    result, oldest = new_finding(facts), next(p for p in Personality if p in releases.values())
+    result = examine_nodes(facts, "releases", lambda node: [node.personality])
+    oldest = next(p for p in Personality if p in releases.values())
     rows = tuple(
         (node, installed.release.title, installed.release.version)
         for node, installed in releases.items()
@@ -191,7 +195,7 @@ def _compare_nodes(facts: Facts, topic: Topic, success_text: str) -> Finding:
 
     Differences are only warnings, since they are normal during an upgrade.
     """
-    result = new_finding(facts)
+    result = examine_nodes(facts, "versions", lambda node: node.rows(topic))
     for message in describe_differences(facts, lambda node: node.rows(topic)):
         result.warn(message)
     if not result.lines:

@@ -42,7 +42,7 @@ class FoundLine(Answered):
     text: str
     code: str = Field(
         "",
-        description="`inconclusive` for a timeout on an overloaded machine",
+        description="`inconclusive` for a timeout on an overloaded machine, or `not-checked`",
         exclude_if=lambda code: not code,
     )
 
@@ -59,6 +59,9 @@ class TestResult(KnownTest):
     )
     begun_at: float | None
     ended_at: float | None
+    examined: dict[str, int] = Field(
+        default={}, description="the number of facts examined, for each node, disk or other subject"
+    )
     lines: list[FoundLine]
     tables: list[FoundTable]
 
@@ -84,6 +87,9 @@ class ValidationShort(Answered):
         default=False, description="no test failed, but some timed out on an overloaded machine"
     )
     sentence: str
+    not_checked: list[str] = Field(
+        default=[], description="the tests that lacked evidence on a subject, with the reasons"
+    )
     categories: list[CategoryResult]
     total: int = Field(description="number of selected tests")
     tested: int = Field(description="number of selected tests that have a result")

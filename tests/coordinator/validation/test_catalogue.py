@@ -5,10 +5,11 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.validation import results
 from coordinator.validation.catalogue import TESTS
 from coordinator.validation.disk_tests import Phase
-from coordinator.validation.facts import Facts
-from coordinator.validation.findings import Category, Verdict
+from coordinator.validation.facts import Facts, NodeFacts
+from coordinator.validation.findings import Category, Finding, Verdict
 from protocol.disks import DiskContent
 from protocol.installation import DEFAULT_INSTALLATION, Edition
 from protocol.messages.validations import DiskTestOp, DiskTestOutcome, Topic
@@ -438,3 +439,40 @@ def test_clustered_disk_is_named_by_its_number_and_its_name():
 
     assert known.label(ONE) == "1 (Cluster Disk 2)"
     assert known.label(TWO) == "2"
+
+
+def test_success_line_without_evidence_is_no_success() -> None:
+    finding = Finding()
+    finding.ok("All is well.")
+
+    assert finding.verdict is Verdict.NOT_APPLICABLE
+
+
+def test_nodes_that_measured_nothing_pass_only_what_the_coordinator_knows() -> None:
+    known = Facts((NodeFacts("node1"), NodeFacts("node2")))
+
+    passed = [test.name for test in TESTS if test.evaluate(known).verdict is Verdict.SUCCESS]
+
+    assert passed == ["Validate Operating System Installation Option"]
+
+
+def test_disk_tests_do_not_pass_if_every_disk_is_in_use() -> None:
+    known = facts()
+    known.in_use = dict.fromkeys((ONE, TWO), "a shared volume")
+    tested = {test.name: results.result_data(test, test.evaluate(known), 0, 1) for test in TESTS}
+
+    row = results.final_row({}, "Completed", tested, 1.0, has_cluster=False)
+
+    assert tested["Validate Disk Failover"]["result"] == "Not Applicable"
+    assert any("Validate Disk Failover" in line for line in row["not_checked"])
+    assert "not checked" in row["sentence"]
+
+
+def test_firewall_is_not_checked_towards_a_node_that_was_not_reached() -> None:
+    known = facts(3)
+    known.nodes[0].paths = tuple(path for path in known.nodes[0].paths if path.node != "node3")
+
+    (line,) = found("Validate Windows Firewall Configuration", known).lines
+
+    assert line.verdict is Verdict.NOT_APPLICABLE
+    assert "node3" in line.text

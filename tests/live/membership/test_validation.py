@@ -102,6 +102,6 @@ async def test_nodes_are_validated_before_and_after_they_are_a_cluster(
         assert_latency_is_judged_as_measured(row, disks=1)
         numbers = {disk["id"]: disk["number"] for disk in await api.get("/disks")}
         skipped = f"Disk {numbers[luns['data1']]} was skipped: it is Cluster Disk 1"
-        assert any(line.startswith(skipped) for line in lines(row, "Success"))
+        assert any(line.startswith(skipped) for line in lines(row, "Not Applicable"))
     finally:
         await stop_lab(home.lab(topology.name))
