@@ -1,10 +1,12 @@
 """What every benchmark receives and returns."""
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from lab.checker.evidence import Evidence, overall_verdict
+from lab.checker.finding import Verdict
 from lab.experiment.labs import OWN_LAB, LabChoice
 from lab.experiment.stats import Note
 from lab.report.page import Section, Table
@@ -34,11 +36,42 @@ class PartResult:
     data: Any
     tables: Sequence[Table]
     sections: Sequence[Section] = ()
-    goals: Mapping[str, bool | None] = field(default_factory=dict)
-    """Whether each goal was met, or None for a goal or a case that could not be measured."""
+    evidence: Sequence[Evidence] = ()
+    """On each goal, and on each case that could not be measured."""
 
     conclusion: str = ""
     """Sentences for the top of the report, one on a line."""
 
     failure: str = ""
     """An error that makes the command fail once the other benchmarks have run."""
+
+    @property
+    def goals(self) -> dict[str, bool | None]:
+        """The outcome by name. Of several goals with one name, the worst decides."""
+        names = (each.subject for each in self.evidence)
+        return {
+            name: outcome(*(each for each in self.evidence if each.subject == name))
+            for name in names
+        }
+
+
+def goal_evidence(
+    goal: str, examined: int, unit: str, *, is_met: bool, missing: str = ""
+) -> Evidence:
+    """Return the evidence on a goal. With nothing examined, `is_met` does not make it hold."""
+    return Evidence(
+        subject=goal, examined=examined, unit=unit, violations=int(not is_met), missing=missing
+    )
+
+
+def not_measured(goal: str, reason: str = "") -> Evidence:
+    return Evidence(subject=goal, examined=0, unit="samples", missing=reason)
+
+
+def outcome(*evidence: Evidence) -> bool | None:
+    """Return whether a goal was met, or None if it was not checked."""
+    return {Verdict.KEPT: True, Verdict.BROKEN: False}.get(overall_verdict(evidence))
+
+
+def verdict_text(evidence: Evidence, met: str = "held", missed: str = "missed") -> str:
+    return {True: met, False: missed, None: f"not checked: {evidence.reason}"}[outcome(evidence)]

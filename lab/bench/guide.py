@@ -4,7 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+)
 from lab.bench.guide_claims import CLAIMS, Claim, Finding, judge, judge_theory
 from lab.errors import TopologyError
 from lab.experiment import findings, report, results, runner
@@ -96,7 +99,7 @@ def as_result(studies: Sequence[Study]) -> PartResult:
         data,
         [table],
         [*map(_section, studies), last],
-        goals={title: finding.holds for title, finding in verdicts.items()},
+        evidence=[finding.evidence(title) for title, finding in verdicts.items()],
         failure=next((failure for study in studies for failure in study.failures), ""),
     )
 

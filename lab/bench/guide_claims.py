@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import median
 
+from lab.bench.benchmark import goal_evidence, not_measured, outcome
+from lab.checker.evidence import Evidence
 from lab.experiment.disturbance import do_differ, measured_ratio, were_disturbed
 from lab.experiment.runs import RESULTS, Run, of_case, values
 from lab.experiment.stats import REPEATS_MIN
@@ -73,10 +75,20 @@ CLAIMS = (
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """`holds` is None if the runs cannot tell."""
+    """`agrees` is None if the runs cannot tell. `runs` counts those that were compared."""
 
-    holds: bool | None
+    agrees: bool | None
     sentence: str
+    runs: int = 0
+
+    def evidence(self, claim: str) -> Evidence:
+        if self.agrees is None:
+            return not_measured(claim, self.sentence)
+        return goal_evidence(claim, self.runs, "runs", is_met=self.agrees)
+
+    @property
+    def holds(self) -> bool | None:
+        return outcome(self.evidence(self.sentence))
 
     @property
     def verdict(self) -> str:
@@ -102,7 +114,9 @@ def judge(claim: Claim, runs: Sequence[Run]) -> Finding:
         return Finding(None, f"{sentence} A verdict needs {REPEATS_MIN} repeats.")
     pairs = [(of_case(runs, slower), of_case(runs, faster)) for slower, faster in claim.pairs]
     if all(do_differ(slower, faster, "copy_s") for slower, faster in pairs):
-        return Finding(all(ratio.value > 1 for ratio in ratios), sentence)
+        return Finding(
+            all(ratio.value > 1 for ratio in ratios), sentence, len(values(runs, "copy_s"))
+        )
     if any(were_disturbed(case, "copy_s") for pair in pairs for case in pair):
         return Finding(None, f"{sentence} The machine was too busy for a verdict.")
     return Finding(None, f"{sentence} That is within the noise.")
@@ -137,4 +151,4 @@ def judge_theory(runs: Sequence[Run]) -> Finding:
     # Even on a full link, load can add the few per cent that decide this.
     if outside and all(_was_busy(cases[name]) for name in outside):
         return Finding(None, f"{sentence} The machine was too busy for a verdict.")
-    return Finding(not outside, sentence)
+    return Finding(not outside, sentence, sum(len(cases[name]) for name in errors))

@@ -73,6 +73,10 @@ class Output:
             "machine_busy": self.busy,
             "unfinished": self.unfinished or None,
             "failures": {name: part.failure for name, part in self.results.items() if part.failure},
+            "evidence": {
+                name: [each.as_data() for each in part.evidence]
+                for name, part in self.results.items()
+            },
         }
         for name, result in self.results.items():
             data[name if name in comparisons.NAMES else name.replace("-", "_")] = result.data

@@ -8,7 +8,12 @@ from statistics import median
 import uvloop
 
 from lab.bench import Part, guide, rehearsal, shell
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    not_measured,
+)
 from lab.bench.cluster import (
     failover,
     heartbeats,
@@ -70,7 +75,7 @@ def run_part(part: Part, options: Options) -> PartResult:
 
 def _skipped(part: Part, reason: str) -> PartResult:
     table = Table(part.value, ("result",), [(f"not available: {reason}",)])
-    return PartResult({"not_available": reason}, [table], goals={reason: None})
+    return PartResult({"not_available": reason}, [table], evidence=[not_measured(reason)])
 
 
 def _paired(
@@ -81,8 +86,14 @@ def _paired(
     def run(options: Options) -> PartResult:
         pairs = compare(options.rounds, options.folder, options.note)
         data = {pair.name: pair.as_data() for pair in pairs}
-        goals = {pair.name: median(pair.ratios) >= pair.goal for pair in pairs if pair.goal}
-        return PartResult(data, [initiators.as_table(title, pairs)], goals=goals)
+        goals = [
+            goal_evidence(
+                pair.name, len(pair.ratios), "rounds", is_met=median(pair.ratios) >= pair.goal
+            )
+            for pair in pairs
+            if pair.goal
+        ]
+        return PartResult(data, [initiators.as_table(title, pairs)], evidence=goals)
 
     return run
 
@@ -110,8 +121,12 @@ def _run_scale(options: Options) -> PartResult:
             ("The largest cluster", large.table_rows()),
         )
     ]
-    goals = {"idle": not rest.problem, **large.verdicts(), **aged.goals}
-    return PartResult(figures, [*tables, *aged.tables], goals=goals)
+    goals = [
+        goal_evidence("idle", rest.online, "VMs", is_met=not rest.problem),
+        *large.evidence(),
+        *aged.evidence,
+    ]
+    return PartResult(figures, [*tables, *aged.tables], evidence=goals)
 
 
 def _missing_root() -> str | None:

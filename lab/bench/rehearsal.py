@@ -10,8 +10,14 @@ from statistics import median
 import psutil
 
 from hvlab._paths import child_environment
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    verdict_text,
+)
 from lab.bench.shell import HVLAB
+from lab.checker.evidence import Evidence
 from lab.errors import LabError
 from lab.experiment.stats import ratios, spread_text
 from lab.report.page import Table
@@ -97,18 +103,20 @@ def run_benchmark(options: Options) -> PartResult:
     whole_s = [rehearsal.seconds for rehearsal in rehearsals]
     ratio = ratios(whole_s, plain_s)
     growth = [max(rehearsal.memory_bytes) / rehearsal.memory_bytes[0] for rehearsal in rehearsals]
+    cases = min(len(rehearsal.memory_bytes) for rehearsal in rehearsals)
+    speed = goal_evidence("time", cases, "cases", is_met=median(ratio) <= RATIO_MAX)
+    memory = goal_evidence("memory", cases - 1, "later cases", is_met=median(growth) <= GROWTH_MAX)
     rows = [
         ("hvlab up and one run, s", spread_text(plain_s), ""),
         (f"rehearsal of {len(rehearsals[0].memory_bytes)} cases, s", spread_text(whole_s), ""),
-        ("ratio", spread_text(ratio), _goal(ratio, RATIO_MAX)),
-        ("peak memory / after the first case", spread_text(growth), _goal(growth, GROWTH_MAX)),
+        ("ratio", spread_text(ratio), _goal(speed, RATIO_MAX)),
+        ("peak memory / after the first case", spread_text(growth), _goal(memory, GROWTH_MAX)),
     ]
     title = "hvlab rehearse of a careful drain"
     data = {"plain_s": plain_s, "rehearsals": list(map(asdict, rehearsals)), "ratio": median(ratio)}
-    goals = {"time": median(ratio) <= RATIO_MAX, "memory": median(growth) <= GROWTH_MAX}
     table = Table(title, ("what", "median (min to max)", "goal"), rows)
-    return PartResult(data, [table], goals=goals)
+    return PartResult(data, [table], evidence=[speed, memory])
 
 
-def _goal(values: list[float], limit: float) -> str:
-    return f"{'held' if median(values) <= limit else 'missed'} (at most {limit:g})"
+def _goal(evidence: Evidence, limit: float) -> str:
+    return f"{verdict_text(evidence)} (at most {limit:g})"

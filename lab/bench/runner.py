@@ -18,7 +18,11 @@ import uvloop
 from cli.errors import CliError, error_json
 from cli.io.terminal import Terminal
 from lab.bench import Part
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    not_measured,
+)
 from lab.bench.labels import label
 from lab.bench.migration import comparison_runner, comparisons, marking
 from lab.bench.migration.page_path import CHUNK_BYTES
@@ -153,7 +157,7 @@ def compare(name: str, options: Options) -> PartResult:
     settled = marking.plateaus(compared)
     data = result.data | {"plateaus": [dataclasses.asdict(plateau) for plateau in settled]}
     tables = [marking.table(settled), *result.tables]
-    return PartResult(data, tables, [marking.report_section(compared)], result.goals)
+    return PartResult(data, tables, [marking.report_section(compared)], result.evidence)
 
 
 def _comparison_result(compared: comparison_runner.ComparisonResult) -> PartResult:
@@ -161,7 +165,11 @@ def _comparison_result(compared: comparison_runner.ComparisonResult) -> PartResu
         comparison_runner.as_data(compared),
         [comparison_table(compared, brief=True)],
         [comparison_section(compared)],
-        goals={label(each.case.name): None for each in compared.found if each.missing},
+        evidence=[
+            not_measured(label(each.case.name), each.missing)
+            for each in compared.found
+            if each.missing
+        ],
         conclusion=conclusion(compared),
     )
 
@@ -288,6 +296,8 @@ def _show(result: PartResult) -> None:
         out.print(as_rich(table))
     if result.conclusion:
         out.out(result.conclusion)
+    if not_checked := [goal for goal, is_met in result.goals.items() if is_met is None]:
+        out.out(f"Not checked: {'; '.join(not_checked)}")
 
 
 def _finish(output: Output) -> None:

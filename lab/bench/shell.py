@@ -15,8 +15,15 @@ import uvloop
 from cli.pwsh.io.install import OFFLINE, NoPowerShell, require_pwsh
 from cli.pwsh.io.launch import prepare
 from hvlab._paths import child_environment
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    outcome,
+    verdict_text,
+)
 from lab.bench.cluster import scale
+from lab.checker.evidence import Evidence
 from lab.errors import LabError
 from lab.experiment.stats import Note, Spread, format_number, interleaved
 from lab.home import Home
@@ -58,11 +65,16 @@ class ShellResult:
     def start_ratio(self) -> float:
         return median(self.command_s) / median(self.empty_s)
 
+    def evidence(self) -> list[Evidence]:
+        is_fast = self.start_ratio <= START_RATIO_MAX
+        is_constant = self.large_requests == self.small_requests
+        return [
+            goal_evidence("start", len(self.command_s), "starts", is_met=is_fast),
+            goal_evidence("requests", self.large_requests, "requests", is_met=is_constant),
+        ]
+
     def verdicts(self) -> dict[str, bool]:
-        return {
-            "start": self.start_ratio <= START_RATIO_MAX,
-            "requests": self.large_requests == self.small_requests,
-        }
+        return {each.subject: outcome(each) is True for each in self.evidence()}
 
     def as_data(self) -> dict[str, Any]:
         return {**asdict(self), "start_ratio": self.start_ratio, "held": self.verdicts()}
@@ -118,7 +130,7 @@ async def _run(argv: Sequence[str], env: Mapping[str, str]) -> bytes:
 
 
 def as_table(result: ShellResult) -> Table:
-    held = {name: "met" if is_met else "MISSED" for name, is_met in result.verdicts().items()}
+    held = {each.subject: verdict_text(each, "met", "MISSED") for each in result.evidence()}
     rows = [
         ("empty pwsh -Command, s", str(Spread.of(result.empty_s)), "", ""),
         (f"hvlab shell -Command {COMMAND}, s", str(Spread.of(result.command_s)), "", ""),
@@ -136,7 +148,7 @@ def as_table(result: ShellResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_shell(options.rounds, options.folder, options.note))
-    return PartResult(result.as_data(), [as_table(result)], goals=result.verdicts())
+    return PartResult(result.as_data(), [as_table(result)], evidence=result.evidence())
 
 
 def missing_requirement() -> str | None:

@@ -18,7 +18,11 @@ from typing import Any, Protocol
 import uvloop
 
 from cli.errors import CliError
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+)
 from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import WorkerProbe, all_workers
@@ -377,5 +381,7 @@ def _nan_to_none(value: object) -> object:
 
 def run_benchmark(options: Options) -> PartResult:
     samples = uvloop.run(measure_failovers(options.rounds, options.folder, options.note))
-    goals = {"correct and within bounds": not any(sample.problem for sample in samples)}
-    return PartResult(as_data(samples), [as_table(samples)], goals=goals)
+    is_met = not any(sample.problem for sample in samples)
+    vms = sum(sample.vms for sample in samples)
+    goals = [goal_evidence("correct and within bounds", vms, "failovers", is_met=is_met)]
+    return PartResult(as_data(samples), [as_table(samples)], evidence=goals)

@@ -18,7 +18,13 @@ import uvloop
 
 from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    verdict_text,
+)
+from lab.checker.evidence import Evidence
 from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
@@ -89,6 +95,12 @@ class HeartbeatStats:
                 f"{share} of the gaps are up to {self.long_s:.3f} s; the limit is {limit_s:.3f} s."
             )
         return None
+
+    @property
+    def evidence(self) -> Evidence:
+        return goal_evidence(
+            "not affected by migrations", self.migrations, "migrations", is_met=not self.problem
+        )
 
     def as_data(self) -> dict[str, Any]:
         return {**asdict(self), "delay_s": DELAY_S, "threshold": THRESHOLD, "suffer": self.problem}
@@ -172,7 +184,7 @@ def heartbeat_stats(
 
 
 async def _migrate_repeatedly(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
-    """Migrate repeatedly and return the bytes sent by each finished migration.
+    """Migrate repeatedly and return the bytes sent by each completed migration.
 
     Errors are ignored.
     """
@@ -192,7 +204,8 @@ async def _migrate_repeatedly(cluster: Cluster, vms: Sequence[str], load: Load) 
                 except (LabError, CliError):  # the control is expected to lose nodes
                     await asyncio.sleep(DELAY_S)
                 else:
-                    moved.append(record["wire_bytes"])
+                    if record["outcome"] == "completed":
+                        moved.append(record["wire_bytes"])
     return moved
 
 
@@ -203,10 +216,11 @@ def read_gaps(logs: Path, from_s: float, to_s: float) -> list[float]:
         arrivals: dict[tuple[str, str], list[float]] = {}
         for line in log.read_text().splitlines():
             at, network, sender = line.split()
+            times = arrivals.setdefault((network, sender), [])
             if from_s <= float(at) <= to_s:
-                arrivals.setdefault((network, sender), []).append(float(at))
+                times.append(float(at))
         for times in arrivals.values():
-            edges = (*times, to_s)  # a silent route's gap extends to the end
+            edges = (*(times or [from_s]), to_s)  # a silent route's gap extends to the end
             gaps += [later - earlier for earlier, later in itertools.pairwise(edges)]
     if not gaps:
         raise LabError("no heartbeat was logged")
@@ -217,7 +231,8 @@ def as_table(title: str, stats: Mapping[str, HeartbeatStats], caption: str = "")
     rows = []
     for name, beats in stats.items():
         gaps = [f"{gap:.3f}" for gap in (beats.median_s, beats.long_s, beats.longest_s)]
-        rows.append((name, str(beats.migrations), *gaps, beats.problem or "not affected"))
+        verdict = beats.problem or verdict_text(beats.evidence, met="not affected")
+        rows.append((name, str(beats.migrations), *gaps, verdict))
     headings = ("variant", "migrations", "median gap, s", "p99.9, s", "longest, s", "verdict")
     return Table(title, headings, rows, caption)
 
@@ -226,5 +241,5 @@ def run_benchmark(options: Options) -> PartResult:
     runs = uvloop.run(measure_with_control(options.folder, options.note))
     table = as_table("Heartbeat gaps during back-to-back migrations", runs)
     data = {name: stats.as_data() for name, stats in runs.items()}
-    goals = {"not affected by migrations": not runs[IN_THREADS].problem}
-    return PartResult(data, [table], goals=goals)
+    goals = [runs[IN_THREADS].evidence]
+    return PartResult(data, [table], evidence=goals)

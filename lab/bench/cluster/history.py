@@ -19,7 +19,11 @@ from coordinator.history.io.pages import read_counter
 from coordinator.store.interface import ROWS_MAX, Put, Store, Txn
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from coordinator.store.rows import COUNTER, EVENTS, CounterRow, attempt_key, event_key
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+)
 from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import restart_coordinator
 from lab.experiment import testbed
@@ -77,6 +81,7 @@ class Comparison:
     aged: Spread
     ratio: Spread
     limit: float
+    rounds: int
 
     @property
     def holds(self) -> bool:
@@ -105,6 +110,7 @@ class HistoryResult:
                 Spread.of(getattr(self.many, figure)).scaled(scale),
                 Spread.of(ratios(getattr(self.many, figure), getattr(baseline, figure))),
                 limit,
+                rounds=len(getattr(self.many, figure)),
             )
             for name, figure, scale, baseline, limit in figures
         ]
@@ -264,5 +270,8 @@ def as_table(result: HistoryResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_history(options.folder, options.note, Size(rounds=options.rounds)))
-    goals = {comparison.name: comparison.holds for comparison in result.comparisons}
-    return PartResult(result.as_data(), [as_table(result)], goals=goals)
+    goals = [
+        goal_evidence(each.name, each.rounds, "rounds", is_met=each.holds)
+        for each in result.comparisons
+    ]
+    return PartResult(result.as_data(), [as_table(result)], evidence=goals)

@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from lab.bench.benchmark import goal_evidence, outcome, verdict_text
 from lab.bench.cluster.scale import (
     Size,
     create_idle_vms,
@@ -15,6 +16,7 @@ from lab.bench.cluster.scale import (
     large_cluster,
     vm_name,
 )
+from lab.checker.evidence import Evidence
 from lab.cluster import Cluster
 from lab.deploy.supervisor import kill_node
 from lab.deploy.worker_probe import cpu_s, pss_bytes
@@ -84,13 +86,22 @@ class Largest:
     def _both_failovers(self) -> tuple[Sequence[Failover], Sequence[Failover]]:
         return self.failovers, self.small_failovers
 
+    def evidence(self) -> list[Evidence]:
+        is_stable = not self.false_downs and not self.leadership_losses
+        fits = self.soak.memory_bytes < MEMORY_BYTES_MAX
+        samples = self.size.slices if self.soak.memory_bytes else 0
+        creates_scale = self.create_ratio <= CREATE_RATIO_MAX
+        failovers_scale = self.failover_ratio.median <= FAILOVER_RATIO_MAX
+        failovers = sum(failover.vms for failover in self.failovers)
+        return [
+            goal_evidence("stable", self.soak.migrations, "migrations", is_met=is_stable),
+            goal_evidence("memory", samples, "samples", is_met=fits),
+            goal_evidence("create", len(self.last_creates_s), "samples", is_met=creates_scale),
+            goal_evidence("failover", failovers, "failovers", is_met=failovers_scale),
+        ]
+
     def verdicts(self) -> dict[str, bool]:
-        return {
-            "stable": not self.false_downs and not self.leadership_losses,
-            "memory": self.soak.memory_bytes < MEMORY_BYTES_MAX,
-            "create": self.create_ratio <= CREATE_RATIO_MAX,
-            "failover": self.failover_ratio.median <= FAILOVER_RATIO_MAX,
-        }
+        return {each.subject: outcome(each) is True for each in self.evidence()}
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -102,7 +113,7 @@ class Largest:
 
     def table_rows(self) -> list[tuple[str, str]]:
         size, soak = self.size, self.soak
-        held = {name: "met" if is_met else "MISSED" for name, is_met in self.verdicts().items()}
+        held = {each.subject: verdict_text(each, "met", "MISSED") for each in self.evidence()}
         first, last = (
             Spread.of(each).scaled(1000) for each in (self.first_creates_s, self.last_creates_s)
         )

@@ -14,7 +14,12 @@ from typing import Any
 import uvloop
 
 from cli.errors import CliError
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    outcome,
+)
 from lab.bench.cluster import heartbeats
 from lab.bench.cluster.heartbeats import (
     DELAY_S,
@@ -24,6 +29,7 @@ from lab.bench.cluster.heartbeats import (
     Load,
     heartbeat_stats,
 )
+from lab.checker.evidence import Evidence
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.launch import Programs
 from lab.home import Home
@@ -47,17 +53,26 @@ class SharedLinkResult:
     found: dict[str, HeartbeatStats] = field(default_factory=dict)
 
     @property
-    def is_met(self) -> bool | None:
-        """None unless heartbeats degrade without classes, because then the test shows nothing."""
+    def evidence(self) -> Evidence:
+        """Unless heartbeats degrade without classes, the test shows nothing."""
         classed, bare = self.found[WITH], self.found[WITHOUT]
-        if classed.downs:
-            return False
-        return True if bare.downs or bare.longest_s > 2 * classed.longest_s else None
+        degrades = bare.downs or bare.longest_s > 2 * classed.longest_s
+        return goal_evidence(
+            "heartbeats are protected by traffic classes",
+            classed.migrations,
+            "migrations",
+            is_met=not classed.downs,
+            missing="" if degrades else "heartbeats did not degrade without traffic classes",
+        )
+
+    @property
+    def is_met(self) -> bool | None:
+        return outcome(self.evidence)
 
     @property
     def verdict(self) -> str:
         if self.is_met is None:
-            return "inconclusive: heartbeats did not degrade without traffic classes"
+            return f"inconclusive: {self.evidence.reason}"
         if self.is_met:
             return "held: heartbeats degrade only without traffic classes"
         return f"missed: {'; '.join(self.found[WITH].downs)}"
@@ -125,5 +140,5 @@ def as_table(shared: SharedLinkResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_shared_link(options.folder, options.note))
-    goals = {"heartbeats are protected by traffic classes": result.is_met}
-    return PartResult(result.as_data(), [as_table(result)], goals=goals)
+    goals = [result.evidence]
+    return PartResult(result.as_data(), [as_table(result)], evidence=goals)

@@ -8,7 +8,13 @@ from typing import Any
 
 import yaml
 
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    verdict_text,
+)
+from lab.checker.evidence import Evidence
 from lab.report.page import Table
 from lab.topology.topology import Topology, parse_topology
 from lab.whatif.answers import answer_cases
@@ -71,17 +77,29 @@ def measure_whatif(note: Callable[[str], None]) -> dict[str, Any]:
     }
 
 
+def evidence(result: dict[str, Any]) -> Evidence:
+    """A case whose simulation stops early takes no time, so all must have an answer."""
+    unanswered = result["verdicts"].get("inconclusive", 0)
+    return goal_evidence(
+        f"under {GOAL_S:g} s",
+        sum(result["verdicts"].values()) - unanswered,
+        "cases",
+        is_met=result["seconds"] < GOAL_S,
+        missing=f"{unanswered} of the cases had no answer" if unanswered else "",
+    )
+
+
 def as_table(result: dict[str, Any]) -> Table:
     title = f"hvlab whatif on {NODES} nodes and {VMS} VMs under 2022"
     row = (
         ", ".join(f"{count} {verdict}" for verdict, count in result["verdicts"].items()),
         *(f"{result[key]:.0f} s" for key in ("longest_down_s", "seconds", "cpu_s")),
-        f"{'held' if result['seconds'] < GOAL_S else 'missed'} (under {GOAL_S:g} s)",
+        f"{verdict_text(evidence(result))} (under {GOAL_S:g} s)",
     )
     return Table(title, ("cases", "longest down", "time", "CPU time", "goal"), [row])
 
 
 def run_benchmark(options: Options) -> PartResult:
     result = measure_whatif(options.note)
-    goals = {f"under {GOAL_S:g} s": result["seconds"] < GOAL_S}
-    return PartResult(result, [as_table(result)], goals=goals)
+    goals = [evidence(result)]
+    return PartResult(result, [as_table(result)], evidence=goals)

@@ -16,9 +16,14 @@ from typing import TYPE_CHECKING, Any
 
 import uvloop
 
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+)
 from lab.bench.cluster import scale
 from lab.bench.console.browser import Tab, chromium, console_tab
+from lab.checker.evidence import Evidence
 from lab.cluster import Cluster, running_cluster
 from lab.experiment.stats import Note, Spread, format_number, interleaved
 from lab.experiment.testbed import (
@@ -94,6 +99,17 @@ class ConsoleResult:
             "change": self.slowest_change_s <= CHANGE_MAX_S,
             "migration": self.migration_ratio < MIGRATION_RATIO_BELOW,
         }
+
+    def evidence(self) -> list[Evidence]:
+        samples = {
+            "first_view": self.first_view_s[LARGE],
+            "change": self.change_s.get(LARGE, []),
+            "migration": self.migration_s[WATCHED],
+        }
+        return [
+            goal_evidence(name, len(samples[name]), "samples", is_met=is_met)
+            for name, is_met in self.verdicts().items()
+        ]
 
     def as_data(self) -> dict[str, Any]:
         names = ("first_view_s", "vm_list_s", "live_view_s", "change_s", "migration_s")
@@ -252,4 +268,4 @@ def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(
         measure_console(options.memory_bytes, options.rounds, options.folder, options.note)
     )
-    return PartResult(result.as_data(), [as_table(result)], goals=result.verdicts())
+    return PartResult(result.as_data(), [as_table(result)], evidence=result.evidence())

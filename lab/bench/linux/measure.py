@@ -29,7 +29,7 @@ from lab.bench.linux.results import (
     Sample,
     Variant,
 )
-from lab.bench.migration.goals import outcomes
+from lab.bench.migration.goals import evidence_of
 from lab.bench.qemu.qmp import read_version
 from lab.cluster import make_topology, running_cluster
 from lab.deploy.launch import Programs
@@ -165,4 +165,4 @@ def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(
         measure_linux(options.memory_bytes, options.rounds, options.folder, options.note)
     )
-    return PartResult(result.as_data(), result.tables(), goals=outcomes(result.goals()))
+    return PartResult(result.as_data(), result.tables(), evidence=evidence_of(result.goals()))

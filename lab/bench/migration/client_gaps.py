@@ -8,7 +8,7 @@ on that connection.
 import asyncio
 import threading
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from lab.bench.migration.goals import Goal, GoalResult
@@ -68,7 +68,10 @@ async def measure_client_gaps(
                     samples += await _measure_migration(cluster, clients)
             finally:
                 close(clients)
-            rows += [wait_row(goal, samples), connections_row(clients, len(samples), rounds)]
+            waits = wait_row(goal, samples)
+            if any(client.error for client in clients):
+                waits = replace(waits, incomplete="a client lost its connection and stopped asking")
+            rows += [waits, connections_row(clients, len(samples), rounds)]
     return rows
 
 
@@ -131,7 +134,9 @@ def connections_row(clients: Sequence[Client], completed: int, rounds: int) -> G
     """Return a row with the share of connections that survived all migrations intact."""
     errors = [client.error for client in clients if client.error]
     received = sum(client.expected.count for client in clients)
-    return GoalResult(CONNECTIONS_GOAL, [1 - len(errors) / len(clients)]).with_notes(
+    incomplete = "" if completed else "no migration was completed"
+    row = GoalResult(CONNECTIONS_GOAL, [1 - len(errors) / len(clients)], incomplete=incomplete)
+    return row.with_notes(
         f"{completed} of {rounds} migrations completed",
         f"{sum(client.answers for client in clients)} answers to {received} bytes",
         *errors[:ERRORS_SHOWN],

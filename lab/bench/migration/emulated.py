@@ -12,7 +12,12 @@ from typing import Any
 
 import uvloop
 
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    not_measured,
+)
 from lab.bench.migration.comparisons import LIGHT, fitted
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
@@ -109,6 +114,9 @@ def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(
         measure_emulated(options.memory_bytes, options.rounds, options.folder, options.note)
     )
-    goals: dict[str, bool | None] = {fabric: result.is_met(fabric) for fabric in result.totals_s}
-    goals |= dict.fromkeys(result.missing)
-    return PartResult(result.as_data(), [as_table(options.memory_bytes, result)], goals=goals)
+    goals = [
+        goal_evidence(fabric, len(totals_s), "migrations", is_met=result.is_met(fabric))
+        for fabric, totals_s in result.totals_s.items()
+    ]
+    goals += [not_measured(fabric, reason) for fabric, reason in result.missing.items()]
+    return PartResult(result.as_data(), [as_table(options.memory_bytes, result)], evidence=goals)

@@ -4,7 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lab.bench.benchmark import goal_evidence, not_measured, outcome
 from lab.bench.labels import label
+from lab.checker.evidence import Evidence
 from lab.experiment.stats import Spread, format_number
 
 
@@ -36,6 +38,9 @@ class GoalResult:
     beside: str = ""
     """Additional information that does not affect the verdict."""
 
+    incomplete: str = ""
+    """Why the samples do not cover the whole goal. They can then miss it, but not meet it."""
+
     def with_notes(self, *notes: str) -> "GoalResult":
         return replace(self, beside="; ".join(note for note in (self.beside, *notes) if note))
 
@@ -47,16 +52,24 @@ class GoalResult:
         return spread.median
 
     @property
-    def is_met(self) -> bool:
+    def evidence(self) -> Evidence:
+        name = label(self.goal.name)
         if not self.figures:
-            return False
+            return not_measured(name, self.missing)
         limit = self.goal.limit
-        return self.figure >= limit if self.goal.at_least else self.figure <= limit
+        is_met = self.figure >= limit if self.goal.at_least else self.figure <= limit
+        return goal_evidence(
+            name, len(self.figures), "samples", is_met=is_met, missing=self.incomplete
+        )
+
+    @property
+    def is_met(self) -> bool:
+        return outcome(self.evidence) is True
 
     @property
     def verdict(self) -> str:
-        if not self.figures:
-            return f"not available: {self.missing}"
+        if reason := self.evidence.reason:
+            return f"not available: {reason}"
         if self.is_met:
             return "held"
         off = abs(self.figure - self.goal.limit)
@@ -80,9 +93,8 @@ class GoalResult:
         }
 
 
-def outcomes(results: Sequence[GoalResult]) -> dict[str, bool | None]:
-    """Return whether each goal was met, or None if it could not be measured."""
-    return {label(each.goal.name): each.is_met if each.figures else None for each in results}
+def evidence_of(results: Sequence[GoalResult]) -> list[Evidence]:
+    return [each.evidence for each in results]
 
 
 MEMORY_OVERHEAD = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)

@@ -14,11 +14,17 @@ import uvloop
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.vm.io.fill import fill_memory
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+    not_measured,
+)
 from lab.bench.migration.comparison_runner import SEED, qemu_config
 from lab.bench.qemu.driver import NodePair, measure_migration
 from lab.bench.qemu.guests import Qemu
 from lab.bench.qemu.qmp import QemuLoad
+from lab.checker.evidence import Evidence
 from lab.cluster import ANY_PORT
 from lab.errors import LabError
 from lab.experiment.stats import interleaved, spread_text
@@ -172,20 +178,25 @@ async def _measure_qemu(testbed: Testbed, case: Case) -> Measurement:
 
 def summarize(results: Sequence[LinkResult]) -> PartResult:
     rows: list[tuple[str, ...]] = []
-    goals: dict[str, bool | None] = {}
+    goals: list[Evidence] = []
     for result in results:
         for figure, samples in result.figures.items():
             limit = result.link.limit(figure)
             is_met = median(samples) <= limit
-            goals[f"{result.link}: {figure}"] = is_met
+            goal = f"{result.link}: {figure}"
+            goals.append(goal_evidence(goal, len(samples), "samples", is_met=is_met))
             cells = (spread_text(samples), str(len(samples)), f"{limit:g}")
             rows.append((str(result.link), figure, *cells, "held" if is_met else "missed"))
+        expected = {"post-copy": FAULT, "qemu": QEMU_BLACKOUT}
+        for kind, figure in expected.items():
+            if kind in result.runs and figure not in result.figures:
+                goals.append(not_measured(f"{result.link}: {figure}"))
         for failure in dict.fromkeys(result.failures):
-            goals[f"{result.link}: {failure}"] = None
+            goals.append(not_measured(f"{result.link}: {failure}"))
             rows.append((str(result.link), f"not measured: {failure}"))
     headings = ("link", "what", "median (min to max)", "samples", "at most", "verdict")
     table = Table("Migrations over links, written at half the link's rate", headings, rows)
-    return PartResult([asdict(result) for result in results], [table], goals=goals)
+    return PartResult([asdict(result) for result in results], [table], evidence=goals)
 
 
 def run_benchmark(options: Options) -> PartResult:

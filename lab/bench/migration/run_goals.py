@@ -13,7 +13,7 @@ from lab.bench.iperf import iperf_bytes_per_s
 from lab.bench.migration import client_gaps, comparison_runner, growth, page_path, tracking
 from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.bench.migration.comparisons import comparison
-from lab.bench.migration.goals import Goal, GoalResult, outcomes
+from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.bench.report import comparison_section
 from lab.errors import LabError
@@ -158,4 +158,6 @@ def run_benchmark(options: Options) -> PartResult:
 
 
 def _as_result(report: GoalReport) -> PartResult:
-    return PartResult(report.as_data(), [report.table()], report.sections(), outcomes(report.rows))
+    return PartResult(
+        report.as_data(), [report.table()], report.sections(), evidence_of(report.rows)
+    )

@@ -13,7 +13,7 @@ import uvloop
 from hvlab._paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
-from lab.bench.migration.goals import Goal, GoalResult, outcomes
+from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.cluster import Cluster, Data, make_topology, running_cluster
@@ -167,4 +167,4 @@ def run_benchmark(options: Options) -> PartResult:
         measure_sizes(options.memory_bytes, options.rounds, options.folder, options.note)
     )
     table = replace(GoalReport(rows).table("Real sizes"), caption="Median (min to max).")
-    return PartResult([row.as_data() for row in rows], [table], goals=outcomes(rows))
+    return PartResult([row.as_data() for row in rows], [table], evidence=evidence_of(rows))

@@ -41,7 +41,7 @@ class CaseIndex:
 
         def divide(run: Measurement, *others: Measurement) -> float | None:
             mine, best = of(run), min(of(other) or 0.0 for other in others)
-            return mine / best if mine is not None and best else None
+            return mine / best if mine and best else None
 
         return self.row(goal, [ours, *theirs], divide)
 
@@ -66,7 +66,12 @@ class CaseIndex:
     def blackout_row(self, goal: Goal, figure: Figure = attrgetter("blackout_s")) -> GoalResult:
         """Return the first case's blackout in ms, with its parts and the CPU steal as notes."""
         name, runs = self.result.found[0].case.name, self.result.found[0].runs
-        row = self.row(goal, [name], lambda run: (figure(run) or 0.0) * 1e3)
+
+        def blackout_ms(run: Measurement) -> float | None:
+            seconds = figure(run)
+            return seconds * 1e3 if seconds is not None and run.blackout_s else None
+
+        row = self.row(goal, [name], blackout_ms)
         if not row.figures:
             return row
         parts = {key: [run.parts.get(key, 0.0) for run in runs] for key in PARTS}
@@ -183,8 +188,11 @@ def forecast_rows(index: CaseIndex) -> list[GoalResult]:
                 [f"{case_result.case.name}: {case_result.missing}"] if case_result.missing else []
             )
         missing = "" if errors else "no migration had such a prediction"
+        goal = Goal(f"forecast: error of {name}", limit)
         rows.append(
-            GoalResult(Goal(f"forecast: error of {name}", limit), errors, missing, "; ".join(each))
+            GoalResult(
+                goal, errors, missing, "; ".join(each), incomplete=_without_runs(index.result.found)
+            )
         )
     outside = [
         float(not setup["least"] <= run.whole_s - run.total_s <= setup["most"])
@@ -196,6 +204,12 @@ def forecast_rows(index: CaseIndex) -> list[GoalResult]:
         goal = Goal("forecast: share of preparations outside their range", 0.2)
         rows.append(GoalResult(goal, [statistics.mean(outside)], "", f"{len(outside)} migrations"))
     return rows
+
+
+def _without_runs(cases: Sequence[CaseResult]) -> str:
+    """Name the cases of a goal that were not measured, because the others say nothing of them."""
+    names = [case_result.case.name for case_result in cases if not case_result.runs]
+    return f"there are no runs of {'; '.join(names)}" if names else ""
 
 
 def _error(run: Measurement, key: ForecastKey, measured: float, from_s: float) -> float | None:
@@ -220,7 +234,9 @@ def verify_rows(index: CaseIndex) -> list[GoalResult]:
     values += [0.0] * len(failed)
     goal = Goal("both memories alike at the switch", 1.0, "of all", at_least=True, worst=True)
     return [
-        GoalResult(goal, values, "it was not measured", "; ".join(failed)),
+        GoalResult(
+            goal, values, "it was not measured", "; ".join(failed), incomplete=_without_runs(cases)
+        ),
         _memory_of_all(cases),
     ]
 
@@ -237,7 +253,9 @@ def _memory_of_all(cases: Sequence[CaseResult]) -> GoalResult:
     ]
     goal = replace(MEMORY_OVERHEAD, name=f"{MEMORY_OVERHEAD.name}, all cases without deltas")
     most = f"highest in {max(over)[1]}" if over else ""
-    return GoalResult(goal, [mib for mib, _ in over], "it was not measured", most)
+    return GoalResult(
+        goal, [mib for mib, _ in over], "it was not measured", most, incomplete=_without_runs(plain)
+    )
 
 
 EVALUATORS: dict[str, Callable[[CaseIndex], list[GoalResult]]] = {

@@ -14,7 +14,7 @@ import uvloop
 from hvlab._paths import ROOT
 from lab.bench import release
 from lab.bench.benchmark import Options, PartResult
-from lab.bench.migration.goals import Goal, GoalResult, outcomes
+from lab.bench.migration.goals import Goal, GoalResult, evidence_of
 from lab.bench.migration.run_goals import GoalReport
 from lab.bench.pairs import Figures, agent_memory_mib, interleave_pair, ratio_rows
 from lab.bench.storage import guest_io
@@ -60,6 +60,11 @@ def _topology(link: str) -> str:
 # ---- against arithmetic
 
 
+def _traffic_row(name: str, sent: list[float]) -> GoalResult:
+    incomplete = "" if all(sent) else "the link counted no traffic"
+    return GoalResult(Goal(name, 1.1), sent, incomplete=incomplete)
+
+
 async def measure_saved_bytes(options: Options) -> list[GoalResult]:
     sent = []
     async with release.cluster_of(ROOT, _topology("rate: 1Gbit/s"), options.folder) as cluster:
@@ -68,7 +73,7 @@ async def measure_saved_bytes(options: Options) -> list[GoalResult]:
             before = _sent_bytes(cluster)
             await _save(cluster, vm)
             sent.append((_sent_bytes(cluster) - before) / SAVED_BYTES)
-    return [GoalResult(Goal("bytes sent for each byte saved", 1.1), sent)]
+    return [_traffic_row("bytes sent for each byte saved", sent)]
 
 
 async def measure_first_writes(options: Options) -> list[GoalResult]:
@@ -85,7 +90,7 @@ async def measure_first_writes(options: Options) -> list[GoalResult]:
             times.append(took_s / (8 * WRITTEN_BYTES / SLOW_BITS_PER_S))
             await _stop(cluster, vm)
     return [
-        GoalResult(Goal("bytes sent for each byte first written", 1.1), sent),
+        _traffic_row("bytes sent for each byte first written", sent),
         GoalResult(Goal("time of first writes at 10 Mbit/s against bytes / rate", 1.15), times),
     ]
 
@@ -299,4 +304,4 @@ def run_benchmark(options: Options) -> PartResult:
     for number, measure in enumerate(MEASUREMENTS):
         rows += uvloop.run(measure(replace(options, folder=options.folder / str(number))))
     table = replace(GoalReport(rows).table("Disks over links"), caption="Median (min to max).")
-    return PartResult([row.as_data() for row in rows], [table], goals=outcomes(rows))
+    return PartResult([row.as_data() for row in rows], [table], evidence=evidence_of(rows))

@@ -16,7 +16,11 @@ from typing import Any
 import uvloop
 
 from cli.errors import CliError
-from lab.bench.benchmark import Options, PartResult
+from lab.bench.benchmark import (
+    Options,
+    PartResult,
+    goal_evidence,
+)
 from lab.cluster import Cluster, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.deploy.worker_probe import WorkerProbe, workers
@@ -252,9 +256,12 @@ def as_table(measured: GuestIoResult) -> Table:
 
 def run_benchmark(options: Options) -> PartResult:
     result = uvloop.run(measure_guest_io(options.rounds, options.folder, options.note))
-    goals = {
-        "redirected / direct": statistics.median(result.ratios) >= REDIRECTED_MIN,
-        "pause, owner moved": statistics.median(result.moves) < MOVE_MAX_S,
-        "pause, owner killed": statistics.median(result.deaths) < death_max_s(),
-    }
-    return PartResult(result.as_data(), [as_table(result)], goals=goals)
+    is_fast = statistics.median(result.ratios) >= REDIRECTED_MIN
+    moves_in_time = statistics.median(result.moves) < MOVE_MAX_S
+    recovers_in_time = statistics.median(result.deaths) < death_max_s()
+    goals = [
+        goal_evidence("redirected / direct", len(result.ratios), "rounds", is_met=is_fast),
+        goal_evidence("pause, owner moved", len(result.moves), "moves", is_met=moves_in_time),
+        goal_evidence("pause, owner killed", len(result.deaths), "kills", is_met=recovers_in_time),
+    ]
+    return PartResult(result.as_data(), [as_table(result)], evidence=goals)

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from lab.bench.benchmark import PartResult
+from lab.bench.benchmark import PartResult, goal_evidence, not_measured
 from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult, as_data
 from lab.bench.migration.comparisons import comparison
@@ -134,7 +134,11 @@ def test_forecast_report_has_all_plots_with_one_legend_entry_per_case() -> None:
     ],
 )
 def test_report_is_green_only_if_every_goal_was_judged_and_met(goals, selected, tone, title):
-    text = as_html(selected, {"shell": PartResult({}, [], goals=goals)}, MACHINE, "")
+    evidence = [
+        not_measured(name) if is_met is None else goal_evidence(name, 1, "runs", is_met=is_met)
+        for name, is_met in goals.items()
+    ]
+    text = as_html(selected, {"shell": PartResult({}, [], evidence=evidence)}, MACHINE, "")
 
     assert re.search(r'class="summary (\w+)">\s*<h2>([^<]*)', text).groups() == (tone, title)
 

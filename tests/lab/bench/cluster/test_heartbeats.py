@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.cluster.heartbeats import HeartbeatStats, Load, read_gaps
+from lab.bench.cluster.heartbeats import HeartbeatStats, Load, as_table, read_gaps
 from lab.errors import LabError
 
 BEATS = HeartbeatStats(Load(60.0, (1 << 30,)), 60.0, 9, 9 << 30, 4000, 0.25, 0.30, 0.9, (), 0)
@@ -32,3 +32,16 @@ def test_long_gaps_removed_nodes_and_quorum_loss_are_reported_as_problems() -> N
     assert "node1" in str(replace(BEATS, downs=("Node node1 was removed.",)).problem)
     assert "quorum" in str(replace(BEATS, quorum_losses=1).problem)
     assert BEATS.as_data()["suffer"] is None
+
+
+def test_heartbeats_beside_no_migration_are_not_checked() -> None:
+    busy, idle = as_table("", {"busy": BEATS, "idle": replace(BEATS, migrations=0)}).rows
+
+    assert busy[-1] == "not affected"
+    assert idle[-1].startswith("not checked")
+
+
+def test_route_that_is_silent_throughout_has_one_long_gap(tmp_path: Path) -> None:
+    (tmp_path / "node1.log").write_text("9.9 lan node2\n10.5 lan node3\n")
+
+    assert max(read_gaps(tmp_path, 10.0, 11.0)) == 1.0

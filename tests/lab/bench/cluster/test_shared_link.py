@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from lab.bench.cluster.heartbeats import HeartbeatStats, Load
@@ -15,6 +17,7 @@ def beats(longest_s: float, *downs: str) -> HeartbeatStats:
     [
         (beats(0.3), beats(0.9, "Node node1 was removed."), "held"),
         (beats(0.3), beats(0.7), "held"),
+        (replace(beats(0.3), migrations=0), beats(0.7), "inconclusive"),
         (beats(0.3), beats(0.4), "inconclusive"),
         (beats(0.8, "Node node1 was removed."), beats(0.9), "missed: Node node1 was removed."),
     ],

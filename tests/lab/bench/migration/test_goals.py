@@ -203,3 +203,13 @@ def test_rows_of_unavailable_cases_give_the_reason(comparison: Experiment) -> No
 
     assert goal_rows
     assert all(row.verdict.startswith("not available: ") for row in goal_rows)
+
+
+def test_verified_cases_do_not_vouch_for_one_without_runs() -> None:
+    measured = case_index(VERIFIED)
+    measured.result.found[0] = CaseResult(VERIFIED.cases[0], missing="It cannot run here.")
+
+    row = rows(measured)["both memories alike at the switch"]
+
+    assert not row.is_met
+    assert VERIFIED.cases[0].name in row.verdict
