@@ -8,6 +8,6 @@ and `wires`. `complete_file` adds the console and the supervisors, and `compose_
 In the lab of `docker compose up`, `console_service` and `bootstrap` form the cluster, and
 `shared_folder` explains how faults get in. `readiness` decides when `up --wait` returns, and
 `vm_proxy` lets other containers reach a VM. `demo` is
-`make compose-demo`; most of `make compose-test` is in `lab.selftest.compose_walkthrough`.
+`make compose-demo`; `make compose-test` is in tests/compose/.
 `folder_owner` is the entry point of compose/run.yaml, which runs a single command.
 """

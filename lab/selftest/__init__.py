@@ -1,5 +1,5 @@
 """Tests hvlab itself. Only commands and `python -m` entry points import this package.
 
 `seeds`, `partitions` and `matrix` are the runs of `hvlab sim`, and `exploration` searches the
-orderings of events. `compose_walkthrough` runs real containers.
+orderings of events.
 """

@@ -39,7 +39,6 @@ FOLDER_SERVICE = "lab.containers.folder_service"
 SELFTEST_ENTRY_POINTS = {
     "lab.commands.verify.simulations",
     "lab.exploration",
-    COMPOSE_MAIN,
 }
 
 

@@ -20,10 +20,10 @@ from lab.containers.docker import (
 from lab.containers.published import api_urls, console_url
 from lab.errors import LabError
 from lab.polling import until
-from lab.selftest import compose_clients
-from lab.selftest.compose_project import TIMEOUT_S, Note, Project, expect
 from lab.topology.topology import load_topology
 from protocol.tokens import TOKEN_VARIABLE
+from tests.compose import clients
+from tests.compose.project import TIMEOUT_S, Note, Project, expect
 
 POLL_INTERVAL_S = 0.25
 LEGACY_COMPOSE = "docker-compose"
@@ -50,16 +50,16 @@ class Walkthrough:
         await self._expect_vms(self._samples)
         self._note(f"docker compose exec shows {' and '.join(self._samples)} running")
         self._check_access(url)
-        await compose_clients.check_host(project)
+        await clients.check_host(project)
         has_generator = build or "HVLAB_HEY_IMAGE" in project.env
         if has_generator and project.client_network == "management":
-            await compose_clients.check_load(project)
+            await clients.check_load(project)
         else:
             self._note("not checked: the load generator needs hey and a network named management")
         if powershell:
             self._check_powershell()
         if linux:
-            compose_clients.check_linux_guest(project)
+            clients.check_linux_guest(project)
         await run_demo(api_urls(), self._note)
         await self._check_faults()
         kept = await self._check_restart(url)

@@ -13,8 +13,8 @@ from lab.containers.demo import hvlab
 from lab.containers.docker import compose_argv, container, network, run_command
 from lab.containers.published import api_urls
 from lab.polling import until
-from lab.selftest.compose_project import TIMEOUT_S, Project, expect
 from protocol.api.attempts import Attempt
+from tests.compose.project import TIMEOUT_S, Project, expect
 
 WEB = "web01"
 LINUX = "linux01"

@@ -12,7 +12,7 @@ from cli.errors import EXIT_FAILED, EXIT_OK
 from lab.containers.docker import ROOT, compose_argv, run_command
 from lab.errors import LabError
 from lab.rehearsal import example
-from lab.selftest.compose_project import Note, expect
+from tests.compose.project import Note, expect
 
 FILE = "run.yaml"
 TOPOLOGY = ROOT / "docs/examples/whatif/office.yaml"
