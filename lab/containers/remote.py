@@ -17,7 +17,7 @@ from hvlab.io.site import Site
 from lab.containers import remote_worker
 from lab.containers.compose_file import CONSOLE
 from lab.containers.docker import succeeds
-from lab.containers.remote_messages import Reply, decode_reply, encode
+from lab.containers.remote_messages import PartialResult, Reply, decode_reply, encode
 from lab.containers.temporary_lab import TemporaryLab
 from lab.errors import LabError, StartFailed
 from lab.home import Home
@@ -29,25 +29,34 @@ REPLY_BYTES_MAX = 1 << 28
 
 Result = TypeVar("Result")
 Note = Callable[[str], None]
-Work = Callable[[Home, Note], Awaitable[Result]]
+Report = Callable[[str | PartialResult], None]
+Work = Callable[[Home, Report], Awaitable[Result]]
 """Calls `running_cluster` once. It must be picklable, such as a `partial` of a function."""
 
 
 async def run_on_fabric(
-    work: Work[Result], topology: Topology, fabric: Fabric, home: Home, note: Note
+    work: Work[Result],
+    topology: Topology,
+    fabric: Fabric,
+    home: Home,
+    note: Note,
+    on_partial_result: Callable[[PartialResult], None] = lambda _result: None,
 ) -> Result:
     """Do the work in this process or, on the compose fabric, in new containers."""
-    if fabric.name != COMPOSE:
-        return await work(home, note)
-    fabric.allocate(topology, home)
-    for warning in fabric.warnings(topology):
-        note(warning)
     kept_logs = home.failed_logs(topology.name)
     logs_inside = remote_worker.HOME.failed_logs(topology.name)
 
-    def note_with_host_path(text: str) -> None:
-        note(text.replace(str(logs_inside), str(kept_logs)))
+    def report(progress: str | PartialResult) -> None:
+        if isinstance(progress, PartialResult):
+            on_partial_result(progress)
+        else:
+            note(progress.replace(str(logs_inside), str(kept_logs)))
 
+    if fabric.name != COMPOSE:
+        return await work(home, report)
+    fabric.allocate(topology, home)
+    for warning in fabric.warnings(topology):
+        note(warning)
     with contextlib.ExitStack() as stack:
         folder = stack.enter_context(home.reserved(topology.name))
         lab = TemporaryLab(topology, folder, project=f"hvlab-run-{secrets.token_hex(4)}")
@@ -57,7 +66,7 @@ async def run_on_fabric(
         try:
             container = await _in_thread(lambda: _start(lab, folder, kept_logs))
             try:
-                return await _call(container, work, note_with_host_path)
+                return await _call(container, work, report)
             finally:  # the folder exists only if the work has kept its logs
                 source = f"{container}:{logs_inside}/."
                 await _in_thread(lambda: succeeds("docker", "cp", source, str(kept_logs)))
@@ -84,7 +93,7 @@ def _start(lab: TemporaryLab, folder: Path, kept_logs: Path) -> str:
     return lab.container(CONSOLE)
 
 
-async def _call(container: str, work: Work[Result], note: Note) -> Result:
+async def _call(container: str, work: Work[Result], report: Report) -> Result:
     process = await asyncio.create_subprocess_exec(
         *Site(container=container).module(remote_worker.__name__),
         stdin=subprocess.PIPE,
@@ -98,8 +107,8 @@ async def _call(container: str, work: Work[Result], note: Note) -> Result:
         process.stdin.write(encode(work))
         async for line in process.stdout:
             match decode_reply(line):
-                case Reply.NOTE, text:
-                    note(text)
+                case Reply.NOTE, progress:
+                    report(progress)
                 case Reply.RESULT, result:
                     return cast(Result, result)
                 case Reply.ERROR, error:

@@ -9,6 +9,7 @@ import enum
 import io
 import pickle
 from collections.abc import Iterator, KeysView, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -21,7 +22,7 @@ RESULT_CLASSES = {
     "lab.checker.disruptions": ("Disruption",),
     "lab.scenarios.judged.result": ("ChaosResult", "RunStats"),
     "lab.chaos.storage.rounds": ("Outcome",),
-    "lab.containers.remote_messages": ("Reply", "_rebuild_error"),
+    "lab.containers.remote_messages": ("PartialResult", "Reply", "_rebuild_error"),
     "lab.scenarios.expectations": ("Verdict",),
     "lab.scenarios.history": ("ExecutedCommand", "History", "Span"),
     "lab.scenarios.lab_state": ("LabState", "StoredState"),
@@ -32,6 +33,13 @@ class Reply(enum.Enum):
     NOTE = enum.auto()
     RESULT = enum.auto()
     ERROR = enum.auto()
+
+
+@dataclass(frozen=True, slots=True)
+class PartialResult:
+    """A note for the host's program instead of its user, such as one run of an experiment."""
+
+    json: str
 
 
 def encode(message: object) -> bytes:

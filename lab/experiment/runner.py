@@ -18,7 +18,8 @@ import uvloop
 import hvlab
 from agent.memory.io.guest_memory import available_bytes
 from cli.errors import CliError
-from lab.containers.remote import run_on_fabric
+from lab.containers.remote import Report, run_on_fabric
+from lab.containers.remote_messages import PartialResult
 from lab.containers.temporary_lab import ComposeFabric, engine_for
 from lab.errors import LabError, TopologyError
 from lab.experiment import one_run
@@ -273,16 +274,18 @@ async def _run_in_containers(
         return experiment.topology_for(case) if predict else lab_topology(experiment, case, COMPOSE)
 
     def on_note(text: str) -> None:
-        if text.startswith("{"):
-            remaining.pop(0)
-            record(json.loads(text))
-        else:
-            print(text, file=sys.stderr)
+        print(text, file=sys.stderr)
+
+    def on_run(run: PartialResult) -> None:
+        remaining.pop(0)
+        record(json.loads(run.json))
 
     while remaining:
         topology, series = next(itertools.groupby(remaining, topology_of))
         work = partial(_run_series, experiment, list(series), lab, predict=predict)
-        await run_on_fabric(work, topology, ComposeFabric(), Home(scratch / "home"), on_note)
+        await run_on_fabric(
+            work, topology, ComposeFabric(), Home(scratch / "home"), on_note, on_run
+        )
 
 
 async def _run_series(
@@ -290,13 +293,14 @@ async def _run_series(
     todo: Sequence[tuple[int, Case]],
     lab: LabChoice,
     home: Home,
-    note: Callable[[str], None],
+    report: Report,
     *,
     predict: bool,
 ) -> None:
-    await _run_all(
-        experiment, todo, lab, home.root, lambda run: note(json.dumps(run)), predict=predict
-    )
+    def record(run: Run) -> None:
+        report(PartialResult(json.dumps(run)))
+
+    await _run_all(experiment, todo, lab, home.root, record, predict=predict)
 
 
 async def _check_running_lab(experiment: Experiment, labs: Labs) -> dict[str, str]:

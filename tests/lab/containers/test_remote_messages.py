@@ -6,12 +6,22 @@ import pytest
 
 from cli.errors import RequestRefused, error_json
 from lab.chaos.storage.rounds import Outcome
-from lab.containers.remote_messages import Reply, decode_reply, decode_request, encode
+from lab.containers.remote import run_on_fabric
+from lab.containers.remote_messages import (
+    PartialResult,
+    Reply,
+    decode_reply,
+    decode_request,
+    encode,
+)
 from lab.errors import LabError
+from lab.home import Home
+from lab.net.fabric.loopback import Loopback
 from lab.scenarios.execution import Diverged, load_script, run_simulated
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.judged.result import ChaosResult, compute_stats
 from lab.scenarios.live.triggers import TriggerMissed
+from lab.topology.topology import parse_topology
 
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 
@@ -57,3 +67,18 @@ def test_error_keeps_its_class_code_and_message(error):
 def test_host_accepts_nothing_but_results():
     with pytest.raises(LabError, match="print"):
         returned(print)
+
+
+async def test_note_that_looks_like_json_is_no_result(tmp_path):
+    async def work(_home, report):
+        for progress in ("{lab} is slow", PartialResult('{"case": "a"}')):
+            report(decode_reply(encode((Reply.NOTE, progress)))[1])
+
+    notes = []
+    results = []
+    topology = parse_topology("name: one\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {a: }")
+
+    await run_on_fabric(work, topology, Loopback(), Home(tmp_path), notes.append, results.append)
+
+    assert notes == ["{lab} is slow"]
+    assert results == [PartialResult('{"case": "a"}')]
