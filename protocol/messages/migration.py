@@ -118,6 +118,14 @@ class StorageOpened:
     attempt: AttemptId
 
 
+UNKNOWN_ATTEMPT = "unknown attempt"
+"""The code in `Abandoned.reason` with which a target refuses an attempt that it does not have.
+
+Released agents send and compare exactly this. It has no field of its own, because a migration's
+link never learns whether its peer could read one.
+"""
+
+
 @dataclass(frozen=True, slots=True)
 class Abandoned:
     """The sender has abandoned the attempt. This is not a commit decision."""

@@ -28,6 +28,7 @@ from protocol.codec import FRAME_BYTES_MAX, LENGTH, decode, encode_frame
 from protocol.errors import BadFrame, FrameTooBig, PeerUnreachable
 from protocol.io.link import TCP_USER_TIMEOUT_S, Link, translate_link_errors
 from protocol.messages import Abandoned, AuthRefused, Message, StreamAccepted, StreamHello
+from protocol.messages.migration import UNKNOWN_ATTEMPT
 
 HELLO_BYTES_MAX = min(16 * 1024, FRAME_BYTES_MAX)
 USED_PAGES = "used-pages"
@@ -45,8 +46,6 @@ class ConnectionRejected(PeerUnreachable):
 
 class UnknownAttempt(ConnectionRejected):
     """The target has dropped the attempt, or never had it."""
-
-    REASON = "unknown attempt"
 
 
 def channel(sock: socket.socket, address: str) -> Channel:
@@ -132,7 +131,7 @@ async def connect(
         on_round_trip(time.monotonic() - greeted_s)
         auth.check_reply(answer, node, remote[0])
         if isinstance(answer, Abandoned):
-            kind = UnknownAttempt if answer.reason == UnknownAttempt.REASON else ConnectionRejected
+            kind = UnknownAttempt if answer.reason == UNKNOWN_ATTEMPT else ConnectionRejected
             raise kind(f"{node} refused: {answer.reason}")
         opened.pop_all()
         return sock, answer

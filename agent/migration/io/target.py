@@ -67,6 +67,7 @@ from protocol.messages import (
     StreamAccepted,
     StreamHello,
 )
+from protocol.messages.migration import UNKNOWN_ATTEMPT
 from protocol.names import AttemptId, Hold, NetworkName, VmName
 
 HANDSHAKE_TIMEOUT_S = 5.0
@@ -174,7 +175,7 @@ class Target:
                     await handshake.send_message(sock, refused)
                     return
                 incoming = self._attempts.get(greeting.attempt)
-                refusal = handshake.UnknownAttempt.REASON if incoming is None else None
+                refusal = UNKNOWN_ATTEMPT if incoming is None else None
                 if incoming is not None:
                     await self._advance_generation(greeting, incoming)
                     refusal = check_certificate(sock, incoming) or check_hello(greeting, incoming)
