@@ -197,7 +197,7 @@ class SetHolds:
 
 @dataclass(frozen=True, slots=True)
 class PressPowerButton:
-    """Ask a Linux guest to shut down. If it does, `VmFailed` follows with `POWERED_OFF`."""
+    """Ask a Linux guest to shut down. If it does, `VmFailed` follows with `powered_off`."""
 
     vm: VmName
 

@@ -246,8 +246,8 @@ class AgentCore:
                 return [*self.db_copy_writer.on_result(event, now)]
             case events.VmCreated(vm):
                 return self.vms.on_created(vm)
-            case events.VmFailed(vm, reason):
-                return self.attempts.on_vm_failed(vm, reason, now)
+            case events.VmFailed():
+                return self.attempts.on_vm_failed(event, now)
             case events.VmDestroyed(vm):
                 return [*self.vms.on_destroyed(vm), *self.attempts.feed_vm(vm, event, now)]
             case events.ReserveFailed(attempt, reason):
@@ -658,9 +658,17 @@ class AgentCore:
         match report:
             case Started(vm, epoch):
                 return VmStarted(cluster, term, incarnation, vm, epoch)
-            case Stopped(vm, epoch, reason, saved, has_run):
+            case Stopped(vm, epoch, reason, saved, has_run, powered_off):
                 return VmStopped(
-                    cluster, term, incarnation, vm, epoch, reason, saved=saved, has_run=has_run
+                    cluster,
+                    term,
+                    incarnation,
+                    vm,
+                    epoch,
+                    reason,
+                    saved=saved,
+                    has_run=has_run,
+                    powered_off=powered_off,
                 )
 
     def _attempt_context(self, vm: VmName) -> NodeContext:

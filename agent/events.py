@@ -132,6 +132,8 @@ class VmFailed:
 
     vm: VmName
     reason: str
+    powered_off: bool = False
+    """The worker exited because its guest had turned itself off."""
 
 
 @dataclass(frozen=True, slots=True)

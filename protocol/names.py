@@ -38,7 +38,7 @@ BUSY_GUEST_BYTES_MIN = 4 << 20
 """The memory in use that suffices for every workload."""
 
 POWERED_OFF = "The guest powered off."
-"""The one reason for an unrequested stop that is no failure: the VM goes offline."""
+"""Do not reword it: releases before 0.7.0 have this in place of `VmStopped.powered_off`."""
 
 QEMU_MACHINE = "pc-i440fx-7.2"
 """The machine type of new Linux VMs. Being versioned, it migrates between QEMU releases."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from agent.actions import Action, DestroyVm, ObserveGuests, SendToCoordinator, SetHolds
 from agent.config import Limits
-from agent.events import GuestResumed, PauseFailed, RoundArrived
+from agent.events import GuestResumed, PauseFailed, RoundArrived, VmFailed
 from agent.migration import source, source_states, target, target_states
 from agent.migration.context import LeaderConnected, NodeContext, VmLost, build_ended, build_gave_up
 from agent.migration.postcopy.events import LoseVm, PeerLeft, Superseded
@@ -302,10 +302,11 @@ class Attempts:
             out += self.feed_vm(vm, VmLost(reason), now)
         return out
 
-    def on_vm_failed(self, vm: VmName, reason: str, now: float) -> Outcome:
-        if self._vms.is_leaving(vm):
+    def on_vm_failed(self, event: VmFailed, now: float) -> Outcome:
+        if self._vms.is_leaving(event.vm):
             return []  # already being destroyed; VmDestroyed follows
-        return [*self._vms.on_failed(vm, reason), *self.feed_vm(vm, VmLost(reason), now)]
+        reports = self._vms.on_failed(event.vm, event.reason, powered_off=event.powered_off)
+        return [*reports, *self.feed_vm(event.vm, VmLost(event.reason), now)]
 
     def on_pause_failed(self, event: PauseFailed, now: float) -> Outcome:
         """Notify the attempts that move the VM away. An incoming guest is never paused."""

@@ -26,7 +26,7 @@ from agent.vm.holds import with_hold, without_hold
 from agent.vm.save_events import RemoveState, SavePhase
 from protocol.messages import CachedImage, VmReport
 from protocol.messages.power import GuestReport
-from protocol.names import POWERED_OFF, Epoch, Hold, VmName, VmSpec
+from protocol.names import Epoch, Hold, VmName, VmSpec
 
 
 class Phase(enum.Enum):
@@ -128,6 +128,8 @@ class Stopped:
     saved: bool = False
     has_run: bool = False
     """See `VmStopped`."""
+
+    powered_off: bool = False
 
 
 VmStateChange = Started | Stopped
@@ -242,8 +244,9 @@ class VmRegistry:
         self, vm: VmName, epoch: Epoch, reason: str, *, has_run: bool = False
     ) -> Stopped:
         """Build the stop report. A saved VM is never reported as failed, even on a repeat."""
-        if self._guest_ends.get(vm) == Stopped(vm, epoch, POWERED_OFF):
-            return Stopped(vm, epoch, POWERED_OFF)
+        end = self._guest_ends.get(vm)
+        if end is not None and end.epoch == epoch and end.powered_off:
+            return end
         is_saved = self._saved_epochs.get(vm) == epoch
         return Stopped(vm, epoch, "" if is_saved else reason, is_saved, has_run)
 
@@ -352,18 +355,19 @@ class VmRegistry:
             record.holds = with_hold(record.holds, Hold.OPERATOR)  # matches `_create`
         return [self._start_report(record)]
 
-    def on_failed(self, vm: VmName, reason: str) -> Outcome:
+    def on_failed(self, vm: VmName, reason: str, *, powered_off: bool = False) -> Outcome:
         """Handle the unexpected loss of a VM's worker. Ignored if it is already being destroyed."""
         record = self.vms.get(vm)
         if record is None or record.phase is Phase.LEAVING:
             return []
         del self.vms[vm]
-        if reason == POWERED_OFF or record.phase is not Phase.CREATING:
-            self._guest_ends[vm] = Stopped(vm, record.epoch, reason)
+        end = Stopped(vm, record.epoch, reason, powered_off=powered_off)
+        if powered_off or record.phase is not Phase.CREATING:
+            self._guest_ends[vm] = end
         if (outcome := self._run_deferred(vm)) is not None:
             return outcome
         # The failure of an incoming VM is reported by its migration.
-        return [] if record.phase is Phase.RESERVED else [Stopped(vm, record.epoch, reason)]
+        return [] if record.phase is Phase.RESERVED else [end]
 
     def on_destroyed(self, vm: VmName) -> Outcome:
         """Handle the completion of `DestroyVm`, and run the deferred start or stop report."""

@@ -8,7 +8,7 @@ from which every newer capability derives. The link refuses an order that its ag
 from collections.abc import Callable
 from enum import Enum, auto
 
-from protocol.messages import Arbitrate, Hello, RemoveFiles, RetireWitness
+from protocol.messages import Arbitrate, Hello, RemoveFiles, RetireWitness, VmStopped
 from protocol.revisions import revision_of
 
 
@@ -33,6 +33,7 @@ class Capability(Enum):
     LOCAL_STORAGE = auto()
     MULTIPLE_PROCESSORS = auto()
     PAUSE = auto()
+    POWER_OFF_REPORTS = auto()
     PREPARED_APPLY = auto()
     REMOVAL_CHECKS = auto()
     RENAMED_EXPORTS = auto()
@@ -83,6 +84,7 @@ IS_ANNOUNCED: dict[Capability, Callable[[Hello], bool]] = {
     Capability.LOCAL_STORAGE: lambda hello: hello.has_local_storage,
     Capability.MULTIPLE_PROCESSORS: _since_0_2_0,
     Capability.PAUSE: _since_0_2_0,
+    Capability.POWER_OFF_REPORTS: _understands(VmStopped, "powered_off"),
     Capability.PREPARED_APPLY: _since_0_3_0,
     Capability.REMOVAL_CHECKS: _understands(RemoveFiles, "nodes_without_children"),
     Capability.RENAMED_EXPORTS: _since_0_3_0,

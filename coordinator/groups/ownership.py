@@ -26,6 +26,7 @@ from coordinator.groups.placement import Candidates, Rejection, advice, describe
 from coordinator.groups.placement_rules import Arrival, nodes_cleaning_up
 from coordinator.groups.rules import affinity, preemption, start_order
 from coordinator.groups.starts import has_run
+from coordinator.groups.waits import WaitKind
 from coordinator.networks import mac_addresses
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import moves, requirements
@@ -102,37 +103,46 @@ def group_puts(state: CoreState, group: GroupRow) -> Puts:
     return [(group_key(group.name), group.data())]
 
 
-def explain_unplaced(state: CoreState, vm: VmRow) -> tuple[str, Rejection | None]:
-    """Explain why `choose_node` found no node.
+@dataclass(frozen=True, slots=True)
+class Unplaced:
+    reason: str
+    cause: Rejection | None = None
+    """The main obstacle, unless the cause lies with the whole cluster."""
 
-    Also return the main obstacle, unless the cause lies with the whole cluster.
-    """
+    kind: WaitKind = WaitKind.FAILURE
+
+
+def explain_unplaced(state: CoreState, vm: VmRow) -> Unplaced:
+    """Explain why `choose_node` found no node."""
     if state.awaits_quorum:
-        return waits.NO_QUORUM, None
-    if blocker := requirements.start_blocker(state, vm.spec):
-        return blocker, None
+        return Unplaced("the cluster has no quorum", kind=WaitKind.NORMAL)
+    if blocker := requirements.disk_blocker(state, vm.spec):
+        return Unplaced(blocker)
+    if blocker := requirements.volume_blocker(state, vm.spec):
+        return Unplaced(blocker, kind=WaitKind.VOLUME)
     if nodes_cleaning_up(state, vm.name):
-        return waits.CLEANING_UP, None
+        reason = "its last migration is still being cleaned up on the nodes that have room for it"
+        return Unplaced(reason, kind=WaitKind.NORMAL)
     candidates = Candidates(state, vm, Arrival.START)
     if (node := requirements.pinned_node(state, vm)) is not None:
         (cause,) = candidates.explain([node])
         subject = "it" if vm.spec.saved is None else "its saved state"
         why = f"{subject} is not on shared storage" if vm.clustered else "it is not clustered"
-        return (
+        return Unplaced(
             f"{why}, so only node {node} can run it, and that node {cause.obstacle.reason}",
             cause,
         )
     if waits.are_nodes_joining(state):
-        return waits.NODES_JOINING, None
+        return Unplaced("no node is Up yet", kind=WaitKind.NORMAL)
     if shortage := candidates.memory_shortage():
         # The usual case has one sentence, which stays the same while nodes go down and join.
         size = format_size(vm.counted_bytes)
-        return f"no node that is Up has {size} of memory free for it", shortage
+        return Unplaced(f"no node that is Up has {size} of memory free for it", shortage)
     rejections = candidates.explain()
     cause = rejections[0]
     if cause.rule.check is placement_rules.keeps_anti_affinity:
-        return candidates.need.barred_nodes[cause.node], cause
-    return describe(rejections), cause
+        return Unplaced(candidates.need.barred_nodes[cause.node], cause)
+    return Unplaced(describe(rejections), cause)
 
 
 def choose_node(
@@ -275,7 +285,9 @@ class PlaceVm(InternalPlan):
         if holding.may_not_start(core_state, vm) or _awaits_volumes(core_state, vm):
             return None
         if reason := preferred_owner_wait(core_state, vm):
-            row, puts, log_entries = _wait(core_state, vm, reason, is_planned=True)
+            row, puts, log_entries = _wait(
+                core_state, vm, reason, status=None, kind=WaitKind.NORMAL
+            )
         else:
             row, puts, log_entries = _start_or_wait(core_state, vm)
         if row == vm and not puts:
@@ -299,7 +311,7 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
     group = state.cache.group(vm.name)
     is_moved = group.move_to is not None and vm.reservation is not Reservation.PREEMPTED
     if not is_moved and (reason := start_order.obstacle(state, vm)):
-        return _wait(state, vm, reason, Waiting.DEPENDENCIES, is_planned=True)
+        return _wait(state, vm, reason, Waiting.DEPENDENCIES, WaitKind.NORMAL)
     stays = is_cold_start(state) or vm.waiting_status in (Waiting.DEPENDENCIES, Waiting.TURN)
     if awaits_best_node(state, vm, stays):
         return vm, [], []
@@ -316,28 +328,26 @@ def _start_or_wait(state: CoreState, vm: VmRow, remark: str = "") -> Placed:
         return _preempt(state, vm, plan)
     if vm.waiting_status is Waiting.TURN and free_bytes(state, vm.owner) < 0:
         vm = replace(vm, reservation=Reservation.RELEASED)  # so that its victims can return
-    reason, cause = explain_unplaced(state, vm)
+    unplaced = explain_unplaced(state, vm)
+    reason = unplaced.reason
+    cause = unplaced.cause
     status = None if cause is None else _WAITING_STATUSES.get(cause.rule.check)
     if vm.reservation is Reservation.PREEMPTED and status is Waiting.MEMORY:
         reason = f"it was pre-empted by a group of higher priority, and {reason}"
     if cause and status is None and cause.rule.check is not placement_rules.is_in_service:
         reason = f"{reason}. {advice(cause.obstacle).removesuffix('.')}"
-    return _wait(state, vm, reason, status)
+    return _wait(state, vm, reason, status, unplaced.kind)
 
 
 def _wait(
-    state: CoreState,
-    vm: VmRow,
-    reason: str,
-    status: Waiting | None = None,
-    is_planned: bool = False,
+    state: CoreState, vm: VmRow, reason: str, status: Waiting | None, kind: WaitKind
 ) -> Placed:
     """Record why the VM is not placed, and log it if that is news."""
     is_preempted = vm.reservation is Reservation.PREEMPTED
     puts = []
     if is_preempted:  # its stop was no move
         puts = group_puts(state, replace(state.cache.group(vm.name), move_to=None))
-    reason, log_entry = waits.explain(state, vm, reason, is_planned or is_preempted)
+    reason, log_entry = waits.explain(state, vm, reason, kind, is_preempted=is_preempted)
     if status is Waiting.AFFINITY:
         log_entry = replace(log_entry, related=(rule_entries.affinity_conflict(vm.name, reason),))
     row = replace(vm, waiting=reason, waiting_status=status)
@@ -348,7 +358,7 @@ def _preempt(state: CoreState, vm: VmRow, plan: preemption.Preemption) -> Placed
     """Give the VM its node, and stop the victims. If they are many, the next try does the rest."""
     reason = f"it is waiting for other groups to give up memory on node {plan.node}"
     placed = replace(vm, owner=plan.node, reservation=Reservation.HELD)
-    row, puts, log_entries = _wait(state, placed, reason, Waiting.TURN, is_planned=True)
+    row, puts, log_entries = _wait(state, placed, reason, Waiting.TURN, WaitKind.NORMAL)
     for _, victim in plan.victims[: PART_ROWS // 2]:
         reservation = Reservation.PREEMPTED if victim.live else Reservation.RELEASED
         puts.append((vm_key(victim.name), replace(victim, reservation=reservation).data()))

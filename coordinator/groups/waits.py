@@ -1,5 +1,7 @@
 """Tells a wait that is part of a normal start or failover from a failure to come online (1205)."""
 
+import enum
+
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.storage.disks import fencing, queries
@@ -11,9 +13,15 @@ from protocol.names import NodeState
 VOLUME_WAIT_S = 30.0
 """A volume that takes longer to be fenced and to get an owner is no longer failing over."""
 
-CLEANING_UP = "its last migration is still being cleaned up on the nodes that have room for it"
-NODES_JOINING = "no node is Up yet"
-NO_QUORUM = "the cluster has no quorum"
+
+class WaitKind(enum.Enum):
+    NORMAL = enum.auto()
+    """Part of a start or a failover, such as the wait for quorum."""
+
+    VOLUME = enum.auto()
+    """A volume is unusable. That is normal only while it fails over."""
+
+    FAILURE = enum.auto()
 
 
 def are_nodes_joining(state: CoreState) -> bool:
@@ -23,17 +31,17 @@ def are_nodes_joining(state: CoreState) -> bool:
 
 
 def explain(
-    state: CoreState, vm: VmRow, reason: str, is_planned: bool = False
+    state: CoreState, vm: VmRow, reason: str, kind: WaitKind, *, is_preempted: bool
 ) -> tuple[str, LogEntry]:
     """Return what to store as the reason why the VM is not placed, and the event for it.
 
     A volume that is overdue changes the reason, so that 1205 is logged once.
     """
-    waited_s = _volume_wait_s(state, vm)
-    if waited_s is not None and reason == requirements.volume_blocker(state, vm.spec):
+    is_planned = is_preempted or kind is WaitKind.NORMAL
+    if kind is WaitKind.VOLUME and (waited_s := _volume_wait_s(state, vm)) is not None:
         is_planned = waited_s < VOLUME_WAIT_S
         reason += "" if is_planned else f" (for more than {VOLUME_WAIT_S:g} s)"
-    if is_planned or reason in (CLEANING_UP, NODES_JOINING, NO_QUORUM):
+    if is_planned:
         return reason, entries.group_waiting(vm.name, reason)
     return reason, entries.group_not_placed(vm.name, reason)
 

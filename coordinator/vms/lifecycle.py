@@ -367,8 +367,9 @@ class StartVm(Request):
 def _refuse_start(state: CoreState, vm: VmRow) -> WriteSet | Declined:
     """Refuse to start a VM that no node can take. An anti-affinity conflict is also logged."""
     candidates = Candidates(state, vm, Arrival.START)
-    reason, cause = explain_unplaced(state, vm)
-    cause = cause or candidates.explain()[0]
+    unplaced = explain_unplaced(state, vm)
+    reason = unplaced.reason
+    cause = unplaced.cause or candidates.explain()[0]
     if cause.rule.check is placement_rules.keeps_anti_affinity:
         conflict = candidates.need.barred_nodes[cause.node]
         log_entry = rule_entries.affinity_conflict(vm.name, conflict)

@@ -37,7 +37,7 @@ from protocol.messages import (
     VmStarted,
     VmStopped,
 )
-from protocol.names import Decision, Epoch, Incarnation, VmName
+from protocol.names import POWERED_OFF, Decision, Epoch, Incarnation, VmName
 from protocol.naming import name_key
 
 START_RETRY_S = 2.0
@@ -384,6 +384,7 @@ class VmReconciler(Component):
             saved=message.saved,
             has_run=had_guest,
             was_asked=was_asked,
+            powered_off=failure is None and _has_powered_off(agent, message),
         )
         if message.saved:  # the save was ordered before any hot plug that is still open
             reason = "it was saved meanwhile"
@@ -392,3 +393,10 @@ class VmReconciler(Component):
         if row is not None and row.assigned_bytes:  # set its startup memory aside before a restart
             self._context.writer.put(BalanceMemory(agent.node))
         self._start_next(agent, message.vm)
+
+
+def _has_powered_off(agent: Agent, message: VmStopped) -> bool:
+    """An agent before 0.7.0 says so only in the reason."""
+    if not agent.supports(Capability.POWER_OFF_REPORTS):
+        return message.reason == POWERED_OFF
+    return message.powered_off

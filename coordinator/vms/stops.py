@@ -23,7 +23,6 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from coordinator.vms.lifecycle import clear_persistent_state
 from protocol.names import (
-    POWERED_OFF,
     Epoch,
     Incarnation,
     NodeName,
@@ -37,7 +36,7 @@ from protocol.names import (
 class RecordStopped(InternalPlan):
     """Record the owner's confirmation that the VM will never run there again at this epoch.
 
-    A non-empty `reason` makes it a failure of resource `part`, unless it is `POWERED_OFF`. `saved`
+    A non-empty `reason` makes it a failure of resource `part`, unless it `powered_off`. `saved`
     means that the memory is in a file. Without `has_run`, the VM was still starting.
     `was_asked`: the guest was told to shut down, so its powering off is no wish to stay off.
     """
@@ -50,6 +49,7 @@ class RecordStopped(InternalPlan):
     saved: bool = False
     has_run: bool = True
     was_asked: bool = False
+    powered_off: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
@@ -62,16 +62,16 @@ class RecordStopped(InternalPlan):
         row, puts, log_entries = release_vm(core_state, vm, "the VM stopped on the source")
         group = core_state.cache.group(vm.name)
         is_saved = self.saved and vm.saves is not False
-        is_intact = is_saved or (self.reason == POWERED_OFF and not vm.saves)
+        is_intact = is_saved or (self.powered_off and not vm.saves)
         memory_outcome = (
             None if is_intact else memory_fate(vm, group, self.has_run, bool(self.reason))
         )
-        if vm.on and self.reason == POWERED_OFF and not self.was_asked:
+        if vm.on and self.powered_off and not self.was_asked:
             row = replace(row, on=False)
             offline = replace(clear_persistent_state(group), move_to=None, retry_at=None)
             more_puts = group_puts(core_state, offline)
             more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
-        elif vm.on and self.reason not in ("", POWERED_OFF) and group.move_to is None:
+        elif vm.on and self.reason and not self.powered_off and group.move_to is None:
             row, more_puts, more_entries = self._handle_failure(
                 core_state, row, group, memory_outcome
             )

@@ -253,6 +253,9 @@ class VmStopped(Header):
     has_run: bool = field(default=False, metadata=added_in(4, advisory=True))
     """In the answer to a start: the guest has already run and ended at this epoch."""
 
+    powered_off: bool = field(default=False, metadata=added_in(5, advisory=True))
+    """The guest has turned itself off, which is no failure. `reason` is then `POWERED_OFF`."""
+
 
 @dataclass(frozen=True, slots=True)
 class VmNotSaved(Header):

@@ -11,6 +11,8 @@ import pytest
 from agent.witness.record import WitnessRecord
 from protocol.codec import MESSAGES, encode
 from protocol.messages import FromAgent, Hello, Message, ToAgent
+from protocol.messages.migration import UNKNOWN_ATTEMPT
+from protocol.names import POWERED_OFF
 from protocol.revisions import (
     BASE_REVISION,
     PROTOCOL_REVISION,
@@ -102,6 +104,11 @@ def test_only_the_control_link_has_additions():
     others = set(MESSAGES.kinds) - set(typing.get_args(FromAgent | ToAgent))
 
     assert [kind for kind in others if newest_revision(kind) > BASE_REVISION] == []
+
+
+def test_reasons_that_released_programs_compare_keep_their_words():
+    assert UNKNOWN_ATTEMPT == "unknown attempt"
+    assert POWERED_OFF == "The guest powered off."
 
 
 def test_witness_record_has_no_additions():

@@ -123,8 +123,9 @@ class VmManager:
         try:
             await work()
         except (ClusterError, OSError) as error:
+            powered_off = vm.worker is not None and vm.worker.is_powered_off
             await self.discard(name, vm)
-            self._feed(VmFailed(name, str(error)))
+            self._feed(VmFailed(name, str(error), powered_off))
         else:
             vm.create_task = None
             self._feed(VmCreated(name))
@@ -332,11 +333,12 @@ class VmManager:
             self._spawn(self._clean_up_failed(name, vm, reason))
 
     async def _clean_up_failed(self, name: VmName, vm: VmInstance, reason: str) -> None:
+        powered_off = vm.worker is not None and vm.worker.is_powered_off
         await self._teardown(name, vm)
         name = self._name_of(vm) or name  # it is still listed if it was renamed meanwhile
         self._forget(name, vm)
         if not vm.is_destroy_requested:  # else VmDestroyed reports it, and the name may be reused
-            self._feed(VmFailed(name, reason))
+            self._feed(VmFailed(name, reason, powered_off))
 
     # ---- changing a running VM
 

@@ -83,6 +83,9 @@ class VmWorker:
         self._is_emulated = False  # idle guest with filled memory
         self._exit_reason: str | None = None
         self._guest_failure = ""
+        self.is_powered_off = False
+        """The worker has exited because its Linux guest turned itself off."""
+
         """Why a Linux guest ended, if known. It says more than the worker's exit status."""
 
         self._is_kill_requested = False
@@ -371,6 +374,7 @@ class VmWorker:
         self._is_emulated = self._idle and status == EXIT_DONE
         reason = "" if self._is_emulated else self._control.reason
         if self.config.spec.guest is not None:
+            self.is_powered_off = status == EXIT_DONE and not self._guest_failure
             self._guest_failure = self._guest_failure or reason
         self._exit_reason = f"{description}: {reason.rstrip('.')}" if reason else description
         self._changed.set()

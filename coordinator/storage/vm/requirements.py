@@ -172,8 +172,12 @@ def check_no_missing_disks(vm: VmRow) -> Declined | None:
 
 def start_blocker(state: CoreState, spec: VmSpec) -> str:
     """Return why storage prevents the VM from starting on any node, or an empty string."""
-    reason = missing_disks_reason(spec) or dependents.write_blocker(state, spec)
-    return reason or volume_blocker(state, spec)
+    return disk_blocker(state, spec) or volume_blocker(state, spec)
+
+
+def disk_blocker(state: CoreState, spec: VmSpec) -> str:
+    """Return why one of the VM's virtual disks cannot be written, or an empty string."""
+    return missing_disks_reason(spec) or dependents.write_blocker(state, spec)
 
 
 def check_disks_writable(state: CoreState, vm: VmRow) -> Declined | None:

@@ -64,7 +64,7 @@ def test_refusals_say_what_is_missing():
         assert (refusal.status, refusal.code) == (409, "no-linux")
         assert refusal.is_lab_limit
         assert NO_QEMU in refusal.message
-    assert NO_QEMU in explain_unplaced(nowhere.state, nowhere.row())[0]
+    assert NO_QEMU in explain_unplaced(nowhere.state, nowhere.row()).reason
 
 
 @pytest.mark.parametrize(
@@ -129,7 +129,9 @@ def test_guest_power_off_turns_vm_off_but_crash_keeps_it_on(reason, is_on):
     harness = harness_of("", "")
     row = harness.row()
 
-    harness.write(RecordStopped(SQL, row.owner_incarnation, row.epoch, reason))
+    harness.write(
+        RecordStopped(SQL, row.owner_incarnation, row.epoch, reason, powered_off=not is_on)
+    )
 
     assert (harness.row().on, harness.row().live, harness.row().owner) == (is_on, is_on, A)
 

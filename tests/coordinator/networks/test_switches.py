@@ -70,7 +70,7 @@ def test_failover_skips_nodes_without_the_switch(harness: PlanHarness) -> None:
     lose(harness, "b")
     vm = harness.state.cache.vms[SQL]
     assert choose_node(harness.state, vm) is None
-    reason, _ = explain_unplaced(harness.state, vm)
+    reason = explain_unplaced(harness.state, vm).reason
     assert reason == "each of b and c has no virtual switch 'external'; node a is not Up"
 
 

@@ -45,10 +45,10 @@ def report(world, guest, holds=Hold.NONE):
     world.after(2)
 
 
-def power_off(world):
+def power_off(world, reason=POWERED_OFF, powered_off=True):
     agent = world["a"]
     head = agent.known, agent.term, agent.incarnation
-    agent.send(messages.VmStopped(*head, VM, agent.vms.pop(VM), POWERED_OFF))
+    agent.send(messages.VmStopped(*head, VM, agent.vms.pop(VM), reason, powered_off=powered_off))
     world.after(3)
 
 
@@ -65,6 +65,23 @@ def test_shutdown_waits_for_guest_and_ends_off():
     power_off(world)
 
     assert (world.vm(VM)["state"], world.vm(VM)["shutdown_failure"]) == ("Offline", "")
+
+
+@pytest.mark.parametrize(
+    ("revision", "reason", "powered_off", "wish"),
+    [
+        (5, "In other words.", True, "off"),
+        (5, POWERED_OFF, False, "on"),
+        (4, POWERED_OFF, False, "off"),
+        (4, "QEMU was killed.", False, "on"),
+    ],
+)
+def test_only_an_older_agent_reports_a_power_off_by_its_reason(revision, reason, powered_off, wish):
+    world = with_linux(revision=revision)
+
+    power_off(world, reason, powered_off)
+
+    assert world.vm(VM)["wish"] == wish
 
 
 def test_guest_that_ignores_shutdown_is_turned_off_after_timeout():
