@@ -29,7 +29,7 @@ def unknown_node(state: CoreState, node: NodeName) -> Declined:
     message = unknown_name_message(
         "node", node, state.cache.nodes, "specify a node of this cluster"
     )
-    return Declined(ErrorCode.UNKNOWN_NODE, message)
+    return Declined(ErrorCode.UNKNOWN_NODE, message, unknown_name=node)
 
 
 def require_feature(state: CoreState, feature: Feature, subject: str = "") -> Declined | None:

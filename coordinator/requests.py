@@ -39,6 +39,9 @@ class Declined:
     other_win32: Win32 | None = None
     """Replaces the code's usual Win32 error."""
 
+    unknown_name: str | None = None
+    """The node that does not exist."""
+
     @property
     def status(self) -> int:
         return self.other_status or self.code.status

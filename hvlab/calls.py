@@ -38,6 +38,9 @@ class Call:
 
     error_code: str = ""
     error: str = ""
+    missing_names: tuple[str, ...] = ()
+    """The names that the error misses, such as an unknown node or the mandatory parameters."""
+
     writes: tuple[str, ...] = ()
     """The changes that it requested, such as `POST /nodes/node2/drain`."""
 

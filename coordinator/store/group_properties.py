@@ -163,5 +163,5 @@ def _validate_names(
             message = unknown_name_message(
                 "node", node, nodes, f"{name} must list nodes of this cluster"
             )
-            return Declined(ErrorCode.UNKNOWN_NODE, message)
+            return Declined(ErrorCode.UNKNOWN_NODE, message, unknown_name=node)
     return tuple(dict.fromkeys(resolve(node, nodes) for node in value))

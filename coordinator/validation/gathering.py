@@ -31,7 +31,7 @@ def select_nodes(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeNam
             known = sorted(members | unclustered)
             hint = f"the known nodes are {', '.join(known)}" if known else "no node is connected"
             message = unknown_name_message("node", node, known, hint)
-            return Declined(ErrorCode.UNKNOWN_NODE, message)
+            return Declined(ErrorCode.UNKNOWN_NODE, message, unknown_name=node)
     if not named:
         return Declined(ErrorCode.NO_NODES, "There are no nodes to validate: start some first.")
     chosen = set(named) | (members if members & set(named) else set())

@@ -15,6 +15,9 @@ STUB_FILE = "stubs.ps1"
 SETUP_FILE = "setup.ps1"
 TIMEOUT_FACTOR = 4
 
+HOST_NAME = re.compile(r"[^\W\d][\w-]*")
+"""Matches neither an address nor a wildcard."""
+
 UNANSWERED_YES_OR_NO = re.compile(r"\by/n\b.*: *$", re.IGNORECASE | re.MULTILINE)
 """Matches a y/n question in the script's output that has no answer after its colon."""
 
@@ -117,8 +120,8 @@ def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
     if error.error_code == UNBOUND and not clean.missing:
         return Diagnosis(reason, suggests_static_check=True)
     match error.error_code:
-        case "missing-parameter" if names := re.findall(r" (-\w+)", error.error):
-            arguments = [word for name in names for word in (name, "VALUE")]
+        case "missing-parameter" if names := error.missing_names:
+            arguments = [word for name in names for word in (f"-{name}", "VALUE")]
             return Diagnosis(reason, arguments=arguments, preparation="put in each VALUE")
         case "unknown-node" if names := _unknown_names(clean, error.error_code):
             nodes = {name.lower(): name for name in (*clean.before.nodes, *names)}
@@ -131,10 +134,10 @@ def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
 
 
 def _unknown_names(clean: Run, code: str) -> list[str]:
-    """Return the host names that errors with this code quote first, without their domains."""
-    messages = (call.error for call in (*clean.errors, *clean.calls) if call.error_code == code)
-    matches = (re.match(r"[^']*'([^\W\d][\w-]*)[.']", message) for message in messages)
-    return [match[1] for match in matches if match]
+    """Return the host names that errors with this code miss, without their domains."""
+    errors = [call for call in (*clean.errors, *clean.calls) if call.error_code == code]
+    hosts = [name.partition(".")[0] for error in errors for name in error.missing_names]
+    return [host for host in hosts if HOST_NAME.fullmatch(host)]
 
 
 def _with_setup(reason: str) -> Diagnosis:

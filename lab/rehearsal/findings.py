@@ -61,6 +61,9 @@ class Harm:
     call: Call | None = None
     """The call that is to blame."""
 
+    predicate: str = ""
+    """What `text` says about a VM, if one sentence can say that about several."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IgnoredError:

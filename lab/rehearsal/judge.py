@@ -184,8 +184,8 @@ def _sentences(harms: list[Harm]) -> list[str]:
     """Say once what has happened to several VMs, as in "vm1 and vm2 stopped running on node2"."""
     subjects: dict[str, list[str]] = {}
     for harm in harms:
-        if harm.text.startswith(f"{harm.subject} stopped running on "):
-            subjects.setdefault(harm.text.removeprefix(harm.subject), []).append(harm.subject)
+        if harm.predicate:
+            subjects.setdefault(f" {harm.predicate}", []).append(harm.subject)
         else:
             subjects[harm.text] = []
     return [list_names(sorted(names), "VM") + text for text, names in subjects.items()]

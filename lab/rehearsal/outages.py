@@ -153,9 +153,16 @@ def _is_not_by_script(run: Run, stop: Stop) -> bool:
 
 def _stop_harm(run: Run, stop: Stop) -> Harm:
     call = _cause_of_stop(run, stop)
-    text = f"{stop.vm} stopped running on {stop.event['node']} ({stop.manner})"
+    predicate = f"stopped running on {stop.event['node']} ({stop.manner})"
     cure = _cure_of_stop(run, stop, call)
-    return Harm(code=Code.OUTAGE, subject=stop.vm, text=text, cure=cure, call=call)
+    return Harm(
+        code=Code.OUTAGE,
+        subject=stop.vm,
+        text=f"{stop.vm} {predicate}",
+        cure=cure,
+        call=call,
+        predicate=predicate,
+    )
 
 
 def _cause_of_stop(run: Run, stop: Stop) -> Call | None:

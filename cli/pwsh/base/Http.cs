@@ -142,6 +142,7 @@ static class Http
             Body = body,
             ExitCode = exitCode,
             IsLabLimit = error.Bool("lab_limit"),
+            MissingNames = error.Str("unknown_name") is { Length: > 0 } name ? [name] : [],
         };
         return error.Str("hresult") is ['0', 'x', .. var hex] ? refusal.WithHResult(uint.Parse(hex, NumberStyles.HexNumber)) : refusal;
     }

@@ -19,11 +19,15 @@ public class HvlabException : MethodException
         (Status, Body, ExitCode, HResult) = (other.Status, other.Body, other.ExitCode, other.HResult);
         (IsLabLimit, IsGapRecorded) = (other.IsLabLimit, other.IsGapRecorded);
         IsInjected = other.IsInjected;
+        MissingNames = other.MissingNames;
     }
 
     public string Code { get; }
     public ErrorCategory Category { get; }
     public object Target { get; }
+
+    /// <summary>The name that does not exist, or the missing parameters. A rehearsal suggests options for them.</summary>
+    internal string[] MissingNames { get; set; } = [];
 
     /// <summary>The HTTP status, or 0 if the error is not the API's.</summary>
     public int Status { get; init; }
@@ -59,7 +63,7 @@ public class HvlabException : MethodException
     {
         var nearest = Names.Nearest(name, known);
         var hint = nearest == null ? "" : $"; did you mean '{nearest}'?";
-        return new(code, $"there is no {kind} '{name}'{hint}", ErrorCategory.ObjectNotFound, name);
+        return new(code, $"there is no {kind} '{name}'{hint}", ErrorCategory.ObjectNotFound, name) { MissingNames = [name ?? ""] };
     }
 
     public static HvlabException NoApi(string message) =>

@@ -8,7 +8,7 @@ from coordinator import error_numbers
 from coordinator.drives.probes import RefreshIsos
 from coordinator.history.retention import migration_retention
 from coordinator.io.api.pacing import Pacer
-from coordinator.io.api.route import Reply, error, to_reply
+from coordinator.io.api.route import Reply, error, refusal_reply, to_reply
 from coordinator.io.driver import Backend
 from coordinator.membership.pauses import PauseNode
 from coordinator.membership.shutdown import STOPPED_MESSAGE, RunState
@@ -118,7 +118,8 @@ class CoreClient:
 
     def unknown_node(self, name: str) -> Reply:
         hint = "specify a node of this cluster"
-        return self._unknown(ErrorCode.UNKNOWN_NODE, "node", name, self.snapshot.node_names, hint)
+        message = unknown_name_message("node", name, self.snapshot.node_names, hint)
+        return self.not_found(ErrorCode.UNKNOWN_NODE, message, unknown_name=name)
 
     def unknown_group(self, name: str) -> Reply:
         if name in self.snapshot.state.cache.vms:
@@ -168,8 +169,9 @@ class CoreClient:
         message = "There is no cluster yet: form one first."
         return self._check_leads() or error(ErrorCode.NO_CLUSTER, message, other_status=404)
 
-    def not_found(self, code: ErrorCode, message: str) -> Reply:
-        return self._check_leads() or error(code, message)
+    def not_found(self, code: ErrorCode, message: str, *, unknown_name: str | None = None) -> Reply:
+        refusal = Declined(code, message, unknown_name=unknown_name)
+        return self._check_leads() or refusal_reply(refusal)
 
     def _check_leads(self) -> Reply | None:
         """Return 503 if this coordinator is not leading: what it lacks may exist all the same."""

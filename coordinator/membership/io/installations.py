@@ -81,7 +81,7 @@ class InstallationHandlers:
         installation = from_status.find(self._core.snapshot.installations, "node", name)
         if installation is None:
             message = f"Node {name!r} is not connected: start its agent, or check the name."
-            return self._core.not_found(ErrorCode.UNKNOWN_NODE, message)
+            return self._core.not_found(ErrorCode.UNKNOWN_NODE, message, unknown_name=name)
         return Reply(OK, installation)
 
     @route(

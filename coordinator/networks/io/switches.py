@@ -2,7 +2,16 @@
 
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.models import DryRunQuery
-from coordinator.io.api.route import CREATED, NOT_FOUND, OK, Call, Reply, error, route
+from coordinator.io.api.route import (
+    CREATED,
+    NOT_FOUND,
+    OK,
+    Call,
+    Reply,
+    error,
+    refusal_reply,
+    route,
+)
 from coordinator.networks.io.adapter_schemas import (
     NO_CHANGE,
     AdapterBody,
@@ -38,7 +47,7 @@ class SwitchHandlers:
         """List the virtual switches of a node; none while it is not connected."""
         state, node = self._core.snapshot.state, NodeName(call.path_params["node"])
         if node not in state.cache.nodes:
-            return error(ErrorCode.UNKNOWN_NODE, unknown_node(state, node).message)
+            return refusal_reply(unknown_node(state, node))
         return Reply(OK, node_switches_data(state, node))
 
     @route("POST", "/nodes/{node}/switches", NodeSwitch, CREATED, body=VirtualSwitchBody)

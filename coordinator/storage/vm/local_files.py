@@ -55,7 +55,7 @@ def parse(state: CoreState, text: str, node: NodeName | None = None) -> LocalPat
         name = node
     if (host := NodeName(resolve(name, state.cache.nodes))) not in state.cache.nodes:
         message = unknown_name_message("node", name, state.cache.nodes, "see `node list`")
-        return Declined(ErrorCode.UNKNOWN_NODE, message)
+        return Declined(ErrorCode.UNKNOWN_NODE, message, unknown_name=name)
     return _check_path(state, host, parts) or check_agent(state, host) or (host, parts)
 
 

@@ -20,7 +20,8 @@ def failed(line, cmdlet, code, *writes):
         *writes,
         result="failed",
         error_code=code,
-        error=f"error {line} of 'HV01.corp.test'",
+        error=f"error {line} of 'another'",
+        missing_names=("HV01.corp.test",),
     )
 
 
@@ -103,3 +104,11 @@ def test_failure_that_no_option_can_mend_asks_for_a_correction():
 )
 def test_suggestion_fits_the_options_that_were_given(given, suggested, expected):
     assert merge_options(given.split(), suggested.split()) == expected.split()
+
+
+def test_missing_parameters_are_suggested_as_arguments():
+    error = replace(failed(2, "", "missing-parameter"), missing_names=("Node", "Path"))
+
+    diagnosis = diagnose(run(errors=[error], exit_code=1), Outline())
+
+    assert diagnosis.arguments == ["-Node", "VALUE", "-Path", "VALUE"]

@@ -89,14 +89,23 @@ sealed class Call
     {
         var message = arguments.Secrets.Redact(error.Message);
         if (message != error.Message) Internals.SetMessage(error, message);
+        if (HvlabException.Find(error) is { } ours)
+            ours.MissingNames = ours.MissingNames.Select(arguments.Secrets.Redact).ToArray();
         if (hasFailed) return;
         hasFailed = true;
         Log(new()
         {
             ["error_code"] = HvlabException.Find(error)?.Code ?? error.GetType().Name,
             ["error"] = CallArguments.Shorten(message),
+            ["missing_names"] = MissingNamesOf(error),
             ["caught_at"] = CallStack.CatchThatGoesOn(),
         });
+    }
+
+    public static JsonArray MissingNamesOf(Exception error)
+    {
+        var names = HvlabException.Find(error)?.MissingNames ?? [];
+        return new(names.Select(name => (JsonNode)CallArguments.Shorten(name)).ToArray());
     }
 
     public void NoteWrite(string request)

@@ -20,6 +20,7 @@ static class ScriptErrors
             ["cmdlet"] = command ?? "",
             ["error_code"] = code,
             ["error"] = CallArguments.Shorten(message),
+            ["missing_names"] = Call.MissingNamesOf(error.Exception),
         };
         Journal.Append("errors", entry, ScriptPlace.Of(position));
     }

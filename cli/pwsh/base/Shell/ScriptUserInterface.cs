@@ -65,7 +65,10 @@ sealed class ScriptUserInterface(Report report) : PSHostUserInterface
     {
         if (!string.IsNullOrEmpty(caption) && !HasTerminal)
             throw new HvlabException("missing-parameter",
-                $"a mandatory parameter is missing: {string.Join(", ", descriptions.Select(field => "-" + field.Name))}", ErrorCategory.InvalidArgument);
+                $"a mandatory parameter is missing: {string.Join(", ", descriptions.Select(field => "-" + field.Name))}", ErrorCategory.InvalidArgument)
+            {
+                MissingNames = descriptions.Select(field => field.Name).ToArray(),
+            };
         var answers = new Dictionary<string, PSObject>();
         foreach (var field in descriptions)
         {
