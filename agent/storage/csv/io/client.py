@@ -82,8 +82,11 @@ class ClientDriver:
         self._handles = itertools.count(1)
         self._request_ids = itertools.count(1)
         self._preallocators: dict[int, Preallocator] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[object]] = set()
         self._is_stopped = False
+        self._opening: set[tuple[int, Epoch]] = set()
+        """The handles whose `OpenFile` the owner of an epoch has not answered yet."""
+
         self._returning = 0
         self._unreturned: list[int] = []
         """The grants of files that were closed while the volume was out of service."""
@@ -134,20 +137,11 @@ class ClientDriver:
                 self._spawn(
                     self._request_mode(agreed, lambda request_id: messages.GoDirect(request_id))
                 )
-            case client_events.RequestOpen(handle, path, is_writable, vm, vm_epoch):
-                self._spawn(
-                    self._resolve_file(
-                        handle,
-                        epoch,
-                        lambda request_id: messages.OpenFile(
-                            request=request_id,
-                            path=path,
-                            is_writable=is_writable,
-                            vm=vm,
-                            vm_epoch=vm_epoch,
-                        ),
-                    )
-                )
+            case client_events.RequestOpen(handle) if (handle, epoch) in self._opening:
+                self._execute(client_events.Wake())
+            case client_events.RequestOpen(handle):
+                self._opening.add((handle, epoch))
+                self._spawn(self._open_at_owner(action, epoch))
             case client_events.RefreshExtents(handle, grant):
                 extents_request = partial(messages.GetExtents, grant=grant, first=0)
                 self._spawn(self._resolve_file(handle, epoch, extents_request))
@@ -169,7 +163,7 @@ class ClientDriver:
             self._link_task.cancel()
         self._link = self._link_task = None
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, work: Coroutine[Any, Any, object]) -> None:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -218,16 +212,40 @@ class ClientDriver:
             if not self.client.is_connected:
                 return
 
+    async def _open_at_owner(self, file: client_events.RequestOpen, epoch: Epoch) -> None:
+        """Resend one request until this owner answers, even if the handle is closed meanwhile.
+
+        By its number the owner finds the grant of a lost reply, which nobody could return.
+        """
+        request = messages.OpenFile(
+            request=next(self._request_ids),
+            path=file.path,
+            is_writable=file.is_writable,
+            vm=file.vm,
+            vm_epoch=file.vm_epoch,
+        )
+        try:
+            while epoch == self.client.epoch:
+                if self._link is None or not self.client.is_connected:
+                    await self._wait_for_wake()
+                elif await self._resolve_file(file.handle, epoch, lambda _new_id: request):
+                    return
+        except PathLost:
+            pass  # this node no longer uses the volume
+        finally:
+            self._opening.remove((file.handle, epoch))
+            self._execute(client_events.Wake())
+
     async def _resolve_file(
         self, handle: int, epoch: Epoch, make_request: Callable[[int], VolumeRequest]
-    ) -> None:
-        """Open a file, or fetch its current extents."""
+    ) -> bool:
+        """Open a file, or fetch its current extents. Return False if the owner is lost first."""
         link = self._link
         while link is not None and link is self._link and self.client.is_connected:
             try:
                 opened = await self._send_request(link, make_request(next(self._request_ids)))
                 await self._on_file_opened(link, handle, epoch, opened)
-                return
+                return True
             except (PeerUnreachable, TimeoutError):
                 continue
             except NoSpace:
@@ -235,7 +253,8 @@ class ClientDriver:
             except VolumeError as error:
                 code = type(error).__name__
                 self.feed(client_events.FileRefused(handle, epoch, code, error.message))
-                return
+                return True
+        return False
 
     async def _on_file_opened(
         self, link: OwnerLink, handle: int, epoch: Epoch, opened: VolumeAnswer
@@ -281,8 +300,13 @@ class ClientDriver:
 
     async def wait_until_closed(self) -> None:
         """Wait until the owner knows of all files that have been closed here."""
-        while self._returning:
+        while self._returning or self._is_opening_a_closed_file():
             await self._wait_for_wake()
+
+    def _is_opening_a_closed_file(self) -> bool:
+        if self.client.access in OUT_OF_SERVICE:
+            return False
+        return any(handle not in self.client.files for handle, _ in self._opening)
 
     async def request(self, make_request: Callable[[int], VolumeRequest]) -> VolumeAnswer:
         """Send a metadata request, waiting for an owner. Raises `VolumeError` if refused.

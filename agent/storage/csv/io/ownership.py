@@ -173,6 +173,8 @@ class OwnerDriver:
         self.service = None
 
     async def _revoke_grants(self, mount: Mount, holder: str) -> None:
+        if self.service is not None:
+            self.service.forget_opens(holder)
         try:
             await mount.change(lambda fs: fs.fence(holder))
         except (DiskError, VolumeError):

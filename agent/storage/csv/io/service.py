@@ -50,6 +50,9 @@ class VolumeService:
     writes: set[tuple[int, asyncio.Event]] = field(default_factory=set)
     """In-flight writes: the file, and an event that is set when the write ends."""
 
+    opens: dict[tuple[str, messages.OpenFile], int] = field(default_factory=dict)
+    """The grants that have not been returned, by their holder and its request."""
+
     async def serve(
         self, client: Incarnation, request: VolumeRequest, payload: memoryview | None
     ) -> Reply:
@@ -97,11 +100,13 @@ class VolumeService:
             case messages.FlushVolume():
                 await self.mount.flush()
             case messages.OpenFile(_, path, writable, vm, epoch):
+                await self._close_unanswered(client, request)
                 opened = await self.mount.change(
                     lambda fs: fs.open(
                         path, client, writable=writable, vm=vm or None, epoch=int(epoch)
                     )
                 )
+                self.opens[client, request] = opened.grant
                 # No write of an older epoch may land after the file is opened at a new one.
                 for file, ended in tuple(self.writes):
                     if file == int(opened.file):
@@ -119,9 +124,22 @@ class VolumeService:
                 ), None
             case messages.CloseFile(_, grant):
                 await self.mount.change(lambda fs: fs.close(grant))
+                for key in [key for key, given in self.opens.items() if given == grant]:
+                    del self.opens[key]
             case _:
                 return await self._serve_namespace(request)
         return messages.Done(request_id), None
+
+    async def _close_unanswered(self, client: Incarnation, request: messages.OpenFile) -> None:
+        """A client resends an open only if it has not received the grant."""
+        if (grant := self.opens.get((client, request))) is not None:
+            with contextlib.suppress(NoSuchGrant):  # it has been revoked meanwhile
+                await self.mount.change(lambda fs: fs.close(grant))
+            self.opens.pop((client, request), None)
+
+    def forget_opens(self, holder: str) -> None:
+        """Forget the requests of a holder whose grants have been revoked."""
+        self.opens = {key: grant for key, grant in self.opens.items() if key[0] != holder}
 
     async def _close_superseded(self, grant: int) -> None:
         for old in self.mount.filesystem.superseded_by(grant):

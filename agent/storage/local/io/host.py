@@ -47,6 +47,7 @@ class LocationHost:
     def drop_strangers(self) -> None:
         for client in [client for client in self._peers if not self._is_member(client)]:
             self._peers.pop(client).drop(STRANGER)
+            self.service.forget_opens(client)
 
     async def serve(
         self, client: Incarnation, request: VolumeRequest, payload: memoryview | None
