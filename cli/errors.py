@@ -35,6 +35,7 @@ __all__ = [
     "BadRequest",
     "CliError",
     "Inconclusive",
+    "InternalError",
     "Interrupted",
     "NoApi",
     "NoLinuxImage",
@@ -65,6 +66,18 @@ class Interrupted(CliError):
     code = "interrupted"
 
 
+class InternalError(CliError):
+    """The command has crashed."""
+
+    is_internal = True
+
+
+class InternalServerError(Inconclusive):
+    """The coordinator's handler of the request has crashed (HTTP 500)."""
+
+    is_internal = True
+
+
 class BadRequest(RequestRefused):
     """The cluster rejected an argument as invalid (HTTP 422)."""
 
@@ -75,6 +88,8 @@ def error_for_response(status: int, code: str, message: str, body: Mapping[str, 
     """Return the error for an unsuccessful API response."""
     if status == 422:
         return BadRequest(status, code, message, body)
+    if status == 500:
+        return InternalServerError(message)
     if status >= 500 and status != 503:
         return Inconclusive(message)
     return RequestRefused(status, code, message, body)
@@ -84,4 +99,5 @@ def error_json(error: Exception) -> dict[str, Any]:
     """Return the error as `--json` prints it. Without a `code`, its class name supplies one."""
     words = re.findall("[A-Z][a-z]*", type(error).__name__)
     code = getattr(error, "code", "-".join(words).lower())
-    return {"error": {"code": code, "message": str(error)}}
+    internal = {"internal": True} if getattr(error, "is_internal", False) else {}
+    return {"error": {"code": code, "message": str(error), **internal}}

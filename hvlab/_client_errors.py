@@ -14,6 +14,8 @@ class CliError(Exception):
 
     exit_code: ClassVar[int] = EXIT_FAILED
     code: str = "failed"
+    is_internal: ClassVar[bool] = False
+    """Whether the cause is a bug in hvlab, which the general codes do not tell."""
 
 
 class NoApi(CliError):

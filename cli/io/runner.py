@@ -16,7 +16,15 @@ import typer.core
 import typer.exceptions
 import typer.main
 
-from cli.errors import EXIT_FAILED, EXIT_USAGE, CliError, Interrupted, NoApi, error_json
+from cli.errors import (
+    EXIT_FAILED,
+    EXIT_USAGE,
+    CliError,
+    InternalError,
+    Interrupted,
+    NoApi,
+    error_json,
+)
 from cli.io.client import Client
 from cli.io.event_loop import STOPPED
 from cli.io.event_loop import run as run
@@ -31,7 +39,6 @@ from hvlab.io.client import RETRY_TIMEOUT_S
 from protocol.naming import escape_controls
 
 INTERRUPTED = 130
-INTERNAL_ERROR = "internal error"
 
 FindApi = Callable[[str | None], str]
 """Returns the API URL of the named lab, or of the only running one. Raises if there is none."""
@@ -195,10 +202,10 @@ def invoke(
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
-        message = f"{INTERNAL_ERROR} ({type(exc).__name__}: {exc})"
+        message = f"internal error ({type(exc).__name__}: {exc})"
         hint = "set HVLAB_DEBUG=1 for a traceback"
         return _report_error(
-            runner, args, CliError(f"{' '.join(message.split())}: {hint}"), EXIT_FAILED
+            runner, args, InternalError(f"{' '.join(message.split())}: {hint}"), EXIT_FAILED
         )
 
 

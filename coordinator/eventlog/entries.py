@@ -69,6 +69,9 @@ class LogEntry:
     needs: Feature | None = None
     """The event is not written under a personality that lacks this."""
 
+    disk: str | None = None
+    """The cluster disk to which `epoch` belongs."""
+
     def data(self, at: float, term: Term) -> dict[str, Any]:
         return {
             "at": at,
@@ -84,6 +87,7 @@ class LogEntry:
             "attempt": self.attempt,
             "since": self.since,
             "memory": self.memory and self.memory.value,
+            **({"disk": self.disk} if self.disk else {}),
         }
 
 
@@ -903,12 +907,12 @@ def disk_removed(disk: str) -> LogEntry:
 
 def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{disk} is coming online on node {node} at epoch {epoch}."
-    return LogEntry(EventId.DISK_PENDING, "info", text, node, epoch=epoch)
+    return LogEntry(EventId.DISK_PENDING, "info", text, node, epoch=epoch, disk=disk)
 
 
 def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{_disk_label(disk, volume)} is online on node {node} at epoch {epoch}."
-    return LogEntry(EventId.DISK_ONLINE, "info", text, node, epoch=epoch)
+    return LogEntry(EventId.DISK_ONLINE, "info", text, node, epoch=epoch, disk=disk)
 
 
 def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogEntry:

@@ -1,4 +1,4 @@
-"""The faults and commands of chaos in simulation, in containers and with Linux guests.
+"""The faults and commands of chaos in simulation.
 
 Each is a template in scenario syntax (docs/reference/scenarios.md), so any script command can be
 added.
@@ -23,8 +23,6 @@ class ChaosAction:
     command: str
     undo: str = ""
     weight: int = 1
-    supports_live: bool = True
-    """Whether the action can be applied to real processes at any time."""
 
     @property
     def needs(self) -> str:
@@ -67,8 +65,8 @@ FAULTS = (
     ChaosAction("pause coordinator", "unpause coordinator", weight=2),
     ChaosAction("kill-guest VM"),
     ChaosAction("witness down", "witness up"),
-    ChaosAction("cut-witness NODE", "heal cut-witness NODE", supports_live=False),
-    ChaosAction("storage-fails NODE", supports_live=False),
+    ChaosAction("cut-witness NODE", "heal cut-witness NODE"),
+    ChaosAction("storage-fails NODE"),
     ChaosAction("cut NODE san", "heal NODE san", weight=4),
     ChaosAction("pause san", "unpause san", weight=2),
     ChaosAction("kill san", "restart san", weight=2),
@@ -80,12 +78,12 @@ OPERATIONS = (
     ChaosAction("stop VM", "start VM", weight=2),
     ChaosAction("drain NODE", "resume NODE"),
     ChaosAction("stop-node NODE", "start-node NODE"),
-    ChaosAction("shutdown NODE", "start-node NODE", supports_live=False),
-    ChaosAction("weight NODE 0", "weight NODE 1", supports_live=False),
-    ChaosAction("set QuorumArbitrationTimeMax=10", supports_live=False),
-    ChaosAction("stop-cluster", "start-cluster", supports_live=False),
-    ChaosAction("evict NODE", "add NODE", supports_live=False),
-    ChaosAction("quorum MODE", supports_live=False),
+    ChaosAction("shutdown NODE", "start-node NODE"),
+    ChaosAction("weight NODE 0", "weight NODE 1"),
+    ChaosAction("set QuorumArbitrationTimeMax=10"),
+    ChaosAction("stop-cluster", "start-cluster"),
+    ChaosAction("evict NODE", "add NODE"),
+    ChaosAction("quorum MODE"),
     ChaosAction("move VOLUME to NODE", weight=10),
     ChaosAction("redirect VOLUME", "direct VOLUME", weight=2),
 )

@@ -8,13 +8,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from random import Random
 
 from cli.io.runner import run
 from cli.pwsh.io.install import find_pwsh
 from lab.chaos import simulated
 from lab.chaos.episodes import generate_schedule
-from lab.chaos.generator import ChaosConfig, ChaosGenerator
 from lab.chaos.live_actions import Need
 from lab.chaos.shrinking import shrink_episodes, shrink_schedule
 from lab.containers.temporary_lab import has_etcd_and_powershell
@@ -22,14 +20,12 @@ from lab.deploy.etcd import installed_executable
 from lab.net.fabric.layout import COMPOSE
 from lab.scenarios.judged import live_runs
 from lab.scenarios.judged.live_runs import LiveEnvironment, Progress
-from lab.scenarios.judged.replay import Replay
 from lab.scenarios.judged.result import ChaosResult
-from lab.scenarios.judged.schedule import Schedule, as_timed_lines, new_schedule, parse_schedule
+from lab.scenarios.judged.schedule import Schedule, as_timed_lines, parse_schedule
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD
 from lab.scenarios.live_commands import RECOVER
 from lab.simulation.cluster import SimConfig
 from lab.simulation.seed_pool import map_seeds
-from protocol.names import QuorumMode
 
 MINUTE_S = 60.0
 SIMULATED_TRIES, LIVE_TRIES = 500, 10
@@ -44,44 +40,6 @@ REPRODUCTION_SEEDS = 10
 
 RUN_DURATION_S = 120.0
 """The maximum duration of one run."""
-
-STEPS = ("S5", "S6")
-"""The migration steps that last long enough to be observed: the pre-copy rounds.
-
-For a Linux guest only the first does.
-"""
-
-CONFIGURATIONS = (
-    *[(3, QuorumMode.NODE_MAJORITY, 0)] * 3,
-    (4, QuorumMode.NODE_AND_DISK, 0),
-    (2, QuorumMode.NODE_AND_SHARE, 0),
-    *[(3, QuorumMode.NODE_MAJORITY, 2)] * 2,
-)
-"""The lab configurations to choose from: nodes, quorum mode and shared volumes."""
-
-
-def initial_schedule(seed: int, *, is_linux: bool = False) -> Schedule:
-    """Return an empty schedule with the lab configuration of this seed."""
-    nodes, mode, volumes = Random(f"{seed}/made of").choice(CONFIGURATIONS)
-    return new_schedule(nodes, mode, volumes, "grace 10 guest linux" if is_linux else "grace 10")
-
-
-def generator_for(schedule: Schedule, seed: int, duration_s: float) -> ChaosGenerator:
-    script = schedule.script()
-    mode, lease_s = script.settings["mode"], DELAY_S * THRESHOLD
-    steps = STEPS[:1] if script.creates_linux_vms else STEPS
-    return ChaosGenerator(
-        seed,
-        ChaosConfig(
-            nodes=script.nodes,
-            mode=mode,
-            lease_s=lease_s,
-            duration_s=duration_s,
-            steps=steps,
-            is_live=True,
-            volumes=script.volumes,
-        ),
-    )
 
 
 def run_simulated_campaign(
@@ -133,10 +91,6 @@ async def run_live_campaign(
 async def _run_seed(
     seed: int, duration_s: float, env: LiveEnvironment, *, is_linux: bool
 ) -> ChaosResult:
-    if is_linux:  # Linux guests are too large for slow links
-        head = initial_schedule(seed, is_linux=is_linux)
-        source = generator_for(head, seed, duration_s)
-        return await live_runs.run_live_chaos(seed, head, source, env)
     if env.fabric.name == COMPOSE:
         has_etcd, has_powershell = await asyncio.to_thread(has_etcd_and_powershell)
     else:
@@ -151,15 +105,9 @@ async def _run_seed(
             installed.append(need)
         else:
             env.note(f"{program} is not installed, so the faults that need it are left out")
-    schedule = generate_schedule(seed, duration_s, installed)
+    schedule = generate_schedule(seed, duration_s, installed, is_linux=is_linux)
     env.note(schedule.head[-1])
     return await live_runs.run_judged(seed, schedule, env, duration_s)
-
-
-async def _replay_live(seed: int, schedule: Schedule, env: LiveEnvironment) -> ChaosResult:
-    if schedule.script().first_live_line is None:
-        return await live_runs.run_live_chaos(seed, schedule, Replay(schedule), env)
-    return await live_runs.run_judged(seed, schedule, env)
 
 
 def _note_with_seed(note: Progress, seed: int, text: str) -> None:
@@ -173,7 +121,7 @@ def replay_schedule(
     """Replay a schedule on a live lab, or in simulation if `env` is None."""
     if env is None:
         return simulated.replay(schedule, seed)
-    result: ChaosResult = run(env.interruptible(_replay_live(seed or 0, schedule, env)))
+    result: ChaosResult = run(env.interruptible(live_runs.run_judged(seed or 0, schedule, env)))
     return result
 
 
@@ -203,7 +151,7 @@ async def shrink_failure(
 
     async def on_a_lab(schedule: Schedule) -> str:
         assert env is not None
-        return (await _replay_live(result.seed, schedule, env)).failure
+        return (await live_runs.run_judged(result.seed, schedule, env)).failure
 
     script = parse_schedule(result.schedule).script()
     where = ""

@@ -7,11 +7,13 @@ where everything fails at once, every disruption has an excuse, and only safety 
 import itertools
 import math
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from random import Random
 
 from lab.chaos.live_actions import (
     FAILURES,
+    FILL_LINK,
+    LINUX_VMS,
     MIGRATE,
     OPERATIONS,
     SHUTDOWNS,
@@ -21,7 +23,7 @@ from lab.chaos.live_actions import (
     Need,
 )
 from lab.scenarios.judged.schedule import Schedule, join_episodes, new_schedule
-from lab.scenarios.live.lab import WITNESS, witness_kind
+from lab.scenarios.live.lab import WITNESS, topology_for, witness_kind
 from lab.scenarios.live_commands import LAB_FOLDER
 from lab.scenarios.script import Script
 from protocol.names import QuorumMode
@@ -47,8 +49,7 @@ CLUSTERS = (
 RATES = ("30Mbit/s", "100Mbit/s", "100Mbit/s", "1Gbit/s")
 PERSONALITIES = ("2008r2", "2012r2", "2022")
 STANDBY_FRACTION = 0.5
-NETWORKS = ("csv", "csv", "csv", "migration", "migration", "management", "vm-network", "storage")
-"""Weighted by how much of the cluster's own traffic has to leave a network that fails."""
+CLASSES_FRACTION = 0.3
 
 CHOICE = re.compile(r"\(([^()]+)\)")
 PLACEHOLDER = re.compile(r"\b(NODE|PEER|VM|VOLUME|OTHER_VOLUME|NETWORK|NEW|QUORUM)\b")
@@ -56,13 +57,20 @@ PLACEHOLDER = re.compile(r"\b(NODE|PEER|VM|VOLUME|OTHER_VOLUME|NETWORK|NEW|QUORU
 TimedCommand = tuple[float, str]
 
 
-def generate_schedule(seed: int, duration_s: float, installed: Collection[Need]) -> Schedule:
+def generate_schedule(
+    seed: int, duration_s: float, installed: Collection[Need], *, is_linux: bool = False
+) -> Schedule:
     """`installed` says whether this machine can run standby coordinators and PowerShell."""
     random = Random(f"{seed}/episodes")
     nodes, mode = random.choice(CLUSTERS)
     has_standby = random.random() < STANDBY_FRACTION and Need.STANDBY in installed
+    links = random.choice(RATES)
+    if is_linux:
+        links = f"{RATES[-1]} guest linux"
+    elif random.random() < CLASSES_FRACTION:
+        links = f"{RATES[0]} classes on"  # priorities matter only on a link that is full for long
     settings = (
-        f"links {random.choice(RATES)} personality {random.choice(PERSONALITIES)} "
+        f"links {links} personality {random.choice(PERSONALITIES)} "
         f"coordinators {3 if has_standby else 1} seed {seed}"
     )
     schedule = new_schedule(nodes, mode, volumes=2, extra_settings=settings)
@@ -73,32 +81,52 @@ def generate_schedule(seed: int, duration_s: float, installed: Collection[Need])
         Need.STANDBY: has_standby,
         Need.POWERSHELL: Need.POWERSHELL in installed,
         Need.THREE_NODES: nodes > 2,
+        Need.SMALL_GUESTS: not is_linux,
     }
     missing = {need for need, is_met in lab_has.items() if not is_met}
-    episodes = _Episodes(random, script, missing, min(EPISODE_S, duration_s))
-    parts = [[f"0 {command}" for command in _set_up(script.nodes)]]
-    for _ in range(math.ceil(duration_s / (EPISODE_S / 2))):  # more than the time has room for
-        commands = sorted(episodes.draw(), key=lambda timed: timed[0])
+    vms = LINUX_VMS if is_linux else VMS
+    episodes = Episodes(random, script, vms, missing, min(EPISODE_S, duration_s))
+    count = math.ceil(duration_s / (EPISODE_S / 2))  # more than the time has room for
+    return with_episodes(
+        schedule, _set_up(vms, script.nodes), (episodes.draw() for _ in range(count))
+    )
+
+
+def with_episodes(
+    schedule: Schedule, set_up: Iterable[str], episodes: Iterable[Iterable[TimedCommand]]
+) -> Schedule:
+    parts = [[f"0 {command}" for command in set_up]]
+    for episode in episodes:
+        commands = sorted(episode, key=lambda timed: timed[0])
         parts.append([f"{at_s:.3f} {command}" for at_s, command in commands])
     return schedule.with_lines(join_episodes(parts))
 
 
-def _set_up(nodes: Sequence[str]) -> Iterator[str]:
-    for (vm, options), node in zip(VMS.items(), itertools.cycle(nodes)):
+def _set_up(vms: Mapping[str, str], nodes: Sequence[str]) -> Iterator[str]:
+    for (vm, options), node in zip(vms.items(), itertools.cycle(nodes)):
         checkpoint = f" && checkpoint create {vm}" if "--dynamic-disks" in options else ""
         yield f"run vm create {vm} --node {node} {options}{checkpoint}"
 
 
-class _Episodes:
+class Episodes:
+    """Draws the episodes of one lab. `vms` has the options of each VM."""
+
     def __init__(
-        self, random: Random, script: Script, missing: Collection[Need], length_s: float
+        self,
+        random: Random,
+        script: Script,
+        vms: Mapping[str, str],
+        missing: Collection[Need] = (),
+        length_s: float = EPISODE_S,
     ) -> None:
         self._random = random
         self._script = script
+        self._vms = list(vms)
+        self._networks = list(topology_for(script).networks)
         self._missing = missing
         self._length_s = length_s
         self._numbers = itertools.count(1)
-        self._on_first_volume = {vm for vm, options in VMS.items() if "Volume1" in options}
+        self._on_first_volume = {vm for vm, options in vms.items() if "Volume1" in options}
 
     def draw(self) -> Iterator[TimedCommand]:
         """Yield the commands of one episode, with times from its start."""
@@ -119,9 +147,18 @@ class _Episodes:
                 lasts_s = action.lasts_s or random.uniform(*random.choice(FAILURE_LENGTHS_S))
                 yield from self._inject(action, at_s, lasts_s)
         at_s = ARMING_S
-        yield at_s, self._fill(MIGRATE)
+        yield at_s, self._fill(FILL_LINK if self._script.has_classes else MIGRATE)
         while (at_s := at_s + random.uniform(*OPERATION_INTERVAL_S)) < self._length_s:
             yield at_s, self._fill(self._choose(OPERATIONS).template)
+
+    def draw_alone(self, action: LiveAction) -> Iterator[TimedCommand]:
+        """Yield an episode of just this fault or operation."""
+        lasts_s = self._random.uniform(*self._random.choice(FAILURE_LENGTHS_S))
+        if action.template.startswith("run "):
+            yield 0.0, self._fill(action.template)
+            yield action.lasts_s or 0.0, "sync"  # `recover` follows the last line
+        else:
+            yield from self._inject(action, 0.0, action.lasts_s or lasts_s)
 
     def _inject(
         self, action: LiveAction, at_s: float, lasts_s: float | None = None
@@ -149,7 +186,7 @@ class _Episodes:
     def _fill(self, template: str) -> str:
         random = self._random
         node, peer = random.sample(self._script.nodes, 2)
-        vm = random.choice(list(VMS))
+        vm = random.choice(self._vms)
         if "OTHER_VOLUME" in template:
             self._on_first_volume ^= {vm}
         witnesses = {
@@ -163,7 +200,7 @@ class _Episodes:
             "VM": vm,
             "OTHER_VOLUME": "Volume1" if vm in self._on_first_volume else "Volume2",
             "VOLUME": random.choice(self._script.volumes),
-            "NETWORK": random.choice(NETWORKS),
+            "NETWORK": random.choice(self._networks),
             "NEW": f"new{next(self._numbers)}",
             "QUORUM": self._script.settings["mode"] + witnesses[witness_kind(self._script)],
         }

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from random import Random
 
 from lab.chaos.actions import COORDINATOR, FAULTS, OPERATIONS, SAN, WITNESS, ChaosAction
-from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
+from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.topology.parts import WITNESS_KINDS
 from protocol.names import QuorumMode
 
@@ -45,7 +45,6 @@ class ChaosConfig:
     steps: tuple[str, ...]
     """The migration steps at which faults can be injected."""
 
-    is_live: bool = False
     volumes: tuple[str, ...] = ()
     """The shared volumes on the SAN."""
 
@@ -85,12 +84,7 @@ class ChaosGenerator:
     def __init__(self, seed: int, config: ChaosConfig) -> None:
         self._random, self._config = Random(f"{seed}/chaos"), config
         self._faults, self._operations = (
-            [
-                action
-                for action in kind
-                if action.needs in config.components
-                and (action.supports_live or not config.is_live)
-            ]
+            [action for action in kind if action.needs in config.components]
             for kind in (FAULTS, OPERATIONS)
         )
         self._pending_undos: list[PendingUndo] = []
@@ -190,7 +184,7 @@ class ChaosGenerator:
             self._armed = None
             return self._start_action(armed.action, at_s, snapshot)
         is_whole = not any(undo.target for undo in self._pending_undos)
-        if not self._config.is_live and is_whole and self._random.random() < OUTAGE_FRACTION:
+        if is_whole and self._random.random() < OUTAGE_FRACTION:
             return self._start_outage(at_s)
         action = self._choose(self._faults)
         if self._random.random() >= STEP_FAULT_FRACTION:

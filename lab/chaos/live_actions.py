@@ -18,6 +18,8 @@ class Need(enum.Enum):
     STANDBY = enum.auto()
     POWERSHELL = enum.auto()
     THREE_NODES = enum.auto()
+    SMALL_GUESTS = enum.auto()
+    """Linux guests have too much memory for slow links, and for checkpoints that pile up."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,17 +35,24 @@ class LiveAction:
 
 
 MIGRATE = "run migrate VM --queue"
+FILL_LINK = "run migrate vm5 --queue"
+"""At the lowest rate, this takes longer than a lease."""
+
 RESTART_NODE = "run power restart NODE"
 BULK_WRITE = "run (group move vm5|checkpoint create vm5|vm save VM && vm start VM)"
 AT_STEP = "at=(S4|S5|S8|S9|S10|S11|S12|S13)"
 
 SLOWDOWNS = (
-    LiveAction("limit-bandwidth NODE rate=(10|20|50)Mbit/s", weight=4),
-    LiveAction("limit-bandwidth (san|owner:VOLUME) rate=(10|20)Mbit/s", weight=6, hits=BULK_WRITE),
-    LiveAction("delay (NODE|NODE|san) delay=(2|5|20)ms", weight=4),
-    LiveAction("packet-loss NODE fraction=(0.1|1)%", weight=2),
-    LiveAction("slow-san delay=(5|20)ms", weight=2),
-    LiveAction("migration-crawls", hits=MIGRATE),
+    LiveAction("limit-bandwidth NODE rate=(10|20|50)Mbit/s", need=Need.SMALL_GUESTS),
+    LiveAction(
+        "limit-bandwidth (san|owner:VOLUME) rate=(10|20)Mbit/s",
+        need=Need.SMALL_GUESTS,
+        hits=BULK_WRITE,
+    ),
+    LiveAction("delay (NODE|NODE|san) delay=(2|5|20)ms"),
+    LiveAction("packet-loss NODE fraction=(0.1|1)%"),
+    LiveAction("slow-san delay=(5|20)ms"),
+    LiveAction("migration-crawls", need=Need.SMALL_GUESTS, hits=MIGRATE),
     LiveAction("fast-clock NODE"),
     LiveAction("slow-clock NODE"),
     LiveAction("oscillating-clock NODE"),
@@ -52,34 +61,34 @@ SLOWDOWNS = (
 """Faults under which every operation must complete, and no guest may stand."""
 
 FAILURES = (
-    LiveAction("kill (NODE|owner:VOLUME)", weight=2),
-    LiveAction(f"kill (source|target|leader|owner:VOLUME) {AT_STEP}", weight=3, hits=MIGRATE),
+    LiveAction("kill NODE"),
+    LiveAction("kill owner:VOLUME"),
+    LiveAction(f"kill (source|target|leader|owner:VOLUME) {AT_STEP}", hits=MIGRATE),
     LiveAction("pause (NODE|owner:VOLUME)"),
-    LiveAction(f"pause (source|target|leader) {AT_STEP}", weight=2, hits=MIGRATE),
+    LiveAction(f"pause (source|target|leader) {AT_STEP}", hits=MIGRATE),
     LiveAction("pause-agent (NODE|owner:VOLUME)"),
     LiveAction("starve-cpu NODE"),
     LiveAction("kill-guest VM"),
     LiveAction("full-disk NODE", hits="run node weight PEER 0 && node weight PEER 1"),
     LiveAction("kill-coordinator"),
     LiveAction("pause-coordinator"),
-    LiveAction("(kill|pause|pause) leader", weight=30, need=Need.STANDBY, lasts_s=22.0),
+    LiveAction("(kill|pause) leader", need=Need.STANDBY, lasts_s=22.0),
     LiveAction("isolate (NODE|owner:VOLUME|leader)"),
     LiveAction(f"isolate (source|target) {AT_STEP}", hits=MIGRATE),
     LiveAction("drop-outbound NODE"),
     LiveAction("drop-inbound NODE"),
     LiveAction("cut NODE peer=PEER"),
-    LiveAction("cut NODE network=NETWORK", weight=2),
-    LiveAction("cut NODE network=(csv|csv|NETWORK)", weight=20, lasts_s=8.0),
-    LiveAction(f"cut (source|target) network=NETWORK {AT_STEP}", weight=2, hits=MIGRATE),
+    LiveAction("cut NODE network=NETWORK"),
+    LiveAction(f"cut (source|target) network=NETWORK {AT_STEP}", hits=MIGRATE),
     LiveAction("partition minority"),
-    LiveAction("cut-network NETWORK", weight=2),
-    LiveAction("cut-network NETWORK node=NODE", weight=4),
-    LiveAction("flap NODE network=NETWORK period=(1|4)s", weight=2),
+    LiveAction("cut-network NETWORK"),
+    LiveAction("cut-network NETWORK node=NODE"),
+    LiveAction("flap NODE network=NETWORK period=(1|4)s"),
     LiveAction("flap NODE period=(1|4)s"),
-    LiveAction("packet-loss NODE network=NETWORK fraction=(5|20)%", weight=2),
-    LiveAction("witness-down", weight=3, need=Need.WITNESS_SHARE),
-    LiveAction("cut-witness NODE", weight=2, need=Need.WITNESS_DISK),
-    LiveAction("cut-san (NODE|owner:VOLUME)", weight=3),
+    LiveAction("packet-loss NODE network=NETWORK fraction=(5|20)%"),
+    LiveAction("witness-down", need=Need.WITNESS_SHARE),
+    LiveAction("cut-witness NODE", need=Need.WITNESS_DISK),
+    LiveAction("cut-san (NODE|owner:VOLUME)"),
     LiveAction("kill-san"),
     LiveAction("pause-san"),
     LiveAction("slow-san"),
@@ -98,22 +107,24 @@ FAILURES = (
     LiveAction("cancel at=(S5|S8|S9|S10)", hits=MIGRATE),
     LiveAction("cancel-twice at=(S5|S8|S9|S10)", hits=MIGRATE),
 )
-"""Those that redundancy should hide weigh most, because their verdicts are the strictest."""
+"""All are equally likely, so that no known bug is favoured over an unknown one."""
 
 LIVE_FAULT_ACTIONS = (*SLOWDOWNS, *FAILURES)
 
 OPERATIONS = (
-    LiveAction(MIGRATE, weight=10),
+    LiveAction(MIGRATE, weight=6),
     LiveAction("run drain NODE && resume NODE"),
-    LiveAction("run group move VM", weight=2),
-    LiveAction("run vm save VM && vm start VM", weight=3),
+    LiveAction("run group move VM"),
+    LiveAction("run vm save VM && vm start VM"),
     LiveAction("run vm stop VM && vm start VM"),
     LiveAction("run vm pause VM && vm resume VM"),
-    LiveAction("run checkpoint create VM", weight=2),
-    LiveAction("run checkpoint create VM NEW && checkpoint apply VM NEW"),
-    LiveAction("run checkpoint create VM NEW && checkpoint export VM NEW {lab}/NEW"),
-    LiveAction("run checkpoint delete VM --all", weight=3),
-    LiveAction("run vm move-storage VM --to OTHER_VOLUME", weight=4),
+    LiveAction("run checkpoint create VM", need=Need.SMALL_GUESTS),
+    LiveAction("run checkpoint create VM NEW && checkpoint apply VM NEW", need=Need.SMALL_GUESTS),
+    LiveAction(
+        "run checkpoint create VM NEW && checkpoint export VM NEW {lab}/NEW", need=Need.SMALL_GUESTS
+    ),
+    LiveAction("run checkpoint delete VM --all"),
+    LiveAction("run vm move-storage VM --to OTHER_VOLUME"),
     LiveAction("run vm save VM && vm export VM {lab}/NEW && vm start VM"),
     LiveAction(
         "run vhd create VOLUME/NEW.vhd 8MiB && vhd resize VOLUME/NEW.vhd 16MiB"
@@ -126,8 +137,8 @@ OPERATIONS = (
         " && vhd merge VOLUME/NEW-child.vhd && vhd copy VOLUME/NEW.vhd Volume1/NEW-copy.vhd"
         " && vhd move Volume1/NEW-copy.vhd Volume2/NEW-copy.vhd"
     ),
-    LiveAction("run csv move VOLUME", weight=3),
-    LiveAction("run csv redirect VOLUME on", weight=2),
+    LiveAction("run csv move VOLUME"),
+    LiveAction("run csv redirect VOLUME on"),
     LiveAction("run csv check VOLUME"),
     LiveAction("run node weight NODE 0 && node weight NODE 1", need=Need.THREE_NODES),
     LiveAction("run quorum set NodeMajority && quorum set QUORUM"),
@@ -139,8 +150,8 @@ OPERATIONS = (
 """Operations that disturb at most the VM that they name."""
 
 SHUTDOWNS = (
-    LiveAction("run node stop NODE && node start NODE", weight=2),
-    LiveAction(RESTART_NODE, weight=2),
+    LiveAction("run node stop NODE && node start NODE"),
+    LiveAction(RESTART_NODE),
     LiveAction("run drain NODE && node evict NODE --yes", need=Need.THREE_NODES),
     LiveAction("run cluster stop && cluster start"),
     LiveAction("run csv maintenance VOLUME on && csv maintenance VOLUME off"),
@@ -158,3 +169,9 @@ VMS = {
     "vm5": "--memory 24MiB --volume Volume1 --workload wave:rate=100KB/s",
 }
 """The options of each VM. Together they write a tenth of what the slowest link carries."""
+
+LINUX = "--guest linux --memory 128MiB"
+LINUX_VMS = {
+    "vm1": f"{LINUX} --volume Volume1 --disk 64MiB --append hvlab_ledger=1",
+    "vm2": f"{LINUX} --volume Volume2",
+}

@@ -2,20 +2,30 @@
 
 import math
 import traceback
+from collections import Counter
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from random import Random
 from typing import Any
 
 from lab.chaos.generator import ChaosConfig, ChaosGenerator
+from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
+from lab.checker.evidence import Evidence
 from lab.scenarios.execution import SIMULATED
-from lab.scenarios.judged.result import UNHEALTHY, ChaosResult, RunStats, compute_stats
+from lab.scenarios.history import History, find_fault_periods
+from lab.scenarios.judged.result import (
+    NO_FAULT,
+    UNHEALTHY,
+    ChaosResult,
+    activity_evidence,
+    compute_stats,
+)
 from lab.scenarios.judged.schedule import (
     Schedule,
     new_schedule,
     parse_schedule_line,
     with_fire_time,
 )
-from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
 from lab.scenarios.simulated.runner import HEALTHY, SimScenarioRunner
 from lab.simulation.cluster import SimCluster
 from lab.simulation.invariants.quorum import cluster_row
@@ -79,15 +89,15 @@ class SimChaos:
             failure = final_failure(self.runner)
         except Exception as error:
             failure = describe_failure(error)
-        return ChaosResult(
+        result = ChaosResult(
             seed=self.seed,
             fabric=SIMULATED,
             schedule=self.text if failure else "",
             duration_s=self.runner.now_s,
             failure=failure,
-            stats=RunStats() if failure else compute_stats(self.runner.history(), self._settled_s),
             log=tuple(self.runner.log) if failure else (),
         )
+        return result if failure else _with_evidence(result, self.runner.history(), self._settled_s)
 
     @property
     def _settled_s(self) -> float:
@@ -213,12 +223,27 @@ def replay(schedule: Schedule, seed: int | None = None) -> ChaosResult:
         failure = final_failure(runner)
     except Exception as error:
         failure = describe_failure(error)
-    return ChaosResult(
+    result = ChaosResult(
         seed=script.seed if seed is None else seed,
         fabric=SIMULATED,
         schedule=schedule.text(),
         duration_s=runner.now_s,
         failure=failure,
-        stats=RunStats() if failure else compute_stats(runner.history(), 0.0),
         log=tuple(runner.log),
+    )
+    return result if failure else _with_evidence(result, runner.history(), 0.0)
+
+
+def _with_evidence(result: ChaosResult, history: History, settled_s: float) -> ChaosResult:
+    stats = compute_stats(history, settled_s)
+    faults = len(list(find_fault_periods(history))) + stats.commands["kill-guest"]
+    spans = Counter(span.vm for span in history.spans)
+    guests = [Evidence(subject=vm, examined=spans[vm], unit="runs of guests") for vm in spans]
+    unchecked = [] if faults else [NO_FAULT]
+    unchecked += [] if guests else ["guests, because none ran"]
+    return replace(
+        result,
+        stats=stats,
+        evidence=(*guests, activity_evidence(faults + stats.outcomes.total())),
+        unchecked=tuple(unchecked),
     )

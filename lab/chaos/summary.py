@@ -1,6 +1,7 @@
 """The summary of a chaos campaign: counts, rates and times with 95 % confidence intervals."""
 
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
 from functools import reduce
 from operator import add
 from typing import Any
@@ -53,11 +54,27 @@ def summarize(results: Sequence[ChaosResult]) -> dict[str, Any]:
             {"seed": result.seed, "what": result.failure} for result in results if result.failure
         ],
         "inconclusive": [
-            {"seed": result.seed, "why": result.inconclusive_reason}
-            for result in results
-            if result.inconclusive_reason
+            {"seed": result.seed, "why": result.doubt} for result in results if result.doubt
+        ],
+        "examined": dict(_count_examined(results)),
+        "not_checked": [
+            {"seed": result.seed, "what": what} for result in results for what in _unchecked(result)
         ],
     }
+
+
+def _count_examined(results: Sequence[ChaosResult]) -> Counter[str]:
+    counts = Counter[str]()
+    for result in results:
+        for evidence in (*result.evidence, *result.checked):
+            counts[evidence.unit] += evidence.examined
+    return +counts
+
+
+def _unchecked(result: ChaosResult) -> Iterator[str]:
+    yield from result.unchecked
+    if not result.failure and not result.stats.outcomes[Outcome.COMPLETED.value]:
+        yield "live migration, because none completed"
 
 
 def _as_list(estimate: Estimate | None) -> list[float | None] | None:
@@ -89,6 +106,12 @@ def format_summary(data: dict[str, Any]) -> list[str]:
         f"restart     {_format_percentiles(data['repair_s'])}",
         f"recovery    {_format_percentiles(data['settled_s'])} after the last fault healed",
     ]
+    examined = ", ".join(f"{unit} {count:,}" for unit, count in data["examined"].items())
+    lines.append(f"examined    {examined or 'nothing'}")
+    gaps = data["not_checked"]
+    lines += [f"not checked: seed {gap['seed']}: {gap['what']}" for gap in gaps[:CAUSES_SHOWN]]
+    if len(gaps) > CAUSES_SHOWN:
+        lines.append(f"not checked: {len(gaps) - CAUSES_SHOWN} more, see --json")
     lines += [f"failed: seed {run['seed']}: {run['what']}" for run in data["broken"]]
     lines += [f"inconclusive: seed {run['seed']}: {run['why']}" for run in data["inconclusive"]]
     return [

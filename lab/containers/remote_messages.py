@@ -18,6 +18,7 @@ from cli.errors import CliError
 from lab.errors import LabError
 
 RESULT_CLASSES = {
+    "lab.checker.evidence": ("Evidence",),
     "collections": ("Counter",),
     "lab.checker.disruptions": ("Disruption",),
     "lab.scenarios.judged.result": ("ChaosResult", "RunStats"),

@@ -21,15 +21,6 @@ OPERATIONS = (LIVE_MIGRATION, QUICK_MIGRATION, DRAIN, STORAGE_MOVE, VOLUME_MOVE,
 SOURCE = "source"
 TARGET = "target"
 
-_NODE_FAILURES = ("kill", "pause", "pause-agent", "isolate")
-_SCRIPT_FAULTS = ("call-fails", "reply-lost", "stays-down")
-_OPERATION_BY_FAULT = {
-    "migration-fails": LIVE_MIGRATION,
-    "migration-crawls": LIVE_MIGRATION,
-    "storage-fails": LIVE_MIGRATION,
-    "job-fails": STORAGE_MOVE,
-}
-
 
 @dataclass(frozen=True, slots=True)
 class Action:
@@ -51,7 +42,17 @@ class Action:
     @property
     def fails_source(self) -> bool:
         """Whether the VMs' node falls silent, so that they fail over."""
-        return self.fault in _NODE_FAILURES and self.target == SOURCE and not self.options
+        return bool(self.stops_guests) and self.target == SOURCE and not self.options
+
+    @property
+    def stops_guests(self) -> str:
+        return LIVE_FAULTS[self.fault].stops_guests if self.fault else ""
+
+    @property
+    def is_confined(self) -> bool:
+        """Whether it is a fault of the source or of the experiment's own VMs alone."""
+        is_on_source = self.target in ("", SOURCE)
+        return bool(self.fault) and LIVE_FAULTS[self.fault].is_confined and is_on_source
 
     @property
     def needs(self) -> str:
@@ -83,7 +84,7 @@ def parse_action(text: str) -> Action:
 def _fault_action(name: str, target: str, options: dict[str, str | int]) -> Action:
     row = LIVE_FAULTS[name]
     trigger = parse_trigger(options)
-    if name in _SCRIPT_FAULTS or (trigger and not trigger.is_step):
+    if row.hits == "script" or (trigger and not trigger.is_step):
         raise ValueError(
             "this fault needs a script, and an experiment has none: use hvlab rehearse"
         )
@@ -99,5 +100,5 @@ def _fault_action(name: str, target: str, options: dict[str, str | int]) -> Acti
         target = TARGET if name == "storage-fails" else SOURCE
     if name in ("cancel", "cancel-twice"):
         options.setdefault("at", "copy")
-    operation = LIVE_MIGRATION if "at" in options else _OPERATION_BY_FAULT.get(name, NONE)
+    operation = LIVE_MIGRATION if "at" in options else row.hits or NONE
     return Action(operation, fault=name, target=target, options=options)

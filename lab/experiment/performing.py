@@ -102,7 +102,7 @@ def outage_bounds(case: Case, inventory: Inventory, node: str) -> Run:
     """Return the shortest and the longest outage that the protocol allows after a node's death."""
     is_resilient = inventory.properties.get("ResiliencyDefaultPeriod")
     # After other faults, the guests run on until their lease ends.
-    if case.settings.action.fault not in ("kill", "pause") or is_resilient:
+    if case.settings.action.stops_guests != "at-once" or is_resilient:
         return {}
     timing = timing_of(inventory.properties)
     victim = failover_bounds.Victim

@@ -16,13 +16,6 @@ from protocol.units import exact_size, plural
 
 OWN_LAB_REMEDY = "omit --name and --api for a new lab"
 
-CONFINED_FAULTS = (
-    *("kill", "pause", "pause-agent", "isolate", "starve-cpu", "full-disk", "cut-san"),
-    *("fast-clock", "slow-clock", "oscillating-clock"),
-    *("kill-guest", "migration-fails", "migration-crawls", "job-fails"),
-)
-"""These hit only their node or VM. After a partial cut, the cluster may remove either end."""
-
 LASTING_PROPERTIES = ("Name", "Retention", "SharedVolumes", "AutoBalancer", "ClusterLogSize")
 """Parts of the names of properties that rename, delete or move what a lab has."""
 
@@ -135,9 +128,9 @@ def _refuse_harmful_settings(case: Case, inventory: Inventory) -> None:
     if not (vms := [vm["name"] for vm in inventory.vms]):
         return
     action = settings.action
-    is_confined = action.fault in CONFINED_FAULTS and action.target in ("", actions.SOURCE)
+    # After a partial cut, the cluster may remove either end.
     is_partial_cut = action.fault == "isolate" and action.options
-    if action.fault and (not is_confined or is_partial_cut or "at" in action.options):
+    if action.fault and (not action.is_confined or is_partial_cut or "at" in action.options):
         raise _harms(f"the fault {action}", vms, "choose a fault of the source alone, such as kill")
     lease_s = timing_of({**inventory.properties, **settings.properties}).grant_s
     if lease_s < min(SAFE_LEASE_S_MIN, timing_of(inventory.properties).grant_s):

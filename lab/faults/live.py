@@ -4,13 +4,15 @@ A new fault is a subclass of `Fault`, whose fields are its parameters, and a row
 """
 
 import enum
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass
 from functools import partial
+from typing import Literal
 
 from console.live.faults import TargetKind as Menu
 from lab.errors import LabError
-from lab.faults import api_clients, clocks, network, operations, programs, storage
+from lab.faults import api_clients, clocks, impact, network, operations, programs, storage
+from lab.faults.impact import Impact
 from lab.faults.interface import Fault
 from lab.home import LabRecord
 from lab.topology.constants import CLOCK_RATES
@@ -45,7 +47,7 @@ class MenuEntry:
 
 @dataclass(frozen=True, slots=True)
 class LiveFault:
-    """How one fault of the catalogue is injected into a running lab."""
+    """How one fault of the catalogue is injected into a running lab, and what it may do there."""
 
     make: Callable[..., Fault]
     """Takes the lab, the victim and, by name, any other field of the fault's class."""
@@ -53,6 +55,22 @@ class LiveFault:
     target_kind: TargetKind
     needs: str = ""
     """What the lab must have."""
+
+    _: KW_ONLY
+    impact: Impact
+    """The most that it may do. Its options and victims can narrow that."""
+
+    is_gradual: bool = False
+    """Whether it only slows the cluster, as long as its rate, delay or loss is mild."""
+
+    is_confined: bool = False
+    """Whether it hits only its node or VM, so that an experiment may use it beside other VMs."""
+
+    stops_guests: Literal["", "at-once", "with-lease"] = ""
+    """When the guests stop, if it silences a node so that they fail over."""
+
+    hits: Literal["", "live-migration", "storage-move", "script"] = ""
+    """What an experiment must run for the fault to have an effect."""
 
     role: str = ""
     """The target, if the fault's name implies one."""
@@ -68,6 +86,11 @@ class LiveFault:
     @property
     def takes_roles(self) -> bool:
         return self.target_kind not in (TargetKind.VM, TargetKind.NETWORK)
+
+    @property
+    def defaults(self) -> Mapping[str, object]:
+        """The parameters that this row sets for its class."""
+        return self.make.keywords if isinstance(self.make, partial) else {}
 
     @property
     def kind(self) -> type[Fault]:
@@ -86,6 +109,9 @@ LIVE_FAULTS: dict[str, LiveFault] = {
     "kill": LiveFault(
         programs.Kill,
         TargetKind.PROGRAM,
+        impact=impact.LOSES_NODE,
+        is_confined=True,
+        stops_guests="at-once",
         menu=MenuEntry(
             label="Kill",
             effect="Kills {}, like a power failure.",
@@ -97,6 +123,9 @@ LIVE_FAULTS: dict[str, LiveFault] = {
     "pause": LiveFault(
         programs.Pause,
         TargetKind.PROGRAM,
+        impact=impact.LOSES_NODE,
+        is_confined=True,
+        stops_guests="at-once",
         menu=MenuEntry(
             label="Freeze",
             effect="Freezes {} without closing any connection.",
@@ -108,6 +137,9 @@ LIVE_FAULTS: dict[str, LiveFault] = {
     "pause-agent": LiveFault(
         partial(programs.Pause, agent_only=True),
         TargetKind.PROGRAM,
+        impact=impact.LOSES_NODE,
+        is_confined=True,
+        stops_guests="with-lease",
         menu=MenuEntry(
             label="Freeze the agent only",
             effect="Freezes the agent of {}. Its guests pause themselves when the lease ends.",
@@ -116,22 +148,44 @@ LIVE_FAULTS: dict[str, LiveFault] = {
             undo="unpause {}",
         ),
     ),
-    "starve-cpu": LiveFault(programs.StarveCpu, TargetKind.NODE),
-    "kill-guest": LiveFault(programs.KillGuest, TargetKind.VM),
-    "full-disk": LiveFault(storage.FullDisk, TargetKind.NODE),
-    "kill-coordinator": LiveFault(programs.Kill, TargetKind.ALL, role="leader"),
+    "starve-cpu": LiveFault(
+        programs.StarveCpu, TargetKind.NODE, impact=impact.PAUSES_NODE, is_confined=True
+    ),
+    "kill-guest": LiveFault(
+        programs.KillGuest, TargetKind.VM, impact=impact.LOSES_VM, is_confined=True
+    ),
+    "full-disk": LiveFault(
+        storage.FullDisk, TargetKind.NODE, impact=impact.LOSES_NODE, is_confined=True
+    ),
+    "kill-coordinator": LiveFault(
+        programs.Kill, TargetKind.ALL, impact=impact.LOSES_COORDINATOR, role="leader"
+    ),
     "pause-coordinator": LiveFault(
-        partial(programs.Pause, agent_only=True), TargetKind.ALL, role="leader"
+        partial(programs.Pause, agent_only=True),
+        TargetKind.ALL,
+        impact=impact.LOSES_COORDINATOR,
+        role="leader",
     ),
-    "fast-clock": LiveFault(clocks.SkewClock, TargetKind.NODE, CLOCK),
+    "fast-clock": LiveFault(
+        clocks.SkewClock, TargetKind.NODE, CLOCK, impact=impact.SLOWS, is_confined=True
+    ),
     "slow-clock": LiveFault(
-        partial(clocks.SkewClock, rate=min(CLOCK_RATES)), TargetKind.NODE, CLOCK
+        partial(clocks.SkewClock, rate=min(CLOCK_RATES)),
+        TargetKind.NODE,
+        CLOCK,
+        impact=impact.SLOWS,
+        is_confined=True,
     ),
-    "oscillating-clock": LiveFault(clocks.OscillatingClock, TargetKind.NODE, CLOCK),
+    "oscillating-clock": LiveFault(
+        clocks.OscillatingClock, TargetKind.NODE, CLOCK, impact=impact.SLOWS, is_confined=True
+    ),
     "isolate": LiveFault(
         network.LinkFault,
         TargetKind.NODE,
         RELAY,
+        impact=impact.CUTS_NODE_OFF,
+        is_confined=True,
+        stops_guests="with-lease",
         menu=MenuEntry(
             label="Isolate",
             effect="Drops all packets to and from {}.",
@@ -144,6 +198,7 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         partial(network.LinkFault, direction="out"),
         TargetKind.NODE,
         RELAY,
+        impact=impact.CUTS_NODE_OFF,
         menu=MenuEntry(
             label="Drop outbound packets",
             effect="Drops all packets that {} sends.",
@@ -156,6 +211,7 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         partial(network.LinkFault, direction="in"),
         TargetKind.NODE,
         RELAY,
+        impact=impact.CUTS_NODE_OFF,
         menu=MenuEntry(
             label="Drop inbound packets",
             effect="Drops all packets sent to {}.",
@@ -168,6 +224,7 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         network.LinkFault,
         TargetKind.NODE,
         RELAY,
+        impact=impact.CUTS_NODE_OFF,
         menu=MenuEntry(
             label="Cut",
             effect="Drops all packets of {}.",
@@ -180,6 +237,7 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         network.Partition,
         TargetKind.GROUPS,
         RELAY,
+        impact=impact.CUTS_NODE_OFF,
         menu=MenuEntry(
             label="Partition from the other nodes",
             effect="Drops all packets between {} and the other nodes.",
@@ -188,12 +246,16 @@ LIVE_FAULTS: dict[str, LiveFault] = {
             undo="heal {}",
         ),
     ),
-    "cut-network": LiveFault(network.CutNetwork, TargetKind.NETWORK, RELAY),
-    "flap": LiveFault(network.Flap, TargetKind.NODE, RELAY),
+    "cut-network": LiveFault(
+        network.CutNetwork, TargetKind.NETWORK, RELAY, impact=impact.CUTS_NODE_OFF
+    ),
+    "flap": LiveFault(network.Flap, TargetKind.NODE, RELAY, impact=impact.LOSES_ANY),
     "packet-loss": LiveFault(
         partial(network.LinkFault, fraction=0.2),
         TargetKind.NODE,
         RELAY,
+        impact=impact.LOSES_ANY,
+        is_gradual=True,
         menu=MenuEntry(
             label="Lose 20 % of packets",
             effect="Drops a fifth of the packets of {}.",
@@ -206,6 +268,8 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         partial(network.LinkFault, delay_s=0.05),
         TargetKind.NODE,
         RELAY,
+        impact=impact.LOSES_ANY,
+        is_gradual=True,
         works_in_compose=False,
         menu=MenuEntry(
             label="Delay by 50 ms",
@@ -219,6 +283,8 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         partial(network.LinkFault, rate_bytes_per_s=100_000_000 // 8),
         TargetKind.NODE,
         RELAY,
+        impact=impact.LOSES_ANY,
+        is_gradual=True,
         menu=MenuEntry(
             label="Limit to 100 Mbit/s",
             effect="Limits the bandwidth of {} to 100 Mbit/s.",
@@ -231,6 +297,7 @@ LIVE_FAULTS: dict[str, LiveFault] = {
         storage.WitnessDown,
         TargetKind.ALL,
         FOLDER,
+        impact=impact.LOSES_WITNESS,
         menu=MenuEntry(
             label="Take offline",
             effect="Makes the witness unreachable for all nodes.",
@@ -238,11 +305,15 @@ LIVE_FAULTS: dict[str, LiveFault] = {
             command="add witness-down",
         ),
     ),
-    "cut-witness": LiveFault(storage.CutWitness, TargetKind.NODE, "a witness disk"),
+    "cut-witness": LiveFault(
+        storage.CutWitness, TargetKind.NODE, "a witness disk", impact=impact.LOSES_SAN_PATHS
+    ),
     "cut-san": LiveFault(
         storage.CutSan,
         TargetKind.NODE,
         STORAGE,
+        impact=impact.LOSES_SAN_PATHS,
+        is_confined=True,
         menu=MenuEntry(
             label="Cut all paths",
             effect="Resets the connections of {}, and refuses new ones.",
@@ -251,12 +322,16 @@ LIVE_FAULTS: dict[str, LiveFault] = {
             undo="heal san --node {}",
         ),
     ),
-    "kill-san": LiveFault(programs.Kill, TargetKind.ALL, STORAGE, role=SAN),
-    "pause-san": LiveFault(storage.PauseSan, TargetKind.ALL, STORAGE),
+    "kill-san": LiveFault(
+        programs.Kill, TargetKind.ALL, STORAGE, impact=impact.LOSES_SAN, role=SAN
+    ),
+    "pause-san": LiveFault(storage.PauseSan, TargetKind.ALL, STORAGE, impact=impact.LOSES_SAN),
     "slow-san": LiveFault(
         storage.SlowSan,
         TargetKind.ALL,
         STORAGE,
+        impact=impact.LOSES_SAN,
+        is_gradual=True,
         menu=MenuEntry(
             label="Delay by 200 ms",
             effect="Delays every command to the SAN by 200 ms.",
@@ -265,22 +340,57 @@ LIVE_FAULTS: dict[str, LiveFault] = {
             undo="slow san --delay 0",
         ),
     ),
-    "storage-fails": LiveFault(storage.StorageFails, TargetKind.NODE),
-    "call-fails": LiveFault(operations.CallFault, TargetKind.ALL, works_in_compose=False),
+    "storage-fails": LiveFault(
+        storage.StorageFails, TargetKind.NODE, impact=impact.FAILS_OPERATIONS, hits="live-migration"
+    ),
+    "call-fails": LiveFault(
+        operations.CallFault,
+        TargetKind.ALL,
+        impact=impact.FAILS_OPERATIONS,
+        hits="script",
+        works_in_compose=False,
+    ),
     "reply-lost": LiveFault(
         partial(operations.CallFault, error="rpc-failed", takes_effect=True),
         TargetKind.ALL,
+        impact=impact.FAILS_OPERATIONS,
+        hits="script",
         works_in_compose=False,
     ),
-    "migration-fails": LiveFault(operations.MigrationFails, TargetKind.ALL),
-    "migration-crawls": LiveFault(operations.MigrationCrawls, TargetKind.ALL),
-    "job-fails": LiveFault(operations.JobFails, TargetKind.ALL),
-    "stays-down": LiveFault(operations.StaysDown, TargetKind.ALL),
-    "cancel": LiveFault(api_clients.Cancel, TargetKind.ALL, "a migration"),
-    "cancel-twice": LiveFault(
-        partial(api_clients.Cancel, clients=2), TargetKind.ALL, "a migration"
+    "migration-fails": LiveFault(
+        operations.MigrationFails,
+        TargetKind.ALL,
+        impact=impact.FAILS_OPERATIONS,
+        is_confined=True,
+        hits="live-migration",
     ),
-    "stalled-readers": LiveFault(api_clients.StalledReaders, TargetKind.ALL),
+    "migration-crawls": LiveFault(
+        operations.MigrationCrawls,
+        TargetKind.ALL,
+        impact=impact.SLOWS,
+        is_confined=True,
+        hits="live-migration",
+    ),
+    "job-fails": LiveFault(
+        operations.JobFails,
+        TargetKind.ALL,
+        impact=impact.FAILS_OPERATIONS,
+        is_confined=True,
+        hits="storage-move",
+    ),
+    "stays-down": LiveFault(
+        operations.StaysDown, TargetKind.ALL, impact=impact.DELAYS_OPERATIONS, hits="script"
+    ),
+    "cancel": LiveFault(
+        api_clients.Cancel, TargetKind.ALL, "a migration", impact=impact.FAILS_OPERATIONS
+    ),
+    "cancel-twice": LiveFault(
+        partial(api_clients.Cancel, clients=2),
+        TargetKind.ALL,
+        "a migration",
+        impact=impact.FAILS_OPERATIONS,
+    ),
+    "stalled-readers": LiveFault(api_clients.StalledReaders, TargetKind.ALL, impact=impact.SLOWS),
 }
 
 

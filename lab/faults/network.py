@@ -13,6 +13,7 @@ from lab.faults.effects import Effect
 from lab.faults.interface import Fault, FaultList
 from lab.faults.storage import CutSan
 from lab.faults.wires import faults as network_faults
+from lab.home import LabRecord
 from lab.net.netns import records
 from lab.net.netns.cuts import Cut
 from lab.topology.marked_yaml import did_you_mean
@@ -88,6 +89,12 @@ class LinkFault(Fault):
         return f"{' and '.join(kinds)} rules were in place on {', '.join(networks)}"
 
 
+def parse_groups(lab: LabRecord, text: str) -> list[list[str]]:
+    programs = [program.name for program in lab.programs]
+    words = re.sub(r"\s*,\s*", ",", text).replace("|", " ").split()
+    return [[resolve(host, programs) for host in word.split(",")] for word in words]
+
+
 class Partition(LinkFault):
     """Cut the links between groups, as in `a,b c,d`. A single group is cut off from other nodes.
 
@@ -95,9 +102,7 @@ class Partition(LinkFault):
     """
 
     def links(self) -> Sequence[Link]:
-        programs = [program.name for program in self.lab.programs]
-        words = re.sub(r"\s*,\s*", ",", self.victim).replace("|", " ").split()
-        groups = [[resolve(host, programs) for host in word.split(",")] for word in words]
+        groups = parse_groups(self.lab, self.victim)
         if len(groups) == 1:
             groups.append([node.name for node in self.lab.nodes if node.name not in groups[0]])
         hosts = list(itertools.chain(*groups))

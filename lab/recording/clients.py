@@ -98,6 +98,15 @@ class LiveClients:
             for each in task.result().outages
         ]
 
+    async def resets(self) -> list[Disruption]:
+        """Stop the clients and return the waits that cost a connection. The cause is the error."""
+        await self.finish()
+        return [
+            Disruption(vm, "client-outage", wait.at_s, wait.length_s, cause=error)
+            for vm, task in self._tasks.items()
+            for wait, error in task.result().resets
+        ]
+
     async def aclose(self) -> None:
         self._stop.set()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)

@@ -23,7 +23,7 @@ from protocol.names import STEPS_BY_NAME, Step, VolumeName
 from protocol.windows.personalities import Personality
 
 STEPS = {step.value: step for step in Step} | STEPS_BY_NAME
-LIVE_SETTINGS = ("links", "coordinators")
+LIVE_SETTINGS = ("links", "classes", "coordinators")
 SETTING_KEYS = (
     "nodes",
     "volumes",
@@ -141,6 +141,11 @@ class Script:
         if self.topology is not None:
             return tuple(name for name, vm in self.topology.vms.items() if vm.guest == "linux")
         return self.vms if self.creates_linux_vms else ()
+
+    @property
+    def has_classes(self) -> bool:
+        """Whether the cluster has one network, which traffic classes divide."""
+        return self.settings.get("classes") == "on"
 
     @property
     def ends_settled(self) -> bool:

@@ -158,6 +158,9 @@ def _check_settings(script: Script) -> Iterator[tuple[str, str]]:
     choices = {"mode": MODES, "personality": PERSONALITIES, "noise": NOISE, "until": ENDS}
     choices |= {"events": NOISE, "strict": NOISE, "speed": SPEEDS, "guest": GUESTS}
     choices["coordinators"] = ("1", "2", "3")
+    choices["classes"] = NOISE
+    if script.has_classes and "links" not in settings:
+        yield "classes", "classes needs links with a rate: add a setting such as links 100Mbit/s"
     if "links" in settings:
         try:
             parse_link_rate(settings["links"])

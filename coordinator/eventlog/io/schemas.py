@@ -96,6 +96,7 @@ class LogEvent(Answered):
     incarnation: str | None
     vm: str | None
     attempt: int | None
+    disk: str | None = Field(None, description="for a disk that comes online, its name")
     since: float | None = Field(None, description="for a lost node, when it last reported")
     memory: str | None = Field(
         None,

@@ -189,6 +189,7 @@ class LoadResult:
     errors: tuple[str, ...] = field(default=())
     lost: int = 0
     outages: tuple[Outage, ...] = ()
+    resets: tuple[tuple[Outage, str], ...] = ()
 
     def gap_s(self, quantile: float) -> float:
         """Return the given quantile of the clients' longest waits."""
@@ -292,6 +293,7 @@ class _Load:
             errors=tuple(self._errors[client] for client in clients if client in self._errors),
             lost=sum(client.lost for client in clients),
             outages=tuple(self._outages.outages),
+            resets=tuple(self._outages.resets),
         )
 
     def _now(self) -> float:
@@ -332,6 +334,8 @@ class _Load:
         is_answered = client.receive(now)
         if since is not None and client.silent_since is None:
             self._outages.add(since, now)
+        if client.error:
+            self._outages.add_reset(since or now, now, client.error)
         if is_answered or client.error:
             self._end_wait(client, now + self._think_s)
 

@@ -25,6 +25,9 @@ class OutageLog:
 
     def __init__(self, wall_s: float) -> None:
         self.outages: list[Outage] = []
+        self.resets: deque[tuple[Outage, str]] = deque(maxlen=OUTAGES_MAX)
+        """The waits that ended with the loss of a connection, each with the error."""
+
         self._wall_s = wall_s
         self._ticked_s: float | None = None
         self._absences: deque[tuple[float, float]] = deque(maxlen=OUTAGES_MAX)
@@ -34,6 +37,12 @@ class OutageLog:
         if self._ticked_s is not None and now - self._ticked_s > TICK_MAX_S:
             self._absences.append((self._ticked_s, now))
         self._ticked_s = now
+
+    def add_reset(self, since: float, now: float, error: str) -> None:
+        wait = Outage(since + self._wall_s, now - since)
+        is_retry = bool(self.resets) and self.resets[-1][0].at_s == wait.at_s
+        if not is_retry:
+            self.resets.append((wait, error))
 
     def add(self, since: float, now: float, *, has_ended: bool = True) -> None:
         """Note a wait that has lasted until now."""

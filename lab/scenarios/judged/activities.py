@@ -1,25 +1,34 @@
-"""Runs the `fault` and `run` lines of a script side by side, and notes when each had an effect."""
+"""Runs the lines of a script side by side, and notes when each had an effect, and on what."""
 
 import asyncio
 import json
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from cli.errors import EXIT_OK, Inconclusive, UsageError
-from cli.io.runner import INTERNAL_ERROR
+from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
 from hvlab._paths import child_environment
 from hvlab.io.command import PLAIN_BATCH, Command, in_thread
+from lab.faults.active import ActiveFaults
 from lab.faults.armed import FAULT_ERRORS, ArmedFault
+from lab.faults.impact import SLOWS
+from lab.faults.live import LIVE_FAULTS, TargetKind
+from lab.faults.network import parse_groups
 from lab.faults.options import parse_options, parse_trigger
 from lab.home import Home, LabRecord
 from lab.polling import Poll
-from lab.scenarios.judged.impacts import SLOWS, Impact, commands_impact, fault_impact
-from lab.scenarios.judged.verdicts import Activity, CommandError, is_plain_refusal
+from lab.scenarios.judged.causes import AFTERMATH_S, Activity, CommandError
+from lab.scenarios.judged.impacts import (
+    COMMANDS_BY_VERB,
+    UNDONE_BY,
+    Layout,
+    commands_impact,
+    fault_impact,
+)
+from lab.scenarios.judged.verdicts import REFUSALS
 from lab.scenarios.live_commands import LAB_FOLDER, SINGLE_WORD_COMMANDS, InjectFault, RunCommands
-from lab.topology.topology import load_topology
 from protocol.error_codes import ErrorCode
 
 OUTPUT_CHARS_MAX = 500
@@ -31,12 +40,18 @@ class _HeldFault:
     activity: Activity
     number: int
     armed: ArmedFault | None = None
+    is_in_place: bool = False
     is_due_to_heal: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class Activities:
-    def __init__(self, lab: LabRecord, seed: int, note: Callable[[str], None]) -> None:
+    def __init__(
+        self, lab: LabRecord, layout: Layout, seed: int, note: Callable[[str], None]
+    ) -> None:
         self.all: list[Activity] = []
+        self.completed: list[Sequence[str]] = []
+        """The commands that have succeeded."""
+
         self.ineffective: dict[int, str] = {}
         """Why a command had no effect, by its number."""
 
@@ -44,11 +59,17 @@ class Activities:
         """When each fault fired and the hosts that it hit, by its command's number."""
 
         self._lab = lab
-        self._sole_networks = _sole_networks(lab)
         self._seed = seed
+        self._layout = layout
         self._note = note
         self._faults: dict[asyncio.Task[None], _HeldFault] = {}
         self._requests: dict[asyncio.Task[None], RunCommands] = {}
+        self._listed: dict[int, Activity] = {}
+        """The faults that no `fault` line holds, by their ids in the lab's list."""
+
+        self._awaiting_undo: dict[tuple[str, str], Activity] = {}
+        """The requests whose impact goes on, by the command and the subject that would end it."""
+
         self._processes: list[Command] = []
         self._idle_processes: list[Command] = []
 
@@ -79,7 +100,7 @@ class Activities:
         tasks = [
             task
             for task, held in self._faults.items()
-            if not keeps_slowdowns or self._impact(held.command, ()) is not SLOWS
+            if not keeps_slowdowns or fault_impact(held.command, (), self._layout) is not SLOWS
         ]
         for task in tasks:
             self._faults[task].is_due_to_heal.set()
@@ -92,10 +113,10 @@ class Activities:
                 await task
                 continue
             async for _ in Poll(math.inf):
-                if task.done() or held.armed:
+                if task.done() or held.is_in_place:
                     break
             try:
-                if held.armed:
+                if held.armed and held.is_in_place:
                     await held.armed.verify()
             except Inconclusive as error:
                 self.ineffective[held.number] = str(error)
@@ -112,8 +133,9 @@ class Activities:
                 options=command.options,
                 seed=self._seed,
             )
+            held.armed = fault
             async with fault.held(heals=False):
-                held.armed = fault
+                held.is_in_place = True
                 await _first_of(fault.fired, held.is_due_to_heal)
                 if fault.trigger is not None:
                     held.activity.began_s = time.time()
@@ -125,24 +147,59 @@ class Activities:
         except FAULT_ERRORS as error:
             self.ineffective[held.number] = str(error)
             self._note(f"         {command.name} does not count: {error}")
-            if not isinstance(error, Inconclusive):  # a part of it may have been applied
-                held.activity.impact = self._impact(command, ())
+            if held.armed and held.armed.faults:  # a part of it may have been applied
+                self._set_reach(held.activity, command, held.armed.victims)
         finally:
             held.activity.ended_s = time.time()
 
     def _note_victims(self, held: _HeldFault, fault: ArmedFault) -> None:
         if fault.fired.is_set():
             self.hits[held.number] = (held.activity.began_s, fault.hosts)
-            held.activity.names = frozenset(fault.victims)
-            held.activity.impact = self._impact(held.command, fault.victims)
+            if fault.faults:  # a role may have selected nobody
+                self._set_reach(held.activity, held.command, fault.victims)
 
-    def _impact(self, command: InjectFault, victims: Sequence[str]) -> Impact:
-        return fault_impact(
-            command,
-            victims,
-            coordinators=[coordinator.name for coordinator in self._lab.coordinators],
-            sole_networks=self._sole_networks,
-        )
+    def _set_reach(self, activity: Activity, fault: InjectFault, victims: Sequence[str]) -> None:
+        """Note the hosts or VMs that a fault has hit, and what it may do to them."""
+        peers = [str(fault.options["peer"])] if "peer" in fault.options else []
+        match LIVE_FAULTS[fault.name].target_kind:
+            case TargetKind.NETWORK:
+                victims = [str(fault.options["node"])] if "node" in fault.options else []
+            case TargetKind.GROUPS:
+                groups = sorted(parse_groups(self._lab, " ".join(victims)), key=len)
+                peers = groups.pop() if len(groups) > 1 else []
+                victims = [host for group in groups for host in group]
+        activity.names = frozenset(victims)
+        activity.peers = frozenset(peers)
+        activity.impact = fault_impact(fault, [*victims, *peers], self._layout)
+
+    def add_fault(self, fault: InjectFault, began_s: float) -> Activity:
+        """Account for a fault that was injected elsewhere. Its target must be its victim."""
+        activity = Activity(SLOWS, frozenset(), began_s, is_fault=True)
+        if fault.name in LIVE_FAULTS:  # the plain verb `clock` has no row
+            self._set_reach(activity, fault, [fault.target] if fault.target else [])
+        self.all.append(activity)
+        return activity
+
+    def follow_fault_list(self) -> None:
+        """Account for the faults of plain verbs and of the topology, as the lab lists them."""
+        listed = {fault.id: fault for fault in ActiveFaults(self._lab).stored().faults}
+        known = {*self._listed, *(held.armed.id for held in self._faults.values() if held.armed)}
+        for fault in listed.values():
+            if fault.id not in known and fault.since is not None and not fault.is_detected:
+                command = InjectFault(fault.name, fault.target, fault.options)
+                self._listed[fault.id] = self.add_fault(command, fault.since)
+        for fault_id in self._listed.keys() - listed.keys():
+            self._listed.pop(fault_id).ended_s = time.time()
+
+    def count_effective_faults(self) -> int:
+        missed = sum(held.number in self.ineffective for held in self._faults.values())
+        return sum(activity.is_fault for activity in self.all) - missed
+
+    def note_recovery(self) -> None:
+        """The cluster is healthy, so nothing that has happened accounts for any more."""
+        self._awaiting_undo.clear()
+        for activity in self.all:
+            activity.recovered_s = min(activity.recovered_s, time.time())
 
     # ---- commands
 
@@ -160,15 +217,53 @@ class Activities:
         return [" && ".join(map(" ".join, self._requests[task].commands)) for task in pending]
 
     async def _run_line(self, line: RunCommands, number: int) -> None:
-        activity = Activity(commands_impact(line.commands), _subjects(line), time.time())
-        self.all.append(activity)
+        activity = self._begin_request(line.commands)
         for words in line.commands:
-            if error := await self.run(words):
-                activity.error = error
-                if is_plain_refusal(error.code) or error.code == UsageError.code:
-                    self.ineffective[number] = error.message
+            self._note_reply(activity, words, await self.run(words), number)
+            if activity.error:
                 break
-        activity.ended_s = time.time()
+        self._end_request(activity, time.time())
+
+    async def send(
+        self, tokens: Sequence[str], call: Callable[[], Awaitable[object]], number: int
+    ) -> None:
+        """Make the API call of a plain verb, which does not wait for the operation to end."""
+        words = [*COMMANDS_BY_VERB.get(tokens[0], "migrate").split(), *tokens[1:]]
+        activity = self._begin_request([words])
+        error = None
+        try:
+            await call()
+        except CliError as refusal:
+            error = self._note_error(tokens, error_json(refusal), activity.began_s)
+            self.ineffective[number] = error.message
+        self._note_reply(activity, words, error, number)
+        self._end_request(activity, time.time() + (0.0 if error else AFTERMATH_S))
+
+    def _begin_request(self, commands: Sequence[Sequence[str]]) -> Activity:
+        subjects = frozenset(filter(None, map(_subject, commands)))
+        self.all.append(Activity(commands_impact(commands), subjects, time.time()))
+        return self.all[-1]
+
+    def _note_reply(
+        self, activity: Activity, words: Sequence[str], error: CommandError | None, number: int
+    ) -> None:
+        activity.error = error
+        if error is not None:
+            if error.code in REFUSALS or error.code == UsageError.code:
+                self.ineffective[number] = error.message
+            return
+        self.completed.append(words)
+        command = " ".join(words[:2])
+        if undone := self._awaiting_undo.pop((command, _subject(words)), None):
+            undone.ended_s = time.time() + (0.0 if undone is activity else AFTERMATH_S)
+        elif command in UNDONE_BY:
+            self._awaiting_undo[UNDONE_BY[command], _subject(words)] = activity
+
+    def _end_request(self, activity: Activity, at_s: float) -> None:
+        has_failed = activity.error is not None and activity.error.code not in REFUSALS
+        may_be_half_done = has_failed and activity.impact.stalls
+        goes_on = may_be_half_done or activity in self._awaiting_undo.values()
+        activity.ended_s = math.inf if goes_on else at_s
 
     async def run(self, words: Sequence[str]) -> CommandError | None:
         """Run an `hvlab` command in a process of its own, as an operator would."""
@@ -179,8 +274,9 @@ class Activities:
             lambda: process.run(*arguments, "--name", self._lab.name)
         )
         self._idle_processes.append(process)
-        if exit_code == EXIT_OK:
-            return None
+        return None if exit_code == EXIT_OK else self._note_error(words, output, began_s)
+
+    def _note_error(self, words: Sequence[str], output: Any, began_s: float) -> CommandError:
         code, message = _describe_error(output)
         self._note(f"         {' '.join(words)}: {message} ({code})")
         return CommandError(" ".join(words), code, message, (began_s, time.time()))
@@ -192,28 +288,21 @@ class Activities:
         return process
 
 
-def _sole_networks(lab: LabRecord) -> list[str]:
-    """Return the only network to the SAN and the only other one, if the lab has just one."""
-    to_san = list(lab.san.addresses) if lab.sans else []
-    others = [name for name in load_topology(lab.topology_path).networks if name not in to_san]
-    return [group[0] for group in (to_san, others) if len(group) == 1]
-
-
-def _subjects(line: RunCommands) -> frozenset[str]:
-    """Return what the commands act on: the first argument of each, or the quorum."""
-    subjects = set[str]()
-    for words in line.commands:
-        arguments = words[1:] if words[0] in SINGLE_WORD_COMMANDS else words[2:]
-        subjects.update(words[:1] if words[0] == "quorum" else arguments[:1])
-    return frozenset(subjects)
+def _subject(words: Sequence[str]) -> str:
+    """Return what a command acts on: its first argument, or the quorum."""
+    if words[0] == "quorum":
+        return words[0]
+    arguments = words[1:] if words[0] in SINGLE_WORD_COMMANDS else words[2:]
+    return arguments[0] if arguments else ""
 
 
 def _describe_error(output: Any) -> tuple[str, str]:
     """Return the code and the message of a command that has failed."""
     match output:
+        case {"error": {"internal": True, "message": str(message)}}:
+            return ErrorCode.INTERNAL, message
         case {"error": {"code": str(code), "message": str(message)}}:
-            # A crash of the command itself has only the general code, which is released.
-            return (ErrorCode.INTERNAL if message.startswith(INTERNAL_ERROR) else code), message
+            return code, message
         case {"outcome": str(outcome), "reason": str(reason)}:
             return f"migration-{outcome}", reason
     return "failed", json.dumps(output)[:OUTPUT_CHARS_MAX]

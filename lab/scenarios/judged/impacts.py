@@ -1,12 +1,28 @@
-"""What each fault and command may do to guests and to other operations. More is a failure."""
+"""The impact of a fault on its victims in one lab, and the impact of each operator command."""
 
-import enum
-import math
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 
+from lab.faults.impact import (
+    FAILS_OPERATIONS,
+    LOSES_ANY,
+    LOSES_COORDINATOR,
+    LOSES_NODE,
+    LOSES_SAN,
+    LOSES_SAN_PATHS,
+    PAUSES_NODE,
+    PAUSES_VM,
+    SLOWS,
+    STOPS_VM,
+    USES_VM,
+    Impact,
+    Scope,
+    Spare,
+)
+from lab.faults.live import LIVE_FAULTS, TargetKind
 from lab.faults.options import parse_options
-from lab.scenarios.live_commands import InjectFault
+from lab.scenarios.live_commands import RECOVER, InjectFault
+from lab.topology.san import SAN
 
 SLOW_RATE_MIN = 10_000_000 // 8
 SLOW_DELAY_MAX_S = 0.05
@@ -16,109 +32,142 @@ SLOW_LOSS_MAX = 0.02
 TAKEOVER_S = 15.0
 """The time for a standby coordinator to lead, and for agents and clients to follow it."""
 
-
-class Scope(enum.IntEnum):
-    NONE = 0
-    NAMED = 1
-    """The VMs that the fault or command names, and those on the nodes that it names."""
-
-    ALL = 2
-
-
-@dataclass(frozen=True, slots=True)
-class Impact:
-    fails: Scope = Scope.NONE
-    """The operations that may fail."""
-
-    stalls: Scope = Scope.NONE
-    """The guests that may stand, or wait for their disks, for seconds."""
-
-    restarts: Scope = Scope.NONE
-    masked_after_s: float = math.inf
-    """After this time the cluster must work as usual, although the fault goes on."""
-
-
-SLOWS = Impact()
-FAILS_OPERATIONS = Impact(fails=Scope.ALL)
-STALLS = Impact(fails=Scope.ALL, stalls=Scope.ALL)
-LOSES_NODE = replace(STALLS, restarts=Scope.NAMED)
-LOSES_ANY = replace(STALLS, restarts=Scope.ALL)
-USES_VM = Impact(fails=Scope.NAMED)
-PAUSES_VM = replace(USES_VM, stalls=Scope.NAMED)
-STOPS_VM = replace(PAUSES_VM, restarts=Scope.NAMED)
-
-FAULT_IMPACTS = {
-    **dict.fromkeys(("fast-clock", "slow-clock", "oscillating-clock"), SLOWS),
-    **dict.fromkeys(("delay", "limit-bandwidth", "slow-san"), SLOWS),
-    **dict.fromkeys(("migration-crawls", "stalled-readers"), SLOWS),
-    **dict.fromkeys(("call-fails", "reply-lost", "cancel", "cancel-twice"), FAILS_OPERATIONS),
-    **dict.fromkeys(("migration-fails", "job-fails"), FAILS_OPERATIONS),
-    **dict.fromkeys(("storage-fails", "stays-down", "starve-cpu"), STALLS),
-    **dict.fromkeys(("kill-coordinator", "pause-coordinator", "cut-network"), STALLS),
-    **dict.fromkeys(("witness-down", "cut-witness", "cut-san"), STALLS),
-    **dict.fromkeys(("kill", "pause", "pause-agent", "full-disk", "isolate"), LOSES_NODE),
-    **dict.fromkeys(("drop-outbound", "drop-inbound"), LOSES_NODE),
-    # Either end of a bad link may be the one to leave. A long loss of the SAN fails its VMs.
-    **dict.fromkeys(("cut", "partition", "flap", "packet-loss"), LOSES_ANY),
-    **dict.fromkeys(("kill-san", "pause-san"), LOSES_ANY),
-    "kill-guest": replace(STOPS_VM, fails=Scope.ALL),
-}
+STOPS_VOLUME = replace(LOSES_SAN_PATHS, fails_disks=True, takes=Spare.NONE)
 
 COMMAND_IMPACTS = {
     **dict.fromkeys(("vm save", "vm pause", "checkpoint create", "group move"), PAUSES_VM),
     **dict.fromkeys(("vm stop", "vm shut-down", "vm delete", "checkpoint apply"), STOPS_VM),
     **dict.fromkeys(("vm discard-state", "group stop"), STOPS_VM),
-    **dict.fromkeys(("drain", "resume", "node", "network", "job cancel"), FAILS_OPERATIONS),
-    **dict.fromkeys(("node stop", "power"), STALLS),
+    **dict.fromkeys(
+        ("drain", "resume", "node", "network", "power", "job cancel"), FAILS_OPERATIONS
+    ),
+    **dict.fromkeys(("node stop", "power restart", "power off"), PAUSES_NODE),
     "node evict": LOSES_NODE,
-    **dict.fromkeys(("cluster stop", "quorum force", "csv maintenance", "resource"), LOSES_ANY),
+    "csv maintenance": STOPS_VOLUME,
+    **dict.fromkeys(("cluster stop", "quorum force", "resource"), LOSES_ANY),
 }
 """By the first two words of a command, or else by its first. The default is `USES_VM`."""
 
+UNDONE_BY = {
+    **dict.fromkeys(("vm save", "vm stop", "vm shut-down"), "vm start"),
+    "vm pause": "vm resume",
+    "group stop": "group start",
+    "resource stop": "resource start",
+    "csv maintenance": RECOVER,  # its VMs stay offline afterwards
+    "node stop": "node start",
+    "power off": "power on",
+    "cluster stop": "cluster start",
+}
+"""The commands whose impact lasts until another command ends it."""
 
-def fault_impact(
-    fault: InjectFault,
-    victims: Collection[str],
-    *,
-    coordinators: Collection[str],
-    sole_networks: Collection[str],
-) -> Impact:
-    """`sole_networks` are those whose traffic no other network can take over."""
-    impact = FAULT_IMPACTS[fault.name]
-    if fault.name in ("delay", "limit-bandwidth", "packet-loss", "slow-san"):
-        impact = SLOWS if _is_only_slow(fault) else LOSES_ANY
-    if impact is SLOWS:
-        return impact
-    network = fault.target if fault.name == "cut-network" else fault.options.get("network")
-    if network in sole_networks or "san" in victims:
+COMMANDS_BY_VERB = {
+    "vm": "vm create",
+    "start": "vm start",
+    "stop": "vm stop",
+    "save": "vm save",
+    "cancel": "job cancel",
+    "add": "node join",
+    "evict": "node evict",
+    "drain": "drain",
+    "resume": "resume",
+    "failback": "resume",
+    "stop-node": "node stop",
+    "shutdown": "node stop",
+    "start-node": "node start",
+    "clear-quarantine": "node start",
+    "weight": "node weight",
+    "stop-cluster": "cluster stop",
+    "start-cluster": "cluster start",
+    "online": "csv maintenance",
+    "offline": "csv maintenance",
+    "quorum": "quorum set",
+    "force-quorum": "quorum force",
+}
+"""The `hvlab` command that has the impact of a script's plain verb. The others are as `migrate`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Layout:
+    """What a lab has to hide a fault with."""
+
+    coordinators: Collection[str] = ()
+    stores: Collection[str] = ()
+    cluster_networks: Sequence[str] = ()
+    """By metric, so the first carries the CSV traffic."""
+
+    client_networks: Collection[str] = ()
+    san_networks: Collection[str] = ()
+
+
+def fault_impact(fault: InjectFault, victims: Collection[str], layout: Layout) -> Impact:
+    """Narrow the impact in a fault's row to its options, and to the hosts or VMs that it hit."""
+    row = LIVE_FAULTS[fault.name]
+    if row.impact is SLOWS or _is_only_slow(fault):
+        return SLOWS
+    if SAN in victims or (row.impact is LOSES_SAN_PATHS and not victims):
+        return LOSES_SAN
+    control_plane = {*layout.coordinators, *layout.stores}
+    if victims and control_plane.issuperset(victims):
+        has_standby = set(victims) < set(layout.coordinators)
+        if has_standby:
+            return replace(LOSES_COORDINATOR, masked_after_s=TAKEOVER_S)
+        return LOSES_COORDINATOR
+    is_on_network = row.target_kind is TargetKind.NETWORK
+    network = fault.target if is_on_network else fault.options.get("network")
+    if network and [network] != list(layout.cluster_networks):
+        return _network_impact(str(network), Scope.NAMED if victims else Scope.ALL, layout)
+    if network and not victims:
         return LOSES_ANY
-    if victims and set(victims) < set(coordinators):
-        return replace(STALLS, masked_after_s=TAKEOVER_S)
-    return STALLS if network else impact
+    if control_plane.intersection(victims):
+        return replace(row.impact, delays=Scope.ALL, hides_leader=True)
+    return row.impact
+
+
+def _network_impact(network: str, scope: Scope, layout: Layout) -> Impact:
+    """Return the impact of losing a network while heartbeats still pass on another."""
+    impact = Impact(fails=Scope.ALL, delays=scope, takes=Spare.NETWORK)
+    if network in layout.san_networks:
+        is_last = scope is Scope.ALL and len(layout.san_networks) == 1
+        impact = replace(LOSES_SAN_PATHS, delays=scope, stalls=scope, fails_disks=is_last)
+    elif network in layout.cluster_networks[:1]:
+        impact = replace(impact, stalls=scope)
+    return replace(impact, disconnects=scope) if network in layout.client_networks else impact
 
 
 def _is_only_slow(fault: InjectFault) -> bool:
-    match fault.name, parse_options(fault.options):
-        case "packet-loss", {"fraction": float(fraction)}:
-            return fraction <= SLOW_LOSS_MAX
-        case _, {"rate_bytes_per_s": int(rate)} if rate < SLOW_RATE_MIN:
+    row = LIVE_FAULTS[fault.name]
+    if not row.is_gradual:
+        return False
+    match {**row.defaults, **parse_options(fault.options)}:
+        case {"rate_bytes_per_s": int(rate)} if rate < SLOW_RATE_MIN:
             return False
-        case _, {"delay_s": float(delay_s)}:
+        case {"delay_s": float(delay_s)}:
             return delay_s <= SLOW_DELAY_MAX_S
-    return fault.name in ("delay", "limit-bandwidth")  # the others' defaults are past the limits
+        case {"rate_bytes_per_s": int()}:
+            return True
+        case {"fraction": float(fraction)}:
+            return fraction <= SLOW_LOSS_MAX
+    return False
 
 
 def commands_impact(commands: Sequence[Sequence[str]]) -> Impact:
-    """Return the impact of a sequence of `hvlab` commands."""
+    """Return the impact of a sequence of `hvlab` commands: the widest of each kind."""
     impacts = [_command_impact(words) for words in commands]
-    return Impact(
-        fails=max(impact.fails for impact in impacts),
-        stalls=max(impact.stalls for impact in impacts),
-        restarts=max(impact.restarts for impact in impacts),
-    )
+    takes = Spare.NONE
+    for impact in impacts:
+        takes |= impact.takes
+    kinds = [field.name for field in fields(Impact) if field.name != "takes"]
+    widest = {kind: max(getattr(impact, kind) for impact in impacts) for kind in kinds}
+    return Impact(takes=takes, **widest)
 
 
 def _command_impact(words: Sequence[str]) -> Impact:
     if words[0] == "shell":
-        return SLOWS if words[-1].startswith("Get-") else LOSES_ANY
+        return _cmdlet_impact(words[-1].split()[0].lower())
     return COMMAND_IMPACTS.get(" ".join(words[:2])) or COMMAND_IMPACTS.get(words[0], USES_VM)
+
+
+def _cmdlet_impact(cmdlet: str) -> Impact:
+    if cmdlet.startswith("get-"):
+        return SLOWS
+    return FAILS_OPERATIONS if cmdlet in ("start-clustergroup", "start-vm") else LOSES_ANY

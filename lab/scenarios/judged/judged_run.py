@@ -4,23 +4,29 @@ import asyncio
 import contextlib
 import math
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import replace
 
 from cli.errors import CliError
-from lab.checker.disruptions import find_disruptions, find_unobserved
-from lab.checker.record import Attempt, Line, Record
+from lab.checker.disruptions import Disruption, find_disruptions, find_unobserved
+from lab.checker.evidence import Evidence
+from lab.checker.record import Line, Record, Status, View
 from lab.cluster import Cluster
+from lab.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.home import read_record
 from lab.polling import Poll
 from lab.recording.clients import LiveClients
 from lab.scenarios.judged import recovery
 from lab.scenarios.judged.activities import Activities
-from lab.scenarios.judged.impacts import LOSES_ANY
+from lab.scenarios.judged.dependencies import find_dependencies
+from lab.scenarios.judged.impacts import Layout
 from lab.scenarios.judged.live_state import health_problems, leader_following_client
 from lab.scenarios.judged.monitors import ApiMonitor, LoadMonitor
-from lab.scenarios.judged.result import UNHEALTHY
-from lab.scenarios.judged.verdicts import Activity, Move, Problem, find_problems, was_requested
+from lab.scenarios.judged.result import NO_FAULT, UNHEALTHY, activity_evidence
+from lab.scenarios.judged.verdicts import Problem, find_problems, was_requested
+from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live_commands import HealFault, InjectFault, LiveCommand, Recover, RunCommands
 from lab.scenarios.script import Script
 
@@ -31,33 +37,58 @@ RECOVERY_TIMEOUT_S = 90.0
 QUEUE_CHECK_S = 10.0
 POLL_INTERVAL_S = 0.5
 CLIENT_INTERVAL_S = 0.05
+REPLY_TIMEOUT_S = 1.0
 TRACEBACK = b"Traceback (most recent call last)"
 
 
 class JudgedRun:
     def __init__(
-        self, cluster: Cluster, script: Script, lines: Sequence[Line], note: Callable[[str], None]
+        self,
+        cluster: Cluster,
+        script: Script,
+        layout: Layout,
+        *,
+        lines: Sequence[Line],
+        read_back: Callable[[], Awaitable[object]] | None,
+        note: Callable[[str], None],
     ) -> None:
-        """`lines` is the run record, which grows."""
-        self.activities = Activities(cluster.lab, script.seed, note)
+        """`lines` is the run record, which grows. `read_back` adds the disks' contents to it."""
+        self.activities = Activities(cluster.lab, layout, script.seed, note)
+        self.activities.follow_fault_list()
         self.load = LoadMonitor()
         self.failures: list[str] = []
         self.inconclusive: list[str] = []
-        self.is_stuck = False
-        """The cluster has not recovered, so the run cannot go on."""
+        self.further_evidence: list[Evidence] = []
+        self.stuck = ""
+        """How the cluster has failed to recover, so that the run cannot go on."""
 
         self.recoveries_s: list[float] = []
         self._cluster = cluster
-        self._members = script.nodes
+        self._script = script
+        self._read_back = read_back
         self._lines = lines
         self._note = note
         self._api = ApiMonitor(leader_following_client(cluster.lab))
-        self._clients = LiveClients(cluster, think_s=CLIENT_INTERVAL_S)
+        self._clients = self._new_clients()
+        self._replies = Counter[str]()
+        self._violations = Counter[str]()
+        self._current_volumes: dict[str, set[str]] = {}
+        self._volumes = defaultdict[str, set[str]](set)
+        """The volumes on which each VM was seen since the last verdict."""
+
         self._services: list[str] = []
         self._healthy_rates: dict[str, float] = {}
         self._began_s = time.time()
         self._judged_until_s = self._began_s
-        self._monitors = [asyncio.create_task(monitor.run()) for monitor in (self.load, self._api)]
+        monitors = (self.load.run(), self._api.run(), self._follow_volumes())
+        self._monitors = [asyncio.create_task(monitor) for monitor in monitors]
+
+    @property
+    def can_go_on(self) -> bool:
+        return not self.failures and not self.stuck
+
+    def _new_clients(self) -> LiveClients:
+        return LiveClients(self._cluster, think_s=CLIENT_INTERVAL_S, connections=1)
 
     async def aclose(self) -> None:
         for monitor in self._monitors:
@@ -78,22 +109,48 @@ class JudgedRun:
             case Recover():
                 await self._recover()
 
-    def allow_anything(self) -> None:
-        """Account for a command whose impact is not known, until the next `recover`."""
-        self.activities.all.append(Activity(LOSES_ANY, frozenset(), time.time()))
-
     async def finish(self) -> None:
+        """Judge the end of the script, which unlike `recover` heals and repairs nothing."""
         await self._wait_for_commands()
         await self.activities.take_evidence()
+        is_recovered = all(activity.recovered_s < math.inf for activity in self.activities.all)
+        if not (is_recovered or self.stuck or self._script.ends_settled):
+            await self._wait_until_healthy(self._find_health_problems)
         await self._judge()
-        for vm, reason in find_unobserved(Record(self._lines)).items():
-            self.inconclusive.append(f"the disruptions of {vm} are not all known: {reason}")
+
+    def evidence(self) -> Iterator[Evidence]:
+        """Yield what was examined of each VM and each client, and what the run has exercised."""
+        record = Record(self._lines)
+        unobserved = find_unobserved(record)
+        for vm in sorted({*record.copies, *unobserved}):
+            yield Evidence(
+                subject=f"the disruptions of {vm}",
+                examined=sum(map(len, record.copies.get(vm, ()))),
+                unit="samples of guests",
+                violations=self._violations[vm],
+                missing=unobserved.get(vm, ""),
+            )
+        for vm, replies in self._replies.items():
+            yield Evidence(
+                subject=f"the client of {vm}", examined=replies, unit="replies to clients"
+            )
+        yield from self.further_evidence
+        changes = [words for words in self.activities.completed if _is_exercise(words)]
+        yield activity_evidence(self.activities.count_effective_faults() + len(changes))
+
+    def unchecked(self) -> Iterator[str]:
+        """Yield what the run had no occasion to check."""
+        if not self.activities.count_effective_faults():
+            yield NO_FAULT
+        if not self._replies:
+            yield "clients' connections, because no VM had a client"
 
     def failovers_s(self) -> tuple[float, ...]:
         return tuple(
             stop.length_s
             for stop in find_disruptions(Record(self._lines))
-            if stop.kind == "restart" and not was_requested(stop, self.activities.all)
+            if stop.kind == "restart" and stop.cause != "stop"
+            if not was_requested(stop, self.activities.all)
         )
 
     async def _recover(self) -> None:
@@ -101,12 +158,27 @@ class JudgedRun:
         await self._wait_for_commands(repairs=True)
         await self.activities.heal_all()
         await self._heal_remaining_faults()
-        await self._wait_until_healthy()
-        for activity in self.activities.all:
-            activity.recovered_s = min(activity.recovered_s, time.time())
+        self.activities.follow_fault_list()
+        await self._wait_until_healthy(self._repair_and_compare)
+        self.activities.note_recovery()
         await self._judge()
-        if not self.is_stuck:
-            await self._clients.add(self._services)
+        if self._read_back is not None:
+            await self._read_back()
+        if self.can_go_on:
+            await self._wait_until_healthy(self._find_silent_clients, is_measured=False)
+
+    async def _follow_volumes(self) -> None:
+        async for _ in Poll(math.inf, POLL_INTERVAL_S):
+            with contextlib.suppress(CliError):
+                self._current_volumes = {
+                    vm["name"]: {vm["home"], *(disk["volume"] for disk in vm["disks"])}
+                    for vm in await self._cluster.api.vms()
+                }
+            self._note_volumes()
+
+    def _note_volumes(self) -> None:
+        for vm, volumes in self._current_volumes.items():
+            self._volumes[vm] |= volumes
 
     async def _wait_for_commands(self, *, repairs: bool = False) -> None:
         began_s = time.time()
@@ -118,43 +190,65 @@ class JudgedRun:
             if repairs and all("--queue" in command for command in pending):
                 with contextlib.suppress(CliError):  # they may wait for a node that was stopped
                     await self._repair()
-        self.is_stuck = True
         text = f"an operation did not end: {', '.join(pending)}"
-        self._report(Problem(text, (began_s, time.time())))
+        self.stuck = self._report(Problem(text, (began_s, time.time())))
 
     async def _heal_remaining_faults(self) -> None:
         """Heal what could not be healed earlier, such as a path to a SAN that was dead."""
         active = ActiveFaults(self._cluster.lab)
         for fault in await active.heal():
             is_accounted_for = any(
-                fault.target in activity.names and activity.impact.stalls
+                fault.target in activity.names and activity.impact.is_loss
                 for activity in self.activities.all
                 if activity.recovered_s == math.inf
             )
             if fault.is_detected and fault.name == "kill" and not is_accounted_for:
                 self.failures.append(f"a program exited without need: {fault.target}")
 
-    async def _wait_until_healthy(self) -> None:
+    async def _wait_until_healthy(
+        self, check: Callable[[], Awaitable[list[str]]], *, is_measured: bool = True
+    ) -> None:
         began_s = time.time()
         problems: list[str] = []
         async for _ in Poll(RECOVERY_TIMEOUT_S, POLL_INTERVAL_S):
             checked_s = time.time()
             try:
-                problems = await self._repair() or await self._find_differences()
-                problems = problems or await self._repair()  # a VM may have failed meanwhile
+                problems = await check()
             except CliError as error:
                 problems = [f"the coordinator does not respond: {error}"]
             if not problems:
-                if any(activity.is_fault for activity in self.activities.all):
+                if is_measured and any(activity.is_fault for activity in self.activities.all):
                     self.recoveries_s.append(checked_s - began_s)
                 return
-        self.is_stuck = True
         text = f"{UNHEALTHY} {RECOVERY_TIMEOUT_S:.0f} s after all faults had healed"
-        self._report(Problem(f"{text}: {', '.join(problems)}", (began_s, time.time())))
+        self.stuck = self._report(Problem(f"{text}: {', '.join(problems)}", (began_s, time.time())))
+
+    async def _repair_and_compare(self) -> list[str]:
+        problems = await self._repair() or await self._find_differences()
+        return problems or await self._repair()  # a VM may have failed meanwhile
+
+    async def _find_health_problems(self) -> list[str]:
+        cluster = self._cluster
+        cluster.lab = read_record(cluster.lab.state_dir) or cluster.lab
+        problems = await health_problems(cluster)
+        if self._script.creates_linux_vms and not problems:
+            try:
+                await LabObserver(cluster).wait_for_boots()
+            except LabError as error:
+                return [str(error)]
+        return problems
+
+    async def _find_silent_clients(self) -> list[str]:
+        try:
+            await self._clients.add(self._services)
+            await self._clients.wait_for_replies(REPLY_TIMEOUT_S)
+        except (LabError, OSError) as error:
+            return [f"a VM does not serve: {error}"]
+        return []
 
     async def _repair(self) -> list[str]:
         remaining = []
-        async for words in recovery.repair_commands(self._cluster.api, self._members):
+        async for words in recovery.repair_commands(self._cluster.api, self._script.nodes):
             self._note(f"         {' '.join(words)}")
             error = await self.activities.run(words)
             remaining.append(f"{' '.join(words)}: {error.message if error else 'did not last'}")
@@ -162,8 +256,8 @@ class JudgedRun:
 
     async def _find_differences(self) -> list[str]:
         cluster = self._cluster
-        cluster.lab = read_record(cluster.lab.state_dir) or cluster.lab
-        problems = await health_problems(cluster) or await recovery.redundancy_problems(cluster.api)
+        problems = await self._find_health_problems()
+        problems = problems or await recovery.redundancy_problems(cluster.api)
         if problems:
             return problems
         self._services = [
@@ -171,7 +265,8 @@ class JudgedRun:
             for vm in await cluster.api.vms()
             if vm["workload"].startswith("service") and vm["switch"]
         ]
-        await self._clients.add(self._services)
+        if silent := await self._find_silent_clients():
+            return silent
         rates = await recovery.measure_rates(cluster.lab)
         if not self._healthy_rates:
             # A guest that has just booted may be catching up, or still reading its disk.
@@ -183,20 +278,22 @@ class JudgedRun:
 
     async def _judge(self) -> None:
         client_outages = await self._clients.disruptions()
+        resets = await self._clients.resets()
+        for vm, (replies, _) in (await self._clients.waits()).items():
+            self._replies[vm] += replies
         await self._clients.aclose()
-        self._clients = LiveClients(self._cluster, think_s=CLIENT_INTERVAL_S)
+        self._clients = self._new_clients()
         record = Record(self._lines)
-        attempts = {line.attempt: line for line in record.lines_of(Attempt)}.values()
         problems = find_problems(
             self.activities.all,
-            find_disruptions(record, client_outages),
+            _without_deleted_vms(find_disruptions(record, client_outages), record),
+            resets=resets,
             api_outages=self._api.outages,
-            moves=[
-                Move(line.vm, line.target, (line.began_s, line.ended_s or math.inf))
-                for line in attempts
-                if line.decision == "committed"
-            ],
+            dependencies=find_dependencies(record, self._volumes),
+            views=record.lines_of(View),
         )
+        self._volumes.clear()
+        self._note_volumes()
         for problem in problems:
             if problem.during[1] > self._judged_until_s:
                 self._report(problem)
@@ -210,11 +307,29 @@ class JudgedRun:
                 if TRACEBACK in lab.log_path(program.name).read_bytes():
                     yield f"a program logged an internal error: see the log of {program.name}"
 
-    def _report(self, problem: Problem) -> None:
+    def _report(self, problem: Problem) -> str:
         text = f"{problem.text}, at {problem.during[0] - self._began_s:.1f} s"
         overload = self.load.overload(problem.during) if problem.depends_on_time else ""
         if overload:
             self.inconclusive.append(f"{text}, but the machine was overloaded ({overload})")
             self._note(f"inconclusive: {self.inconclusive[-1]}")
+        elif problem.is_refusal:
+            self.inconclusive.append(text)
         else:
+            self._violations[problem.vm] += 1
             self.failures.append(text)
+        return text
+
+
+def _is_exercise(command: Sequence[str]) -> bool:
+    """Return whether a command does more than to set the lab up or to look at it."""
+    return list(command[:2]) != ["vm", "create"] and {"status", "list", "show"}.isdisjoint(
+        command[:2]
+    )
+
+
+def _without_deleted_vms(account: Sequence[Disruption], record: Record) -> list[Disruption]:
+    """End the outage of each VM that no longer exists."""
+    answers = [status for status in record.lines_of(Status) if status.has_quorum is not None]
+    existing = answers[-1].vms if answers else record.copies
+    return [each if each.vm in existing else replace(each, has_ended=True) for each in account]

@@ -5,37 +5,35 @@ import contextlib
 import math
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from random import Random
 from typing import Any
 
+from agent.validation.io.load import read_overload
+from cli.errors import EXIT_USAGE, CliError, Interrupted
 from lab.checker.invariants import check_record
 from lab.checker.record import Event, Record, View, serialize_line
+from lab.checker.report import unchecked_parts
 from lab.cluster import Cluster, running_cluster
 from lab.containers.remote import Result, run_on_fabric
 from lab.deploy.form_cluster import keep_logs
+from lab.errors import LabError
 from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.recording.live import LiveRecorder
+from lab.scenarios.expectations import Verdict
 from lab.scenarios.history import History, build_history
-from lab.scenarios.judged.live_state import leader_following_client
-from lab.scenarios.judged.monitors import LoadMonitor
+from lab.scenarios.judged.judged_run import JudgedRun
+from lab.scenarios.judged.live_state import fetch_layout, leader_following_client
 from lab.scenarios.judged.replay import Replay
-from lab.scenarios.judged.result import ChaosResult, RunStats, compute_stats
-from lab.scenarios.judged.runner import (
-    CommandSource,
-    InvariantViolated,
-    JudgedChaos,
-    LiveChaos,
-    OnlineChecker,
-)
+from lab.scenarios.judged.result import ChaosResult, compute_stats, join_reasons
+from lab.scenarios.judged.runner import OnlineChecker, ScheduleRunner
 from lab.scenarios.judged.schedule import Schedule
 from lab.scenarios.lab_state import LabState
 from lab.scenarios.live.lab import topology_for
 from lab.scenarios.live.observe import LabObserver
-from lab.scenarios.script import Script
 from lab.topology.constants import CLOCK_RATES
 from lab.topology.topology import Topology
 
@@ -44,6 +42,9 @@ SPARE_WITNESS = "spare"
 
 ATTEMPTS_MAX = 1000
 """More attempts than any run makes."""
+
+COUNTED_INVARIANTS = ("I4", "I5")
+"""The summary counts their evidence: the disks' contents, and the memory of each migration."""
 
 Progress = Callable[[str], None]
 
@@ -68,7 +69,7 @@ class LiveEnvironment:
     async def run(
         self, work: "Callable[[Topology, LiveEnvironment], Awaitable[Result]]", topology: Topology
     ) -> Result:
-        """Do work that opens one `checked_lab`, where the lab's processes can be reached."""
+        """Do work that calls `run_plan` once, where the lab's processes can be reached."""
         self.register(topology.name)
         beside_lab = partial(_with_environment, partial(work, topology), self.fabric)
         return await run_on_fabric(beside_lab, topology, self.fabric, self.home, self.note)
@@ -84,172 +85,146 @@ async def _with_environment(
     return await work(env)
 
 
-@dataclass
-class CheckedLab:
-    """A running lab whose run is recorded and checked."""
+class RunPlan:
+    """A schedule and when to leave it. A subclass can add a check of its own."""
 
-    cluster: Cluster
-    checker: OnlineChecker = field(default_factory=OnlineChecker)
-    failures: list[str] = field(default_factory=list)
-    inconclusive: list[str] = field(default_factory=list)
-    """Reasons why the run is inconclusive."""
+    reads_back_each_episode = True
 
-    load: LoadMonitor = field(default_factory=LoadMonitor)
-    keeps_logs: bool = False
-    """Keep the logs and the run record even if there is no failure."""
+    def __init__(self, seed: int, schedule: Schedule, duration_s: float = math.inf) -> None:
+        self.seed = seed
+        self.schedule = schedule
+        self.script = schedule.script()
+        self._duration_s = duration_s
 
+    def topology(self) -> Topology:
+        script = self.script
+        topology = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
+        seed = self.seed if script.first_live_line is None else script.seed
+        rates = clock_rates(seed, topology.nodes)
+        clocks = {name: node.clock or rates[name] for name, node in topology.nodes.items()}
+        return topology.with_clocks(clocks)
 
-@contextlib.asynccontextmanager
-async def checked_lab(
-    topology: Topology,
-    env: LiveEnvironment,
-    *,
-    check_liveness: bool = True,
-    script: Script | None = None,
-) -> AsyncIterator[CheckedLab]:
-    """Start a lab, record it while the block runs, check the record and stop the lab.
-
-    The checker's findings are appended to those that the block has put in `failures` and
-    `inconclusive`. After a failure, the logs and the run record are kept in the home's `failed`
-    folder. Without `check_liveness`, only the safety invariants (ids that begin with I) count.
-    """
-    async with running_cluster(
-        topology,
-        env.home,
-        fabric=env.fabric,
-        spares=script.spares if script else (),
-        has_vms=bool(script and script.topology),
-    ) as cluster:
-        if len(cluster.lab.coordinators) > 1:
-            cluster.api = leader_following_client(cluster.lab)
-        lab = CheckedLab(cluster)
-        async with recording(cluster, lab.checker):
-            yield lab
-        lines = lab.checker.lines
-        report = check_record(Record(replace(line, number=at) for at, line in enumerate(lines, 1)))
-        for finding in report.findings:
-            is_safety = finding.invariant.id.startswith("I")
-            for violation in finding.counterexamples if is_safety or check_liveness else ():
-                text = f"{finding.invariant.id}: {violation.text}"
-                times = [lines[number - 1].at for number in violation.lines]
-                if not is_safety and (overload := lab.load.overload((min(times), max(times)))):
-                    lab.inconclusive.append(f"{text}, but the machine was overloaded ({overload})")
-                elif text not in lab.failures:
-                    lab.failures.append(text)
-        # The record's check of I1 ends where quorum is forced, but the online check goes on.
-        was_forced = any(isinstance(line, View) and line.forced for line in lines)
-        if was_forced and lab.checker.violation is not None:
-            lab.failures.append(f"I1: {lab.checker.violation.text}")
-        elif report.inconclusive_reason and not was_forced:
-            lab.inconclusive.append(report.inconclusive_reason)
-        if lab.failures or lab.keeps_logs:
-            keep_logs(cluster.lab, env.home)
-            path = env.home.failed_logs(topology.name) / "record.jsonl"
-            path.write_text("".join(map(serialize_line, lines)), encoding="utf-8")
-            env.note(f"logs and the run record for hvlab check: {path.parent}")
-
-
-async def run_live_chaos(
-    seed: int, schedule: Schedule, driver: CommandSource, env: LiveEnvironment
-) -> ChaosResult:
-    """Run chaos on one new lab. After a failure, its record and logs are kept in the home."""
-    script = schedule.script()
-    topology = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
-    topology = topology.with_clocks(clock_rates(seed, topology.nodes))
-    return await env.run(partial(_run_live_chaos, seed, schedule, script, driver), topology)
-
-
-async def _run_live_chaos(
-    seed: int,
-    schedule: Schedule,
-    script: Script,
-    driver: CommandSource,
-    topology: Topology,
-    env: LiveEnvironment,
-) -> ChaosResult:
-    stats = RunStats()
-    async with checked_lab(topology, env) as lab:
-        chaos = LiveChaos(lab.cluster, script, driver, lab.checker, env.note)
-        try:
-            await chaos.run()
-            stats = compute_stats(await _history(chaos), chaos.settled_s)
-        except InvariantViolated as exc:
-            lab.failures.append(str(exc))
-        lab.inconclusive += chaos.unverified
-    return ChaosResult(
-        seed=seed,
-        fabric=env.fabric.name,
-        schedule=schedule.with_lines(chaos.schedule).text(),
-        duration_s=chaos.now_s,
-        failure="; ".join(lab.failures),
-        inconclusive_reason="; ".join(lab.inconclusive),
-        stats=stats,
-    )
+    async def drive(self, runner: ScheduleRunner) -> None:
+        """Run the schedule until the first `recover` after its time is up."""
+        await runner.run(Replay(self.schedule), lambda: runner.now_s < self._duration_s)
 
 
 async def run_judged(
     seed: int, schedule: Schedule, env: LiveEnvironment, duration_s: float = math.inf
 ) -> ChaosResult:
-    """Run a schedule with live commands on a new lab, until the `recover` after `duration_s`."""
-    script = schedule.script()
-    topology = topology_for(script, f"chaos-{secrets.token_hex(2)}").with_relay()
-    rates = clock_rates(script.seed, topology.nodes)
-    clocks = {name: node.clock or rates[name] for name, node in topology.nodes.items()}
-    work = partial(_run_judged, seed, schedule, script, duration_s)
-    return await env.run(work, topology.with_clocks(clocks))
+    """Run a schedule on a new lab, until the `recover` after `duration_s`."""
+    plan = RunPlan(seed, schedule, duration_s)
+    return await env.run(partial(run_plan, plan), plan.topology())
 
 
-async def _run_judged(
-    seed: int,
-    schedule: Schedule,
-    script: Script,
-    duration_s: float,
-    topology: Topology,
-    env: LiveEnvironment,
-) -> ChaosResult:
-    history = None
-    stats = RunStats()
-    async with checked_lab(topology, env, script=script) as lab:
-        lab.cluster.lab.witness_path(SPARE_WITNESS).mkdir(0o700, parents=True, exist_ok=True)
-        await apply_faults(lab.cluster.lab, topology)
-        chaos = JudgedChaos(
-            lab.cluster, script, Replay(schedule), lab.checker, env.note, duration_s
-        )
-        judged = chaos.judged
-        lab.load = judged.load
-        async with contextlib.aclosing(judged):
-            try:
-                await chaos.run()
-            except InvariantViolated as exc:
-                judged.failures.append(str(exc))
-            if not judged.failures and not judged.is_stuck:
-                history = await _full_history(chaos)
-                stats = replace(
-                    compute_stats(history, settled_s=0.0),
-                    failovers_s=judged.failovers_s(),
-                    settled_s=tuple(judged.recoveries_s),
-                )
-        lab.failures += judged.failures
-        lab.inconclusive += [*judged.inconclusive, *chaos.unverified]
-        lab.keeps_logs = bool(lab.inconclusive)
-    reasons = judged.activities.ineffective
-    return ChaosResult(
-        seed=seed,
-        fabric=env.fabric.name,
-        schedule=schedule.with_lines(chaos.schedule).text(),
-        duration_s=chaos.now_s,
-        failure="; ".join(lab.failures),
-        inconclusive_reason="; ".join(lab.inconclusive),
-        stats=stats,
-        history=history,
-        ineffective=(
-            *((chaos.commands[number].text, reason) for number, reason in reasons.items()),
-            *chaos.refused,
+async def run_plan(plan: RunPlan, topology: Topology, env: LiveEnvironment) -> ChaosResult:
+    """Start the lab, judge the run and stop the lab. Call this through `env.run`."""
+    script = plan.script
+    result = ChaosResult(seed=plan.seed, fabric=env.fabric.name, schedule=plan.schedule.text())
+    lab = running_cluster(
+        topology, env.home, fabric=env.fabric, spares=script.spares, has_vms=bool(script.topology)
+    )
+    async with contextlib.AsyncExitStack() as stack:
+        try:
+            cluster = await stack.enter_async_context(lab)
+            layout = await fetch_layout(cluster)
+        except (LabError, CliError) as error:
+            if not (reason := explain_slow_start(error, read_overload())):
+                raise
+            return replace(result, inconclusive_reason=reason)
+        if len(cluster.lab.coordinators) > 1:
+            cluster.api = leader_following_client(cluster.lab)
+        cluster.lab.witness_path(SPARE_WITNESS).mkdir(0o700, parents=True, exist_ok=True)
+        checker = OnlineChecker()
+        async with recording(cluster, checker) as recorder:
+            await apply_faults(cluster.lab, topology)
+            judged = JudgedRun(
+                cluster,
+                script,
+                layout,
+                lines=checker.lines,
+                read_back=recorder.read_back if plan.reads_back_each_episode else None,
+                note=env.note,
+            )
+            runner = ScheduleRunner(cluster, script, judged, checker, env.note)
+            async with contextlib.aclosing(judged):
+                await plan.drive(runner)
+                result = await _with_statistics(result, runner)
+        result = _with_verdict(result, runner)
+        if result.verdict is not Verdict.PASS:
+            keep_logs(cluster.lab, env.home)
+            path = env.home.failed_logs(topology.name) / "record.jsonl"
+            path.write_text("".join(map(serialize_line, checker.lines)), encoding="utf-8")
+            env.note(f"logs and the run record for hvlab check: {path.parent}")
+    return replace(result, schedule=plan.schedule.with_lines(runner.schedule).text())
+
+
+def explain_slow_start(error: LabError | CliError, overload: str) -> str:
+    """Return why a failed start says nothing about the cluster, or "" if it is a real error."""
+    if overload and error.exit_code != EXIT_USAGE and not isinstance(error, Interrupted):
+        return f"the lab did not start, but the machine was overloaded ({overload}): {error}"
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, TimeoutError):
+        cause = cause.__cause__ or cause.__context__
+    return f"the lab did not start in time: {error}" if cause else ""
+
+
+async def _with_statistics(result: ChaosResult, runner: ScheduleRunner) -> ChaosResult:
+    judged = runner.judged
+    result = replace(result, duration_s=runner.now_s)
+    try:
+        history = await _full_history(runner)
+    except CliError as error:
+        if judged.can_go_on:
+            judged.inconclusive.append(f"the coordinator did not answer at the end: {error}")
+        return result
+    stats = replace(
+        compute_stats(history, settled_s=0.0),
+        failovers_s=judged.failovers_s(),
+        settled_s=tuple(judged.recoveries_s),
+    )
+    return replace(result, stats=stats, history=history if judged.can_go_on else None)
+
+
+def _with_verdict(result: ChaosResult, runner: ScheduleRunner) -> ChaosResult:
+    """Check the finished record, and join its findings to those of the episodes."""
+    judged = runner.judged
+    lines = runner.checker.lines
+    record = Record(replace(line, number=number) for number, line in enumerate(lines, 1))
+    report = check_record(record)
+    for finding in report.findings:
+        is_safety = finding.invariant.is_safety
+        for violation in finding.counterexamples:
+            text = f"{finding.invariant.id}: {violation.text}"
+            times = [lines[number - 1].at for number in violation.lines]
+            if not is_safety and (overload := judged.load.overload((min(times), max(times)))):
+                judged.inconclusive.append(f"{text}, but the machine was overloaded ({overload})")
+            elif text not in judged.failures:
+                judged.failures.append(text)
+    # The record's check of I1 ends where quorum is forced, but the online check goes on.
+    was_forced = any(view.forced for view in record.lines_of(View))
+    if was_forced and runner.checker.violation is not None:
+        judged.failures.append(f"I1: {runner.checker.violation.text}")
+    elif report.inconclusive_reason and not was_forced:
+        judged.inconclusive.append(report.inconclusive_reason)
+    ineffective = judged.activities.ineffective.items()
+    return replace(
+        result,
+        failure=join_reasons(judged.failures),
+        inconclusive_reason=join_reasons(judged.inconclusive),
+        ineffective=tuple((runner.commands[number].text, reason) for number, reason in ineffective),
+        evidence=tuple(judged.evidence()),
+        checked=tuple(
+            evidence
+            for finding in report.findings
+            if finding.invariant.id in COUNTED_INVARIANTS
+            for evidence in finding.evidence
         ),
+        unchecked=(*judged.unchecked(), *unchecked_parts(report)),
     )
 
 
-async def _full_history(chaos: JudgedChaos) -> History:
+async def _full_history(chaos: ScheduleRunner) -> History:
     """Add what expectations need to the history, and leave out the commands without an effect."""
     observer = LabObserver(chaos.cluster)
     stored, _ = await observer.fetch_stored_state()
@@ -272,19 +247,19 @@ async def _full_history(chaos: JudgedChaos) -> History:
 
 
 @contextlib.asynccontextmanager
-async def recording(cluster: Cluster, checker: OnlineChecker) -> AsyncIterator[None]:
+async def recording(cluster: Cluster, checker: OnlineChecker) -> AsyncIterator[LiveRecorder]:
     """Record the lab into `checker` during the block."""
     recorder = LiveRecorder(cluster.lab, cluster.api, checker.write)
     task = asyncio.create_task(recorder.record())
     try:
-        yield
+        yield recorder
         await recorder.catch_up()
     finally:
         recorder.stop.set()
         await task
 
 
-async def _history(chaos: LiveChaos) -> History:
+async def _history(chaos: ScheduleRunner) -> History:
     """Build the history from the run record and the coordinator's list of migration attempts."""
     record, began_s = Record(chaos.checker.lines), chaos.began_wall_s
     attempts = await chaos.cluster.api.attempts(limit=ATTEMPTS_MAX)

@@ -1,20 +1,22 @@
-"""Snapshots and health checks of a live lab, from its API and its worker processes."""
+"""The layout and the health of a live lab, from its API and its worker processes."""
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 from cli.errors import CliError
 from cli.io.client import Client
 from lab.cluster import Cluster
 from lab.deploy import worker_probe
+from lab.deploy.launch import ROLE_NUMBERS
 from lab.home import LabRecord
-from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
-from protocol.api.attempts import Attempt
+from lab.scenarios.conditions import StepReached
+from lab.scenarios.judged.impacts import Layout
 
 REQUEST_TIMEOUT_S = 1.0
 """Short, because the coordinator may be paused."""
 
+CLIENT_ROLE = ROLE_NUMBERS["ClusterAndClient"]
 OFF_STATES = ("Offline", "Failed")
 
 
@@ -22,42 +24,27 @@ def leader_following_client(lab: LabRecord) -> Client:
     return Client(",".join(coordinator.api for coordinator in lab.coordinators))
 
 
-async def fetch_snapshot(
-    cluster: Cluster, before: ClusterSnapshot, *, full: bool
-) -> ClusterSnapshot:
-    """Return `before` updated with the newest migration, or a complete new snapshot if `full`.
-
-    If the coordinator does not answer, return `before` without a migration.
-    """
-    api = cluster.api
-    try:
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
-            attempts = await api.attempts(limit=1)
-            migration = _active_migration(attempts[0]) if attempts else None
-            if not full:
-                return replace(before, migration=migration)
-            status = await api.get("/status")
-            vms, nodes = await api.vms(), await api.nodes()
-            volumes = await api.get("/volumes")
-    except (CliError, TimeoutError):
-        return replace(before, migration=None)
-    view = status["view"]
-    return ClusterSnapshot(
-        members=frozenset(view["members"] if view and view["holds"] else ()),
-        owners={row["name"]: row["node"] for row in vms if row["state"] not in OFF_STATES},
-        off=tuple(row["name"] for row in vms if row["state"] in OFF_STATES),
-        paused=tuple(row["name"] for row in nodes if row["paused"]),
-        stopped=tuple(row["name"] for row in nodes if row["stopped"]),
-        redirected=tuple(row["name"] for row in volumes if row["redirected"]),
-        migration=migration,
+async def fetch_layout(cluster: Cluster) -> Layout:
+    lab = cluster.lab
+    in_use = [network for network in await cluster.api.get("/networks") if network["role"]]
+    in_use.sort(key=lambda network: network["metric"])
+    return Layout(
+        coordinators=[coordinator.name for coordinator in lab.coordinators],
+        stores=[store.name for store in lab.stores],
+        cluster_networks=[network["name"] for network in in_use],
+        client_networks=[network["name"] for network in in_use if network["role"] == CLIENT_ROLE],
+        san_networks=list(lab.san.addresses) if lab.sans else [],
     )
 
 
-def _active_migration(attempt: Attempt) -> ActiveMigration | None:
-    live = attempt["live"]
-    if live is None or attempt["target"] is None:
-        return None
-    return ActiveMigration(attempt["attempt"], attempt["source"], attempt["target"], live["step"])
+async def fetch_step(cluster: Cluster) -> StepReached | None:
+    """Return the step of the newest migration, if it is in progress and the coordinator answers."""
+    with contextlib.suppress(CliError, TimeoutError):
+        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            for attempt in await cluster.api.attempts(limit=1):
+                if (live := attempt["live"]) is not None:
+                    return StepReached(attempt["attempt"], live["step"])
+    return None
 
 
 async def health_problems(cluster: Cluster) -> list[str]:

@@ -10,7 +10,8 @@ from agent.validation.io.load import read_overload
 from cli.errors import CliError
 from cli.io.client import Client
 from hvlab.io.leader import leads
-from lab.scenarios.judged.verdicts import STAND_MAX_S, Interval
+from lab.scenarios.judged.causes import Interval
+from lab.scenarios.judged.verdicts import STAND_MAX_S
 
 INTERVAL_S = 0.25
 IDLE_MIN_S = INTERVAL_S / 5

@@ -17,6 +17,7 @@ from lab.scenarios.execution import (
 )
 from lab.scenarios.expectations import ExpectationResult
 from lab.scenarios.judged.live_runs import LiveEnvironment, run_judged
+from lab.scenarios.judged.result import ACTIVITY
 from lab.scenarios.judged.schedule import Schedule, parse_schedule
 from lab.scenarios.results import ScenarioResult
 from lab.scenarios.triggers import Trigger
@@ -47,10 +48,12 @@ def load_schedule(path: Path, fabric: Fabric | None) -> Schedule:
 async def play_judged(path: Path, schedule: Schedule, env: LiveEnvironment) -> ScenarioResult:
     script = schedule.script()
     result = await run_judged(script.seed, schedule, env)
+    # Unlike chaos, a script may have nothing to exercise.
+    lacks_evidence = any(each.reason for each in result.evidence if each.subject != ACTIVITY)
     if result.failure:
         implicit = ExpectationResult.failed(IMPLICIT_EXPECTATION, result.failure)
-    elif result.inconclusive_reason or result.history is None:
-        implicit = ExpectationResult.not_checked(IMPLICIT_EXPECTATION, result.inconclusive_reason)
+    elif result.inconclusive_reason or lacks_evidence or result.history is None:
+        implicit = ExpectationResult.not_checked(IMPLICIT_EXPECTATION, result.doubt)
     else:
         implicit = ended_well(result.history, "every disruption has a cause")
     expectations = [implicit]

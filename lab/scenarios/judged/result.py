@@ -2,13 +2,19 @@
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from lab.checker import finding
+from lab.checker.evidence import Evidence, overall_verdict
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.expectations import Verdict
 from lab.scenarios.history import History
 from lab.scenarios.live_commands import SINGLE_WORD_COMMANDS
 from protocol.names import Outcome
+
+NO_FAULT = "recovery, because no fault took effect"
+ACTIVITY = "the run"
 
 UNHEALTHY = "not healthy"
 """The prefix of a liveness failure, as opposed to a violated safety invariant."""
@@ -88,6 +94,22 @@ def normalize_reason(reason: str) -> str:
     return re.sub(r"\b\d+(\.\d+)?\b", "N", general) or "no reason given"
 
 
+def join_reasons(reasons: Iterable[str]) -> str:
+    """Join reasons into one line, with only the first of each kind."""
+    by_kind: dict[str, list[str]] = {}
+    for reason in reasons:
+        by_kind.setdefault(normalize_reason(reason), []).append(reason)
+    return "; ".join(
+        f"{first} (and {len(more)} more of this kind)" if more else first
+        for first, *more in by_kind.values()
+    )
+
+
+def activity_evidence(count: int) -> Evidence:
+    """A run in which no fault took effect and no operation succeeded shows nothing."""
+    return Evidence(subject=ACTIVITY, examined=count, unit="faults and operations")
+
+
 @dataclass(frozen=True, slots=True)
 class ChaosResult:
     """One run, from its first VM until all faults had healed.
@@ -103,7 +125,7 @@ class ChaosResult:
     duration_s: float = 0.0
     failure: str = ""
     inconclusive_reason: str = ""
-    """Why the run is inconclusive, if it is."""
+    """What casts doubt on the run, apart from a lack of evidence."""
 
     stats: RunStats = field(default_factory=RunStats)
     log: tuple[str, ...] = ()
@@ -113,11 +135,30 @@ class ChaosResult:
     ineffective: tuple[tuple[str, str], ...] = ()
     """Each fault that hit nothing and each command that was refused, with the reason."""
 
+    evidence: tuple[Evidence, ...] = ()
+    """What a pass rests on."""
+
+    checked: tuple[Evidence, ...] = ()
+    """What the checker of invariants has examined. A fault may destroy some of its evidence."""
+
+    unchecked: tuple[str, ...] = ()
+    """What the summary names as not checked, although the run can pass without it."""
+
     @property
     def verdict(self) -> Verdict:
-        if self.failure:
+        on_evidence = overall_verdict(self.evidence)
+        if self.failure or on_evidence is finding.Verdict.BROKEN:
             return Verdict.FAIL
-        return Verdict.INCONCLUSIVE if self.inconclusive_reason else Verdict.PASS
+        is_shown = on_evidence is finding.Verdict.KEPT and not self.inconclusive_reason
+        return Verdict.PASS if is_shown else Verdict.INCONCLUSIVE
+
+    @property
+    def doubt(self) -> str:
+        """Why the run is inconclusive, if it is."""
+        if self.inconclusive_reason or self.verdict is not Verdict.INCONCLUSIVE:
+            return self.inconclusive_reason
+        gaps = (f"{each.subject}: {each.reason}" for each in self.evidence if each.reason)
+        return "; ".join(gaps) or "nothing was examined"
 
     @property
     def fingerprint(self) -> str:

@@ -3,78 +3,61 @@
 All times are on the run record's clock.
 """
 
-import itertools
-import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
 from cli.errors import UsageError
 from lab.checker.disruptions import Disruption
-from lab.scenarios.judged.impacts import LOSES_ANY, Impact, Scope
+from lab.checker.record import View
+from lab.faults.impact import Scope
+from lab.scenarios.judged.causes import LEAD_S, Activity, Interval, find_causes, overlap
+from lab.scenarios.judged.dependencies import Dependency, Role
 from protocol.error_codes import ErrorCode
 
 STAND_MAX_S = 3.0
 """The longest wait of a guest or a client that needs no cause."""
 
-AFTERMATH_S = 20.0
-"""A fault accounts for this much time after its end, unless the cluster was seen healthy sooner."""
-
-LEAD_S = 1.0
-"""A guest's last step may be this much earlier than the fault that stopped it."""
-
-OUTAGE_REFUSALS = (
+FAILURE_CODES = (
     ErrorCode.NODE_UNREACHABLE,
     ErrorCode.SOURCE_UNREACHABLE,
-    ErrorCode.NO_QUORUM,
+    ErrorCode.NODE_DOWN,
+    ErrorCode.NODE_QUARANTINED,
+    ErrorCode.TARGET_LEFT,
+    ErrorCode.DISK_NOT_REACHED,
+    ErrorCode.HOT_PLUG_FAILED,
+    ErrorCode.PARTLY_DONE,
+    ErrorCode.STORAGE_MOVE_FAILED,
+    ErrorCode.VHD_JOB_FAILED,
 )
-"""These say that something is down. Other refusals are right answers to a random request."""
+"""These have the status of a refusal, but say that something is down or that work has failed."""
+
+RIGHT_ANSWERS = (
+    ErrorCode.AS_IT_WAS,
+    ErrorCode.ATTEMPT_DECIDED,
+    ErrorCode.ATTEMPT_ENDED,
+    ErrorCode.UNKNOWN_ATTEMPT,
+    ErrorCode.SAME_NODE,
+    ErrorCode.SAME_VOLUME,
+    ErrorCode.HAS_CHECKPOINTS,
+    ErrorCode.NO_SPACE,
+    ErrorCode.PERSONALITY,
+    ErrorCode.QUORUM_WOULD_BE_LOST,
+)
+"""The refusals that a random request can get from a healthy cluster that does nothing else."""
 
 SERVER_ERRORS = 500
+REFUSALS = frozenset(code for code in ErrorCode if code.status < SERVER_ERRORS) - {*FAILURE_CODES}
+BUSY_CODES = frozenset(code for code in REFUSALS if code.clears_by_itself)
+
+STORAGE_CAUSES = ("storage", "vm-failed", "stop", "save", "suspend")
+"""How the cluster stops a guest whose volume has failed or is taken offline."""
+
 KIND_TEXTS = {
     "pause": "stood",
+    "restart": "stayed down",
     "disk-stall": "waited for its disk",
     "client-outage": "did not answer its client",
 }
-
-Interval = tuple[float, float]
-
-
-@dataclass(frozen=True, slots=True)
-class CommandError:
-    command: str
-    code: str
-    message: str
-    during: Interval
-
-
-@dataclass(slots=True)
-class Activity:
-    """A fault, or one line's sequence of commands."""
-
-    impact: Impact
-    names: frozenset[str]
-    """The VMs, nodes and volumes that it names."""
-
-    began_s: float
-    ended_s: float = math.inf
-    recovered_s: float = math.inf
-    """When the cluster was next seen healthy."""
-
-    is_fault: bool = False
-    error: CommandError | None = None
-
-    @property
-    def window(self) -> Interval:
-        """The time for which it accounts."""
-        if self.error is not None and self.impact.stalls:
-            until_s = math.inf  # the command that ends its effect may not have run
-        else:
-            until_s = self.ended_s + (AFTERMATH_S if self.impact.stalls is Scope.ALL else LEAD_S)
-        masked_s = self.began_s + self.impact.masked_after_s
-        return self.began_s - LEAD_S, min(until_s, masked_s, self.recovered_s)
-
-    def reaches(self, scope: Scope, names: Collection[str | None]) -> bool:
-        return scope is Scope.ALL or (scope is Scope.NAMED and not self.names.isdisjoint(names))
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,140 +69,171 @@ class Problem:
     depends_on_time: bool = True
     """Whether an overloaded machine could be the cause."""
 
+    is_refusal: bool = False
+    """Either the request or the cluster is wrong, so the run is inconclusive."""
 
-@dataclass(frozen=True, slots=True)
-class Move:
-    """A migration. Once it has committed, the loss of its target restarts the guest."""
-
-    vm: str
-    target: str
-    during: Interval
+    vm: str = ""
 
 
 def find_problems(
     activities: Sequence[Activity],
     disruptions: Sequence[Disruption],
     *,
+    resets: Iterable[Disruption] = (),
     api_outages: Iterable[Interval] = (),
-    moves: Sequence[Move] = (),
+    dependencies: Sequence[Dependency] = (),
+    views: Sequence[View] = (),
 ) -> list[Problem]:
-    """Return what nothing accounts for, oldest first."""
-    causes = [*activities, *_double_faults(activities)]
-    problems = [
-        *_check_restarts(causes, disruptions, moves),
-        *_check_waits(causes, disruptions),
-        *_check_errors(causes),
-        *_check_api(causes, api_outages),
-    ]
+    """Return what nothing accounts for, oldest first.
+
+    `resets` are the waits of clients that ended with the loss of their connections.
+    """
+    causes = find_causes(activities, views)
+    problems = [*_check_errors(activities), *_check_api(causes, api_outages)]
+    stops = [each for each in disruptions if each.kind in ("pause", "restart")]
+    for disruption in filter(_needs_cause, disruptions):
+        windows = _excusing_windows(disruption, causes, dependencies)
+        problems += _check_disruption(disruption, windows, stops)
+    for reset in resets:
+        problems += _check_reset(reset, _excusing_windows(reset, causes, dependencies), stops)
     return sorted(problems, key=lambda problem: problem.during)
 
 
 def was_requested(restart: Disruption, activities: Sequence[Activity]) -> bool:
     requests = [activity for activity in activities if not activity.is_fault]
-    return not any(_check_restarts(requests, [restart], ()))
+    return bool(_excusing_windows(restart, requests, ()))
 
 
-def _double_faults(activities: Sequence[Activity]) -> Iterator[Activity]:
-    """Two outages at once may take quorum or the last path away, and so account for anything."""
-    outages = [
-        replace(activity, impact=LOSES_ANY)
-        for activity in activities
-        if activity.impact.stalls is Scope.ALL
+def _needs_cause(disruption: Disruption) -> bool:
+    """A lease that ends shows that redundancy has failed, however soon it is renewed."""
+    has_lost_lease = disruption.kind == "pause" and disruption.cause == "lease-expired"
+    return disruption.kind == "restart" or has_lost_lease or disruption.length_s > STAND_MAX_S
+
+
+def _excusing_windows(
+    disruption: Disruption, causes: Iterable[Activity], dependencies: Iterable[Dependency]
+) -> list[Interval]:
+    """Return the times of the causes that could do this kind of harm to this VM."""
+    during = _interval(disruption)
+    needed = [
+        each for each in dependencies if each.vm == disruption.vm and overlap(each.during, during)
     ]
-    for first, second in itertools.combinations(outages, 2):
-        if _overlap(first.window, second.window):
-            yield Activity(
-                impact=LOSES_ANY,
-                names=frozenset(),
-                began_s=min(first.began_s, second.began_s),
-                recovered_s=min(max(first.window[1], second.window[1]), first.recovered_s),
-            )
+    return [
+        cause.window
+        for cause in causes
+        if overlap(cause.window, during) and _can_cause(cause, disruption, needed)
+    ]
 
 
-def _check_restarts(
-    causes: Sequence[Activity], disruptions: Iterable[Disruption], moves: Sequence[Move]
+def _can_cause(cause: Activity, disruption: Disruption, needed: Sequence[Dependency]) -> bool:
+    def reaches(scope: Scope, *roles: Role) -> bool:
+        names = [each.name for each in needed if each.role in roles]
+        return cause.reaches(scope, [disruption.vm, disruption.node, *names])
+
+    impact = cause.impact
+    stalls = reaches(impact.stalls, Role.HOST, Role.STORAGE)
+    loses_disk = stalls and impact.fails_disks and disruption.cause in STORAGE_CAUSES
+    match disruption.kind:
+        case "disk-stall":
+            return stalls
+        case "client-outage":
+            return reaches(impact.disconnects, Role.HOST)
+        case "restart":
+            return loses_disk or reaches(impact.restarts, Role.HOST)
+        case "pause":
+            is_held_up = disruption.cause == "migration" and reaches(impact.delays, *Role)
+            return loses_disk or is_held_up or reaches(impact.pauses, Role.HOST)
+
+
+def _check_disruption(
+    disruption: Disruption, windows: Sequence[Interval], stops: Iterable[Disruption]
 ) -> Iterator[Problem]:
-    for restart in disruptions:
-        if restart.kind != "restart":
-            continue
-        down = (restart.at_s, restart.until_s)
-        targets = [
-            move.target for move in moves if move.vm == restart.vm and _overlap(move.during, down)
-        ]
-        names = (restart.vm, restart.node, *targets)
-        # A guest that stands can lose its memory at any time before it runs again.
-        if not any(
-            cause.reaches(cause.impact.restarts, names) and _overlap(cause.window, down)
-            for cause in causes
-        ):
-            yield Problem(f"{restart.vm} lost its memory without need: {_where(restart)}", down)
+    kind = disruption.kind
+    if kind in ("disk-stall", "client-outage"):  # a guest that does not run is judged for that
+        windows = [*windows, *(_interval(stop) for stop in stops if stop.vm == disruption.vm)]
+    if kind == "restart" and not windows:
+        yield _needless(disruption, "lost its memory")
+    elif kind == "restart" and disruption.has_ended:
+        return  # it may have waited for `recover`; the checker bounds the time of a failover
+    elif not windows or _uncovered_s(_interval(disruption), windows) > STAND_MAX_S:
+        yield _needless(disruption, KIND_TEXTS[kind])
 
 
-def _check_waits(
-    causes: Sequence[Activity], disruptions: Sequence[Disruption]
+def _check_reset(
+    reset: Disruption, windows: Sequence[Interval], stops: Iterable[Disruption]
 ) -> Iterator[Problem]:
-    for wait in disruptions:
-        if wait.kind == "restart" or wait.length_s <= STAND_MAX_S:
-            continue
-        names = (wait.vm, wait.node)
-        windows = [cause.window for cause in causes if cause.reaches(cause.impact.stalls, names)]
-        if wait.kind != "pause":  # a guest that does not run is judged for that
-            windows += [
-                (stop.at_s, stop.until_s)
-                for stop in disruptions
-                if stop.vm == wait.vm and stop.kind in ("pause", "restart")
-            ]
-        during = (wait.at_s, wait.until_s)
-        if _uncovered_s(during, windows) > STAND_MAX_S:
-            yield Problem(f"{wait.vm} {KIND_TEXTS[wait.kind]} without need: {_where(wait)}", during)
+    """A connection must survive a live migration, but not a save, a restart or a long pause."""
+    around = (reset.at_s - LEAD_S, reset.until_s + LEAD_S)
+    was_stopped = any(
+        _needs_cause(stop) or stop.cause in ("save", "suspend")
+        for stop in stops
+        if stop.vm == reset.vm and overlap(_interval(stop), around)
+    )
+    if not windows and not was_stopped:
+        yield Problem(
+            f"{reset.vm} lost its client's connection without need: {reset.cause}",
+            _interval(reset),
+            depends_on_time=reset.length_s > LEAD_S,
+            vm=reset.vm,
+        )
 
 
-def _check_errors(causes: Sequence[Activity]) -> Iterator[Problem]:
-    for activity in causes:
-        error = activity.error
-        if error is None or is_plain_refusal(error.code):
+def _check_errors(activities: Sequence[Activity]) -> Iterator[Problem]:
+    for request in activities:
+        error = request.error
+        if error is None or error.code in RIGHT_ANSWERS:
             continue
+        others = [other for other in activities if other is not request]
         detail = f"{error.command}: {error.message} ({error.code})"
         if error.code == ErrorCode.INTERNAL:
             text = f"a request ended in an internal error: {detail}"
             yield Problem(text, error.during, depends_on_time=False)
         elif error.code == UsageError.code:
             yield Problem(f"a command is invalid: {detail}", error.during, depends_on_time=False)
+        elif error.code in REFUSALS:
+            if not any(_may_conflict(other, request) for other in others):
+                text = f"a request was refused without a known reason: {detail}"
+                yield Problem(text, error.during, depends_on_time=False, is_refusal=True)
         elif not any(
-            _may_fail(other, activity) and _overlap(other.window, error.during) for other in causes
+            _may_fail(other, request) and overlap(other.window, error.during) for other in others
         ):
             yield Problem(f"an operation failed without need: {detail}", error.during)
 
 
 def _may_fail(other: Activity, request: Activity) -> bool:
-    if other is request:
-        return False
     # A request on a whole node concerns VMs that it does not name.
     is_disturbed = request.impact.fails is Scope.ALL and other.impact.fails is not Scope.NONE
     return is_disturbed or other.reaches(other.impact.fails, request.names)
 
 
-def is_plain_refusal(code: str) -> bool:
-    refusals = {known.value for known in ErrorCode if known.status < SERVER_ERRORS}
-    return code in refusals and code not in OUTAGE_REFUSALS
+def _may_conflict(other: Activity, request: Activity) -> bool:
+    """What an activity leaves behind, such as a VM that is off, stays until `recover`."""
+    error = request.error
+    assert error is not None
+    if not overlap((other.began_s, other.recovered_s), error.during):
+        return False
+    is_busy = error.code in BUSY_CODES and not other.is_fault
+    return is_busy or _may_fail(other, request)
 
 
 def _check_api(causes: Sequence[Activity], outages: Iterable[Interval]) -> Iterator[Problem]:
-    windows = [cause.window for cause in causes if cause.impact.stalls is Scope.ALL]
+    windows = [cause.window for cause in causes if cause.impact.hides_leader]
     for began_s, ended_s in outages:
         if _uncovered_s((began_s, ended_s), windows) > STAND_MAX_S:
             text = f"a client of the API did not reach the leader: for {ended_s - began_s:.1f} s"
             yield Problem(text, (began_s, ended_s))
 
 
-def _where(disruption: Disruption) -> str:
+def _needless(disruption: Disruption, what: str) -> Problem:
+    length = f"{disruption.length_s:.1f} s{'' if disruption.has_ended else ' so far'}"
     node = f" on {disruption.node}" if disruption.node else ""
     cause = f" ({disruption.cause})" if disruption.cause else ""
-    return f"for {disruption.length_s:.1f} s{node}{cause}"
+    text = f"{disruption.vm} {what} without need: for {length}{node}{cause}"
+    return Problem(text, _interval(disruption), vm=disruption.vm)
 
 
-def _overlap(first: Interval, second: Interval) -> bool:
-    return first[0] <= second[1] and second[0] <= first[1]
+def _interval(disruption: Disruption) -> Interval:
+    return disruption.at_s, disruption.until_s
 
 
 def _uncovered_s(interval: Interval, windows: Iterable[Interval]) -> float:

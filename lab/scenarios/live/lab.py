@@ -30,6 +30,21 @@ GUIDE_NETWORKS = """\
   vm-network: {{subnet: 10.0.4.0/24, role: ClusterAndClient, rate: {rate}}}
   storage: {{subnet: 10.0.8.0/24, role: None, rate: {rate}}}
 """
+CONVERGED_NETWORKS = """\
+  lan:
+    subnet: 10.0.1.0/24
+    gateway: true
+    rate: {rate}
+    classes:
+      heartbeat: {{priority: 7}}
+      management: {{priority: 6}}
+      client: {{priority: 4}}
+      csv: {{priority: 1}}
+      migration: {{priority: 1}}
+  storage: {{subnet: 10.0.8.0/24, role: None, rate: {rate}}}
+"""
+"""For `with classes on`. Only their priority takes heartbeats past a migration."""
+
 GUIDE_DELAY_S = 0.5
 """The heartbeat delay of `with links`, where heartbeats wait behind other traffic."""
 
@@ -198,13 +213,14 @@ def topology_for(
     luns = [VOLUME_LUN.format(number) for number, _ in enumerate(script.volumes, 1)]
     luns += [WITNESS_LUN] if script.has_command("cut-witness") or (rate and kind == "disk") else []
     sections += [f"san: {{luns: [{', '.join(luns)}]}}"] if luns else []
+    networks = CONVERGED_NETWORKS if script.has_classes else GUIDE_NETWORKS
     return make_topology(
         len(script.nodes) + len(script.spares),
         name=name,
         delay=f"{round(delay_s * 1000)}ms",
         threshold=threshold,
         switch=SWITCH if script.needs_clients or rate else "",
-        networks=GUIDE_NETWORKS.format(rate=rate) if rate else THREE_NETWORKS,
+        networks=networks.format(rate=rate) if rate else THREE_NETWORKS,
         clock="1.0" if script.has_command("clock") else "",
         more="\n".join(sections) + "\n",
     )

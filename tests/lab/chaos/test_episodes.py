@@ -5,8 +5,9 @@ import pytest
 from lab.chaos.episodes import generate_schedule
 from lab.chaos.live_actions import LIVE_FAULT_ACTIONS, Need
 from lab.chaos.shrinking import shrink_episodes
+from lab.faults.impact import SLOWS
 from lab.faults.live import LIVE_FAULTS
-from lab.scenarios.judged.impacts import FAULT_IMPACTS, SLOWS, fault_impact
+from lab.scenarios.judged.impacts import Layout, fault_impact
 from lab.scenarios.judged.result import ChaosResult
 from lab.scenarios.judged.schedule import join_episodes, split_episodes
 from lab.scenarios.live.lab import topology_for
@@ -36,9 +37,8 @@ def test_seed_alone_determines_the_schedule():
     assert generate_schedule(7, 60, Need) != generate_schedule(8, 60, Need)
 
 
-def test_every_live_fault_has_an_action_and_an_impact():
+def test_every_live_fault_has_an_action():
     assert {action.template.split()[0] for action in LIVE_FAULT_ACTIONS} >= LIVE_FAULTS.keys()
-    assert FAULT_IMPACTS.keys() == LIVE_FAULTS.keys()
 
 
 def test_every_live_fault_is_drawn():
@@ -57,13 +57,27 @@ def test_schedule_is_a_valid_script_for_a_lab_with_rates(seed):
     assert all(network.rate for network in topology_for(script).networks.values())
 
 
+def test_some_labs_send_heartbeats_and_migrations_over_one_link_with_classes():
+    topologies = [topology_for(generate_schedule(seed, 1, Need).script()) for seed in range(8)]
+
+    assert any(network.classes for each in topologies for network in each.networks.values())
+
+
+def test_linux_guests_get_episodes_without_slow_links():
+    schedule = generate_schedule(1, 600, Need, is_linux=True)
+
+    assert find_error(schedule.script()) is None
+    assert schedule.script().creates_linux_vms
+    assert "limit-bandwidth" not in schedule.text()
+
+
 def test_only_slowdowns_are_left_for_recover_to_heal():
     for episode in split_episodes(generate_schedule(1, 600, Need).lines):
         commands = [line.split(maxsplit=1)[1] for line in episode]
         for command in commands:
             if command.startswith("fault") and f"heal {command}" not in commands:
                 fault = parse_live_command(command)
-                assert fault_impact(fault, (), coordinators=(), sole_networks=()) is SLOWS
+                assert fault_impact(fault, (), Layout()) is SLOWS
 
 
 def test_programs_that_are_not_installed_are_not_needed():

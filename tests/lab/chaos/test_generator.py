@@ -5,9 +5,9 @@ import pytest
 from coordinator.properties import SetProperties, SetProperty
 from lab.chaos.actions import FAULTS, OPERATIONS, ChaosAction
 from lab.chaos.generator import ChaosConfig, ChaosGenerator, has_quorum
+from lab.chaos.snapshot import ActiveMigration, ClusterSnapshot
 from lab.scenarios.history import undo_commands
 from lab.scenarios.judged.schedule import Schedule, group_with_undo, parse_schedule_line
-from lab.scenarios.judged.snapshot import ActiveMigration, ClusterSnapshot
 from lab.scenarios.live.lab import check_live_support
 from lab.scenarios.requests import RequestContext, build_request
 from lab.scenarios.script_checks import find_error
@@ -111,7 +111,7 @@ def test_every_action_is_a_valid_scenario_command_with_a_known_undo(
 
     assert find_error(script) is None
     assert (undoes in undo_commands(does)) is bool(undoes)
-    assert check_live_support(script) is None or not operation.supports_live
+    assert check_live_support(script) is None
 
 
 def test_every_request_that_changes_membership_or_votes_is_drawn() -> None:

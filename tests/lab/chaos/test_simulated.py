@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.chaos import campaign
-from lab.chaos.simulated import SimChaos, run_seed
+from lab.chaos.simulated import SimChaos, replay, run_seed
 from lab.chaos.summary import format_summary, summarize
 from lab.scenarios.aliases import OLD_VERBS
 from lab.scenarios.execution import run_simulated
@@ -69,3 +69,12 @@ def test_scripts_use_standard_spellings_and_json_keeps_the_old_keys() -> None:
     assert not verbs & OLD_VERBS.keys()
     assert "thaw" in data["deeds"]
     assert not data["deeds"].keys() & set(OLD_VERBS.values())
+
+
+def test_run_in_which_nothing_happened_is_inconclusive_and_says_what_it_lacks():
+    data = summarize([replay(parse_schedule("0 vm sql01 on node1\n"))])
+    unchecked = [line for line in format_summary(data) if line.startswith("not checked")]
+
+    assert data["verdict"] == "inconclusive"
+    assert "no fault" in unchecked[0]
+    assert "migration" in unchecked[1]

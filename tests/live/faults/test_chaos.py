@@ -45,6 +45,7 @@ def test_restart_that_the_script_did_not_cause_is_reported(tmp_path):
         "with nodes 1\n"
         "0 run vm create db --memory 4MiB --workload wave:rate=100KB/s\n"
         "0 recover\n"
+        "0 set QuorumArbitrationTimeMax=30\n"  # a plain verb excuses only what it can cause
         "0 run status\n"
         "5 recover\n"
     )
@@ -60,6 +61,20 @@ def test_restart_that_the_script_did_not_cause_is_reported(tmp_path):
 
     assert runner.returncode != EXIT_OK
     assert "db lost its memory without need" in output
+
+
+def test_schedule_of_plain_verbs_replays_and_its_faults_count(tmp_path):
+    script = tmp_path / "script"
+    script.write_text(
+        "with nodes 3 mode NodeMajority grace 10\n0 vm vm1 on node1\n3 kill node1\n7 revive node1\n"
+    )
+
+    said = Cli(tmp_path, "").data(
+        *WORDS, "--replay", str(script), "--tries", "0", "--save", str(tmp_path), apart=True
+    )
+
+    assert said["failovers"] == 1
+    assert said["examined"]["faults and operations"] == 1
 
 
 def test_killing_the_runner_removes_its_lab(tmp_path: Path) -> None:

@@ -125,6 +125,16 @@ def test_wait_lasts_across_a_reconnection() -> None:
     assert client.gap_s == 5.0
 
 
+def test_lost_connection_is_reported_once_with_its_error() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        clients = open_tcp_clients("127.0.0.1", 1, server.getsockname()[1])
+        server.accept()[0].close()
+        seen = run_load(clients, 30)
+    close(clients)
+    ((_, error),) = seen.resets
+    assert error == seen.errors[0]
+
+
 def test_load_ends_with_one_error_if_the_guest_never_returns() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         clients = open_tcp_clients("127.0.0.1", 1, server.getsockname()[1], reconnect=True)

@@ -1,6 +1,13 @@
 import pytest
 
-from lab.scenarios.judged.result import normalize_reason
+from lab.checker.evidence import Evidence
+from lab.scenarios.expectations import Verdict
+from lab.scenarios.judged.result import (
+    ChaosResult,
+    activity_evidence,
+    join_reasons,
+    normalize_reason,
+)
 
 
 @pytest.mark.parametrize(
@@ -14,3 +21,24 @@ from lab.scenarios.judged.result import normalize_reason
 )
 def test_abort_reasons_are_grouped_without_names_and_numbers(reason, cause):
     assert normalize_reason(reason) == cause
+
+
+def result(*evidence):
+    return ChaosResult(seed=1, fabric="loopback", schedule="", evidence=evidence)
+
+
+def test_pass_needs_evidence_on_every_subject():
+    unseen = Evidence(subject="vm2", examined=0, unit="samples")
+
+    assert result(activity_evidence(3)).verdict is Verdict.PASS
+    assert result().verdict is Verdict.INCONCLUSIVE
+    assert result(activity_evidence(0)).verdict is Verdict.INCONCLUSIVE
+    assert "vm2" in result(activity_evidence(3), unseen).doubt
+
+
+def test_reasons_of_one_kind_are_counted():
+    text = join_reasons(["vm1 stood: for 4 s", "I4: a lost write", "vm2 stood: for 5 s"])
+
+    assert "vm2" not in text
+    assert "1 more" in text
+    assert "I4" in text

@@ -1,23 +1,35 @@
 """Which disruptions and errors a fault or a request accounts for."""
 
+from dataclasses import replace
+
 import pytest
 
 from lab.checker.disruptions import Disruption
-from lab.scenarios.judged.impacts import commands_impact, fault_impact
+from lab.checker.record import Owner, Record, View
+from lab.scenarios.judged.causes import Activity, CommandError
+from lab.scenarios.judged.dependencies import Dependency, Role, find_dependencies
+from lab.scenarios.judged.impacts import Layout, commands_impact, fault_impact
 from lab.scenarios.judged.monitors import LoadMonitor
-from lab.scenarios.judged.verdicts import Activity, CommandError, Move, find_problems
+from lab.scenarios.judged.verdicts import find_problems
 from lab.scenarios.live_commands import parse_live_command
 
 RESTART = Disruption("vm1", "restart", at_s=101, length_s=5, node="node1")
 PAUSE = Disruption("vm1", "pause", at_s=101, length_s=5, node="node1")
 STALL = Disruption("vm1", "disk-stall", at_s=101, length_s=5, node="node1")
 OUTAGE = Disruption("vm1", "client-outage", at_s=101, length_s=5)
+SWITCHOVER = replace(PAUSE, cause="migration")
+LAYOUT = Layout(
+    cluster_networks=["csv", "migration", "public"],
+    client_networks=["public"],
+    san_networks=["storage"],
+)
+NEEDED = [Dependency("vm1", Role.HOST, "node1"), Dependency("vm1", Role.STORAGE, "node2")]
 
 
 def fault(words, began_s=100, ended_s=110, coordinators=("c1",)):
     command = parse_live_command(f"fault {words}")
-    victims = frozenset(command.target.split())
-    impact = fault_impact(command, victims, coordinators=coordinators, sole_networks=["storage"])
+    victims = frozenset(() if command.name == "cut-network" else command.target.split())
+    impact = fault_impact(command, victims, replace(LAYOUT, coordinators=coordinators))
     return Activity(impact, victims, began_s, ended_s, is_fault=True)
 
 
@@ -34,7 +46,11 @@ def request(words, code=None):
         (fault("kill node2"), STALL),
         (fault("kill-guest vm1"), RESTART),
         (fault("cut node1 network=csv"), STALL),
-        (fault("cut-network storage"), RESTART),
+        (fault("cut-network storage"), replace(RESTART, cause="storage")),
+        (fault("cut node1 network=public"), OUTAGE),
+        (fault("cut node1 network=migration"), SWITCHOVER),
+        (fault("kill c1"), SWITCHOVER),
+        (fault("cut-san node2"), STALL),
         (fault("limit-bandwidth node1 rate=1Mbit/s"), STALL),
         (fault("delay node1 delay=2s"), RESTART),
         (request("vm save vm1"), PAUSE),
@@ -42,13 +58,29 @@ def request(words, code=None):
     ],
 )
 def test_disruption_with_a_cause_is_no_problem(cause, disruption):
-    assert find_problems([cause], [disruption]) == []
+    assert find_problems([cause], [disruption], dependencies=NEEDED) == []
 
 
 @pytest.mark.parametrize(
     ("cause", "disruption"),
     [
         (fault("kill node2"), RESTART),
+        (fault("kill node2"), PAUSE),
+        (fault("kill node2"), OUTAGE),
+        (fault("kill node3"), STALL),
+        (fault("kill node3"), SWITCHOVER),
+        (fault("kill c1"), PAUSE),
+        (fault("kill c1"), STALL),
+        (fault("witness-down"), PAUSE),
+        (fault("witness-down"), STALL),
+        (fault("cut node1 network=csv"), PAUSE),
+        (fault("cut node1 network=csv"), OUTAGE),
+        (fault("cut node1 network=migration"), STALL),
+        (fault("cut-san node1"), PAUSE),
+        (fault("cut-san node3"), STALL),
+        (fault("kill-san"), replace(PAUSE, cause="lease-expired")),
+        (fault("storage-fails node1"), PAUSE),
+        (request("node stop node2"), PAUSE),
         (fault("kill node1", began_s=10, ended_s=20), RESTART),
         (fault("kill-guest vm2"), RESTART),
         (fault("kill c1"), RESTART),
@@ -62,7 +94,7 @@ def test_disruption_with_a_cause_is_no_problem(cause, disruption):
     ],
 )
 def test_disruption_beyond_the_impact_of_its_cause_is_a_problem(cause, disruption):
-    (problem,) = find_problems([cause], [disruption])
+    (problem,) = find_problems([cause], [disruption], dependencies=NEEDED)
 
     assert problem.during == (101, 106)
 
@@ -87,9 +119,66 @@ def test_two_failures_at_once_account_for_any_restart():
 
 
 def test_loss_of_the_target_of_a_committed_migration_accounts_for_a_restart():
-    move = Move("vm1", "node2", (99, 103))
+    move = Dependency("vm1", Role.HOST, "node2", (99, 103))
 
-    assert find_problems([fault("kill node2")], [RESTART], moves=[move]) == []
+    assert find_problems([fault("kill node2")], [RESTART], dependencies=[move]) == []
+    assert find_problems(
+        [fault("kill node2")], [RESTART], dependencies=[replace(move, role=Role.TARGET)]
+    )
+
+
+@pytest.mark.parametrize("second", ["kill c1", "cut node3 network=csv"])
+def test_losses_of_different_kinds_do_not_add_up(second):
+    assert find_problems([fault("kill node2"), fault(second)], [RESTART])
+
+
+@pytest.mark.parametrize(
+    ("nodes", "witness_votes", "disruption", "problems"),
+    [(3, 0, PAUSE, 1), (2, 1, PAUSE, 0), (2, 1, RESTART, 1), (2, 0, RESTART, 0)],
+)
+def test_votes_decide_whether_a_loss_reaches_the_survivors(
+    nodes, witness_votes, disruption, problems
+):
+    votes = {f"node{number}": 1 for number in range(1, nodes + 1)}
+    view = View(
+        at=0, view=1, members=tuple(votes), holds=True, votes=votes, witness_votes=witness_votes
+    )
+
+    assert len(find_problems([fault("kill node2")], [disruption], views=[view])) == problems
+
+
+def test_former_owner_of_a_volume_does_not_reach_its_guests():
+    first = Owner(at=0, kind="volume", name="Volume1", node="node2", epoch=1)
+    record = Record([first, replace(first, at=50, node="node3", epoch=2)])
+    needed = find_dependencies(record, {"vm1": ["Volume1"]})
+
+    assert find_problems([fault("kill node2")], [STALL], dependencies=needed)
+    assert not find_problems([fault("kill node3")], [STALL], dependencies=needed)
+
+
+def test_lease_that_ends_needs_a_cause_however_short_the_pause():
+    pause = replace(PAUSE, length_s=0.2, cause="lease-expired")
+
+    assert find_problems([fault("witness-down")], [pause])
+    assert not find_problems([fault("isolate node1")], [pause])
+
+
+def test_guest_that_is_still_down_long_after_its_fault_is_a_problem():
+    down = replace(RESTART, length_s=60, has_ended=False)
+
+    assert find_problems([fault("kill node1")], [down])
+
+
+def test_connection_must_survive_a_live_migration_but_not_a_restart():
+    reset = replace(OUTAGE, length_s=0.01, cause="connection lost")
+    blackout = replace(SWITCHOVER, length_s=0.01)
+
+    assert find_problems([request("migrate vm1")], [blackout], resets=[reset])
+    assert not find_problems([request("vm stop vm1")], [RESTART], resets=[reset])
+
+
+def test_loss_of_a_minority_does_not_account_for_a_silent_api():
+    assert find_problems([fault("kill node1")], [], api_outages=[(100, 108)])
 
 
 def test_outage_of_a_guest_that_stood_is_not_reported_twice():
@@ -101,7 +190,11 @@ def test_outage_of_a_guest_that_stood_is_not_reported_twice():
     [
         (fault("delay node1 delay=20ms"), "migration-failed", 1),
         (fault("delay node1 delay=20ms"), "node-unreachable", 1),
-        (fault("delay node1 delay=20ms"), "vm-busy", 0),
+        (fault("delay node1 delay=20ms"), "vm-busy", 1),
+        (fault("delay node1 delay=20ms"), "same-node", 0),
+        (request("vm save vm1"), "vm-busy", 0),
+        (request("vm save vm2"), "unknown-vm", 1),
+        (request("vm save vm2"), "storage-move-failed", 1),
         (fault("kill node1"), "migration-failed", 0),
         (fault("kill node1"), "internal", 1),
         (fault("kill node1"), "bad-words", 1),

@@ -16,7 +16,7 @@ class ActiveMigration:
 
 @dataclass(frozen=True, slots=True)
 class ClusterSnapshot:
-    """A snapshot of a simulated or live cluster."""
+    """A snapshot of a simulated cluster."""
 
     members: frozenset[str] = frozenset()
     """The members of the newest view; empty while it is not committed."""
