@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
+from coordinator.groups.ownership import group_puts
 from coordinator.requests import Declined, Request
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.plans import find_disk, not_available_storage
@@ -59,8 +60,11 @@ class MaintainDiskPlan(Operation[MaintainDisk]):
                 return refusal
             else:
                 running.append(offline_row(core_state, vm))
-        puts = [(vm_key(vm.name), vm.data()) for vm in running[:PART_ROWS]]
-        if len(running) > PART_ROWS:
+        part = running[: PART_ROWS // 2]
+        puts = [(vm_key(vm.name), vm.data()) for vm in part]
+        for vm in part:  # a move ends with the start on the target, which will not come
+            puts += group_puts(core_state, replace(core_state.cache.group(vm.name), move_to=None))
+        if len(running) > len(part):
             return WriteSet(puts=tuple(puts), is_partial=True)
         puts.insert(0, (disk_key(row.id), replace(row, maintenance=self.body.on).data()))
         log_entry = entries.maintenance_set(row.name, row.volume, self.body.on)
