@@ -5,7 +5,7 @@ import json
 import math
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from cli.errors import EXIT_OK, CliError, Inconclusive, UsageError, error_json
@@ -218,8 +218,11 @@ class Activities:
 
     async def _run_line(self, line: RunCommands, number: int) -> None:
         activity = self._begin_request(line.commands)
-        for words in line.commands:
+        for position, words in enumerate(line.commands):
             self._note_reply(activity, words, await self.run(words), number)
+            if number in self.ineffective:  # what has not run accounts for no disruption
+                done = commands_impact(line.commands[:position]) if position else SLOWS
+                activity.impact = replace(done, fails=activity.impact.fails)
             if activity.error:
                 break
         self._end_request(activity, time.time())

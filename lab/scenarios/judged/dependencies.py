@@ -30,18 +30,20 @@ class Dependency:
 
 def find_dependencies(record: Record, volumes: Mapping[str, Collection[str]]) -> list[Dependency]:
     """`volumes` has the volumes of each VM, which the record lacks."""
-    found = [Dependency(vm, Role.STORAGE, volume) for vm in volumes for volume in volumes[vm]]
+    dependencies = [
+        Dependency(vm, Role.STORAGE, volume) for vm in volumes for volume in volumes[vm]
+    ]
     for line in {line.attempt: line for line in record.lines_of(Attempt)}.values():
         role = Role.HOST if line.decision == "committed" else Role.TARGET
         during = (line.began_s, line.ended_s or math.inf)
-        found.append(Dependency(line.vm, role, line.target, during))
+        dependencies.append(Dependency(line.vm, role, line.target, during))
     for owner, during in _ownerships(record):
         if owner.kind == "vm":
-            found.append(Dependency(owner.name, Role.HOST, owner.node, during))
+            dependencies.append(Dependency(owner.name, Role.HOST, owner.node, during))
         else:
             users = [vm for vm in volumes if owner.name in volumes[vm]]
-            found += [Dependency(vm, Role.STORAGE, owner.node, during) for vm in users]
-    return found
+            dependencies += [Dependency(vm, Role.STORAGE, owner.node, during) for vm in users]
+    return dependencies
 
 
 def _ownerships(record: Record) -> Iterator[tuple[Owner, Interval]]:
