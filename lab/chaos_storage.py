@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, CliError, Interrupted
+from cli.errors import EXIT_FAILED, EXIT_OK, CliError, Inconclusive, Interrupted
 from cli.io.runner import INTERRUPTED
 from lab.cluster import ANY_PORT
 from lab.commands.labs import progress_printer
@@ -29,6 +29,8 @@ def main(
     except (LabError, CliError) as exc:
         note(f"hvlab: {exc}")
         code = INTERRUPTED if isinstance(exc, Interrupted) else EXIT_FAILED
+        if isinstance(exc, Inconclusive):
+            code = exc.exit_code
     if code == EXIT_OK:
         shutil.rmtree(folder, ignore_errors=True)
     else:

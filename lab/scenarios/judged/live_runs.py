@@ -11,14 +11,14 @@ from random import Random
 from typing import Any
 
 from agent.validation.io.load import read_overload
-from cli.errors import EXIT_USAGE, CliError, Interrupted
+from cli.errors import EXIT_USAGE, CliError, Inconclusive, Interrupted
 from lab.checker.invariants import check_record
 from lab.checker.record import Event, Record, View, serialize_line
 from lab.checker.report import unchecked_parts
 from lab.cluster import Cluster, running_cluster
 from lab.containers.remote import Result, run_on_fabric
 from lab.deploy.form_cluster import keep_logs
-from lab.errors import LabError
+from lab.errors import LabError, StartFailed
 from lab.faults.condition import apply_faults
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
@@ -72,7 +72,12 @@ class LiveEnvironment:
         """Do work that calls `run_plan` once, where the lab's processes can be reached."""
         self.register(topology.name)
         beside_lab = partial(_with_environment, partial(work, topology), self.fabric)
-        return await run_on_fabric(beside_lab, topology, self.fabric, self.home, self.note)
+        try:
+            return await run_on_fabric(beside_lab, topology, self.fabric, self.home, self.note)
+        except StartFailed as error:  # of the containers, or of a program after its fault
+            if reason := explain_slow_start(error, read_overload()):
+                raise Inconclusive(reason) from error
+            raise
 
 
 async def _with_environment(
