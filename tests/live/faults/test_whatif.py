@@ -1,13 +1,14 @@
 """A live lab does what `hvlab whatif` answered."""
 
 import asyncio
+import math
 from pathlib import Path
 
 from lab.cluster import ANY_PORT
 from lab.home import Home
 from lab.scenarios.execution import check_expectations, run_live, run_simulated
 from lab.topology.topology import load_topology
-from lab.whatif.answers import answer_cases
+from lab.whatif.answers import TIME_MARGIN, TIME_MARGIN_S, answer_cases
 from lab.whatif.cases import cases_of
 
 OFFICE = Path(__file__).parents[3] / "docs/examples/whatif/office.yaml"
@@ -24,6 +25,10 @@ def test_failover_moves_the_same_vms_and_leaves_the_same_one_down(tmp_path, fail
 
     assert (answer.stay_down, answer.moved_to) == (["sql01"], {"web01": "HV3"})
     assert history.end.running_on["web01"] == ("HV3",)
+    # The script has no bound on the failover, because sql01 stays down.
+    (restart,) = (each for each in history.disruptions if each.kind == "restart" and each.has_ended)
+    assert restart.vm == "web01"
+    assert restart.length_s < math.ceil(answer.down_s["web01"] * TIME_MARGIN + TIME_MARGIN_S)
     assert [
         expectation
         for expectation in check_expectations(simulated.script, history)
