@@ -6,6 +6,9 @@ public class HvlabException : MethodException
 {
     public const int ExitFailed = 1, ExitUsage = 2, ExitNoApi = 3, ExitInconclusive = 4;
 
+    /// <summary>The error for which a record's exception stands. That one has only its message.</summary>
+    static readonly System.Runtime.CompilerServices.ConditionalWeakTable<Exception, HvlabException> Originals = new();
+
     ErrorRecord record;
 
     public HvlabException(string code, string message, ErrorCategory category = ErrorCategory.InvalidOperation, object target = null)
@@ -48,7 +51,20 @@ public class HvlabException : MethodException
     internal bool IsGapRecorded { get; set; }
 
     public override ErrorRecord ErrorRecord =>
-        record ??= new ErrorRecord(new ParentContainsErrorRecordException(this), Code, Category, Target);
+        record ??= new ErrorRecord(CreateStandIn(), Code, Category, Target);
+
+    Exception CreateStandIn()
+    {
+        var standIn = new ParentContainsErrorRecordException(this);
+        Originals.Add(standIn, this);
+        return standIn;
+    }
+
+    internal static string[] MissingNamesOf(Exception error)
+    {
+        var cause = Originals.TryGetValue(error, out var original) ? original : Find(error);
+        return cause?.MissingNames ?? [];
+    }
 
     public ErrorRecord ToErrorRecord() => new(this, Code, Category, Target);
 

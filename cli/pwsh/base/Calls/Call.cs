@@ -104,7 +104,7 @@ sealed class Call
 
     public static JsonArray MissingNamesOf(Exception error)
     {
-        var names = HvlabException.Find(error)?.MissingNames ?? [];
+        var names = HvlabException.MissingNamesOf(error);
         return new(names.Select(name => (JsonNode)CallArguments.Shorten(name)).ToArray());
     }
 

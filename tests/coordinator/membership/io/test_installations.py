@@ -78,3 +78,4 @@ async def test_a_node_that_is_not_connected_is_unknown() -> None:
         changed, _ = await bench.call("PATCH", "/nodes/node9/installation", json={})
 
         assert (status, reply["error"]["code"], changed) == (404, "unknown-node", 409)
+        assert reply["error"]["unknown_name"] == "node9"

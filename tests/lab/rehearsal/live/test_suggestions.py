@@ -19,20 +19,21 @@ function Send-Report { 'sent' }
 """
 
 
+def rehearse(cli, command):
+    argv = cli.argv(*shlex.split(command)[1:], "--case=clean", "--json")
+    result = subprocess.run(
+        argv, cwd=ROOT, env=cli.env, stdout=subprocess.PIPE, timeout=WITHIN_S, check=False
+    )
+    return json.loads(result.stdout)
+
+
 @needs_pwsh
 def test_each_suggested_command_removes_one_obstacle(tmp_path):
     cli = Cli(tmp_path, "")
     script = tmp_path / "my script.ps1"
     script.write_text(SCRIPT)
 
-    def rehearse(command):
-        argv = cli.argv(*shlex.split(command)[1:], "--case=clean", "--json")
-        result = subprocess.run(
-            argv, cwd=ROOT, env=cli.env, stdout=subprocess.PIPE, timeout=WITHIN_S, check=False
-        )
-        return json.loads(result.stdout)
-
-    report = rehearse(f"hvlab rehearse '{script}' --strict --node-names HV01,HV03")
+    report = rehearse(cli, f"hvlab rehearse '{script}' --strict --node-names HV01,HV03")
     for option in (
         "--function Start-Maintenance",
         "--answer=y",
@@ -40,7 +41,17 @@ def test_each_suggested_command_removes_one_obstacle(tmp_path):
         "--node-names HV01,HV03,HV02",
     ):
         assert option in report["next_command"], report
-        report = rehearse(report["next_command"])
+        report = rehearse(cli, report["next_command"])
 
     assert report["next_command"] == "", report
     assert report["clean"]["exit_code"] == 0
+
+
+@needs_pwsh
+def test_mandatory_parameter_is_suggested(tmp_path):
+    script = tmp_path / "pause.ps1"
+    script.write_text("param([Parameter(Mandatory)] $Node)\nSuspend-ClusterNode $Node\n")
+
+    report = rehearse(Cli(tmp_path, ""), f"hvlab rehearse '{script}'")
+
+    assert report["next_command"].endswith("-Node VALUE"), report
