@@ -120,8 +120,8 @@ def _of_error(clean: Run, error: Call, reason: str) -> Diagnosis:
     if error.error_code == UNBOUND and not clean.missing:
         return Diagnosis(reason, suggests_static_check=True)
     match error.error_code:
-        case "missing-parameter" if names := error.missing_names:
-            arguments = [word for name in names for word in (f"-{name}", "VALUE")]
+        case "missing-parameter" if error.missing_names:
+            arguments = [word for name in error.missing_names for word in (f"-{name}", "VALUE")]
             return Diagnosis(reason, arguments=arguments, preparation="put in each VALUE")
         case "unknown-node" if names := _unknown_names(clean, error.error_code):
             nodes = {name.lower(): name for name in (*clean.before.nodes, *names)}
