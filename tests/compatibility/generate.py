@@ -13,12 +13,15 @@ from tests.compatibility import wire
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.modules import WITH_HELP, help_lines
 from tests.compatibility.live.samples import (
+    CHAOS_SCHEDULE,
     describe_2022_lab,
     describe_strict_lab,
+    write_chaos_schedule,
     write_etcd_lab,
     write_hosts,
     write_interrupted_experiment,
     write_measurements,
+    write_stopped_lab,
     write_vm_lab,
 )
 from tests.compatibility.live.tours import NETWORKS, TOURS, up
@@ -32,9 +35,10 @@ SKIPPED = ("*.log", "*.lock", "*.sock", "*.html", "*.tmp", "*:0")
 
 UNSTABLE = re.compile(
     r"^(?!openapi).*: .*\.(steps\.S|explained\.|predicted\.|(causes|routes)\[\]\.)"
+    r"|^(?!openapi).*: .*\.(unobserved|missed_downtime|disk_io|missed\[\])\."
     r"|^(cli|lab|shell): --(json|keep|winrm)"
 )
-"""Keys that a slow machine may leave out, and flags that only an example mentions."""
+"""Keys that depend on timing or name a VM, and flags that only an example mentions."""
 
 NOT_PUBLIC = ("cmdlets", "migration-states")
 """Surfaces whose newer lines are not hvlab's public names: PowerShell's own, and class names."""
@@ -145,6 +149,24 @@ def copy_etcd_lab():
     (FILES / "etcd-answers.json").write_text(json.dumps(answers))
 
 
+def copy_stopped_lab():
+    folder = WORK / "stopped"
+    folder.mkdir()
+    with batch(folder) as cli:
+        answers = write_stopped_lab(cli, folder)
+    copy_lab_folder(folder / "home/labs/stopped", FILES / "labs/stopped")
+    shutil.copy(folder / "memo.img", FILES)
+    shutil.copy(folder / "live-record.jsonl", FILES)
+    (FILES / "stopped-answers.json").write_text(json.dumps(answers))
+
+
+def copy_chaos_schedule():
+    folder = WORK / "chaos"
+    folder.mkdir()
+    write_chaos_schedule(folder)
+    shutil.copy(folder / CHAOS_SCHEDULE, FILES)
+
+
 def copy_experiment():
     folder = WORK / "experiment"
     folder.mkdir()
@@ -205,6 +227,8 @@ if __name__ == "__main__":
         copy_vm_lab()
     copy_hosts()
     copy_etcd_lab()
+    copy_stopped_lab()
+    copy_chaos_schedule()
     copy_experiment()
     copy_measurements()
     pack_files()

@@ -16,6 +16,7 @@ RELEASES = {
     "f417ab1f": HERE / "f417ab1f",
     "f40a36fa": HERE / "f40a36fa",
     "0ae2bef6": HERE / "0ae2bef6",
+    "1795d60e": HERE / "1795d60e",
 }
 """The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
 
@@ -26,6 +27,8 @@ SINCE_0_3 = tuple(RELEASES)[3:]
 """The releases that also store a strict lab, and a topology with a condition."""
 SINCE_0_5 = tuple(RELEASES)[5:]
 """The releases that also store a lab with active faults, and finished measurements."""
+SINCE_0_6 = tuple(RELEASES)[6:]
+"""The releases that also store a stopped cluster, its run record, and a chaos schedule."""
 
 REVISIONS = {release: revision for revision, release in enumerate(SINCE_0_2)}
 """The `PROTOCOL_REVISION` of each release."""

@@ -13,6 +13,7 @@ import pytest
 import yaml
 
 from agent.io.state_dir import StateFolder
+from agent.storage.csvfs.recovery import metadata_reads
 from agent.storage.vhd.locators import resolve_locator
 from agent.vm.configuration import identity_key, read_identities
 from agent.vm.qemu.device_state import decode_state
@@ -49,11 +50,12 @@ from tests.compatibility.pins import (
     SINCE_0_2,
     SINCE_0_3,
     SINCE_0_5,
+    SINCE_0_6,
     assert_kept,
     leaves,
     unpack_files,
 )
-from tests.support.compatibility.stored import BLOCK, files_on_volume
+from tests.support.compatibility.stored import BLOCK, files_on_volume, superblock_of
 
 COMMON_ROWS = {"cluster", "view", "counter", "node", "vm", "attempt", "event"}
 PLAIN_ROWS = {
@@ -131,6 +133,13 @@ def test_rows_of_a_strict_lab_are_read(release, releases):
     check_rows(store, "strict", set(VMS_STRICT), {"disk", "vhd"}, COMMON_ROWS - {"attempt"})
 
 
+@pytest.mark.parametrize("release", SINCE_0_6)
+def test_rows_of_an_offline_volume_and_an_uncopied_disk_image_are_read(release, releases):
+    store = releases[release] / "labs/stopped/coordinator/coordinator.sqlite"
+
+    check_rows(store, "stopped", {"books", "memo"}, {"disk"})
+
+
 def check_rows(path, cluster, vms, kinds, common=COMMON_ROWS):
     assert check_store(path).cluster == cluster
     rows = stored_rows(path)
@@ -169,6 +178,18 @@ def test_volume_has_only_the_disks_that_a_vm_has_started_with(releases):
     assert disks == {"/memo/saved/memory.vhd", *(f"/{folder}/disk1.vhd" for folder in folders)}
     assert any(files["/writer/disk1.vhd"][:-512])
     assert files["/memo/disk1.vhd"].startswith(MEMO_PROGRAM)
+
+
+@pytest.mark.parametrize("release", SINCE_0_6)
+def test_mark_of_a_clean_unmount_saves_reading_the_journal(release, releases):
+    image = (releases[release] / "labs/stopped/san/luns/data1.img").read_bytes()
+    superblock = superblock_of(image)
+    area = image[superblock.metadata.start * BLOCK : superblock.metadata.end * BLOCK]
+
+    *_, journal = metadata_reads(superblock, area)
+
+    assert sum(extent.blocks for extent in journal) == 2  # one in each mirror
+    assert any(files_on_volume(image)["/books/disk1.vhd"][:-512])
 
 
 def test_volume_keeps_two_files_whose_names_fold_alike(releases):
@@ -289,8 +310,15 @@ def test_lab_folder_is_read_whole(name, nodes, files):
     assert len(load_topology(folder / "topology.yaml").nodes) == len(record.nodes) == nodes
 
 
-def test_run_record_is_read_whole(files):
-    text = (files / "record.jsonl").read_text().splitlines(keepends=True)
+@pytest.mark.parametrize(
+    ("release", "name"),
+    [
+        *((release, "record.jsonl") for release in RELEASES),
+        *((release, "live-record.jsonl") for release in SINCE_0_6),
+    ],
+)
+def test_run_record_is_read_whole(release, name, releases):
+    text = (releases[release] / name).read_text().splitlines(keepends=True)
 
     written = [serialize_line(line) for line in read_record(text).lines]
 

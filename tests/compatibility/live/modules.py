@@ -33,6 +33,7 @@ WITHOUT_HELP = (
     "lab.containers.folder_service",
     "lab.containers.stores",
     "lab.containers.supervisor",
+    "lab.containers.vm_proxy",
     "lab.diagrams",
     "lab.incidents.library",
     "lab.settings_reference",

@@ -10,6 +10,7 @@ import time
 from tests.compatibility.live.batch import NOT_YET, TIMEOUT_S, environment
 from tests.compatibility.live.tours import HOSTS, NETWORKS, SMALL, run_all, up, wait_for_steps
 from tests.live.machines import running_machines
+from tests.support.compatibility.stored import superblock_of
 
 VM_LAB = """\
 name: vms
@@ -54,8 +55,25 @@ FINISHED_EXPERIMENT = """\
 fixed: {memory: 32MiB}
 factors: {link: [250Mbit/s, 1Gbit/s]}
 """
-MEASUREMENTS = ("guide.json", "links")
-"""The saved results of `hvlab bench guide`, and of that experiment."""
+CLUSTER_EXPERIMENT = """\
+repeats: 2
+warmup: 0
+fixed: {memory: 16MiB, disk: 4MiB}
+cases:
+  - {name: drain, action: drain, vms: 2, clients: 1}
+  - {name: failover, action: kill, clients: 1}
+  - {name: volume, action: volume-move, workload: "ledger:rate=100/s", duration: 1s}
+"""
+MEASUREMENTS = ("guide.json", "links", "cluster")
+"""The saved results of `hvlab bench guide`, and of those experiments."""
+
+STOPPED_LAB = f"""\
+name: stopped
+{NETWORKS}\
+nodes: {{node1: {{memory: 512MiB}}, node2: {{memory: 512MiB}}}}
+san: {{networks: [csv], luns: [{{name: data1, size: 32MiB, use: volume}}]}}
+"""
+CHAOS_SCHEDULE = "chaos-loopback-1.script"
 
 MEMO_PROGRAM = bytes.fromhex(
     "31c0 8ed8 8ec0 bf0080 fc fb"  #       xor ax,ax; mov ds,ax; mov es,ax; mov di,8000h; cld; sti
@@ -79,12 +97,31 @@ def hvlab(folder, *args, text=""):
     return done.stdout
 
 
+@contextlib.contextmanager
+def in_background(folder, line):
+    """Run a command beside the block, and then wait for it. Yield its process."""
+    with subprocess.Popen(
+        [sys.executable, "-m", "lab", *line.split()],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        cwd=folder,
+        env=environment(folder),
+    ) as process:
+        yield process
+        process.stdout.read()
+
+
+def write_memo_image(folder):
+    sector = MEMO_PROGRAM.ljust(510, b"\0") + b"\x55\xaa"
+    (folder / "memo.img").write_bytes(sector.ljust(2**20, b"\0"))
+
+
 def write_vm_lab(cli, folder):
     """Leave a lab running that has a VM or disk in each state. Return the answers to QUESTIONS."""
     up(cli, folder, VM_LAB)
     cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
-    sector = MEMO_PROGRAM.ljust(510, b"\0") + b"\x55\xaa"
-    (folder / "memo.img").write_bytes(sector.ljust(2**20, b"\0"))
+    write_memo_image(folder)
     run_all(
         cli,
         f"""
@@ -173,18 +210,49 @@ def write_etcd_lab(cli, folder):
     return answers
 
 
+def write_stopped_lab(cli, folder):
+    """Record a lab in `live-record.jsonl`, and stop it in order. Return what commands said."""
+    up(cli, folder, STOPPED_LAB)
+    cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
+    write_memo_image(folder)
+    image = f"--disk-image {folder}/memo.img --boot disk"
+    cli.run(f"vm create memo --guest linux --memory 64MiB {image} --off")
+    record = folder / "live-record.jsonl"
+    with in_background(folder, f"record {record.name}") as recorder:
+        try:
+            cli.until("status", lambda _: record.exists() and "leader" in record.read_text())
+            cli.run(f"vm create books {LEDGER} --node node1")
+            wait_for_steps(cli, "books", 20)
+            cli.run("migrate books --to node2 --verify full")
+            wait_for_steps(cli, "books", 40)
+            run_all(cli, "vm stop books\nvm start books")  # the ledger reads its disk back
+            books = wait_for_steps(cli, "books", 80)
+            cli.run("vm stop books")
+        finally:
+            recorder.send_signal(signal.SIGINT)
+    questions = ("vm show memo", "check live-record.jsonl")
+    answers = {line: cli.run(line) for line in questions}
+    cli.run("resource stop 'Cluster Disk 1'")
+    lun = folder / "home/labs/stopped/san/luns/data1.img"
+    cli.until("status", lambda _: superblock_of(lun.read_bytes()).clean_at is not None)
+    cli.run("down --keep")
+    return answers | {"vm show books": books}
+
+
+def write_chaos_schedule(folder):
+    """Save CHAOS_SCHEDULE. Only a failed run is saved, so this plants a traceback in a log."""
+    with in_background(folder, "chaos --fabric loopback --seed 1 --minutes 1 --tries 0") as chaos:
+        assert any("heal fault" in line for line in chaos.stdout)
+        (log,) = folder.glob("home/labs/*/logs/node1.log")
+        with log.open("a") as file:
+            file.write("Traceback (most recent call last)\n")
+
+
 def write_interrupted_experiment(folder):
     """Start the experiment `folder/sweep.yaml`, and press Ctrl-C after two of its four runs."""
     (folder / "pair.yaml").write_text(f"name: pair\n{NETWORKS}nodes: {{node1: , node2: }}\n")
     (folder / "sweep.yaml").write_text(EXPERIMENT)
-    with subprocess.Popen(
-        [sys.executable, "-m", "lab", "experiment", "sweep.yaml"],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        cwd=folder,
-        env=environment(folder),
-    ) as process:
+    with in_background(folder, "experiment sweep.yaml") as process:
         assert any("[2/4]" in line for line in process.stdout)
         process.send_signal(signal.SIGINT)
         assert "Interrupted" in process.stdout.read()
@@ -203,6 +271,8 @@ def write_measurements(folder):
     """Save MEASUREMENTS in `folder`. Return the comparison of each with itself."""
     (folder / "links.yaml").write_text(FINISHED_EXPERIMENT)
     report_of(folder, "experiment links.yaml --output links")
+    (folder / "cluster.yaml").write_text(CLUSTER_EXPERIMENT)
+    report_of(folder, "experiment cluster.yaml --output cluster")
     report_of(folder, "bench guide --json-file guide.json")
     return {name: report_of(folder, f"compare {name} {name}") for name in MEASUREMENTS}
 

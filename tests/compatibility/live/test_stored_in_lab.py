@@ -13,7 +13,6 @@ import pytest
 from tests.compatibility.live.batch import batch, environment
 from tests.compatibility.live.samples import (
     LISTS_2022,
-    MEASUREMENTS,
     NOTE,
     TWIN_FILES,
     VMS,
@@ -363,7 +362,7 @@ def test_saved_measurements_are_compared_with_their_figures(release, tmp_path):
     before = json.loads((tmp_path / "measurements-answers.json").read_text())
 
     with batch(tmp_path / "measurements") as cli:
-        for name in MEASUREMENTS:
+        for name in before:
             _, compared = cli.ask(f"compare {name} {name}")
 
             assert_kept(key_paths(before[name]), key_paths(compared))

@@ -192,7 +192,7 @@ def with_san(cli, folder):
         """,
     )
     for name in ("saved1", "off1"):
-        cli.until(f"vm show {name}", lambda vm: vm["steps"] > 0)
+        cli.until(f"vm show {name}", lambda vm: vm["steps"] > 0 and vm["disk_io"])
     _http(cli, lab["api"])
     _objects(cli, folder)
     run_all(

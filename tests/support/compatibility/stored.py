@@ -7,6 +7,10 @@ from agent.storage.csvfs.recovery import replay_journal
 BLOCK = 4096
 
 
+def superblock_of(image):
+    return read_superblock(image[: HEAD_BLOCKS * BLOCK], len(image) // BLOCK)
+
+
 def files_on_volume(image):
     """Check a volume, and return the content of its files by path."""
     blocks, head = len(image) // BLOCK, image[: HEAD_BLOCKS * BLOCK]
