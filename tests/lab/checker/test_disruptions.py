@@ -103,3 +103,12 @@ UNOBSERVED = {
 def test_time_without_evidence_is_unobserved_and_not_a_pause(case):
     assert list(find_unobserved(record(*UNOBSERVED[case]))) == ["vm1"]
     assert account(*UNOBSERVED[case]) == []
+
+
+def test_node_that_dies_just_after_a_stop_is_not_its_cause():
+    (stop,) = account(
+        Event(at=2, id=1203, vm="vm1", epoch=1),
+        Program(at=2.1, name="node1", does="gone"),
+        guest(2.2, span(0, 2), does="gone"),
+    )
+    assert stop.cause == "stop"

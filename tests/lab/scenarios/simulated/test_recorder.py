@@ -68,7 +68,6 @@ def test_fault_without_effect_is_reported() -> None:
         ("5 pause node1\n6 unpause node1", "pause", "frozen", True),
         ("5 save a\n9 start a", "pause", "save", True),
         ("5 stop a", "restart", "stop", False),
-        ("5 stop a\n5.5 kill node1", "restart", "stop", False),
         ("5 kill node1", "restart", "node-down", True),
         ("5 isolate node1", "restart", "lease-expired", True),
         ("5 kill node1\n5 kill node2", "restart", "node-down", False),
