@@ -33,7 +33,7 @@ COMPILE := $(VENV)/bin/python -W ignore -m compileall -qq -j 0
 PYTEST := PYTHONDONTWRITEBYTECODE= $(VENV)/bin/python -m pytest -q --dist loadfile --no-loadscope-reorder --max-worker-restart=0
 
 .PHONY: help bytecode setup setup-extended demo demo-linux test test-extended test-all test-pythons test-fast check check-types docs sim chaos chaos-storage explore fuzz bench \
-	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands help-examples install-test links model rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
+	traces trace-accuracy bench-setup linux-faults linux-migrations console-commands help-examples install-test links model mutants rehearsal-runs rehearse-mutants soak clean compose-up compose-demo compose-test compose-down
 
 ##@ Get started
 
@@ -148,6 +148,9 @@ links: $(INSTALLED) bytecode ## measure links against arithmetic, and drain over
 model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life of VMs and disks, in three labs at a time
 	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) $(VENV)/bin/python -m pytest -v -rA -n 3 \
 		--dist load --maxschedchunk 1 tests/live/model/test_random_steps.py
+
+mutants: $(INSTALLED) bytecode ## plant a bug for each invariant in real processes, and see that a checked test catches it
+	@$(VENV)/bin/python -m pytest -v -n 3 --dist load --maxschedchunk 1 tests/live/faults/test_process_mutants.py
 
 rehearsal-runs: setup ## record the runs again that the judge's tests read
 	@HVLAB_RECORD_RUNS=1 $(VENV)/bin/python -m pytest -v -n 2 tests/lab/rehearsal/live/test_pairs.py

@@ -1,7 +1,7 @@
 # The tests that CI leaves to `make test-all`, by file. Each repeats a test that CI does run, with another seed,
 # fabric or way of installing. `*` and `?` are wildcards, the last matching pattern decides, and `!` keeps a test in CI.
 #
-# Never list a regression test, a mutant, pinned data, or the only live test of a feature, fault, fabric or client.
+# Never list a regression test, a simulated mutant, pinned data, or the only live test of a feature, fault, fabric or client.
 
 # Most of the seeds. The checks of their coverage need all of them.
 tests/test_seeds.py:
@@ -30,6 +30,15 @@ tests/lab/selftest/partitions/test_partitions.py:
 tests/lab/rehearsal/live/test_pairs.py:
   - test_only_the_flawed_script_has_a_finding[mended-*]
   - test_only_the_flawed_script_has_a_finding[flawed-stop-without-finally]
+
+# `make mutants` runs all of these. Every rule of the checker also meets a violating record in `make test`.
+tests/live/faults/test_process_mutants.py:
+  - test_ordinary_test_*
+  - "!test_ordinary_test_catches_the_mutant[I1-*]"
+  - "!test_ordinary_test_catches_the_mutant[I3-*]"
+  - "!test_ordinary_test_catches_the_mutant[I4-*]"
+  - "!test_ordinary_test_catches_the_mutant[I5-*]"
+  - "!test_ordinary_test_catches_the_mutant[I19-*]"
 
 # `make console-commands` and `make help-examples` run these too.
 tests/console/live/test_shown_commands.py:

@@ -4,12 +4,14 @@ They apply only while no other fault is active, so that nothing else can explain
 """
 
 import itertools
+import math
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from lab.checker.copies import find_runs
 from lab.checker.evidence import Evidence, evidence_on
-from lab.checker.finding import NotCheckable, counterexample
+from lab.checker.finding import Counterexample, NotCheckable, counterexample
+from lab.checker.migrations import REMOVED, ROUNDING_S
 from lab.checker.outages import (
     LEADER_CHANGE_S,
     VM_START_S,
@@ -18,7 +20,7 @@ from lab.checker.outages import (
     find_outages,
     is_fault_free,
 )
-from lab.checker.record import Attempt, Event, Owner, Record, View
+from lab.checker.record import Attempt, Event, Leader, Line, Owner, Record, View
 
 LEAVE_EVENTS = (1011, 9022, 9024)
 """The ids of events for a node that leaves at an operator's request."""
@@ -98,18 +100,27 @@ def check_live_nodes_stay(record: Record) -> Iterator[Evidence]:
     stable_s = end_s - _failover_bound_s(record, views[-1])
     if views[-1].at < stable_s and is_fault_free(outages, stable_s, end_s):
         yield evidence_on("the last view", 1, "views")  # it has outlasted a failure detection
-    for before, after in itertools.pairwise(views):
-        from_s = after.at - 2 * _failover_bound_s(record, after)
-        if record.lines[0].at > from_s or not is_fault_free(outages, from_s, after.at):
+    removals: list[tuple[str, Line]] = [
+        (name, after)
+        for before, after in itertools.pairwise(views)
+        for name in sorted({*before.members} - {*after.members})
+    ]
+    # A node that rejoins at once is in every view that the recorder sees.
+    removals += [(event.node, event) for event in record.events(REMOVED) if event.node]
+    found: dict[str, Counterexample] = {}
+    for name, line in removals:
+        from_s = line.at - 2 * _failover_bound_s(record, record.view_at(line.at) or views[0])
+        if record.lines[0].at > from_s or not is_fault_free(outages, from_s, line.at):
             continue
-        left = {e.node for e in record.lines_of(Event) if e.id in LEAVE_EVENTS and from_s <= e.at}
-        found = (
-            counterexample(
-                f"{name} was removed although it was running and reachable", before, after
-            )
-            for name in sorted({*before.members} - {*after.members} - left)
-        )
-        yield evidence_on(f"view {after.view}", 1, "views", found)
+        if not any(
+            each.node == name and from_s <= each.at for each in record.events(*LEAVE_EVENTS)
+        ):
+            text = f"{name} was removed although it was running and reachable"
+            found.setdefault(name, counterexample(text, line))
+        else:
+            yield evidence_on(name, 1, "removals")
+    for name, example in found.items():
+        yield evidence_on(name, 1, "removals", [example])
 
 
 def check_queue_progress(record: Record) -> Iterator[Evidence]:
@@ -122,8 +133,10 @@ def check_queue_progress(record: Record) -> Iterator[Evidence]:
     newest = {line.attempt: line for line in record.lines_of(Attempt)}.values()
     began |= {line.attempt for line in newest}
     busy_s = max((line.ended_s or end.at for line in newest), default=0.0)
+    elected_s = max((line.at for line in record.lines_of(Leader)), default=-math.inf)
+    led_s = elected_s + LEADER_CHANGE_S + ROUNDING_S
     for attempt, event in waiting.items():
-        since_s = max(event.at, busy_s)
+        since_s = max(event.at, busy_s, led_s)
         is_due = end.at > since_s + LEADER_CHANGE_S + record.lab.late_s
         name = f"migration {attempt} of {event.vm}"
         if attempt in began:

@@ -65,6 +65,180 @@ def send_only_the_registers_in_the_last_round(dirty_pages):
     dirty_pages.DirtyPages._scan_for_round = mutated
 
 
+@mutant_of("coordinator.groups.ownership")
+def fail_over_at_the_same_epoch(ownership):
+    assign_owner = ownership.assign_owner
+
+    def mutated(state, vm, node):
+        return replace(assign_owner(state, vm, node), epoch=vm.epoch or 1)
+
+    ownership.assign_owner = mutated
+
+
+@mutant_of("coordinator.storage.disks.fencing")
+def fail_over_without_fencing(fencing):
+    fencing.pending_fences = lambda _state, _row: []
+
+
+@mutant_of("agent.storage.vdisk.io.mirror")
+def forget_writes_to_the_chunk_that_is_copied(mirror):
+    class Forgetful(list):
+        def append(self, _byte_range):
+            pass
+
+    class Chunks(dict):
+        def __setitem__(self, chunk, _ranges):
+            super().__setitem__(chunk, Forgetful())
+
+    def set_attribute(self, name, value):
+        object.__setattr__(self, name, Chunks() if name == "_rewritten" else value)
+
+    mirror.MirroredDisk.__setattr__ = set_attribute
+
+
+@mutant_of("agent.migration.target")
+def keep_the_copy_of_an_aborted_migration(target):
+    """The target reports that it has cleaned up, but does not destroy its copy."""
+    abort = target._abort
+    roll_back = target._roll_back
+    target._abort = lambda *args, **how: abort(*args, **how | {"cleared": True})
+    target._roll_back = lambda *args, **how: roll_back(*args, **how | {"cleared": True})
+
+
+@mutant_of("protocol.names")
+def take_one_vote_for_a_quorum(names):
+    names.VoteConfig.needed = property(lambda _votes: 1)
+
+
+@mutant_of("coordinator.leadership.leading")
+def lead_again_in_the_same_term(leading):
+    """The store does not raise the term, and the leader ignores those that the nodes report."""
+    from coordinator.store import interface as store
+
+    store.next_term = lambda current, _at_least: max(current, 1)
+    try_to_lead = leading.Leadership.try_to_lead
+
+    def mutated(self, context):
+        for agent in context.state.agents:
+            agent.hello = replace(agent.hello, highest_term=0)
+        return try_to_lead(self, context)
+
+    leading.Leadership.try_to_lead = mutated
+
+
+@mutant_of("agent.migration.source")
+def keep_the_throttle_after_an_abort(source):
+    source.clear_throttle = lambda _state, _order: ()
+
+
+@mutant_of("coordinator.storage.disks.queries")
+def move_a_volume_at_the_same_epoch(queries):
+    queries.highest_epoch = lambda _state, _row: 0
+
+
+@mutant_of("coordinator.groups.migration_slots")
+def ignore_the_limit_on_migrations(slots):
+    slots.attempts_involving = lambda _state, _node: []
+
+
+@mutant_of("coordinator.migration.orchestrator")
+def migrate_over_an_excluded_network(orchestrator):
+    orchestrator.migration_networks = lambda *_: ("management",)
+
+
+@mutant_of("agent.vm.io.worker")
+def reset_the_registers_on_the_target(worker):
+    run = worker.Worker._run_until_paused
+
+    def mutated(self, command):
+        if not self._config.boot:
+            self._guest.boot(self._config.spec.seed)
+        run(self, command)
+
+    worker.Worker._run_until_paused = mutated
+
+
+@mutant_of("coordinator.membership.views")
+def remove_a_node_without_waiting_for_its_lease(views):
+    """Three seconds of silence remove a node, and the view needs no acknowledgement."""
+    can_commit = views.can_commit
+
+    def failure_cause(state, member):
+        heard_at = state.last_heard(member.node, member.incarnation)
+        return views.DropCause.UNREACHABLE if heard_at and state.wall > heard_at + 3 else None
+
+    def commits_early(state):
+        row = state.cache.view
+        return can_commit(state) or bool(row and row.dropped and not row.is_committed)
+
+    views.failure_cause = failure_cause
+    views.can_commit = commits_early
+
+
+@mutant_of("agent.io.state_dir")
+def store_only_the_first_view(state_dir):
+    to_dict = state_dir._record_to_dict
+    state_dir._record_to_dict = lambda record: to_dict(replace(record, view=min(record.view, 1)))
+
+
+@mutant_of("agent.membership.lease")
+def hold_a_lease_for_a_second_too_long(lease):
+    lease_end = lease.lease_end
+    lease.lease_end = lambda *args: lease_end(*args) and lease_end(*args) + 1.0
+
+
+@mutant_of("coordinator.membership.views")
+def never_remove_a_dead_node(views):
+    views._members_to_drop = lambda *_: ()
+
+
+@mutant_of("coordinator.groups.ownership")
+def never_fail_over(ownership):
+    ownership.FailOver.prepare = lambda _self, _state: None
+
+
+@mutant_of("coordinator.membership.views")
+def remove_a_healthy_node_after_a_while(views):
+    """One node's time of last contact stays at the leader's start."""
+
+    def failure_cause(state, member):
+        is_stale = member.node == "node2" and state.now > state.leading_since + 45
+        return views.DropCause.UNREACHABLE if is_stale else None
+
+    views.failure_cause = failure_cause
+
+
+@mutant_of("coordinator.migration.attempts")
+def never_close_a_migration(attempts):
+    attempts.Close.prepare = lambda _self, _state: None
+
+
+@mutant_of("coordinator.migration.scheduler")
+def never_start_a_queued_migration(scheduler):
+    scheduler.QueueScheduler.tick = lambda _self: None
+
+
+@mutant_of("agent.vm.io.worker_handle")
+def leave_the_worker_of_a_destroyed_vm(worker_handle):
+    async def wait_destroyed(_self):
+        pass
+
+    worker_handle.VmWorker.destroy = lambda _self: None
+    worker_handle.VmWorker.wait_destroyed = wait_destroyed
+
+
+@mutant_of("coordinator.status.nodes")
+def show_a_dead_node_as_up(nodes):
+    shown_state = nodes.shown_state
+
+    def mutated(state, node):
+        shown = shown_state(state, node)
+        is_lost = shown is nodes.NodeState.DOWN and state.cache.vms
+        return nodes.NodeState.UP if is_lost else shown
+
+    nodes.shown_state = mutated
+
+
 def plant(mutant, folder, monkeypatch):
     """A lab with another PYTHONPATH shares no fork server with the labs of other tests."""
     (folder / "sitecustomize.py").write_text(

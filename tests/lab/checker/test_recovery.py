@@ -43,3 +43,9 @@ def test_partitioned_node_may_be_removed_from_membership() -> None:
 
     assert violations(check_live_nodes_stay(record(*WHOLE, fewer)))
     assert not violations(check_live_nodes_stay(record(*WHOLE, Wires(at=80.0, hurt=1), fewer)))
+
+
+def test_needless_removal_is_found_although_the_node_rejoined_between_two_polls() -> None:
+    removed = Event(at=90.0, id=1135, node="node3")
+
+    assert violations(check_live_nodes_stay(record(*WHOLE, removed, view(90.4, 3))))

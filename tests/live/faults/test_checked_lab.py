@@ -1,79 +1,14 @@
-"""A checked lab catches bugs in real processes, and accepts what a user may ask for."""
+"""A checked lab examines what it can, and accepts what a user may ask for."""
 
 import pytest
 
-from hvlab import Lab, Refused, Violated
-from tests.support import process_mutants as mutants
-
-TOPOLOGY = """
-name: checked
-relay: true
-timing: {delay: 500ms}
-networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
-nodes:
-  node1: {switches: [external], kept: 64MiB}
-  node2: {switches: [external], kept: 64MiB}
-  node3: {switches: [external], kept: 64MiB}
-san: {networks: [lan], luns: [{name: d1, size: 256MiB, use: volume}]}
-"""
-LEDGER = {"disk": "8MiB", "workload": "ledger:rate=100/s"}
+from hvlab import Lab, Refused
+from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
 
 
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):
     monkeypatch.setenv("HVLAB_HOME", str(tmp_path / "home"))
-
-
-async def works(lab, vm, steps=100):
-    await lab.expect(lambda now: now.vms[vm].state == "Online" and now.vms[vm].steps)
-    before = (await lab.vm(vm)).steps
-    await lab.expect(lambda now: now.vms[vm].steps > before + steps)
-
-
-async def migrate(lab):
-    await lab.create_vm("vm", node="node1")
-    await works(lab, "vm")
-    await lab.migrate("vm", to="node2")
-    await works(lab, "vm")
-
-
-async def drain_and_end_at_once(lab):
-    await lab.run("cluster", "set", "MigrationRate=20")  # so that the guest writes in every round
-    await lab.create_vm("vm", node="node1", workload="uniform:rate=10MB/s")
-    await lab.run("drain", "node1")
-
-
-async def isolate(lab):
-    await lab.create_vm("vm", node="node2")
-    await lab.fault("isolate", "node2")
-    await lab.expect(lambda now: now.vms["vm"].node != "node2")
-    await works(lab, "vm")
-
-
-async def kill(lab):
-    await lab.create_vm("vm", node="node2", **LEDGER)
-    await works(lab, "vm")
-    await lab.fault("kill", "node2")
-    await lab.expect(lambda now: now.vms["vm"].node != "node2")
-    await works(lab, "vm")
-
-
-@pytest.mark.parametrize(
-    ("mutant", "test", "invariant"),
-    [
-        (mutants.resume_the_source_after_the_commit, migrate, "I1"),
-        (mutants.let_a_worker_outlive_its_lease, isolate, "I1"),
-        (mutants.acknowledge_a_write_before_it_is_stored, kill, "I4"),
-        (mutants.send_only_the_registers_in_the_last_round, drain_and_end_at_once, "I5"),
-    ],
-)
-async def test_ordinary_test_catches_the_mutant(mutant, test, invariant, tmp_path, monkeypatch):
-    mutants.plant(mutant, tmp_path, monkeypatch)
-    topology = TOPOLOGY if test is kill else None
-
-    with pytest.raises(Violated, match=f"{invariant} "):
-        async with Lab(topology=topology, relay=True, check=True) as lab:
-            await test(lab)
 
 
 async def test_every_kind_of_migration_is_compared_outside_the_pause():

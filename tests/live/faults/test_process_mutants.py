@@ -1,0 +1,194 @@
+"""Each invariant of the record checker has a bug of real processes, which an ordinary test catches.
+
+`make mutants` runs all of them, and each test once more without a bug.
+"""
+
+import asyncio
+import traceback
+
+import pytest
+
+from hvlab import Lab, LabError
+from lab.checker.invariants import INVARIANTS
+from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
+from tests.support import process_mutants as mutants
+from tests.support.lab.checker_invariants import NEVER
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path / "home"))
+
+
+async def stays_online(lab, node, for_s):
+    await lab.expect_always(
+        lambda now: now.vms["vm"].state == "Online" and now.vms["vm"].node == node, for_s=for_s
+    )
+
+
+async def migrate(lab):
+    await lab.create_vm("vm", node="node1")
+    await works(lab, "vm")
+    await lab.migrate("vm", to="node2", within_s=70)
+    await works(lab, "vm")
+
+
+async def drain_and_end_at_once(lab):
+    await lab.run("cluster", "set", "MigrationRate=20")  # so that the guest writes in every round
+    await lab.create_vm("vm", node="node1", workload="uniform:rate=10MB/s")
+    await lab.run("drain", "node1")
+
+
+async def isolate(lab):
+    await lab.create_vm("vm", node="node2")
+    await lab.fault("isolate", "node2")
+    await lab.expect(lambda now: now.vms["vm"].node != "node2")
+    await works(lab, "vm")
+
+
+async def kill(lab):
+    await lab.create_vm("vm", node="node2", **LEDGER)
+    await works(lab, "vm")
+    await lab.fault("kill", "node2")
+    await lab.expect(lambda now: now.vms["vm"].node != "node2")
+    await works(lab, "vm")
+
+
+async def freeze(lab):
+    await lab.create_vm("vm", node="node2")
+    await lab.fault("pause", "node2")
+    await lab.expect(lambda now: now.vms["vm"].node != "node2")
+    await works(lab, "vm")
+
+
+async def kill_after_a_quiet_time(lab):
+    await lab.create_vm("vm", node="node2")
+    await stays_online(lab, "node2", for_s=21)
+    await lab.fault("kill", "node2")
+    await lab.expect(lambda now: now.vms["vm"].node != "node2", within_s=20)
+    await lab.expect(lambda now: now.nodes["node2"].state == "Down", within_s=60)
+
+
+async def kill_the_majority(lab):
+    await lab.create_vm("vm", node="node1")
+    await lab.fault("kill", "node2")
+    await lab.fault("kill", "node3")
+    await lab.expect(lambda now: not now.has_quorum)
+
+
+async def restart_the_coordinator(lab):
+    await lab.create_vm("vm", node="node1")
+    await lab.fault("kill", "coordinator")
+    await lab.fault("restart", "coordinator")
+    await lab.expect(lambda now: now.leader and now.has_quorum)
+    await works(lab, "vm")
+
+
+async def move_storage(lab):
+    await lab.create_vm("vm", volume="Volume1", **LEDGER)
+    await works(lab, "vm")
+    await lab.run("vm", "move-storage", "vm", "--to", "Volume2")
+    await works(lab, "vm")
+
+
+async def move_a_volume(lab):
+    await lab.create_vm("vm", volume="Volume1", **LEDGER)
+    owner = (await lab.state()).volumes["Volume1"].owner
+    await lab.run("csv", "move", "Volume1", "--to", "node2" if owner == "node1" else "node1")
+    await works(lab, "vm")
+
+
+async def cancel_a_throttled_migration(lab):
+    await lab.run("cluster", "set", "MigrationRate=10")
+    await lab.create_vm("vm", "16MiB", node="node1", workload="uniform:rate=100MB/s")
+    policy = "auto-converge:patience=1,step=0.01"
+    async with asyncio.TaskGroup() as group:
+        moved = group.create_task(lab.migrate("vm", to="node2", policy=policy))
+        await stays_online(lab, "node1", for_s=7)
+        await lab.cancel_migration("vm")
+    assert moved.result().outcome == "cancelled"
+
+
+async def migrate_two_at_once(lab):
+    await lab.run("cluster", "set", "MigrationRate=20")
+    for vm in ("a", "b"):
+        await lab.create_vm(vm, "16MiB", node="node1", fill="random", workload="uniform:rate=1MB/s")
+    await asyncio.gather(*(lab.migrate(vm, priority="medium", within_s=30) for vm in ("a", "b")))
+
+
+async def migrate_with_an_excluded_network(lab):
+    await lab.run("network", "order", "migration", "--exclude", "management")
+    await migrate(lab)
+
+
+async def migrate_and_wait(lab):
+    await migrate(lab)
+    await stays_online(lab, "node2", for_s=50)
+
+
+TOPOLOGIES = {
+    kill: TOPOLOGY,
+    freeze: TOPOLOGY.replace("delay: 500ms", "delay: 1s, threshold: 10"),
+    move_storage: TOPOLOGY.replace("gateway: true", "gateway: true, rate: 50Mbit/s"),
+    move_a_volume: TOPOLOGY,
+}
+CASES = [
+    ("I1", mutants.resume_the_source_after_the_commit, migrate),
+    ("I1", mutants.let_a_worker_outlive_its_lease, isolate),
+    ("I2", mutants.fail_over_at_the_same_epoch, isolate),
+    ("I3", mutants.fail_over_without_fencing, kill),
+    ("I4", mutants.acknowledge_a_write_before_it_is_stored, kill),
+    ("I4", mutants.forget_writes_to_the_chunk_that_is_copied, move_storage),
+    ("I5", mutants.send_only_the_registers_in_the_last_round, drain_and_end_at_once),
+    ("I6", mutants.keep_the_copy_of_an_aborted_migration, cancel_a_throttled_migration),
+    ("I7", mutants.take_one_vote_for_a_quorum, kill_the_majority),
+    ("I8", mutants.lead_again_in_the_same_term, restart_the_coordinator),
+    ("I9", mutants.resume_the_source_after_the_commit, migrate),
+    ("I10", mutants.keep_the_throttle_after_an_abort, cancel_a_throttled_migration),
+    ("I11", mutants.move_a_volume_at_the_same_epoch, move_a_volume),
+    ("I12", mutants.ignore_the_limit_on_migrations, migrate_two_at_once),
+    ("I13", mutants.migrate_over_an_excluded_network, migrate_with_an_excluded_network),
+    ("I16", mutants.reset_the_registers_on_the_target, migrate),
+    ("I17", mutants.remove_a_node_without_waiting_for_its_lease, freeze),
+    ("I18", mutants.store_only_the_first_view, isolate),
+    ("I19", mutants.hold_a_lease_for_a_second_too_long, migrate),
+    ("L1", mutants.never_remove_a_dead_node, kill_after_a_quiet_time),
+    ("L2", mutants.never_fail_over, kill_after_a_quiet_time),
+    ("L3", mutants.remove_a_healthy_node_after_a_while, migrate_and_wait),
+    ("L4", mutants.never_close_a_migration, migrate),
+    ("L5", mutants.never_start_a_queued_migration, migrate_two_at_once),
+    ("L6", mutants.leave_the_worker_of_a_destroyed_vm, migrate_and_wait),
+    ("L10", mutants.show_a_dead_node_as_up, kill_after_a_quiet_time),
+]
+
+
+async def failure_of(test):
+    """Run a test in a checked lab, and return its error as pytest would show it."""
+    try:
+        async with Lab(topology=TOPOLOGIES.get(test), relay=True, check=True) as lab:
+            await test(lab)
+    except (AssertionError, LabError) as error:
+        return "".join(traceback.format_exception_only(error))
+    return ""
+
+
+def test_every_invariant_has_a_mutant():
+    checked = {invariant.id for invariant in INVARIANTS} - NEVER
+
+    assert {invariant for invariant, _, _ in CASES} == checked
+
+
+@pytest.mark.parametrize(("invariant", "mutant", "test"), CASES)
+async def test_ordinary_test_catches_the_mutant(invariant, mutant, test, tmp_path, monkeypatch):
+    mutants.plant(mutant, tmp_path, monkeypatch)
+
+    failure = await failure_of(test)
+
+    assert f"{invariant} (" in failure, failure
+
+
+@pytest.mark.parametrize("test", list(dict.fromkeys(test for _, _, test in CASES)))
+async def test_ordinary_test_passes_without_a_mutant(test):
+    failure = await failure_of(test)
+
+    assert not failure, failure

@@ -1,0 +1,71 @@
+"""The checker reads back every kind of disk, wherever it is and whatever has failed."""
+
+import mmap
+
+import pytest
+
+from agent.guests.checksummed_blocks import ENTRY
+from hvlab import Lab, Violated
+from hvlab.lab import _UNCHECKED
+from tests.live.faults.checked_labs import LEDGER, TOPOLOGY, works
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path / "home"))
+    _UNCHECKED.clear()
+
+
+def unchecked_disks():
+    return [text for text in _UNCHECKED if text.startswith("I4")]
+
+
+async def test_every_kind_of_disk_is_read_back():
+    async with Lab(topology=TOPOLOGY, check=True) as lab:
+        await lab.create_vm("Fixed VM", disk="8MiB", workload="database:rate=50/s")
+        await lab.create_vm("huge", **LEDGER | {"disk": "100GiB"}, dynamic_disks=True)
+        await lab.create_vm("layered", checkpoints=["first", "second"], **LEDGER)
+        await lab.create_vm("local", node="node1", no_ha=True, **LEDGER)
+        await works(lab, "local")
+        await lab.run("vm", "move-storage", "local", "--to", "node1:/VMs")
+        await lab.run("vm", "stop", "huge")
+        await lab.run("checkpoint", "delete", "layered", "second")
+
+    assert not _UNCHECKED
+
+
+async def test_disks_are_read_back_without_a_leader_and_a_san():
+    async with Lab(topology=TOPOLOGY, check=True) as lab:
+        await lab.create_vm("vm", **LEDGER)
+        await works(lab, "vm")
+        await lab.fault("kill", "san")
+        await lab.fault("kill", "coordinator")
+
+    assert not unchecked_disks()
+
+
+async def test_disks_that_the_user_took_away_are_named_and_are_no_loss():
+    async with Lab(topology=TOPOLOGY, check=True) as lab:
+        for vm in ("deleted", "swapped"):
+            await lab.create_vm(vm, disks=["8MiB", "8MiB"], workload="ledger")
+            await works(lab, vm)
+            await lab.run("vm", "stop", vm)
+        await lab.run("vm", "delete", "deleted")
+        await lab.run("vm", "remove-disk", "swapped", "1")
+
+    deleted, swapped = unchecked_disks()
+    assert "disk 1 of deleted" in deleted
+    assert "disk 1 of swapped" in swapped
+
+
+async def test_one_changed_bit_on_the_lun_fails_the_test():
+    async def flip_a_bit(lab):
+        await lab.create_vm("vm", volume="Volume1", **LEDGER)
+        await works(lab, "vm")
+        image = lab.logs.parent / "san/luns/d1.img"
+        with image.open("r+b") as file, mmap.mmap(file.fileno(), 0) as lun:
+            lun[lun.find(ENTRY.to_bytes(8, "little")) + 100] ^= 1
+
+    with pytest.raises(Violated, match="block 0 of disk 1 of vm"):
+        async with Lab(topology=TOPOLOGY, check=True) as lab:
+            await flip_a_bit(lab)
