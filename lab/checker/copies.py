@@ -114,8 +114,8 @@ def check_no_start_within_lease(record: Record) -> Iterator[Evidence]:
     yield from _unobserved_vms(record, "starts")
     for vm, copies in record.copies.items():
         starts = first_running_lines(copies)
-        found = (example for began in starts for example in _find_leases_at(began, copies))
-        yield evidence_on(vm, len(starts), "starts", found)
+        violations = (example for began in starts for example in _find_leases_at(began, copies))
+        yield evidence_on(vm, len(starts), "starts", violations)
 
 
 def _find_leases_at(began: Guest, copies: Iterable[list[Guest]]) -> Iterator[Counterexample]:
@@ -151,7 +151,7 @@ def check_ledger_entries(record: Record) -> Iterator[Evidence]:
     highest: dict[tuple[str, int], Guest] = {}
     started = set[str]()
     compared = Counter[str]()
-    found: defaultdict[str, list[Counterexample]] = defaultdict(list)
+    violations: defaultdict[str, list[Counterexample]] = defaultdict(list)
     with_steps = {line.copy for line in ledger_lines if line.steps is not None}
     for line in ledger_lines:
         ledger = (line.vm, rollbacks.history_at(line.vm, line.ran_s or line.since_s))
@@ -169,9 +169,9 @@ def check_ledger_entries(record: Record) -> Iterator[Evidence]:
                     f"{line.vm} finds the ledger at entry {entries} on {line.node}, but entry "
                     f"{acknowledged} was acknowledged on {known.node}"
                 )
-                found[line.vm].append(counterexample(text, known, line))
+                violations[line.vm].append(counterexample(text, known, line))
         started.add(line.copy)
         if entries >= acknowledged:
             highest[ledger] = line
     for vm, count in compared.items():
-        yield evidence_on(f"the ledger of {vm}", count, "starts", found[vm])
+        yield evidence_on(f"the ledger of {vm}", count, "starts", violations[vm])

@@ -53,10 +53,14 @@ class Evidence:
 
 
 def evidence_on(
-    subject: str, examined: int, unit: str, found: Iterable[Counterexample] = (), missing: str = ""
+    subject: str,
+    examined: int,
+    unit: str,
+    violations: Iterable[Counterexample] = (),
+    missing: str = "",
 ) -> Evidence:
-    """Return the evidence of a rule that has `found` these violations in a run record."""
-    counterexamples = tuple(found)
+    """Return the evidence of a rule that has found these violations in a run record."""
+    counterexamples = tuple(violations)
     return Evidence(
         subject=subject,
         examined=examined,

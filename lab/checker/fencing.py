@@ -34,7 +34,7 @@ def check_fencing(record: Record) -> Iterator[Evidence]:
     epochs: dict[tuple[Literal["vm", "volume"], str], Owner] = {}
     reported = set[tuple[str, str, int | None]]()
     examined = Counter[str]()
-    found: defaultdict[str, list[Counterexample]] = defaultdict(list)
+    violations: defaultdict[str, list[Counterexample]] = defaultdict(list)
     for line in record.lines:
         match line:
             case Keys():
@@ -47,10 +47,10 @@ def check_fencing(record: Record) -> Iterator[Evidence]:
                 examined[line.disk] += has_keys or line.epoch is not None
                 if violation := _check_write(line, registered, epochs):
                     reported.add((line.disk, line.key, line.epoch))
-                    found[line.disk].append(violation)
+                    violations[line.disk].append(violation)
     for disk, count in examined.items():
         missing = "" if count else "no node had registered a key with it"
-        yield evidence_on(f"LUN {disk}", count, "writes", found[disk], missing)
+        yield evidence_on(f"LUN {disk}", count, "writes", violations[disk], missing)
 
 
 def _is_truncated(record: Record) -> bool:
@@ -85,7 +85,7 @@ def check_keys_removed(record: Record) -> Iterator[Evidence]:
         return
     for vm, copies in record.copies.items():
         examined = 0
-        found = []
+        violations = []
         for old, new in itertools.pairwise(first_running_lines(copies)):
             for disk in _disks_to_fence(record, old, new):
                 before = _keys_at(record, disk, old.since_s)
@@ -95,9 +95,9 @@ def check_keys_removed(record: Record) -> Iterator[Evidence]:
                 examined += 1
                 if any(before.nodes.get(key) == old.node for key in after.keys):
                     text = f"{vm} starts on {new.node} while {old.node} can still write to {disk}"
-                    found.append(counterexample(text, after, new, at_s=new.since_s))
+                    violations.append(counterexample(text, after, new, at_s=new.since_s))
         if examined:
-            yield evidence_on(vm, examined, "failovers", found)
+            yield evidence_on(vm, examined, "failovers", violations)
 
 
 def _disks_to_fence(record: Record, old: Guest, new: Guest) -> tuple[str, ...]:

@@ -27,11 +27,11 @@ def check_lease_ends_before_removal(record: Record) -> Iterator[Evidence]:
         ]
         if not lines:
             continue  # it ran no guest
-        found = []
+        violations = []
         if (left_s := lines[-1].until_s - event.at) > ROUNDING_S:
             text = f"{event.node} was removed {left_s:.3f} s before its lease ended"
-            found.append(counterexample(text, lines[-1], event))
-        yield evidence_on(f"the removal of {event.node}", 1, "removals", found)
+            violations.append(counterexample(text, lines[-1], event))
+        yield evidence_on(f"the removal of {event.node}", 1, "removals", violations)
 
 
 def check_lease_length(record: Record) -> Iterator[Evidence]:

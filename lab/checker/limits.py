@@ -17,7 +17,7 @@ def check_migration_slots(record: Record) -> Iterator[Evidence]:
     busy: dict[str, list[Attempt]] = {}
     for migration in sorted(find_migrations(record), key=lambda migration: migration.last.began_s):
         new = migration.last
-        found = []
+        violations = []
         for node in (new.source, new.target):
             active = [
                 old
@@ -27,8 +27,8 @@ def check_migration_slots(record: Record) -> Iterator[Evidence]:
             busy[node] = [*active, new]
             if len(active) >= slots:
                 text = f"{node} takes part in {len(busy[node])} migrations at once"
-                found.append(counterexample(text, *busy[node], at_s=new.began_s))
-        yield migration.checked(found)
+                violations.append(counterexample(text, *busy[node], at_s=new.began_s))
+        yield migration.checked(violations)
 
 
 def check_migration_networks(record: Record) -> Iterator[Evidence]:
@@ -46,13 +46,13 @@ def check_migration_networks(record: Record) -> Iterator[Evidence]:
         before = [setting for setting in settings if setting.at <= line.began_s]
         during = [setting for setting in settings if line.began_s < setting.at <= line.at]
         known = [*(before[-1:] or settings[:1]), *during]
-        found = []
+        violations = []
         if all(line.network not in setting.names for setting in known):
             text = (
                 f"{line.vm} migrated over {line.network}, which is not enabled for live migration"
             )
-            found.append(counterexample(text, known[-1], line, at_s=line.began_s))
-        yield migration.checked(found)
+            violations.append(counterexample(text, known[-1], line, at_s=line.began_s))
+        yield migration.checked(violations)
 
 
 def check_migrations_end(record: Record) -> Iterator[Evidence]:

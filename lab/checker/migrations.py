@@ -36,8 +36,8 @@ class Migration:
     def name(self) -> str:
         return f"migration {self.last.attempt} of {self.last.vm}"
 
-    def checked(self, found: Iterable[Counterexample]) -> Evidence:
-        return evidence_on(self.name, 1, "migrations", found)
+    def checked(self, violations: Iterable[Counterexample]) -> Evidence:
+        return evidence_on(self.name, 1, "migrations", violations)
 
     def not_checked(self, reason: str) -> Evidence:
         return evidence_on(self.name, 0, "migrations", missing=reason)

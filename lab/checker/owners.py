@@ -54,9 +54,9 @@ def _stored_claims(record: Record, kind: str) -> defaultdict[str, list[Claim]]:
 def _check_epochs(claims_by_name: dict[str, list[Claim]]) -> Iterator[Evidence]:
     for name, claims in claims_by_name.items():
         rows = [line for _, _, line in claims if isinstance(line, Owner)]
-        found = [*_find_decreases((f"the epoch of {name}", row.epoch, row) for row in rows)]
-        found += _find_double_claims(claims)
-        yield evidence_on(name, len({epoch for epoch, _, _ in claims}), "epochs", found)
+        violations = [*_find_decreases((f"the epoch of {name}", row.epoch, row) for row in rows)]
+        violations += _find_double_claims(claims)
+        yield evidence_on(name, len({epoch for epoch, _, _ in claims}), "epochs", violations)
 
 
 def check_terms(record: Record) -> Iterator[Evidence]:
@@ -67,16 +67,16 @@ def check_terms(record: Record) -> Iterator[Evidence]:
     events = record.lines_of(Event)
     if not leaders and not events:
         raise NotCheckable("the record has no leaders or events")
-    found = [*_find_double_claims((f"term {line.term}", line.name, line) for line in leaders)]
-    found += _find_reused_terms(record)
-    found += _find_decreases(("the term of the event log", line.term, line) for line in events)
-    found += _find_decreases(
+    violations = [*_find_double_claims((f"term {line.term}", line.name, line) for line in leaders)]
+    violations += _find_reused_terms(record)
+    violations += _find_decreases(("the term of the event log", line.term, line) for line in events)
+    violations += _find_decreases(
         (f"the term stored by {line.name}", line.term, line)
         for line in record.lines_of(Program)
         if line.term is not None
     )
     terms = {line.term for line in leaders} | {line.term for line in events}
-    yield evidence_on("the cluster", len(terms), "terms", found)
+    yield evidence_on("the cluster", len(terms), "terms", violations)
 
 
 def _find_reused_terms(record: Record) -> Iterator[Counterexample]:

@@ -54,11 +54,11 @@ def check_dead_nodes_removed(record: Record) -> Iterator[Evidence]:
     for loss in _find_losses(record, 0.0):
         name, since = loss.outage.name, loss.outage.line
         views = [v for v in record.lines_of(View) if v.holds and since.at < v.at <= loss.deadline_s]
-        found = []
+        violations = []
         if all(name in view.members for view in views):
             text = f"{name} is still a member {loss.deadline_s - since.at:.1f} s after it died"
-            found.append(counterexample(text, since, record.view_at(loss.deadline_s) or since))
-        yield evidence_on(name, 1, "failures", found)
+            violations.append(counterexample(text, since, record.view_at(loss.deadline_s) or since))
+        yield evidence_on(name, 1, "failures", violations)
 
 
 def check_failover(record: Record) -> Iterator[Evidence]:
@@ -82,12 +82,12 @@ def check_failover(record: Record) -> Iterator[Evidence]:
             was_there = before and before[-1].first.node == node
             if not was_there or before[-1].ended_s < since.at - SAMPLING_SLACK_S or vm in exempt:
                 continue
-            found = []
+            violations = []
             if not any(since.at < copy[0].since_s <= loss.deadline_s for copy in copies):
                 waited_s = loss.deadline_s - since.at
                 text = f"{vm} was lost with {node} and has not restarted {waited_s:.1f} s later"
-                found.append(counterexample(text, before[-1].last, since))
-            yield evidence_on(vm, 1, "failovers", found)
+                violations.append(counterexample(text, before[-1].last, since))
+            yield evidence_on(vm, 1, "failovers", violations)
 
 
 def check_live_nodes_stay(record: Record) -> Iterator[Evidence]:
@@ -107,7 +107,7 @@ def check_live_nodes_stay(record: Record) -> Iterator[Evidence]:
     ]
     # A node that rejoins at once is in every view that the recorder sees.
     removals += [(event.node, event) for event in record.events(REMOVED) if event.node]
-    found: dict[str, Counterexample] = {}
+    violations: dict[str, Counterexample] = {}
     for name, line in removals:
         from_s = line.at - 2 * _failover_bound_s(record, record.view_at(line.at) or views[0])
         if record.lines[0].at > from_s or not is_fault_free(outages, from_s, line.at):
@@ -116,10 +116,10 @@ def check_live_nodes_stay(record: Record) -> Iterator[Evidence]:
             each.node == name and from_s <= each.at for each in record.events(*LEAVE_EVENTS)
         ):
             text = f"{name} was removed although it was running and reachable"
-            found.setdefault(name, counterexample(text, line))
+            violations.setdefault(name, counterexample(text, line))
         else:
             yield evidence_on(name, 1, "removals")
-    for name, example in found.items():
+    for name, example in violations.items():
         yield evidence_on(name, 1, "removals", [example])
 
 
@@ -172,11 +172,11 @@ def check_no_stray_copies(record: Record) -> Iterator[Evidence]:
             yield evidence_on(vm, 0, "copies", missing=reason)
             continue
         left = [copy[-1] for copy in copies if copy[-1].does != "gone"]
-        found = []
+        violations = []
         if len(left) > 1 or any(line.node != row.node for line in left):
             text = f"{vm} is owned by {row.node} but has a stray copy"
-            found.append(counterexample(text, row, *left))
-        yield evidence_on(vm, len(copies), "copies", found)
+            violations.append(counterexample(text, row, *left))
+        yield evidence_on(vm, len(copies), "copies", violations)
 
 
 def _find_losses(record: Record, start_s: float) -> list[NodeLoss]:

@@ -63,23 +63,23 @@ def check_status(record: Record) -> Iterator[Evidence]:
     bound_s = failover_bound_s(record.lab, nodes, True) + ARBITRATION_S + LEADER_CHANGE_S
     facts = _Facts()
     false_since: dict[str, Line] = {}
-    found: dict[str, Counterexample] = {}
+    violations: dict[str, Counterexample] = {}
     examined = set[float]()
     fault_at = record.lines[0].at
     for line in record.lines:
         if line.at - fault_at > bound_s and (status := facts.current_status()):
             examined.add(status.at)
             for text, since in false_since.items():
-                if line.at - since.at > bound_s and text not in found:
+                if line.at - since.at > bound_s and text not in violations:
                     waited = f"for {line.at - since.at:.0f} s {text}"
-                    found[text] = counterexample(waited, status, since, line, at_s=since.at)
+                    violations[text] = counterexample(waited, status, since, line, at_s=since.at)
         if facts.apply(line):
             fault_at, false_since = line.at, {}
         if isinstance(line, Status | View | Guest | Wires | Program):
             false_since = {text: false_since.get(text, line) for text in _differences(facts)}
     if not examined:
         raise NotCheckable(f"the API never answered after {bound_s:.0f} s of unchanged faults")
-    yield evidence_on("the cluster", len(examined), "statuses", found.values())
+    yield evidence_on("the cluster", len(examined), "statuses", violations.values())
 
 
 def _differences(facts: _Facts) -> Iterator[str]:

@@ -17,14 +17,14 @@ def check_view_quorum(record: Record) -> Iterator[Evidence]:
     before: View | None = None
     for view in _committed_views(record):
         disks = _stored_states(record, view.at + record.lab.late_s)
-        found = []
+        violations = []
         for config in (view,) if before is None or before.votes == view.votes else (view, before):
             have, total = _count_votes(config, disks, view.view)
             if not (view.forced or config.forced) and 2 * have <= total:
                 text = f"view {view.view} was committed with {have} of {total} votes"
-                found.append(counterexample(text, view, *disks.values(), at_s=view.at))
+                violations.append(counterexample(text, view, *disks.values(), at_s=view.at))
         if not view.forced:
-            yield evidence_on(f"view {view.view}", 1, "views", found)
+            yield evidence_on(f"view {view.view}", 1, "views", violations)
         before = view
 
 
@@ -37,12 +37,12 @@ def check_views_remembered(record: Record) -> Iterator[Evidence]:
     disks: StoredStates = {}
     newest: View | None = None
     examined = set[int]()
-    found: dict[int, Counterexample] = {}
+    violations: dict[int, Counterexample] = {}
     for line in record.lines:
         newest = committed.get(line.number, newest)
         if isinstance(line, Program) and line.view is not None:
             disks[line.name] = line
-        if newest is None or line.at <= newest.at + record.lab.late_s or newest.view in found:
+        if newest is None or line.at <= newest.at + record.lab.late_s or newest.view in violations:
             continue
         examined.add(newest.view)
         behind = {name: seen for name, seen in disks.items() if 0 < (seen.view or 0) < newest.view}
@@ -50,9 +50,9 @@ def check_views_remembered(record: Record) -> Iterator[Evidence]:
         if 2 * sum(newest.votes.get(name, 0) for name in behind) > total:
             names = ", ".join(sorted(behind))
             text = f"{names} could form a quorum with views older than {newest.view}"
-            found[newest.view] = counterexample(text, newest, *behind.values())
+            violations[newest.view] = counterexample(text, newest, *behind.values())
     if examined:
-        yield evidence_on("the cluster", len(examined), "views", found.values())
+        yield evidence_on("the cluster", len(examined), "views", violations.values())
 
 
 def _committed_views(record: Record) -> list[View]:

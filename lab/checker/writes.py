@@ -106,15 +106,15 @@ class DiskCheck:
         self._gaps = [*self._unseen, *_requested_changes(record, vm)]
         self._examined = 0
         self._unchecked = Counter[str]()
-        self._found: list[Counterexample] = []
+        self._violations: list[Counterexample] = []
 
     def run(self) -> Evidence:
         for (history, number), block in self._blocks().items():
             where = f"block {number} of {self._name}"
-            found_before = len(self._found)
+            count_before = len(self._violations)
             self._check_reads(where, history, block)
-            if len(self._found) == found_before and _may_be_out_of_order(block.accesses):
-                self._found += find_nonlinearizable(
+            if len(self._violations) == count_before and _may_be_out_of_order(block.accesses):
+                self._violations += find_nonlinearizable(
                     where, block.accesses, self._replaced_s, is_complete=not self._unseen
                 )
         written = self._examined + self._unchecked.total()
@@ -123,8 +123,8 @@ class DiskCheck:
             for reason, count in self._unchecked.items()
         ]
         reasons += dict.fromkeys(gap.reason for gap in self._unseen if gap.until_s > self._start_s)
-        found = sorted(self._found, key=lambda example: example.at_s)
-        return evidence_on(self._name, self._examined, "blocks", found, ", and ".join(reasons))
+        violations = sorted(self._violations, key=lambda example: example.at_s)
+        return evidence_on(self._name, self._examined, "blocks", violations, ", and ".join(reasons))
 
     def _history_at(self, when_s: float) -> int:
         return self._rollbacks.history_at(self._vm, when_s)
@@ -162,7 +162,7 @@ class DiskCheck:
                 is_confirmed |= final is not None and last.began_s >= final.began_s
             elif not (doubt := self._doubt(writes, last, read)):
                 self._examined += 1
-                self._found.append(_lost_write(where, last, read))
+                self._violations.append(_lost_write(where, last, read))
                 return
         if is_confirmed:
             self._examined += 1

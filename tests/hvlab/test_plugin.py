@@ -102,5 +102,5 @@ def test_what_was_not_tested_is_reported_from_a_worker_of_xdist(tmp_path):
     assert "1 failed, 1 passed" in run.stdout
     assert "test_unchecked.py:13: expect() was never awaited" in run.stdout
     summary = run.stdout.partition("what hvlab could not check")[2]
-    assert "I1: whether sleepy" in summary
-    assert "I5: the memory of busy" in summary
+    assert "I1, I17: sleepy, because" in summary
+    assert "I5: migration 1 of busy, because" in summary

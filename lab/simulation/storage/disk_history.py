@@ -90,8 +90,8 @@ class DiskHistory:
         for write in self._last_writes.values():
             data = read(write.vm, write.block) or b""
             values[write.vm][write.block] = data.rstrip(b"\0").decode()
-        for vm, found in values.items():
-            yield ReadBack(at=self._world.now, vm=vm, began_s=self._world.now, values=found)
+        for vm, blocks in values.items():
+            yield ReadBack(at=self._world.now, vm=vm, began_s=self._world.now, values=blocks)
 
     def check(self) -> None:
         """Raise Violation if a read returned a value that no ordering of the writes explains
