@@ -64,6 +64,11 @@ class Counters:
     reordered: int = 0
     corrupted: int = 0
     resent: int = 0
+    contested: int = 0
+    """Sent while packets of different priorities waited."""
+
+    out_of_turn: int = 0
+    """Sent ahead of a higher priority, although the class has no minimum. This must stay 0."""
 
 
 class Link:
@@ -256,10 +261,19 @@ class Link:
             at_s = self._queues.ready_s(self._free_at_s)
             if at_s is None or at_s > now or (at_s == now and not inclusive):
                 return
+            highest = self._queues.contested_priority(at_s) if self._shares else None
             packet, outcome = self._queues.take(at_s)
+            if highest is not None:
+                self._count_contest(packet.kind, highest)
             rate = self._impairment.rate_bytes_per_s
             self._free_at_s = at_s + packet.size_bytes / rate if rate else at_s
             self._propagate(packet, outcome, self._free_at_s)
+
+    def _count_contest(self, winner: TrafficClass, highest_priority: int) -> None:
+        share = self._shares.get(winner, DEFAULT_SHARE)
+        self.counters[winner].contested += 1
+        if share.priority < highest_priority and not share.minimum_bytes_per_s:
+            self.counters[winner].out_of_turn += 1
 
     def _propagate(self, packet: Packet, outcome: PacketOutcome, at_s: float) -> None:
         """Apply delay and random effects to a packet whose transmission ends at `at_s`."""

@@ -121,6 +121,15 @@ class Queues:
         times = [queue.ready_s() for queue in self._queues.values() if queue.packets]
         return max(now, min(times)) if times else None
 
+    def contested_priority(self, now: float) -> int | None:
+        """Return the highest priority that could be sent now, if a lower one could too."""
+        ready = {
+            queue.share.priority
+            for queue in self._queues.values()
+            if queue.packets and queue.ready_s() <= now
+        }
+        return max(ready) if len(ready) > 1 else None
+
     def take(self, now: float) -> tuple[Packet, Any]:
         """Dequeue the next packet. One must be ready according to `ready_s`."""
         eligible = [

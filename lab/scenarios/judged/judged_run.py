@@ -16,6 +16,7 @@ from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.faults.active import ActiveFaults
 from lab.home import read_record
+from lab.net.relay.client import request_relay
 from lab.polling import Poll
 from lab.recording.clients import LiveClients
 from lab.scenarios.judged import recovery
@@ -70,6 +71,7 @@ class JudgedRun:
         self._note = note
         self._api = ApiMonitor(leader_following_client(cluster.lab))
         self._clients = self._new_clients()
+        self._contested_packets = 0
         self._replies = Counter[str]()
         self._violations = Counter[str]()
         self._current_volumes: dict[str, set[str]] = {}
@@ -134,6 +136,10 @@ class JudgedRun:
             yield Evidence(
                 subject=f"the client of {vm}", examined=replies, unit="replies to clients"
             )
+        if self._contested_packets:
+            yield Evidence(
+                subject="the priorities", examined=self._contested_packets, unit="competing packets"
+            )
         yield from self.further_evidence
         changes = [words for words in self.activities.completed if _is_exercise(words)]
         yield activity_evidence(self.activities.count_effective_faults() + len(changes))
@@ -142,6 +148,8 @@ class JudgedRun:
         """Yield what the run had no occasion to check."""
         if not self.activities.count_effective_faults():
             yield NO_FAULT
+        if self._script.has_classes and not self._contested_packets:
+            yield "the order of traffic classes, because no relay saw them compete"
         if not self._replies:
             yield "clients' connections, because no VM had a client"
 
@@ -299,6 +307,19 @@ class JudgedRun:
                 self._report(problem)
         self._judged_until_s = time.time()
         self.failures += self._find_tracebacks()
+        if self._script.has_classes and self._cluster.lab.relays:
+            await self._check_priorities()
+
+    async def _check_priorities(self) -> None:
+        """Check the order itself. A wrong one harms a guest only if a queue never runs empty."""
+        reply = await asyncio.to_thread(request_relay, self._cluster.lab, {"do": "counters"})
+        self._contested_packets = sum(row["contested"] for row in reply["wires"])
+        self.failures += [
+            f"a link ignored its priorities: {row['out_of_turn']} {row['kind']} packets on "
+            f"{row['network']} went ahead of a higher class"
+            for row in reply["wires"]
+            if row["out_of_turn"]
+        ]
 
     def _find_tracebacks(self) -> Iterator[str]:
         lab = self._cluster.lab

@@ -257,3 +257,14 @@ def test_lost_stream_packet_is_retransmitted_after_one_round_trip() -> None:
     assert link.deliver(0.299) == []
     assert [delivery.at_s for delivery in link.deliver(1.0)] == [pytest.approx(0.3)]
     assert link.counters[CSV].resent == 1
+
+
+def test_link_counts_the_turns_for_which_priorities_compete() -> None:
+    link = Link(Impairment(200_000), {HEARTBEAT: Share(priority=7)})
+    link.offer(Packet("bulk", 1000), 0.0)
+    link.offer(Packet("beat", 100, HEARTBEAT), 0.0)
+
+    link.deliver(1.0)
+
+    assert not any(counters.out_of_turn for counters in link.counters.values())
+    assert link.counters[HEARTBEAT].contested == 1
