@@ -19,7 +19,7 @@ from lab.faults.impact import (
     Scope,
     Spare,
 )
-from lab.faults.live import LIVE_FAULTS, TargetKind
+from lab.faults.live import LIVE_FAULTS, RELAY, TargetKind
 from lab.faults.options import parse_options
 from lab.scenarios.live_commands import RECOVER, InjectFault
 from lab.topology.san import SAN
@@ -108,6 +108,8 @@ def fault_impact(fault: InjectFault, victims: Collection[str], layout: Layout) -
         return LOSES_SAN
     control_plane = {*layout.coordinators, *layout.stores}
     if victims and control_plane.issuperset(victims):
+        if row.needs == RELAY:  # proxied clients use a coordinator's link
+            return replace(LOSES_COORDINATOR, disconnects=Scope.ALL)
         has_standby = set(victims) < set(layout.coordinators)
         if has_standby:
             return replace(LOSES_COORDINATOR, masked_after_s=TAKEOVER_S)
