@@ -32,7 +32,7 @@ def job_ended(vm: VmName, job: Job, ended: EndedJob) -> LogEntry:
 
 def disks_reverted(vm: VmName, job: Job) -> LogEntry:
     text = f"The disks of VM {vm} were reverted to checkpoint {job.subject.name!r}."
-    return LogEntry(EventId.DISKS_REVERTED, "info", text, vm=vm)
+    return LogEntry(EventId.DISKS_REVERTED, "info", text, vm=vm, since=job.subject.created_at)
 
 
 def merged(vm: VmName) -> LogEntry:

@@ -287,6 +287,7 @@ class Event(Line):
     vm: str | None = None
     epoch: int | None = None
     attempt: int | None = None
+    since: float | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,6 +2,8 @@
 
 from bisect import bisect_left
 from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
 
 from lab.checker.record import Event, Record
 
@@ -13,6 +15,31 @@ CREATED = (9030, 9110)
 
 REVERTED = 9192
 """The event id for disks that were reverted to a checkpoint."""
+
+RENAMED = 9112
+CHECKPOINT_JOB_ENDED = (9190, 9191)
+
+
+@dataclass(frozen=True, slots=True)
+class Revert:
+    """At `at_s` the disks got back what they held at some moment from `from_s` to `until_s`."""
+
+    at_s: float
+    from_s: float
+    until_s: float
+
+
+def find_reverts(record: Record, vm: str) -> Iterator[Revert]:
+    """Yield the reverts to checkpoints that this VM has taken during the record."""
+    for revert in record.events(REVERTED):
+        if revert.vm != vm or revert.since is None or revert.since < record.lab.at:
+            continue
+        events = record.lines_of(Event)
+        between = [each for each in events if each.vm == vm and revert.since < each.at < revert.at]
+        ended = [each.at for each in between if each.id in CHECKPOINT_JOB_ENDED]
+        is_same_vm = all(each.id not in (*DELETED, *CREATED, RENAMED) for each in between)
+        if ended and is_same_vm:
+            yield Revert(revert.at, revert.since, ended[0])
 
 
 class Rollbacks:

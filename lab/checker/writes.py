@@ -9,16 +9,15 @@ import math
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.checker.blocks import find_nonlinearizable, replacement_times
 from lab.checker.disruptions import missed_arrivals
 from lab.checker.evidence import Evidence, evidence_on
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Access, ReadBack, Record
-from lab.checker.rollbacks import Rollbacks
+from lab.checker.rollbacks import RENAMED, Revert, Rollbacks, find_reverts
 
-VM_RENAMED = 9112
 FILE_EVENTS = (9017, 9113, 9115, 9150)
 """The ids of events for a restored database, and for commands that may replace a virtual disk."""
 
@@ -46,6 +45,11 @@ class Block:
 
     accesses: list[Access] = field(default_factory=list)
     reads: list[Read] = field(default_factory=list)
+    restored: list[Access] = field(default_factory=list)
+    """The earlier writes that a checkpoint has brought back."""
+
+    is_continued: bool = False
+    """A checkpoint has brought back all its writes, so they are checked in a later history."""
 
 
 class BlockWrites:
@@ -97,6 +101,7 @@ class DiskCheck:
         self._name = f"disk {disk} of {vm}"
         self._start_s = record.lab.at
         self._rollbacks = Rollbacks(record)
+        self._reverts = list(find_reverts(record, vm))
         self._accesses = [line for line in accesses if line.disk == disk]
         self._read_backs = [
             line for line in record.lines_of(ReadBack) if line.vm == vm and line.disk == disk
@@ -136,6 +141,8 @@ class DiskCheck:
             block.accesses.append(access)
             if access.does == "reads" and access.ended_s is not None:
                 block.reads.append(Read(access, access.value, access.ended_s))
+        for revert in self._reverts:
+            self._restore(blocks, revert)
         for line in self._read_backs:
             current = self._history_at(line.at)
             values = line.values
@@ -146,9 +153,24 @@ class DiskCheck:
                     blocks[current, number].reads.append(Read(line, value, line.at, line.doubt))
         return blocks
 
+    def _restore(self, blocks: defaultdict[tuple[int, int], Block], revert: Revert) -> None:
+        source = self._history_at(revert.from_s)
+        target = self._history_at(revert.at_s) + 1
+        for (history, number), block in list(blocks.items()):
+            if history != source:
+                continue
+            writes = [line for line in (*block.restored, *block.accesses) if line.does == "writes"]
+            block.is_continued |= all(_ended_s(write) < revert.from_s for write in writes)
+            blocks[target, number].restored = [
+                # Like an unanswered write, one during the checkpoint's job may or may not be there.
+                write if _ended_s(write) < revert.from_s else replace(write, ended_s=None)
+                for write in writes
+                if write.began_s < revert.until_s
+            ]
+
     def _check_reads(self, where: str, history: int, block: Block) -> None:
         """Compare each read with the write before it, and count the block as examined or not."""
-        writes = BlockWrites(block.accesses)
+        writes = BlockWrites([*block.restored, *block.accesses])
         # The guest goes on writing after the last read-back, which is where the check ends.
         final = writes.last_before(self._read_backs[-1].began_s if self._read_backs else math.inf)
         is_confirmed = False
@@ -166,7 +188,7 @@ class DiskCheck:
                 return
         if is_confirmed:
             self._examined += 1
-        elif final is not None:
+        elif final is not None and not block.is_continued:
             self._unchecked[doubt or self._why_unread(history)] += 1
 
     def _doubt(self, writes: BlockWrites, last: Access, read: Read) -> str | None:
@@ -213,7 +235,7 @@ def _unseen_writes(record: Record, vm: str, accesses: Iterable[Access]) -> Itera
 
 def _requested_changes(record: Record, vm: str) -> Iterator[Gap]:
     """Yield the moments at which a user may have given the VM other disks."""
-    for event in record.events(VM_RENAMED):
+    for event in record.events(RENAMED):
         if event.vm == vm:
             yield Gap(event.at, event.at, "the VM was renamed")
     for event in record.events(*FILE_EVENTS):

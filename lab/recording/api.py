@@ -18,7 +18,7 @@ PAGE_SIZE = 500
 ATTEMPTS_PER_POLL = 50
 """More migrations than can start between two polls."""
 
-EVENT_FIELDS = ("at", "id", "term", "node", "vm", "epoch", "attempt")
+EVENT_FIELDS = ("at", "id", "term", "node", "vm", "epoch", "attempt", "since")
 Data = Mapping[str, Any]
 
 
@@ -87,7 +87,7 @@ class ApiRecorder:
         while events := await self._api.get("/log", after=self._last_index, limit=PAGE_SIZE):
             self._last_index = events[-1]["index"]
             for row in events:
-                self._changes.write(Event(**{key: row[key] for key in EVENT_FIELDS}))
+                self._changes.write(Event(**{key: row.get(key) for key in EVENT_FIELDS}))
         vms = await self._api.vms()
         self._changes.write_if_changed("", status_line(status, vms, self._now()))
         return vms

@@ -97,7 +97,9 @@ class LogEvent(Answered):
     vm: str | None
     attempt: int | None
     disk: str | None = Field(None, description="for a disk that comes online, its name")
-    since: float | None = Field(None, description="for a lost node, when it last reported")
+    since: float | None = Field(
+        None, description="when a lost node last reported, or an applied checkpoint was taken"
+    )
     memory: str | None = Field(
         None,
         description="if the VM's memory was given up: discarded (as requested or configured) or "

@@ -89,3 +89,19 @@ def test_lost_write_is_reported_with_its_time_and_operation(moved_s, expected):
     (example,) = finding(*move, unrelated, WRITE, LOST).counterexamples
 
     assert example.text.endswith(expected)
+
+
+@pytest.mark.parametrize(
+    ("taken_s", "read_back", "expected"),
+    [
+        (5, FOUND, Verdict.KEPT),
+        (5, LOST, Verdict.BROKEN),
+        (3.5, LOST, Verdict.NOT_JUDGED),
+        (1, LOST, Verdict.NOT_JUDGED),
+    ],
+)
+def test_reverted_disk_has_the_writes_from_before_its_checkpoint(taken_s, read_back, expected):
+    taken = Event(at=taken_s + 1, id=9190, vm="vm1")
+    reverted = Event(at=10, id=9192, vm="vm1", since=taken_s)
+
+    assert verdict("I4", [WRITE, taken, reverted, read_back]) is expected

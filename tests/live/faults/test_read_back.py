@@ -69,3 +69,14 @@ async def test_one_changed_bit_on_the_lun_fails_the_test():
     with pytest.raises(Violated, match="block 0 of disk 1 of vm"):
         async with Lab(topology=TOPOLOGY, check=True) as lab:
             await flip_a_bit(lab)
+
+
+async def test_writes_in_an_applied_checkpoint_are_read_back():
+    async with Lab(topology=TOPOLOGY, check=True) as lab:
+        await lab.create_vm("vm", **LEDGER)
+        await works(lab, "vm")
+        await lab.run("vm", "stop", "vm")
+        await lab.run("checkpoint", "create", "vm", "stopped")
+        await lab.run("checkpoint", "apply", "vm", "stopped")
+
+    assert not unchecked_disks()
