@@ -136,7 +136,8 @@ def test_record_is_judged(release, tmp_path):
 
     verdicts = {invariant["id"]: invariant["verdict"] for invariant in report["invariants"]}
     assert report["verdict"] == "kept"
-    assert [verdicts[name] for name in ("I1", "I2", "I3", "I4")] == ["kept"] * 4
+    assert [verdicts[name] for name in ("I1", "I2", "I3")] == ["kept"] * 3
+    assert verdicts["I4"] == "not judged"  # these releases did not read the last writes back
 
 
 @needs_linux_guest
