@@ -30,6 +30,7 @@ from lab.scenarios.judged.verdicts import Problem, find_problems, was_requested
 from lab.scenarios.live.observe import LabObserver
 from lab.scenarios.live_commands import HealFault, InjectFault, LiveCommand, Recover, RunCommands
 from lab.scenarios.script import Script
+from protocol.error_codes import ErrorCode
 
 COMMAND_TIMEOUT_S = 180.0
 RECOVERY_TIMEOUT_S = 90.0
@@ -82,6 +83,9 @@ class JudgedRun:
         self._healthy_rates: dict[str, float] = {}
         self._began_s = time.time()
         self._judged_until_s = self._began_s
+        self._join_refused_s = 0.0
+        """When AddEvictDelay last kept a node out. That wait is a setting, and not a recovery."""
+
         monitors = (self.load.run(), self._api.run(), self._follow_volumes())
         self._monitors = [asyncio.create_task(monitor) for monitor in monitors]
 
@@ -226,7 +230,7 @@ class JudgedRun:
                 problems = [f"the coordinator does not respond: {error}"]
             if not problems:
                 if is_measured and any(activity.is_fault for activity in self.activities.all):
-                    self.recoveries_s.append(checked_s - began_s)
+                    self.recoveries_s.append(checked_s - max(began_s, self._join_refused_s))
                 return
         text = f"{UNHEALTHY} {RECOVERY_TIMEOUT_S:.0f} s after all faults had healed"
         self.stuck = self._report(Problem(f"{text}: {', '.join(problems)}", (began_s, time.time())))
@@ -259,6 +263,8 @@ class JudgedRun:
         async for words in recovery.repair_commands(self._cluster.api, self._script.nodes):
             self._note(f"         {' '.join(words)}")
             error = await self.activities.run(words)
+            if error is not None and error.code == ErrorCode.EVICT_DELAY:
+                self._join_refused_s = time.time()
             remaining.append(f"{' '.join(words)}: {error.message if error else 'did not last'}")
         return remaining
 
