@@ -2,9 +2,9 @@
 
 import json
 import posixpath
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -19,6 +19,8 @@ from protocol.naming import file_key, same_file
 from protocol.vm_files import folders_of, node_of
 
 READ_BYTES_MAX = 1 << 20
+GAP_BYTES_MAX = 64 << 10
+"""Reading across a gap of this size costs less than another read."""
 
 DAMAGE = (ClusterError, AssertionError, LookupError, ValueError, ZeroDivisionError)
 """What reading raises if a volume or a file is damaged or missing, or has just changed."""
@@ -71,7 +73,7 @@ class Content:
 def read_blocks(
     lab: LabRecord, disk: DiskLocation, numbers: Iterable[int], block_bytes: int
 ) -> Content:
-    """Return the digests of these blocks, as a guest would read them. Blocks."""
+    """Return the digests of these blocks, as a guest would read them. Does blocking I/O."""
     for volume in filter(None, (disk.volume, disk.home)):
         if node_of(volume) is None and volume not in disk.luns:
             return Content(doubt=f"{volume} is not on a LUN of the lab's SAN")
@@ -123,12 +125,12 @@ def _top_file(lab: LabRecord, disk: DiskLocation, tree_text: bytes) -> ImageFile
     return file
 
 
-def _digests(file: ImageFile, numbers: Iterable[int], block_bytes: int) -> dict[int, str]:
+def _digests(file: ImageFile, numbers: Sequence[int], block_bytes: int) -> dict[int, str]:
     ranges: list[range] = []
     for number in numbers:
         start = number * block_bytes
         stop = start + block_bytes
-        if ranges and ranges[-1].stop == start and len(ranges[-1]) < READ_BYTES_MAX:
+        if ranges and start - ranges[-1].stop <= GAP_BYTES_MAX and len(ranges[-1]) < READ_BYTES_MAX:
             start = ranges.pop().start
         ranges.append(range(start, stop))
     pieces: defaultdict[range, list[Piece]] = defaultdict(list)
@@ -138,7 +140,9 @@ def _digests(file: ImageFile, numbers: Iterable[int], block_bytes: int) -> dict[
     values = {}
     for part in ranges:
         data = read_pieces(iter(pieces[part]), len(part))
-        for at in range(0, len(data), block_bytes):
-            number = (part.start + at) // block_bytes
+        first = bisect_left(numbers, part.start // block_bytes)
+        end = bisect_left(numbers, part.stop // block_bytes)
+        for number in numbers[first:end]:
+            at = number * block_bytes - part.start
             values[number] = xxhash.xxh64_hexdigest(data[at : at + block_bytes])
     return values
