@@ -198,8 +198,9 @@ class Activities:
     def note_recovery(self) -> None:
         """The cluster is healthy, so nothing that has happened accounts for any more."""
         self._awaiting_undo.clear()
+        now_s = time.time()  # the same for all, because it also tells which share an episode
         for activity in self.all:
-            activity.recovered_s = min(activity.recovered_s, time.time())
+            activity.recovered_s = min(activity.recovered_s, now_s)
 
     # ---- commands
 

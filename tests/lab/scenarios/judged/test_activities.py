@@ -1,0 +1,17 @@
+import time
+
+from lab.scenarios.judged.activities import Activities
+from lab.scenarios.judged.impacts import Layout
+from lab.scenarios.judged.verdicts import find_problems
+from lab.scenarios.live_commands import parse_live_command
+
+
+def test_two_losses_of_one_episode_still_add_up_after_its_recovery():
+    activities = Activities(None, Layout(), 0, print)
+    began_s = time.time() - 20
+    for fault in ("kill node1", *["delay node2 delay=1ms"] * 50, "kill node3"):
+        activities.add_fault(parse_live_command(f"fault {fault}"), began_s)
+
+    activities.note_recovery()
+
+    assert not find_problems(activities.all, [], api_outages=[(began_s, began_s + 10)])
