@@ -4,8 +4,9 @@ Ids and levels follow Windows where it has a matching event; the texts are hvlab
 """
 
 import enum
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+import posixpath
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from coordinator.store.group_rows import MACHINE, default_name
@@ -24,7 +25,7 @@ from protocol.names import (
     VolumeName,
     VoteConfig,
 )
-from protocol.naming import escape_controls
+from protocol.naming import escape_controls, file_name
 from protocol.units import exact_size, format_duration, format_size, plural
 from protocol.windows.personalities import Feature
 
@@ -69,8 +70,8 @@ class LogEntry:
     needs: Feature | None = None
     """The event is not written under a personality that lacks this."""
 
-    disk: str | None = None
-    """The cluster disk to which `epoch` belongs."""
+    details: Mapping[str, str | int] = field(default_factory=dict, hash=False)
+    """The fields that only this kind of event has."""
 
     def data(self, at: float, term: Term) -> dict[str, Any]:
         return {
@@ -87,7 +88,7 @@ class LogEntry:
             "attempt": self.attempt,
             "since": self.since,
             "memory": self.memory and self.memory.value,
-            **({"disk": self.disk} if self.disk else {}),
+            **self.details,
         }
 
 
@@ -821,7 +822,11 @@ def transfer_ended(
     if reason:
         text = f"{vm} was not {detail} {folder}: {reason.rstrip('.')}."
         return LogEntry(EventId.TRANSFER_FAILED, "error", text, node, vm)
-    return LogEntry(EventId.TRANSFER_PROGRESSED, "info", f"{vm} was {detail} {folder}.", node, vm)
+    details = {"imported_from": posixpath.normpath(folder)}
+    if not is_import:
+        details = {"exported_to": posixpath.normpath(f"{folder}/{file_name(vm)}")}
+    text = f"{vm} was {detail} {folder}."
+    return LogEntry(EventId.TRANSFER_PROGRESSED, "info", text, node, vm, details=details)
 
 
 # ---- Networks
@@ -907,12 +912,12 @@ def disk_removed(disk: str) -> LogEntry:
 
 def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{disk} is coming online on node {node} at epoch {epoch}."
-    return LogEntry(EventId.DISK_PENDING, "info", text, node, epoch=epoch, disk=disk)
+    return LogEntry(EventId.DISK_PENDING, "info", text, node, epoch=epoch, details={"disk": disk})
 
 
 def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"{_disk_label(disk, volume)} is online on node {node} at epoch {epoch}."
-    return LogEntry(EventId.DISK_ONLINE, "info", text, node, epoch=epoch, disk=disk)
+    return LogEntry(EventId.DISK_ONLINE, "info", text, node, epoch=epoch, details={"disk": disk})
 
 
 def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogEntry:

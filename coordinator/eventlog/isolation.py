@@ -29,9 +29,12 @@ def monitored_again(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     return LogEntry(EventId.VM_MONITORED_AGAIN, "info", text, node, vm, epoch)
 
 
-def wait_ended(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
+def wait_ended(vm: VmName, node: NodeName, epoch: Epoch, reason: str, period_s: int) -> LogEntry:
+    """`reason` is empty if a request has ended the wait."""
+    details = {"period_s": period_s} if reason else {}
+    reason = reason or "it was told to stop or move"
     text = f"VM {vm} no longer waits for the isolated node {node}: {reason}."
-    return LogEntry(EventId.VM_MONITORED_AGAIN, "info", text, node, vm, epoch)
+    return LogEntry(EventId.VM_MONITORED_AGAIN, "info", text, node, vm, epoch, details=details)
 
 
 def quarantined(node: NodeName, dropouts: int, duration_s: int) -> LogEntry:

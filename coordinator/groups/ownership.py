@@ -405,8 +405,9 @@ class FailOver(InternalPlan):
             0, entries.owner_lost(vm.name, vm.owner, vm.epoch, heard_at, memory_outcome)
         )
         if vm.unmonitored_at is not None:
-            cause = isolation.wait_end_reason(core_state, vm) or "it was told to stop or move"
-            log_entries.insert(0, wait_ended(vm.name, vm.owner, vm.epoch, cause))
+            cause = isolation.wait_end_reason(core_state, vm)
+            period_s = isolation.period_s(core_state, vm.name)
+            log_entries.insert(0, wait_ended(vm.name, vm.owner, vm.epoch, cause, period_s))
         if vm.on:
             row, more_puts, more_entries = self._restart_elsewhere(core_state, row)
             puts += more_puts

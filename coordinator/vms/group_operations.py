@@ -20,7 +20,14 @@ from coordinator.storage.vm.memory import (
     SHUTDOWN_TIMEOUT_S,
     saves_on_stop,
 )
-from coordinator.store.group_properties import GROUP, NONE, RESOURCE, Value, validate_settings
+from coordinator.store.group_properties import (
+    GROUP,
+    NONE,
+    RESOURCE,
+    OfflineAction,
+    Value,
+    validate_settings,
+)
 from coordinator.store.group_rows import (
     CONFIGURATION,
     KINDS,
@@ -55,6 +62,12 @@ class MoveType(enum.Enum):
     SHUTDOWN_FORCE = "ShutdownForce"
 
 
+_TYPES_BY_ACTION: dict[int, MoveType] = {
+    OfflineAction.SAVE: MoveType.QUICK,
+    OfflineAction.TURN_OFF: MoveType.TURN_OFF,
+    OfflineAction.SHUT_DOWN: MoveType.SHUTDOWN,
+    OfflineAction.FORCE_SHUT_DOWN: MoveType.SHUTDOWN_FORCE,
+}
 _SHUTDOWN_TIMEOUTS_S = {
     MoveType.SHUTDOWN: SHUTDOWN_TIMEOUT_S,
     MoveType.SHUTDOWN_FORCE: FORCED_SHUTDOWN_TIMEOUT_S,
@@ -301,6 +314,9 @@ class MoveGroupPlan(Operation[MoveGroup]):
             row = replace(vm, owner=node, waiting="")
             group = replace(group, move_to=node if vm.should_run else None)
         log_entry = entries.group_moved(vm.name, vm.owner, node, detail)
+        if vm.phase is VmPhase.ASSIGNED and (self.body.type is not None or vm.saves is None):
+            asked = self.body.type or _TYPES_BY_ACTION[group.machine.number("OfflineAction")]
+            log_entry = replace(log_entry, details={"move_type": asked.value})
         return WriteSet(
             read_set=(VIEW,),
             puts=((vm_key(vm.name), row.data()), (group_key(vm.name), group.data())),

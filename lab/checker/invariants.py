@@ -14,6 +14,7 @@ from lab.checker import (
     migrations,
     owners,
     recovery,
+    restarts,
     status,
     votes,
     writes,
@@ -172,6 +173,11 @@ INVARIANTS = (
         "A node's lease ends before the node is removed",
         all_of(leases.check_lease_ends_before_removal, leases.check_lease_length),
         True,
+    ),
+    Invariant(
+        "I41",
+        "A guest keeps its memory in a save, a quick migration or a short isolation",
+        all_of(restarts.check_saved_guests_resume, restarts.check_kept_guests_resume),
     ),
     Invariant(
         "L1", "A dead node is removed within the failover bound", recovery.check_dead_nodes_removed

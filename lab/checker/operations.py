@@ -18,6 +18,7 @@ EVENT_OPERATIONS = {
     5136: "the redirection of a volume",
     9001: "the election of a leader",
     9034: "the save of {vm}",
+    9038: "an export or import of {vm}",
     9064: "the move of a volume",
     9113: "a change of a virtual disk",
     9190: "a checkpoint job of {vm}",

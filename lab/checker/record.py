@@ -214,6 +214,8 @@ class Storage(Line):
     what: ClassVar[str] = "storage"
     vm: str
     disks: Annotated[tuple[str, ...], FailFast()]
+    has_home: bool = False
+    """It has a folder for a saved state."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -288,6 +290,10 @@ class Event(Line):
     epoch: int | None = None
     attempt: int | None = None
     since: float | None = None
+    move_type: str | None = None
+    period_s: float | None = None
+    exported_to: str | None = None
+    imported_from: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

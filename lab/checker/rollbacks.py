@@ -29,8 +29,22 @@ class Revert:
     until_s: float
 
 
-def find_reverts(record: Record, vm: str) -> Iterator[Revert]:
-    """Yield the reverts to checkpoints that this VM has taken during the record."""
+def find_reverts(record: Record, vm: str) -> list[Revert]:
+    """Return the reverts to checkpoints and exports that were made during the record, in order."""
+    reverts = [*_find_applies(record, vm), *_find_imports(record, vm)]
+    return sorted(reverts, key=lambda revert: revert.at_s)
+
+
+def _find_imports(record: Record, vm: str) -> Iterator[Revert]:
+    exports: dict[str | None, Event] = {}
+    for event in record.lines_of(Event):
+        if event.exported_to:
+            exports[event.exported_to] = event
+        elif (export := exports.get(event.imported_from)) and export.vm == event.vm == vm:
+            yield Revert(event.at, export.at, export.at)  # a VM is off while it is exported
+
+
+def _find_applies(record: Record, vm: str) -> Iterator[Revert]:
     for revert in record.events(REVERTED):
         if revert.vm != vm or revert.since is None or revert.since < record.lab.at:
             continue
@@ -48,7 +62,7 @@ class Rollbacks:
     def __init__(self, record: Record) -> None:
         self._times_s: defaultdict[str | None, list[float]] = defaultdict(list)
         for event in sorted(record.lines_of(Event), key=lambda event: event.at):
-            if event.id in (*DELETED, *CREATED, REVERTED):
+            if event.id in (*DELETED, *CREATED, REVERTED) or event.imported_from:
                 self._times_s[event.vm].append(event.at)
 
     def history_at(self, vm: str, when_s: float) -> int:

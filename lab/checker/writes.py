@@ -46,10 +46,10 @@ class Block:
     accesses: list[Access] = field(default_factory=list)
     reads: list[Read] = field(default_factory=list)
     restored: list[Access] = field(default_factory=list)
-    """The earlier writes that a checkpoint has brought back."""
+    """The earlier writes that a checkpoint or an import has brought back."""
 
     is_continued: bool = False
-    """A checkpoint has brought back all its writes, so they are checked in a later history."""
+    """All its writes were brought back, so they are checked in a later history."""
 
 
 class BlockWrites:
@@ -101,7 +101,7 @@ class DiskCheck:
         self._name = f"disk {disk} of {vm}"
         self._start_s = record.lab.at
         self._rollbacks = Rollbacks(record)
-        self._reverts = list(find_reverts(record, vm))
+        self._reverts = find_reverts(record, vm)
         self._accesses = [line for line in accesses if line.disk == disk]
         self._read_backs = [
             line for line in record.lines_of(ReadBack) if line.vm == vm and line.disk == disk

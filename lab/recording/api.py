@@ -1,7 +1,7 @@
 """Recording of what a live lab's API reports: events, leader, views, owners and migrations."""
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import fields, replace
 from typing import Any, Literal
 
 from cli.io.client import Client
@@ -18,7 +18,7 @@ PAGE_SIZE = 500
 ATTEMPTS_PER_POLL = 50
 """More migrations than can start between two polls."""
 
-EVENT_FIELDS = ("at", "id", "term", "node", "vm", "epoch", "attempt", "since")
+EVENT_FIELDS = [field.name for field in fields(Event) if field.name != "number"]
 Data = Mapping[str, Any]
 
 

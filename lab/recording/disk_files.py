@@ -39,10 +39,11 @@ class DiskLocation:
     folder: str
     luns: Mapping[str, str]
     has_job: bool
-    """A checkpoint job may have reverted the disk, and not yet have logged that."""
+    """A checkpoint job or an import may have replaced the disk, and not yet have logged that."""
 
 
 def locate_disks(vm: Vm, luns: Mapping[str, str]) -> dict[int, DiskLocation]:
+    is_copying = vm["transfer"] is not None and vm["transfer"]["outcome"] is None
     return {
         disk["number"]: DiskLocation(
             guid=vm["guid"],
@@ -53,7 +54,7 @@ def locate_disks(vm: Vm, luns: Mapping[str, str]) -> dict[int, DiskLocation]:
             home=vm["home"],
             folder=vm["folder"],
             luns=luns,
-            has_job=vm["checkpoint_job"] is not None,
+            has_job=vm["checkpoint_job"] is not None or is_copying,
         )
         for disk in vm["disks"]
     }
@@ -82,11 +83,11 @@ def read_blocks(
         tree = _read_tree(lab, disk)
         values = _digests(_top_file(lab, disk, tree), sorted(within), block_bytes)
         if disk.has_job or _read_tree(lab, disk) != tree:
-            return Content(values, doubt="its checkpoints were changing", may_change=True)
+            return Content(values, doubt="a job was changing its files", may_change=True)
     except OSError as error:
         return Content(doubt=f"its files cannot be opened: {error.strerror}", may_change=True)
     except DAMAGE as error:
-        doubt = "its checkpoints were changing" if disk.has_job else None
+        doubt = "a job was changing its files" if disk.has_job else None
         return Content(error=str(error) or repr(error), doubt=doubt, may_change=True)
     return Content(values)
 

@@ -40,9 +40,8 @@ class DiskReader:
         self._locations: dict[Disk, DiskLocation] = {}
 
     async def locate(self, api: Client, vms: Sequence[Vm]) -> None:
-        vms = [vm for vm in vms if vm["disks"]]
         luns = {}
-        if vms and self._lab.sans:
+        if self._lab.sans and any(vm["disks"] for vm in vms):
             names = {disk_id: name for name, disk_id in self._lab.san.ready["luns"].items()}
             rows = [row for row in await api.get("/disks") if row["id"] in names]
             luns = {row["volume"]: names[row["id"]] for row in rows if row["volume"]}
@@ -51,7 +50,9 @@ class DiskReader:
             for number, location in locate_disks(vm, luns).items():
                 self._locations[vm["name"], number] = location
             used = {luns[disk["volume"]] for disk in vm["disks"] if disk["volume"] in luns}
-            line = Storage(at=self._now(), vm=vm["name"], disks=tuple(sorted(used)))
+            line = Storage(
+                at=self._now(), vm=vm["name"], disks=tuple(sorted(used)), has_home=bool(vm["home"])
+            )
             self._changes.write_if_changed(line.vm, line)
 
     async def read_back(self, began_s: float, poll: Callable[[], Awaitable[bool]]) -> None:

@@ -187,6 +187,16 @@ def hold_a_lease_for_a_second_too_long(lease):
     lease.lease_end = lambda *args: lease_end(*args) and lease_end(*args) + 1.0
 
 
+@mutant_of("coordinator.storage.vm.memory")
+def ignore_the_offline_action(memory):
+    memory.saves_on_stop = lambda vm, _group: bool(vm.saves)
+
+
+@mutant_of("coordinator.groups.isolation")
+def take_the_kept_guest_for_an_older_one(isolation):
+    isolation.has_current_guest = lambda _agent, _vm: False
+
+
 @mutant_of("coordinator.membership.views")
 def never_remove_a_dead_node(views):
     views._members_to_drop = lambda *_: ()

@@ -97,6 +97,10 @@ class LogEvent(Answered):
     vm: str | None
     attempt: int | None
     disk: str | None = Field(None, description="for a disk that comes online, its name")
+    move_type: str | None = Field(None, description="for an offline move, the type asked for")
+    period_s: int | None = Field(None, description="for a VM that stops waiting for its node")
+    exported_to: str | None = Field(None, description="for a completed export, its own folder")
+    imported_from: str | None = Field(None, description="for a completed import, that folder")
     since: float | None = Field(
         None, description="when a lost node last reported, or an applied checkpoint was taken"
     )

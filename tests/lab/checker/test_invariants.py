@@ -49,6 +49,7 @@ def held(at: float, **more: object) -> Line:
 
 
 TARGET = replace(held(11.0), node="node2", copy="made for the migration")
+SAVED = [Event(at=5.0, id=9034, vm="vm1"), Event(at=8.0, id=1200, vm="vm1")]
 
 CASES: dict[str, tuple[list[Line], list[Line]]] = {
     "I1": ([*runs("node1", 1.0, 9.0), *runs("node2", 8.9, 20.0, epoch=2)], MOVED),
@@ -109,6 +110,10 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
     "I19": (
         [*SLEEPS, Event(at=29.9, id=1135, node="node1")],
         [*SLEEPS, Event(at=30.0, id=1135, node="node1")],
+    ),
+    "I41": (
+        [*SAVED, *runs("node1", 9.0, 20.0, booted=True)],
+        [*SAVED, *runs("node1", 9.0, 20.0, booted=False)],
     ),
     "L1": (
         [*LOST, replace(STAYED[0], at=99.0, vm="other")],

@@ -105,3 +105,17 @@ def test_reverted_disk_has_the_writes_from_before_its_checkpoint(taken_s, read_b
     reverted = Event(at=10, id=9192, vm="vm1", since=taken_s)
 
     assert verdict("I4", [WRITE, taken, reverted, read_back]) is expected
+
+
+@pytest.mark.parametrize(
+    ("folder", "read_back", "expected"),
+    [("/a", FOUND, Verdict.KEPT), ("/a", LOST, Verdict.BROKEN), ("/b", LOST, Verdict.NOT_JUDGED)],
+)
+def test_imported_vm_has_the_writes_from_before_its_export(folder, read_back, expected):
+    events = [
+        Event(at=6, id=9038, vm="vm1", exported_to="/a"),
+        Event(at=7, id=9031, vm="vm1"),
+        Event(at=9, id=9038, vm="vm1", imported_from=folder),
+    ]
+
+    assert verdict("I4", [WRITE, *events, read_back]) is expected

@@ -54,6 +54,21 @@ async def kill(lab):
     await works(lab, "vm")
 
 
+async def isolate_for_a_moment(lab):
+    await lab.create_vm("vm", node="node2")
+    await works(lab, "vm")
+    async with await lab.fault("isolate", "node2"):
+        await lab.expect(lambda now: lab.events(id=1681))  # the VM is unmonitored
+    await lab.expect(lambda now: now.nodes["node2"].state == "Up", within_s=60)
+    await works(lab, "vm")
+
+
+async def move_the_group(lab):
+    await lab.create_vm("vm", node="node1", volume="Volume1")
+    await lab.run("group", "move", "vm", "--to", "node2")
+    await works(lab, "vm")
+
+
 async def freeze(lab):
     await lab.create_vm("vm", node="node2")
     await lab.fault("pause", "node2")
@@ -131,6 +146,8 @@ TOPOLOGIES = {
     freeze: TOPOLOGY.replace("delay: 500ms", "delay: 1s, threshold: 10"),
     move_storage: TOPOLOGY.replace("gateway: true", "gateway: true, rate: 50Mbit/s"),
     move_a_volume: TOPOLOGY,
+    move_the_group: TOPOLOGY,
+    isolate_for_a_moment: TOPOLOGY + "personality: '2016'\n",
 }
 CASES = [
     ("I1", mutants.resume_the_source_after_the_commit, migrate),
@@ -152,6 +169,8 @@ CASES = [
     ("I17", mutants.remove_a_node_without_waiting_for_its_lease, freeze),
     ("I18", mutants.store_only_the_first_view, isolate),
     ("I19", mutants.hold_a_lease_for_a_second_too_long, migrate),
+    ("I41", mutants.ignore_the_offline_action, move_the_group),
+    ("I41", mutants.take_the_kept_guest_for_an_older_one, isolate_for_a_moment),
     ("L1", mutants.never_remove_a_dead_node, kill_after_a_quiet_time),
     ("L2", mutants.never_fail_over, kill_after_a_quiet_time),
     ("L3", mutants.remove_a_healthy_node_after_a_while, migrate_and_wait),
