@@ -320,7 +320,11 @@ def test_checker_finds_no_violation(session):
 
     assert [finding for finding in findings if finding.verdict is Verdict.BROKEN] == []
     kept = {finding.invariant.id for finding in findings if finding.verdict is Verdict.KEPT}
-    assert kept >= {"I1", "I2", "I5", "I6", "I9", "I10", "I16", "I17"}
+    assert kept >= {"I1", "I2", "I6", "I9", "I10", "I17"}
+    # A migration whose target was killed after the commit has no evidence for these.
+    evidence = {finding.invariant.id: finding.evidence for finding in findings}
+    assert any(migration.verdict is Verdict.KEPT for migration in evidence["I5"])
+    assert any(migration.verdict is Verdict.KEPT for migration in evidence["I16"])
 
 
 async def test_no_qemu_outlives_its_agent_or_its_lab(lab, session):
