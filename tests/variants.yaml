@@ -38,6 +38,7 @@ tests/live/faults/test_process_mutants.py:
   - "!test_ordinary_test_catches_the_mutant[I3-*]"
   - "!test_ordinary_test_catches_the_mutant[I4-*]"
   - "!test_ordinary_test_catches_the_mutant[I5-*]"
+  - "!test_ordinary_test_catches_the_mutant[I9-*]"
   - "!test_ordinary_test_catches_the_mutant[I19-*]"
 
 # `make console-commands` and `make help-examples` run these too.

@@ -187,11 +187,16 @@ def _find_disagreements(
             yield counterexample(text, decided, event)
     if not migration.is_committed:
         return
+    # The row is seen late, and the guest may run only for a moment between two samples.
+    committed_s = min([decided.at, *(event.at for event in events)])
     for line in source_copy(record, migration):
-        # The row is seen late, so the guest may have resumed before that and still run.
-        if line.does == "runs" and max(line.since_s, line.ran_s or 0.0) > decided.at:
+        starts_s = [span.began_s for span in line.spans or ()]
+        if line.does == "runs":
+            starts_s.append(line.since_s)
+        still_runs = line.does == "runs" and (line.ran_s or 0.0) > decided.at
+        if still_runs or any(at_s > committed_s for at_s in starts_s):
             text = f"{name} was committed, but the guest resumed on the source"
-            yield counterexample(text, decided, line, at_s=line.since_s)
+            yield counterexample(text, decided, line, at_s=max(starts_s))
             break
 
 

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from lab.checker.finding import Verdict
-from lab.checker.record import Event, Keys, Leader, Program, Storage
-from tests.lab.checker.lines import runs, verdict
+from lab.checker.record import Event, Keys, Leader, Program, Span, Storage
+from tests.lab.checker.lines import moved, runs, verdict
 
 
 @pytest.mark.parametrize(("length_s", "expected"), [(5, Verdict.KEPT), (5.5, Verdict.BROKEN)])
@@ -45,3 +45,12 @@ def test_restarted_coordinator_needs_a_new_term(term, expected):
     lines = [Leader(at=1, name="c1", term=1), Program(at=2, name="c1", does="gone")]
 
     assert verdict("I8", [*lines, Event(at=3, id=9001, term=term)]) is expected
+
+
+@pytest.mark.parametrize(("ran_s", "expected"), [(10.4, Verdict.KEPT), (10.6, Verdict.BROKEN)])
+def test_source_may_not_run_after_the_commit_even_between_two_samples(ran_s, expected):
+    first, _, gone = runs("node1", 1, 10.7)
+    gone = replace(gone, spans=(Span(number=1, began_s=ran_s, ended_s=ran_s),))
+    commit = Event(at=10.5, id=20418, attempt=1)
+
+    assert verdict("I9", [first, gone, commit, *moved(10, 12)]) is expected

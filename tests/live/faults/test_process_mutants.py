@@ -150,7 +150,6 @@ TOPOLOGIES = {
     isolate_for_a_moment: TOPOLOGY + "personality: '2016'\n",
 }
 CASES = [
-    ("I1", mutants.resume_the_source_after_the_commit, migrate),
     ("I1", mutants.let_a_worker_outlive_its_lease, isolate),
     ("I2", mutants.fail_over_at_the_same_epoch, isolate),
     ("I3", mutants.fail_over_without_fencing, kill),
