@@ -24,12 +24,38 @@ BOOT_TIMEOUT_S = 120.0
 QUORUM_TIMEOUT_S = 30.0
 """How long a restart waits for the quorum that the cluster lost with the node."""
 
+VOTE_CHANGE_TIMEOUT_S = 60.0
+"""Three of the longest default leases: a node waits for old grants before it takes a witness."""
+
 POLL_INTERVAL_S = 0.2
 OFF_S = 3.0
 """How long a restarting node stays off, so that sessions with it break and scripts see it go."""
 
 SERVICE_DELAY_S = 5.0
 """How long a late cluster service starts after its node, so that a script's next call misses it."""
+
+
+async def _post_with_settled_votes(cluster: Client, route: str) -> None:
+    """Repeat a request that is refused while the votes change, as the new ones may allow it."""
+    async for _ in Poll(VOTE_CHANGE_TIMEOUT_S, POLL_INTERVAL_S):
+        before = await cluster.get("/quorum")
+        try:
+            await cluster.post(route)
+        except RequestRefused:
+            after = await cluster.get("/quorum")
+            if _is_settled(before) and _is_settled(after) and after["index"] == before["index"]:
+                raise
+        else:
+            return
+    await cluster.post(route)
+
+
+def _is_settled(quorum: dict[str, Any]) -> bool:
+    """A new witness counts only once a node has taken it."""
+    witness = quorum["witness"]
+    has_vote = witness is not None and witness["votes"] > 0
+    is_being_taken = has_vote and not witness["counted"] and witness["state"] != "Unreachable"
+    return not quorum["pending"] and not is_being_taken
 
 
 class NodePower:
@@ -132,13 +158,14 @@ class NodePower:
     async def _stop_service(self, cluster: Client) -> None:
         where = path("nodes", self.node)
         with contextlib.suppress(CliError):  # a coordinator of an earlier release lacks the route
-            await cluster.post(f"{where}/shut-down")
+            await _post_with_settled_votes(cluster, f"{where}/shut-down")
             async for _ in Poll(DRAIN_TIMEOUT_S, POLL_INTERVAL_S):
                 if not (await cluster.node(self.node))["draining"]:
                     break
         async for _ in Poll(DRAIN_TIMEOUT_S, POLL_INTERVAL_S):
             try:
-                await cluster.post(f"{where}/stop")  # the drain may be stuck or have been cancelled
+                # The drain may be stuck or have been cancelled.
+                await _post_with_settled_votes(cluster, f"{where}/stop")
             except RequestRefused as refusal:
                 if refusal.code == ErrorCode.NODE_BUSY:
                     continue  # in a migration; to go down now would lose the node's VMs

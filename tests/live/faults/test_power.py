@@ -23,3 +23,33 @@ async def test_shutdown_waits_for_a_migration_of_the_node(tmp_path, monkeypatch)
 
         assert (await moving).outcome == "completed"
         assert "restart" not in {each.kind for each in await lab.disruptions()}
+
+
+async def test_shutdown_waits_for_a_change_of_the_witness(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+    topology = """
+    name: power
+    timing: {delay: 1s, threshold: 10}
+    networks: {lan: {subnet: 10.0.1.0/24}}
+    nodes: {node1: {}, node2: {}}
+    quorum: {witness: {share: first}}
+    """
+    (tmp_path / "second").mkdir()
+    change = ("quorum", "set", "NodeAndFileShareMajority", "--witness", tmp_path / "second")
+    async with Lab(topology=topology) as lab, asyncio.TaskGroup() as group:
+        await lab.expect(lambda now: now.votes.present == 3)
+        for node in lab.nodes:  # the change stays pending until they acknowledge it
+            await lab.fault("pause", node)
+        group.create_task(lab.run(*change))
+        await lab.expect(lambda now: is_changing(lab))
+
+        stopping = group.create_task(lab.run("power", "off", "node1"))
+
+        await lab.expect_always(lambda now: not stopping.done(), for_s=3)
+        await lab.heal_all()
+        await stopping
+        assert 9024 in [event.id for event in await lab.events()]  # it has left in order
+
+
+async def is_changing(lab):
+    return (await lab.run("quorum", "show"))["pending"]
