@@ -199,7 +199,7 @@ async def _soak(cluster: Cluster, size: Size) -> Soak:
     async def keep_moving(number: int) -> None:
         name, own = f"moving{number}", itertools.cycle(nodes[number::MIGRATING_VMS])
         await cluster.create(name, "16MiB", next(own), MIGRATING_GUEST, within_s=TIMEOUT_S)
-        while boottime() < end_s:
+        while boottime() < end_s or not outcomes:  # a short soak may end before the VMs start
             attempt = await cluster.migrate(name, next(own))
             row = await cluster.wait_ended(attempt, TIMEOUT_S, POLL_INTERVAL_S)
             outcomes[row["outcome"] == "completed"] += 1
