@@ -48,7 +48,8 @@ async def test_shutdown_waits_for_a_change_of_the_witness(tmp_path, monkeypatch)
         await lab.expect_always(lambda now: not stopping.done(), for_s=3)
         await lab.heal_all()
         await stopping
-        assert 9024 in [event.id for event in await lab.events()]  # it has left in order
+        # The node is Down as soon as it leaves. The event follows when that view is committed.
+        await lab.expect(lambda now: lab.events(id=9024, node="node1"), within_s=60)
 
 
 async def is_changing(lab):
