@@ -107,6 +107,10 @@ async def stop_lab(
             # Coordinators first, so that they record no failures; then nodes, before their disks.
             for programs in (record.coordinators, record.nodes):
                 await terminate((program.process for program in programs), timeout_s)
+        elif record.sans:
+            # A node whose SAN has stopped waits for its guests' last writes until the timeout.
+            users = (*record.coordinators, *record.nodes)
+            await terminate((program.process for program in users), timeout_s)
         await terminate(record.processes, timeout_s)
     if (vm_switch := running_switch(record.state_dir)) is not None:
         await terminate([vm_switch], timeout_s)
