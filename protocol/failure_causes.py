@@ -1,9 +1,17 @@
-"""Codes for why a migration or a guest failed. Programs read these; reasons are for people."""
+"""Codes for why a migration failed or fell back. Programs read these; reasons are for people."""
 
 NO_MIGRATION_NETWORK = "no-migration-network"
 CONNECTION_RESET = "connection-reset"
+
+POST_COPY_UNAVAILABLE = "post-copy-unavailable"
+"""The policy chose post-copy, but the target could not do it, so the switchover was pre-copy's."""
 
 
 def cause_of_released_reason(reason: str, target: str | None) -> str:
     """Return the code for a reason from an agent or a store up to 0.2.0, which have no codes."""
     return NO_MIGRATION_NETWORK if f"cannot connect to {target} (" in reason else ""
+
+
+def fallback_of_released_reason(reason: str) -> str:
+    """Return the code for a stop reason of a release up to 0.6.0, which had no such code."""
+    return POST_COPY_UNAVAILABLE if "Fell back to pre-copy because the target" in reason else ""

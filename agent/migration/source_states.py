@@ -56,6 +56,7 @@ class PrecopyProgress:
     `in_use_pages`: what the first round has to send; None for all pages.
     `is_pure_postcopy`: the policy chose post-copy before the first round, which then sends nothing.
     `latest_progress`: the newest figures of a round in progress, which may have ended since.
+    `fallback`: a code, if what the policy chose could not be done.
     """
 
     network: NetworkName
@@ -71,6 +72,7 @@ class PrecopyProgress:
     in_use_pages: int | None = None
     is_pure_postcopy: bool = False
     latest_progress: RoundRecord | None = None
+    fallback: str = ""
 
 
 @dataclass(frozen=True, slots=True)

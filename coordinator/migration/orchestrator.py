@@ -57,7 +57,7 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.vms.reconciler import VmReconciler
 from coordinator.vms.stops import RecordStopped
-from protocol.failure_causes import cause_of_released_reason
+from protocol.failure_causes import cause_of_released_reason, fallback_of_released_reason
 from protocol.messages import (
     AttemptAbandoned,
     CommitRequest,
@@ -248,6 +248,7 @@ class Orchestrator(Component):
 
     def _merge_final_report(self, active: ActiveAttempt, ended: Ended) -> None:
         """Merge the measurements that the node deferred to keep them out of the blackout."""
+        fallback = ended.fallback or fallback_of_released_reason(ended.stop_reason)
         measurements = active.measurements
         active.measurements = replace(
             measurements,
@@ -256,6 +257,7 @@ class Orchestrator(Component):
             verified=measurements.verified if ended.verified is None else ended.verified,
             reason=(ended.is_source and ended.stop_reason) or measurements.reason,
             memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
+            fallback=fallback or measurements.fallback,
             waited_s=max(measurements.waited_s, ended.waited_s),
             source_digest=ended.digest if ended.is_source else measurements.source_digest,
             target_digest=measurements.target_digest if ended.is_source else ended.digest,

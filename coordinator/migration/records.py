@@ -127,6 +127,7 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
         "steps": dict(row.steps),
         "hresult": None if hresult is None else format_hresult(hresult),
         "memory_lost": row.memory_lost,
+        "fallback": row.fallback,
         "preferred_network": row.preferred_network,
         "missed_downtime": missed_downtime(row),
     }

@@ -14,7 +14,7 @@ from coordinator.store.serialization import Data, StoredSpec
 from coordinator.store.transfer_rows import Transfer
 from coordinator.store.vhd_rows import DetachedVhdRow, Mount
 from protocol.checkpoints.tree import Tree
-from protocol.failure_causes import cause_of_released_reason
+from protocol.failure_causes import cause_of_released_reason, fallback_of_released_reason
 from protocol.messages import RoundRecord
 from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import (
@@ -530,6 +530,9 @@ class AttemptRow(Record):
     preferred_network: NetworkName | None = None
     """The network that the attempt would take if all networks worked."""
 
+    fallback: str = ""
+    """A code of `protocol.failure_causes`, if the source could not do what the policy chose."""
+
     @property
     def blackout_s(self) -> float | None:
         """The sum of the blackout parts, or None if the source was lost before it reported."""
@@ -546,10 +549,12 @@ class AttemptRow(Record):
 
     @classmethod
     def read(cls, data: Data) -> Self:
-        """Read the row, and add the cause if a version without such codes wrote the row."""
+        """Read the row, and add its codes if a version without them wrote the row."""
         row: Self = form_of(cls).read(data)
         if row.cause or not row.reason:
             return row
+        if fallback := fallback_of_released_reason(row.reason):
+            row = replace(row, fallback=fallback)
         cause = cause_of_released_reason(row.reason, row.target)
         return replace(row, cause=cause) if cause else row
 

@@ -156,6 +156,11 @@ class AttemptRecord(TypedDict):
         "why the guest was lost after the commit; empty if it was not. The outcome is then "
         "completed, but the VM has to start again",
     ]
+    fallback: Annotated[
+        str,
+        "post-copy-unavailable if the policy chose post-copy, but the switchover was that of "
+        "pre-copy; otherwise empty",
+    ]
     total_s: float | None
     blackout_s: Annotated[
         float | None,

@@ -409,3 +409,6 @@ class Ended(Header):
     waited_s: float = 0.0
     digest: bytes = field(default=b"", metadata=added_in(4, advisory=True))
     """The digest of all the memory that this side handed over or received, if that was ordered."""
+
+    fallback: str = field(default="", metadata=added_in(5, advisory=True))
+    """A code of `protocol.failure_causes`, if the source could not do what the policy chose."""

@@ -121,7 +121,7 @@ class DiscardBitmapReady:
 class PagesDiscarded:
     """The target has discarded `pages` pages. A `reason` means that discarding failed.
 
-    `is_intact`: nothing was discarded, because this machine cannot block a guest on a missing page.
+    `is_intact`: nothing was discarded, because the guest has no userfaultfd for missing pages.
     """
 
     attempt: AttemptId

@@ -32,6 +32,7 @@ from agent.migration.source_states import (
     Switchover,
     progress_report,
 )
+from protocol.failure_causes import POST_COPY_UNAVAILABLE
 from protocol.messages import (
     DiscardReply,
     DiscardRequest,
@@ -84,7 +85,12 @@ def step_preparing(
 def _fall_back_to_precopy(precopy: PrecopyProgress, reason: str) -> PrecopyProgress:
     """Fall back to a pre-copy switchover and add the cause to the stop reason."""
     note = f"Fell back to pre-copy because the target reported: {reason}"
-    return replace(precopy, post_copy=False, stop_reason=f"{precopy.stop_reason} {note}")
+    return replace(
+        precopy,
+        post_copy=False,
+        stop_reason=f"{precopy.stop_reason} {note}",
+        fallback=POST_COPY_UNAVAILABLE,
+    )
 
 
 def build_late_pages_action(precopy: PrecopyProgress, order: Migrate) -> SendLatePages:

@@ -51,5 +51,6 @@ ATTEMPT = AttemptRow(
     refusal="node-busy",
     cause="no-migration-network",
     memory_lost="lost",
+    fallback="post-copy-unavailable",
     preferred_network=NetworkName("migration"),
 )

@@ -39,7 +39,10 @@ from protocol.messages import Abandoned, Message, PageRequest, PagesComplete
 from protocol.names import PAGE_BYTES, AttemptId
 from protocol.units import plural
 
-NO_FAULT_HANDLING = "this machine's kernel cannot block a guest on a missing page."
+NO_FAULT_HANDLING = (
+    "post-copy needs the kernel's dirty tracking there, and so Linux 6.7 and userfaultfd: see "
+    "hvlab doctor."
+)
 NO_KERNEL_TRACKING = (
     "post-copy of a Linux guest needs the kernel's dirty tracking there: see hvlab doctor."
 )

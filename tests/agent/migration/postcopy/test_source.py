@@ -221,6 +221,7 @@ def test_source_falls_back_to_precopy_when_target_cannot_do_postcopy(
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
     reason = "1 round is over. Fell back to pre-copy because the target reported:"
     assert state.switchover.precopy.stop_reason == f"{reason} its kernel cannot."
+    assert state.switchover.precopy.fallback == "post-copy-unavailable"
 
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 2.0)
     assert isinstance(actions[0], SendLastPages)

@@ -252,7 +252,7 @@ async def test_discard_without_userfaultfd_is_refused_and_leaves_memory_intact(
         there.target.finish_discard(A)
 
         counted = await there.wait_for(PagesDiscarded)
-        assert "cannot block a guest" in counted.reason
+        assert "Linux 6.7" in counted.reason
         assert (counted.pages, counted.is_intact) == (0, True)
         assert not there.vms[VM].has_missing_pages, "its pages come before the switch"
         if taken is not None:
