@@ -23,8 +23,9 @@ def run_experiment(
 ) -> dict[str, Any]:
     """Run or continue an experiment, with progress on stderr. Return its `experiment.json`.
 
-    `migrations` in the result has one row per run, failed ones too. Raises `Refused` for an
-    invalid file. It starts a lab on `fabric`, unless `name` or `api` selects a running one.
+    `migrations` in the result has one row per run, failed ones too. Pool only rows that agree in
+    `outcome`, `operation_outcome` and `restarts`. Raises `Refused` for an invalid file. It starts a
+    lab on `fabric`, unless `name` or `api` selects a running one.
     See docs/reference/experiments.md.
     """
     argv = [sys.executable, "-P", "-c", _MAIN, "experiment", "--json"]

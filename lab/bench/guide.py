@@ -116,6 +116,6 @@ def _section(study: Study) -> Section:
         study.claim.title,
         finding.sentence,
         pictures=pictures,
-        remarks=[*study.failures, *findings.warnings(study.runs)],
+        remarks=[*study.failures, *findings.departures(study.runs), *findings.warnings(study.runs)],
         tone=TONES[finding.verdict],
     )

@@ -15,6 +15,7 @@ from lab.bench.benchmark import PartResult
 from lab.bench.migration import comparisons
 from lab.bench.page import as_html
 from lab.errors import LabError
+from lab.experiment.machine_features import machine_features
 from lab.experiment.runner import installed_versions
 from lab.report.page import Machine
 
@@ -68,6 +69,7 @@ class Output:
             "memory_bytes": self.memory_bytes,
             "rounds": self.rounds,
             "machine": str(self.machine),
+            "features": machine_features(),
             "command": shlex.join(sys.argv),
             "versions": self.versions,
             "machine_busy": self.busy,

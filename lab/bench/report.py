@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from lab.bench.labels import label
 from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
-from lab.experiment.findings import describe_difference
+from lab.experiment.findings import departures, describe_difference
 from lab.experiment.runs import RESULTS, Result, Run
 from lab.experiment.stats import Spread
 from lab.experiment.testbed import Measurement
@@ -46,7 +46,13 @@ def comparison_table(result: ComparisonResult, *, brief: bool = False) -> Table:
         *(name for name, _, _ in (BRIEF_COLUMNS if brief else COLUMNS)),
     ]
     rows = [_row(case_result, result.found[0], brief) for case_result in result.found]
-    return Table(result.comparison.about, headings, rows, "" if brief else CAPTION)
+    runs = [
+        {"case": label(each.case.name), "outcome": "completed", "no_effect": run.no_effect}
+        for each in result.found
+        for run in each.runs
+    ]
+    caption = "\n".join([*departures(runs), *([] if brief else [CAPTION])])
+    return Table(result.comparison.about, headings, rows, caption)
 
 
 def _row(case_result: CaseResult, first: CaseResult, brief: bool) -> list[str]:

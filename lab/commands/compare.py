@@ -31,7 +31,7 @@ def compare(
             "--result",
             metavar="NAME",
             help="Result to judge, such as blackout_s or wire_bytes. Repeatable. Default: the "
-            "experiment's main result, which for migrations is copy_s.",
+            "results that the reports plot.",
         ),
     ] = None,
     as_json: Json = False,

@@ -59,6 +59,7 @@ COLUMNS = (
     *("outage_s", "detection_s", "recovery_s", "bound_min_s", "bound_max_s"),
     *("client_wait_s", "dropped_connections"),
     *("disk_bytes_per_s", "disk_latency_s", "disk_stall_s", "unobserved"),
+    *("operation_outcome", "restarts", "fallback", "no_effect", "dirty_tracker"),
 )
 _CHOICES = ("fill", "compress", "marking", "verify", "qemu")
 _COUNTS_AND_FLAGS = ("streams", "level", "kept", "checksum", "encrypt", "stripe")
@@ -110,6 +111,19 @@ class Experiment:
     """The result that answers the experiment's question."""
 
     warnings: Sequence[str] = ()
+    has_default_plots: bool = False
+
+    @property
+    def plotted(self) -> list[str]:
+        """The results that the report answers with, and that `hvlab compare` judges."""
+        return list(dict.fromkeys(plot.y for plot in self.plots))
+
+    def results_to_judge(self) -> dict[str, bool]:
+        """Return the plotted results, each with whether a comparison must decide it to pass.
+
+        A default plot, such as a blackout of 2 ms, is often too noisy for that.
+        """
+        return {key: key == self.main_result or not self.has_default_plots for key in self.plotted}
 
     def with_rate_limits(self) -> "Experiment":
         """Return a built-in experiment as it was until 0.4.0: with a rate limit for each link."""
@@ -338,7 +352,7 @@ def _expand(file: _File, path: Path, *, for_running_lab: bool) -> Experiment:
     x = "case" if file.cases else next(reversed(file.factors), "case")
     results = cluster_design.default_results(list(cases.values()))
     plots = file.plots or [Plot(x=x, y=y) for y in results]
-    costs = [plot.y for plot in plots if has_cluster_settings and RESULTS[plot.y].is_cost]
+    costs = [plot.y for plot in plots if RESULTS[plot.y].is_cost]
     baseline = _baseline(file.baseline, cases)
     return Experiment(
         name=file.name or path.stem,
@@ -352,6 +366,7 @@ def _expand(file: _File, path: Path, *, for_running_lab: bool) -> Experiment:
         policies=policies,
         matched_baselines=_match_baselines(file, list(cases.values()), cases[baseline]),
         warmup=file.warmup,
+        has_default_plots=not file.plots,
         is_builtin=path.is_relative_to(BUILTIN),
         main_result=(costs or results)[0],
         warnings=list(dict.fromkeys(_warnings(file, list(cases.values())))),

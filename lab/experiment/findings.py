@@ -1,22 +1,35 @@
 """What the runs of an experiment show, and what casts doubt on them, in sentences."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from statistics import median
+from typing import TypeVar
 
 from lab.experiment.design import Experiment
 from lab.experiment.disturbance import do_differ, is_disturbed, measured_ratio, were_disturbed
-from lab.experiment.runs import RESULTS, Result, Run, of_case, values
+from lab.experiment.runs import (
+    RESULTS,
+    Result,
+    Run,
+    by_outcome,
+    comparable,
+    describe_outcome,
+    of_case,
+    setback,
+    values,
+    with_outcome,
+)
 from lab.experiment.stats import REPEATS_MIN
 from lab.experiment.theory import PROCESSOR
 from protocol.units import plural
 
 CASES_MAX = 12
 HEADLINE_CASES_MAX = 3
+K = TypeVar("K")
 
 
 def headline_result(experiment: Experiment, runs: Sequence[Run]) -> str:
     """Return the first plotted result that the runs have, or else the main one."""
-    plotted = (plot.y for plot in experiment.plots if values(runs, plot.y))
+    plotted = (key for key in experiment.plotted if values(runs, key))
     return next(plotted, experiment.main_result)
 
 
@@ -24,15 +37,23 @@ def headline(experiment: Experiment, runs: Sequence[Run]) -> str:
     """Answer the experiment's question in one sentence."""
     key = headline_result(experiment, runs)
     result = RESULTS[key]
-    cases = {case.name: of_case(runs, case.name) for case in experiment.cases}
-    measured = {name: figures for name, ours in cases.items() if (figures := values(ours, key))}
-    if not measured:
+    cases = {
+        with_outcome(case.name, outcome): group
+        for case in experiment.cases
+        for outcome, group in by_outcome(of_case(runs, case.name)).items()
+        if values(group, key)
+    }
+    if not cases:
         return f"No run has measured the {result.noun}."
+    ranked = min(setback(group[0]) for group in cases.values())  # none, if some run had none
+    measured = {
+        name: values(group, key) for name, group in cases.items() if setback(group[0]) == ranked
+    }
     is_forecast = any(run.get("outcome") == "predicted" for run in runs)
     subject = f"The forecast of the {result.noun}" if is_forecast else f"The {result.noun}"
     names = sorted(measured, key=lambda name: median(measured[name]))
     texts = [f"{result.median_text(measured[name])} ({name})" for name in names]
-    if len(cases) == 1:
+    if len(experiment.cases) == len(cases) == 1 and not ranked:
         claim = f"is {result.median_text(measured[names[0]])}"
     elif len(names) == 1:
         claim = f"is {texts[0]}"
@@ -67,20 +88,24 @@ def ratio_text(runs: Sequence[Run], baseline: Sequence[Run], key: str) -> str:
 def answers(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
     """Compare each case with its matched baseline, in the results that the experiment plots."""
     # A shorter copy may have been paid for with the guest's time.
-    keys = [*(plot.y for plot in experiment.plots), "lost_work_s"]
+    keys = [*experiment.plotted, "lost_work_s"]
     results = {key: RESULTS[key] for key in keys}
     lines = []
     for name, baseline in experiment.matched_baselines.items():
-        ours = of_case(runs, name)
-        if name != baseline:
-            if difference := describe_difference(ours, of_case(runs, baseline), results):
-                lines.append(f"{name} against {baseline}: {difference}.")
-        elif len(experiment.cases) == 1:
-            lines += [
-                f"The {RESULTS[key].noun} is {RESULTS[key].median_text(figures)}."
-                for key in results
-                if key != headline_result(experiment, runs) and (figures := values(ours, key))
-            ]
+        groups = by_outcome(of_case(runs, name))
+        for outcome, ours in groups.items():
+            if name != baseline:
+                theirs = comparable(ours, of_case(runs, baseline))
+                if difference := describe_difference(ours, theirs, results):
+                    other = with_outcome(baseline, describe_outcome(theirs[0]))
+                    lines.append(f"{with_outcome(name, outcome)} against {other}: {difference}.")
+            elif len(experiment.cases) == 1:
+                label = outcome if len(groups) > 1 else ""
+                lines += [
+                    f"The {with_outcome(result.noun, label)} is {result.median_text(figures)}."
+                    for key, result in results.items()
+                    if key != headline_result(experiment, runs) and (figures := values(ours, key))
+                ]
     if len(lines) > CASES_MAX:
         return [*lines[:CASES_MAX], f"The table has the other {len(lines) - CASES_MAX}."]
     return lines
@@ -134,10 +159,47 @@ def warnings(runs: Sequence[Run], main_result: str = "copy_s") -> list[str]:
             f"the {RESULTS[main_result].noun}, but other times may be too long."
         )
     if limited := [run["case"] for run in runs if run.get("bottleneck") == PROCESSOR]:
-        names = list(dict.fromkeys(limited))
-        cases = "; ".join(names) if len(names) <= 4 else plural(len(names), "case")
         lines.append(
             f"The processor, not the link, was the limit in {plural(len(limited), 'run')} "
-            f"({cases}), so their times depend on this machine."
+            f"({_name_cases(limited)}), so their times depend on this machine."
         )
     return lines
+
+
+def departures(runs: Sequence[Run]) -> list[str]:
+    """Say which runs did not do what their cases say."""
+    lines = []
+    for reason, skipped in _grouped(runs, _reasons_to_skip).items():
+        lines.append(f"Skipped {_name_runs(skipped)}, because {reason}.")
+    for outcome, hit in _grouped(runs, lambda run: filter(None, [setback(run)])).items():
+        lines.append(
+            f"{outcome.capitalize()} in {_name_runs(hit)}. Such runs are compared only with each "
+            f"other. {hit[0].get('reason') or ''}".rstrip()
+        )
+    unused = _grouped(runs, lambda run: (run.get("no_effect") or {}).items())
+    for (setting, why), alike in unused.items():
+        lines.append(
+            f"The setting {setting} did not take effect in {_name_runs(alike)}, because {why}."
+        )
+    return lines
+
+
+def _reasons_to_skip(run: Run) -> list[str]:
+    return [run["reason"]] if run["outcome"] == "skipped" else []
+
+
+def _grouped(runs: Sequence[Run], keys_of: Callable[[Run], Iterable[K]]) -> dict[K, list[Run]]:
+    groups: dict[K, list[Run]] = {}
+    for run in runs:
+        for key in keys_of(run):
+            groups.setdefault(key, []).append(run)
+    return groups
+
+
+def _name_runs(runs: Sequence[Run]) -> str:
+    return f"{plural(len(runs), 'run')} ({_name_cases(run['case'] for run in runs)})"
+
+
+def _name_cases(cases: Iterable[str]) -> str:
+    names = list(dict.fromkeys(cases))
+    return "; ".join(names) if len(names) <= 4 else plural(len(names), "case")

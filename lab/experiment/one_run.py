@@ -10,7 +10,7 @@ from pydantic import TypeAdapter
 from coordinator.migration.io.forecast_schemas import EstimateBody
 from lab.cluster import Cluster
 from lab.errors import LabError
-from lab.experiment import machine_load, theory
+from lab.experiment import effects, machine_load, theory
 from lab.experiment.arranging import arranged, read_inventory
 from lab.experiment.conditions import Unsupported
 from lab.experiment.host_load import loaded_nodes
@@ -67,15 +67,15 @@ async def measure(testbed: Testbed, case: Case) -> Run:
     """Act on new VMs, and delete them. Raises Unsupported, or the error of a failed run."""
     links = await _read_links(await testbed.start())
     async with arranged(testbed, case):
-        if case.settings.is_one_migration:
-            return await _measure_migration(testbed, case, links)
-        return await _measure_action(testbed, case, links)
+        tracker = await testbed.dirty_tracker()
+        act = _measure_migration if case.settings.is_one_migration else _measure_action
+        return await act(testbed, case, links) | {"dirty_tracker": tracker}
 
 
 async def _measure_action(testbed: Testbed, case: Case, links: dict[str, NetworkLinks]) -> Run:
     free_before = await machine_load.free_processors()
     await testbed.prepare(case)
-    async with _conditions(testbed, case, links) as (network, _):
+    async with _conditions(testbed, case, links) as (networks, _):
         before = cpu_times()
         run, records = await perform(testbed, case)
         stolen_share = cpu_times().stolen_since(before)
@@ -88,8 +88,6 @@ async def _measure_action(testbed: Testbed, case: Case, links: dict[str, Network
         blackouts_s = (record["blackout_s"] for record in records)
         run["blackout_s"] = max(filter(None, blackouts_s), default=None)
     if len(records) == case.settings.vms and not case.settings.action.fault:
-        for record in records:
-            _require_network(case, record, network)
         run.setdefault("outage_s", run["blackout_s"])
         # A rate limit applies to each migration, and an unknown number of them overlap.
         is_limited = records[0]["travel"]["rate_bytes_per_s"]
@@ -98,13 +96,7 @@ async def _measure_action(testbed: Testbed, case: Case, links: dict[str, Network
             run["theory_s"] = len(records) * copy_s
         sent_bytes_per_s = run["wire_bytes"] / run["total_s"]
         run["bottleneck"] = theory.bottleneck(sent_bytes_per_s, rate, is_short_of_cpu=False)
-    return {"outcome": "completed", "reason": "", **run}
-
-
-def _require_network(case: Case, record: Attempt, network: str) -> None:
-    needs_network = case.conditions.migration_network or case.conditions.competing_traffic
-    if record["network"] != network and (case.changes_links or needs_network):
-        raise LabError(f"The migration used the network {record['network']} instead of {network}.")
+    return effects.checked(case, run, records, networks)
 
 
 async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, NetworkLinks]) -> Run:
@@ -113,7 +105,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
     if case.options.get("kept"):
         await testbed.move(case)  # leaves an image on the next target
     async with (
-        _conditions(testbed, case, links) as (network, arrivals),
+        _conditions(testbed, case, links) as (networks, arrivals),
         watching(testbed, case) as watch,
     ):
         began_s = boottime()
@@ -121,7 +113,6 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         record, run = await testbed.move(case)
         free_during = idle_processors()
     await testbed.clear()
-    _require_network(case, record, network)
     free = min(free_before, await machine_load.free_processors())
     is_busy = machine_load.is_busy(free) or run.stolen_share > machine_load.STOLEN_SHARE_MAX
     rate = _available_rate(case, record, links)
@@ -138,8 +129,9 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         copy_began_s = began_s + (preparation_s(record) or 0.0)
         competing_share = delivered_share(arrivals, offered, copy_began_s, run.copy_s)
     times = ("prepare_s", "copy_s", "blackout_s", "lost_work_s", "gap_s")
-    return {
-        "outcome": "completed",
+    results = {
+        "operation_outcome": record["outcome"],
+        "restarts": 0,  # or the move would have raised
         **{name: getattr(run, name) for name in ("reason", *times, "wire_bytes", "verified")},
         "total_s": run.whole_s,
         "cpu_s": run.cpu_s if testbed.is_own else None,
@@ -155,6 +147,7 @@ async def _measure_migration(testbed: Testbed, case: Case, links: dict[str, Netw
         "each_round": run.rounds,
         **({"outage_s": run.blackout_s, **watch.results} if case.cluster else {}),
     }
+    return effects.checked(case, results, [record], networks)
 
 
 def _available_rate(case: Case, record: Attempt, links: dict[str, NetworkLinks]) -> float | None:
@@ -167,8 +160,8 @@ def _available_rate(case: Case, record: Attempt, links: dict[str, NetworkLinks])
 @contextlib.asynccontextmanager
 async def _conditions(
     testbed: Testbed, case: Case, links: dict[str, NetworkLinks]
-) -> AsyncIterator[tuple[str, list[Arrival]]]:
-    """Yield the network that the migration should take, and the competing traffic's arrivals."""
+) -> AsyncIterator[tuple[list[str], list[Arrival]]]:
+    """Yield the usable migration networks, best first, and the competing traffic's arrivals."""
     cluster = await testbed.start()
     lab = cluster.lab
     wanted = case.conditions
@@ -202,7 +195,7 @@ async def _conditions(
         if wanted.has_load:
             loads = {source: wanted.source_load or 0, target: wanted.target_load or 0}
             undo.enter_context(loaded_nodes(lab, loads))
-        yield network, arrivals
+        yield usable, arrivals
 
 
 @contextlib.asynccontextmanager
@@ -247,4 +240,12 @@ async def predict(testbed: Testbed, case: Case) -> Run:
     likely = {name: forecast[name]["likely"] for name in ("total_s", "blackout_s")}
     likely["copy_s"] = forecast.get("copy_s")
     counts = {name: round(forecast[name]["likely"]) for name in ("rounds", "wire_bytes")}
-    return {"outcome": "predicted", "reason": forecast["reason"], **likely, **counts}
+    tracker = await testbed.dirty_tracker()
+    return {
+        "outcome": "predicted",
+        "reason": forecast["reason"],
+        **likely,
+        **counts,
+        "dirty_tracker": tracker,
+        "no_effect": effects.unused_in_forecast(case, tracker),
+    }

@@ -6,7 +6,7 @@ import random
 import re
 import time
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from cli.errors import CliError
@@ -81,7 +81,7 @@ async def perform(testbed: Testbed, case: Case) -> tuple[Run, list[Attempt]]:
     async with afterwards(heal, "run hvlab fault heal --all"), watching(testbed, case) as watch:
         began_at = time.time()
         total_s = await (run.inject(faults) if action.fault else run.operate())
-    results = {"total_s": total_s, **watch.results}
+    results = {"total_s": total_s, **watch.results, **await run.outcome()}
     removals = await run.events(EventId.NODE_REMOVED) if action.fails_source else []
     if removals and not case.settings.duration:
         removed_at = removals[0]["at"]
@@ -96,6 +96,11 @@ async def perform(testbed: Testbed, case: Case) -> tuple[Run, list[Attempt]]:
         results |= outage_bounds(case, inventory, testbed.place.source)
     commits = await run.events(EventId.MIGRATION_COMMITTED)
     return results, [await cluster.wait_ended(event["attempt"]) for event in commits]
+
+
+def count_restarts(events: Sequence[Data], vms: Sequence[str]) -> int:
+    """Count the losses of memory in the log, which also covers guests that cannot be watched."""
+    return sum(bool(event.get("memory")) for event in events if event["vm"] in vms)
 
 
 def outage_bounds(case: Case, inventory: Inventory, node: str) -> Run:
@@ -124,6 +129,21 @@ class _ActionRun:
     case: Case
     inventory: Inventory
     after_event: int
+    failures: list[tuple[str, str]] = field(default_factory=list)
+    """The outcome and the reason for each VM whose operation did not complete under the fault."""
+
+    async def outcome(self) -> Run:
+        """Return how the operation ended, and how often a guest lost its memory."""
+        events = await self.cluster.events(self.after_event)
+        row: Run = {"restarts": count_restarts(events, self.testbed.vms)}
+        if self.failures:
+            outcome, reason = self.failures[0]
+            if len(self.failures) < len(self.testbed.vms):
+                outcome = f"partly-{outcome}"
+            row |= {"operation_outcome": outcome, "reason": reason}
+        elif self.case.settings.action.operation != actions.NONE:
+            row["operation_outcome"] = "completed"
+        return row
 
     async def events(self, event_id: EventId) -> list[Data]:
         """Return the run's events that concern its VMs or their source."""
@@ -227,7 +247,7 @@ class _ActionRun:
         asked = [await api.post(path("vms", vm, "migrate"), body) for vm in self.testbed.vms]
         records = [await self._wait_for_attempt(answer["attempt"]) for answer in asked]
         for record in records:
-            self._require_completed("migration", record["outcome"], record["reason"])
+            self._note_outcome("migration", record["outcome"], record["reason"])
         return max(record["ended_at"] or 0.0 for record in records) - records[0]["asked_at"]
 
     async def _wait_for_attempt(self, number: int) -> Attempt:
@@ -270,14 +290,18 @@ class _ActionRun:
             move = vm["storage_move"]
             if move is None or move["state"] != "Closed":
                 return False
-            self._require_completed("storage move", move["outcome"], move["reason"])
+            self._note_outcome("storage move", move["outcome"], move["reason"])
             return True
 
         await self._wait_for_vms("move its files", has_moved)
 
-    def _require_completed(self, what: str, outcome: str | None, reason: str) -> None:
-        if outcome != "completed" and not self.case.settings.action.fault:
-            raise LabError(f"The {what} ended as {outcome}: {reason}")
+    def _note_outcome(self, what: str, outcome: str | None, reason: str) -> None:
+        if outcome == "completed":
+            return
+        sentence = f"The {what} ended as {outcome}: {reason}"
+        if not self.case.settings.action.fault:
+            raise LabError(sentence)
+        self.failures.append((str(outcome), sentence))
 
     async def _wait_for_vms(self, what: str, holds: Callable[[Vm], bool]) -> None:
         async def probe(name: str) -> bool:

@@ -6,8 +6,25 @@ from collections.abc import Mapping, Sequence
 
 from lab.experiment.design import Experiment, Plot, quantities
 from lab.experiment.disturbance import were_disturbed
-from lab.experiment.findings import answers, headline, headline_result, ratio_text, warnings
-from lab.experiment.runs import RESULTS, Run, of_case, values
+from lab.experiment.findings import (
+    answers,
+    departures,
+    headline,
+    headline_result,
+    ratio_text,
+    warnings,
+)
+from lab.experiment.runs import (
+    RESULTS,
+    Run,
+    by_outcome,
+    comparable,
+    describe_outcome,
+    of_case,
+    setback,
+    values,
+    with_outcome,
+)
 from lab.experiment.stats import Spread
 from lab.experiment.testbed import Case
 from lab.report import plots
@@ -65,7 +82,7 @@ def _answer(experiment: Experiment, runs: Sequence[Run], *, predict: bool) -> Su
     """Answer the question, or first say that runs are missing; then say how the cases differ."""
     main = headline_result(experiment, runs)
     answer = headline(experiment, runs)
-    lines = [*answers(experiment, runs), *warnings(runs, main), *gaps(experiment, runs)]
+    lines = [*gaps(experiment, runs), *answers(experiment, runs), *warnings(runs, main)]
     planned = len(experiment.cases) * experiment.repeats
     done = f"{len(runs)} of {plural(planned, 'run')} done"
     if predict:
@@ -80,15 +97,14 @@ def _answer(experiment: Experiment, runs: Sequence[Run], *, predict: bool) -> Su
     tone = Tone.INFO if values(runs, main) else Tone.UNKNOWN
     if any(were_disturbed(of_case(runs, case.name), main) for case in experiment.cases):
         tone = Tone.WARN
+    if tone is Tone.INFO and any(setback(run) or run.get("fallback") for run in runs):
+        tone = Tone.WARN
     return Summary(tone, answer, [*lines, f"{done}."])
 
 
 def gaps(experiment: Experiment, runs: Sequence[Run]) -> list[str]:
-    """Say what was not measured, and why."""
-    lines = []
-    skipped = Counter(run["reason"] for run in runs if run["outcome"] == "skipped")
-    for reason, count in skipped.items():
-        lines.append(f"Skipped {plural(count, 'run')}, because {reason}.")
+    """Say what was not measured, or not as its case says, and why."""
+    lines = departures(runs)
     lacking = [run for run in runs if any(run.get(plot.y) is None for plot in experiment.plots)]
     for reason, count in Counter(filter(None, (run.get("unobserved") for run in lacking))).items():
         lines.append(f"Results are missing in {plural(count, 'run')}, because {reason}.")
@@ -101,27 +117,33 @@ def brief_results(experiment: Experiment) -> Sequence[str]:
     """Return the results for a terminal's table."""
     if experiment.cases[0].cluster is None:
         return IN_BRIEF_TABLE
-    wanted = [*(plot.y for plot in experiment.plots), "client_wait_s", "outage_s"]
+    wanted = [*experiment.plotted, "client_wait_s", "outage_s"]
     return list(dict.fromkeys(wanted))[:BRIEF_COLUMNS_MAX]
 
 
 def summary(experiment: Experiment, runs: Sequence[Run], results: Sequence[str] = ()) -> Table:
-    """Return one row per case, with those of `results` that some run has."""
-    main = experiment.main_result
+    """Return one row per case and outcome, with those of `results` that some run has."""
+    main = headline_result(experiment, runs)
     if not results:
-        plotted = (plot.y for plot in experiment.plots)
-        results = (*plotted, *IN_CLUSTER_TABLE) if experiment.cases[0].cluster else IN_TABLE
+        is_cluster = experiment.cases[0].cluster
+        results = (*experiment.plotted, *IN_CLUSTER_TABLE) if is_cluster else IN_TABLE
     shown = {key: RESULTS[key] for key in results if values(runs, key)}
     rows = []
     for name, baseline in experiment.matched_baselines.items():
-        ours = of_case(runs, name)
-        row = [name, f"{len(values(ours, 'total_s'))} of {len(ours)}"]
-        ratio = ratio_text(ours, of_case(runs, baseline), main)
-        row.append("baseline" if name == baseline else ratio)
-        for key, result in shown.items():
-            scaled = [value * result.scale for value in values(ours, key)]
-            row.append(Spread.of(scaled).brief(is_count=not result.unit) if scaled else "")
-        rows.append(row)
+        repeats = of_case(runs, name)
+        of_baseline = of_case(runs, baseline)
+        for outcome, ours in (by_outcome(repeats) or {"": []}).items():
+            row = [with_outcome(name, outcome), f"{len(values(ours, 'total_s'))} of {len(repeats)}"]
+            if name == baseline:
+                row.append("baseline")
+            elif theirs := comparable(ours, of_baseline):
+                row.append(ratio_text(ours, theirs, main))
+            else:
+                row.append("other outcome" if ours and by_outcome(of_baseline) else "")
+            for key, result in shown.items():
+                scaled = [value * result.scale for value in values(ours, key)]
+                row.append(Spread.of(scaled).brief(is_count=not result.unit) if scaled else "")
+            rows.append(row)
     compared = f"{RESULTS[main].heading} vs. baseline"
     headings = ["case", "runs", compared, *(result.label for result in shown.values())]
     caption = f"{INTERVAL} A ratio has its 95 % confidence interval."
@@ -196,17 +218,25 @@ def _describe_link(experiment: Experiment, case: Case) -> str:
 def draw_plot(experiment: Experiment, runs: Sequence[Run], plot: Plot) -> tuple[str, str]:
     """Plot a result against a factor, with a line for each combination of the other factors.
 
-    Returns the chart and its caption.
+    Each outcome has its own line. Returns the chart and its caption.
     """
     positions, x_label, ticks = _x_axis(experiment, plot.x)
     result = RESULTS[plot.y]
     measured: dict[str, list[tuple[float, float, float, float]]] = {}
     theory: dict[str, list[tuple[float, float]]] = {}
     upper: dict[str, list[tuple[float, float]]] = {}
-    for x, case in zip(positions, experiment.cases, strict=True):
-        ours = of_case(runs, case.name)
+    groups = [
+        (x, case, group)
+        for x, case in zip(positions, experiment.cases, strict=True)
+        for group in by_outcome(of_case(runs, case.name)).values()
+    ]
+    is_mixed = len({describe_outcome(group[0]) for _, _, group in groups}) > 1
+    for x, case, ours in groups:
         others = [f"{key}={value}" for key, value in case.levels.items() if key != plot.x]
         name = "" if plot.x == "case" else ", ".join(filter(None, (case.entry, *others)))
+        if is_mixed or setback(ours[0]):
+            outcome = describe_outcome(ours[0])
+            name = with_outcome(name, outcome) if name else outcome or "completed"
         if figures := values(ours, plot.y):
             y = Spread.of(figures).scaled(result.scale)
             measured.setdefault(name, []).append((x, y.least, y.median, y.most))

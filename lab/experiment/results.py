@@ -9,6 +9,7 @@ from typing import Any
 from lab.experiment.design import COLUMNS, Experiment, quantities
 from lab.experiment.report import as_html
 from lab.experiment.runs import Run
+from lab.experiment.saved import features_of
 from protocol.api.attempts import Round
 
 
@@ -22,6 +23,7 @@ def as_data(experiment: Experiment, entries: Sequence[Run], predict: bool) -> di
         "baseline": experiment.baseline,
         "matched_baselines": dict(experiment.matched_baselines),
         "main_result": experiment.main_result,
+        "results_to_judge": experiment.results_to_judge(),
         "predicted": predict,
         "starts": [entry for entry in entries if "design" in entry],
         "failed": sum(run["outcome"] == "failed" for run in runs),
@@ -49,6 +51,8 @@ def write_results(
     machines = "\n".join(start["machine"] for start in starts)
     versions = ", ".join(dict.fromkeys(" ".join(v) for s in starts for v in s["versions"].items()))
     details = {"Machine": machines, "Versions": versions}
+    if features := features_of(entries):
+        details["Features"] = "; ".join(f"{name}: {value}" for name, value in features.items())
     if starts and "lab" in starts[-1]:
         details["Lab"] = starts[-1]["lab"]
     page = as_html(experiment, runs, details, predict=predict)
@@ -75,5 +79,7 @@ def _write_csv(path: Path, columns: Sequence[str], rows: Iterable[Run]) -> None:
 
 def _cell(value: object) -> object:
     """Keep a spreadsheet from evaluating text as a formula."""
+    if isinstance(value, dict):
+        value = "; ".join(f"{key}: {text}" for key, text in value.items())
     is_formula = isinstance(value, str) and value.lstrip().startswith(("=", "+", "-", "@"))
     return f"'{value}" if is_formula else value

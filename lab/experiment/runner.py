@@ -26,11 +26,12 @@ from lab.experiment import one_run
 from lab.experiment.conditions import Unsupported
 from lab.experiment.design import Experiment, settings_of
 from lab.experiment.labs import OWN_LAB, LabChoice, Labs, lab_topology, scratch_folder
+from lab.experiment.machine_features import machine_features
 from lab.experiment.placement import PropertyUnavailable
 from lab.experiment.progress import estimate_run_s, rough_time, time_left_s
 from lab.experiment.results import write_results
-from lab.experiment.runs import RESULTS, Run, with_copy_time
-from lab.experiment.saved import JOURNAL
+from lab.experiment.runs import RESULTS, Run, describe_outcome, setback
+from lab.experiment.saved import JOURNAL, upgraded
 from lab.experiment.stats import interleaved
 from lab.experiment.testbed import Case, Testbed
 from lab.experiment.undoing import NotRestored
@@ -149,7 +150,9 @@ def describe_run(run: Run, main_result: str = "copy_s") -> str:
         figure = f"{run[key]:.2f} s" if shown.unit == "s" else shown.median_text([run[key]])
         result = f"{shown.heading} {figure}"
     busy = ", machine busy" if run.get("machine_busy") else ""
-    return f"{run['case']}: {run['outcome']}, {result}{busy}"
+    if not setback(run) and (restarts := describe_outcome(run)):
+        result += f", {restarts}"
+    return f"{run['case']}: {setback(run) or run['outcome']}, {result}{busy}"
 
 
 def installed_versions() -> dict[str, str]:
@@ -196,10 +199,10 @@ def _read(journal: IO[bytes]) -> tuple[list[Run], int]:
         journal.seek(0)
         content = journal.read()
         whole = content[: content.rfind(b"\n") + 1]
-        entries = [with_copy_time(dict(json.loads(line))) for line in whole.splitlines()]
+        entries = upgraded([dict(json.loads(line)) for line in whole.splitlines()])
     except BlockingIOError:
         raise LabError(f"another experiment is writing {journal.name}: wait for it") from None
-    except (ValueError, TypeError, KeyError):
+    except (ValueError, TypeError, KeyError, AttributeError):
         raise LabError(f"{journal.name} is damaged: choose another folder with --output") from None
     return entries, len(whole)
 
@@ -216,9 +219,11 @@ def do_runs(
     start = {
         "design": _fingerprint(experiment, predict, lab),
         "machine": str(Machine.current()),
+        "features": machine_features(),
         "versions": installed_versions(),
         "lab": str(lab),
         "main_result": experiment.main_result,
+        "results_to_judge": experiment.results_to_judge(),
         "settings": {case.name: settings_of(case) for case in experiment.cases},
     }
     if experiment.topology:

@@ -1,12 +1,19 @@
-"""The results that a run has, and how each is shown."""
+"""The results that a run has, how each is shown, and which runs may be pooled or compared."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from lab.experiment.stats import Spread, format_number
+from protocol.failure_causes import POST_COPY_UNAVAILABLE
+from protocol.units import plural
 
 Run = dict[str, Any]
+
+FELL_BACK = (
+    "the migration fell back to pre-copy: post-copy needs Linux 6.7 and userfaultfd on the target "
+    "(see hvlab doctor)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +71,59 @@ def of_case(runs: Sequence[Run], case: str) -> list[Run]:
 
 def values(runs: Sequence[Run], result: str) -> list[float]:
     return [run[result] for run in runs if run.get(result) is not None]
+
+
+def as_fallen_back(run: Run) -> Run:
+    """Return the run without its figures, which are those of another policy than its case's."""
+    kept = {key: run[key] for key in ("case", "repeat", "dirty_tracker") if key in run}
+    return kept | {"outcome": "skipped", "reason": FELL_BACK, "fallback": POST_COPY_UNAVAILABLE}
+
+
+def describe_outcome(run: Run) -> str:
+    """Say how a measured run ended. Empty if its operation completed and no guest restarted."""
+    parts = []
+    if (outcome := run.get("operation_outcome")) not in (None, "completed"):
+        parts.append(f"operation {outcome}")
+    if restarts := run.get("restarts"):
+        parts.append(plural(restarts, "restart"))
+    return ", ".join(parts)
+
+
+def setback(run: Run) -> str:
+    """Say what went wrong with the run's operation. Only cases that agree in this are compared.
+
+    The restart after a fault without an operation, such as `kill`, is what that case is about.
+    """
+    return describe_outcome(run) if run.get("operation_outcome") else ""
+
+
+def by_outcome(runs: Sequence[Run], peers: Iterable[Run] = ()) -> dict[str, list[Run]]:
+    """Split the measured runs of one case into those that may be pooled.
+
+    Releases up to 0.6.0 did not count restarts. Their runs get the fewest that another run of the
+    case has, here or among `peers`.
+    """
+    fewest = min(values([*runs, *peers], "restarts"), default=0)
+    groups: dict[str, list[Run]] = {}
+    for run in runs:
+        if run.get("outcome") not in ("failed", "skipped"):
+            counted = {**run, "restarts": fewest} if run.get("restarts") is None else run
+            groups.setdefault(describe_outcome(counted), []).append(counted)
+    return dict(sorted(groups.items()))
+
+
+def with_outcome(name: str, outcome: str) -> str:
+    return f"{name} [{outcome}]" if outcome else name
+
+
+def comparable(group: Sequence[Run], baseline: Sequence[Run]) -> list[Run]:
+    """Return the runs of another case with which a group of `by_outcome` may be compared."""
+    if not group:
+        return []
+    groups = by_outcome(baseline)
+    alike = [runs for runs in groups.values() if setback(runs[0]) == setback(group[0])]
+    same = groups.get(describe_outcome(group[0]), [])
+    return same if same in alike else next(iter(alike), [])
 
 
 def with_copy_time(run: Run) -> Run:

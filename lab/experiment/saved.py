@@ -1,14 +1,17 @@
 """Read the results that `hvlab experiment` or `hvlab bench` of any release has saved."""
 
+import contextlib
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from cli.errors import UsageError
-from lab.experiment.runs import RESULTS, Run, with_copy_time
+from lab.experiment import actions
+from lab.experiment.runs import RESULTS, Run, as_fallen_back, with_copy_time
+from protocol.failure_causes import fallback_of_released_reason
 from protocol.io.text_file import read_text_file
 
 JOURNAL = "runs.jsonl"
@@ -29,6 +32,53 @@ class Saved:
     main_results: dict[str, str] = field(default_factory=dict)
     """By case. Older releases did not record it."""
 
+    results_to_judge: dict[str, dict[str, bool]] = field(default_factory=dict)
+    """By case, as from `Experiment.results_to_judge`. Releases up to 0.6.0 did not record them."""
+
+
+def upgraded(entries: Sequence[Run]) -> list[Run]:
+    """Return a journal's entries with what older releases did not record, if it can be derived."""
+    action_by_case = {
+        case: settings.get("action", "")
+        for start in entries
+        if "case" not in start
+        for case, settings in start.get("settings", {}).items()
+    }
+    return [
+        _upgrade_run(entry, action_by_case.get(entry["case"], "")) if "case" in entry else entry
+        for entry in entries
+    ]
+
+
+def _upgrade_run(run: Run, action_text: str = "") -> Run:
+    if fallback_of_released_reason(run.get("reason") or ""):
+        return as_fallen_back(run)
+    run = with_copy_time(run)
+    if run.get("operation_outcome") or run.get("outcome") != "completed" or not action_text:
+        return run
+    action = actions.parse_action(action_text)
+    if action.operation == actions.NONE:
+        return run
+    if not action.fault or run.get("wire_bytes") is not None:  # counted only after a commit
+        outcome = "completed"
+    elif action.migrates_live:
+        outcome = "cancelled" if action.fault.startswith("cancel") else "failed"
+    else:
+        outcome = "unknown"
+    return {**run, "operation_outcome": outcome}
+
+
+def features_of(entries: Sequence[Run]) -> dict[str, str]:
+    """Return the features of the machines on which a journal's runs took place."""
+    seen: dict[str, set[str]] = {}
+    for entry in entries:
+        is_start = "machine" in entry and "case" not in entry
+        features = entry.get("features", {}) if is_start else {}
+        for name, value in {**features, "dirty_tracker": entry.get("dirty_tracker")}.items():
+            if value:
+                seen.setdefault(name, set()).add(str(value))
+    return {name: ", ".join(sorted(texts)) for name, texts in seen.items()}
+
 
 def read_saved(path: Path) -> Saved:
     """Read a folder of results or a JSON file. Raises UsageError if it is neither."""
@@ -39,10 +89,14 @@ def read_saved(path: Path) -> Saved:
             file = path / JOURNAL if (path / JOURNAL).exists() else path / "experiment.json"
         if file.suffix.lower() == ".jsonl":
             _add_entries(saved, _read_journal(file))
+            with contextlib.suppress(OSError, ValueError):  # a killed experiment has none
+                latest = read_text_file(file.with_name("experiment.json"), FILE_BYTES_MAX)
+                _add_results_to_judge(saved, saved.runs, json.loads(latest))
         else:
             data = json.loads(read_text_file(file, FILE_BYTES_MAX))
             if "starts" in data:
                 _add_entries(saved, _entries_of_experiment(data, file.with_name(JOURNAL)))
+                _add_results_to_judge(saved, saved.runs, data)
             else:
                 _add_bench(saved, data)
     except OSError as error:
@@ -81,7 +135,7 @@ def _entries_of_experiment(data: Mapping[str, Any], journal: Path) -> list[Run]:
 
 def _add_entries(saved: Saved, entries: Sequence[Run], prefix: str = "") -> None:
     was_busy = False
-    for entry in entries:
+    for entry in upgraded(entries):
         if "case" in entry:
             _add_run(saved, prefix + entry["case"], entry, was_busy)
             continue
@@ -90,6 +144,15 @@ def _add_entries(saved: Saved, entries: Sequence[Run], prefix: str = "") -> None
             saved.settings[prefix + case] = dict(settings)
             if entry.get("main_result") in RESULTS:
                 saved.main_results[prefix + case] = entry["main_result"]
+            _add_results_to_judge(saved, [prefix + case], entry)
+    saved.facts |= features_of(entries)
+
+
+def _add_results_to_judge(saved: Saved, cases: Iterable[str], data: Mapping[str, Any]) -> None:
+    """The last call wins, because the plots of a finished experiment can still be changed."""
+    stated = data.get("results_to_judge", {})
+    if known := {key: bool(is_required) for key, is_required in stated.items() if key in RESULTS}:
+        saved.results_to_judge |= dict.fromkeys(cases, known)
 
 
 def _add_facts(saved: Saved, start: Mapping[str, Any]) -> bool:
@@ -102,7 +165,6 @@ def _add_facts(saved: Saved, start: Mapping[str, Any]) -> bool:
 
 
 def _add_run(saved: Saved, case: str, run: Run, was_busy: bool) -> None:
-    run = with_copy_time(run)
     figures = [run.get(key) for key in (*RESULTS, "theory_s", "bound_min_s", "bound_max_s")]
     figures += [abs(row["seconds"]) for row in run.get("each_round") or ()]
     if not all(figure is None or 0 <= figure < 1e18 for figure in figures):
@@ -114,8 +176,9 @@ def _add_run(saved: Saved, case: str, run: Run, was_busy: bool) -> None:
 
 def _add_bench(saved: Saved, data: Mapping[str, Any]) -> None:
     was_busy = _add_facts(saved, data)
+    saved.facts |= features_of([dict(data)])
     for name, part in data.items():
-        if not isinstance(part, dict) or name in ("versions", "failures", "error"):
+        if not isinstance(part, dict) or name in ("versions", "features", "failures", "error"):
             continue
         is_busy = name in data["machine_busy"] if "machine_busy" in data else was_busy
         if "experiments" in part:
@@ -136,6 +199,8 @@ def _add_comparison(saved: Saved, name: str, data: Mapping[str, Any], is_busy: b
         key = f"{name}: {case['name']}"
         guest = {"memory": data["memory_bytes"], "workload": case["load"], "policy": case["policy"]}
         saved.settings[key] = guest | case["travel"]
+        saved.facts |= features_of(case["runs"])
+        _add_results_to_judge(saved, [key], data)
         if case["missing"] and case["runs"]:
             _add_run(saved, key, {"outcome": "failed"}, is_busy)
         for run in case["runs"]:
@@ -145,4 +210,4 @@ def _add_comparison(saved: Saved, name: str, data: Mapping[str, Any], is_busy: b
                 "each_round": run["rounds"],
                 "rounds": len(run["rounds"]) or None,
             }
-            _add_run(saved, key, run | renamed, is_busy)
+            _add_run(saved, key, _upgrade_run(run | renamed), is_busy)

@@ -17,8 +17,10 @@ from lab.errors import LabError
 from lab.experiment.actions import QUICK_MIGRATION
 from lab.experiment.cluster_settings import ClusterSettings
 from lab.experiment.conditions import USUAL, Conditions
+from lab.experiment.effects import unused_options
 from lab.experiment.flush_latency import measure_flush_s
 from lab.experiment.probe import Probe
+from lab.experiment.runs import FELL_BACK
 from lab.home import Home
 from lab.net.fabric.layout import Fabric
 from lab.polling import until
@@ -152,6 +154,8 @@ class Measurement:
     observed_gap_s: float | None = None
     copy_s: float = 0.0
     lost_work_s: float | None = None
+    dirty_tracker: str = ""
+    no_effect: dict[str, str] = field(default_factory=dict)
 
     @property
     def whole_s(self) -> float:
@@ -202,6 +206,8 @@ async def migrate(
         raise NotAvailable(f"The migration did not finish within {within_s:g} s.") from None
     if record["outcome"] != "completed":
         raise NotAvailable(f"The migration ended as {record['outcome']}: {record['reason']}")
+    if cause := record.get("memory_lost"):
+        raise NotAvailable(f"The migration lost the guest's memory: {cause}")
     return record
 
 
@@ -348,16 +354,30 @@ class Testbed:
             await _take_checkpoint(cluster, name)
 
     async def measure(self, case: Case) -> Measurement:
-        """Run and measure one migration. Raises NotAvailable if it does not complete."""
+        """Run and measure one migration. Raises NotAvailable if it fails or falls back."""
         try:
             cluster = await self.prepare(case)
             if case.options.get("kept"):
                 await self.move(case)  # leaves an image on the next target
-            _, run = await self.move(case)
+            record, run = await self.move(case)
+            tracker = await self.dirty_tracker()
         except (LabError, CliError) as error:
             await self.stop()
             raise NotAvailable(str(error)) from error
-        return replace(run, flush_s=measure_flush_s(cluster.lab.state_dir))
+        if record.get("fallback"):
+            raise NotAvailable(f"Not measured, because {FELL_BACK}.")
+        return replace(
+            run,
+            flush_s=measure_flush_s(cluster.lab.state_dir),
+            dirty_tracker=tracker,
+            no_effect=unused_options(case, [record]),
+        )
+
+    async def dirty_tracker(self) -> str:
+        """Return the dirty tracker of the source and the target, or both if they differ."""
+        nodes = await (await self.start()).api.nodes()
+        trackers = {node["tracker"] for node in nodes if node["name"] in self.nodes}
+        return ", ".join(sorted(filter(None, trackers)))
 
     async def ends(self) -> tuple[str, str]:
         """Return the source and the target of the next migration."""

@@ -172,6 +172,7 @@ def as_data(result: ComparisonResult) -> dict[str, Any]:
         "about": result.comparison.about,
         "memory_bytes": result.memory_bytes,
         "wire_bytes_per_s": Spread.of(result.wire).as_data() if result.wire else None,
+        "results_to_judge": {"copy_s": True, "blackout_s": False, "lost_work_s": False},
         "remarks": result.remarks,
         "cases": [_case_data(case_result, result.found[0]) for case_result in result.found],
     }

@@ -1,0 +1,161 @@
+"""The check that a run did what its case says.
+
+There are three answers besides yes:
+
+* The run measured something else. After a fallback it is skipped, and on a wrong network it fails.
+* Its operation failed under a fault, or a guest restarted. The run keeps its figures, which are
+  held apart from those of other outcomes (`runs.by_outcome`).
+* A setting had nothing to act on. The figures are those of the case, and `no_effect` says why.
+
+What cannot be set up is refused before the run, and a fault verifies its own effect.
+"""
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from agent.memory.io.dirty_tracker import KERNEL
+from coordinator.migration.io.forecast_schemas import EstimateBody
+from coordinator.migration.link_estimate import STRIPE_BYTES
+from lab.errors import LabError
+from lab.experiment import actions
+from lab.experiment.runs import Run, as_fallen_back
+from protocol.api.attempts import Attempt
+from protocol.names import Step
+from protocol.units import exact_size, format_rate, plural
+
+if TYPE_CHECKING:
+    from lab.experiment.testbed import Case
+
+Unused = tuple[str, str]
+"""A setting, and why it did not take effect."""
+
+_PROPERTY_BY_OPTION = {
+    "compress": "MigrationCompression",
+    "level": "MigrationCompressionLevel",
+    "delta": "MigrationDeltaCache",
+    "kept": "MigrationKeptPages",
+    "streams": "MigrationStreams",
+    "downtime": "MigrationDowntime",
+}
+
+
+def checked(case: "Case", run: Run, records: Sequence[Attempt], networks: Sequence[str]) -> Run:
+    """Return the run's row. Raises LabError if a migration took a wrong network without a fault.
+
+    `records` are its committed migrations, and `networks` those that they could take, best first.
+    """
+    if any(record.get("fallback") for record in records):
+        return as_fallen_back(run)
+    no_effect = unused_options(case, records)
+    no_effect |= _unused_networks(case, records, networks)
+    no_effect |= _unused_conditions(case, run, records)
+    return {"outcome": "completed", "reason": "", **run, "no_effect": no_effect}
+
+
+def unused_options(case: "Case", records: Sequence[Attempt]) -> dict[str, str]:
+    """Return why each option that the case states, or its property, did not take effect."""
+    if not records:
+        return {}
+    stated = {"policy", "verify", *case.options, *case.settings.properties}
+    unused = [
+        *_unused_policy(case, records),
+        *_unused_encodings(records),
+        *_unused_limits(case, records),
+    ]
+    return {
+        setting: why
+        for option, why in unused
+        for setting in (option, _PROPERTY_BY_OPTION.get(option, option))
+        if setting in stated
+    }
+
+
+def unused_in_forecast(case: "Case", tracker: str) -> dict[str, str]:
+    stated = [*case.options, *(["verify"] if case.verify != "off" else [])]
+    ignored = [key for key in stated if key == "verify" or key not in EstimateBody.model_fields]
+    unused = dict.fromkeys(ignored, "a forecast ignores it")
+    if _policy_name(case) == "post-copy" and tracker != KERNEL:
+        unused["policy"] = "post-copy needs the kernel's dirty tracking (see hvlab doctor)"
+    return unused
+
+
+def _policy_name(case: "Case") -> str:
+    return case.policy.partition(":")[0]
+
+
+def _unused_policy(case: "Case", records: Sequence[Attempt]) -> Iterator[Unused]:
+    policy = _policy_name(case)
+    if policy == "post-copy" and not any(Step.PULL.value in each["steps"] for each in records):
+        yield "policy", "no page was left for post-copy"
+    was_throttled = any(row["throttle"] for record in records for row in record["rounds"])
+    if policy == "auto-converge" and not was_throttled:
+        yield "policy", "the guest never had to be throttled"
+    if policy == "clark":
+        yield "downtime", "the policy clark has no downtime target"
+    elif any(record.get("missed_downtime") for record in records):
+        yield "downtime", "the blackout was longer"
+    if case.workload == "idle":
+        yield "marking", "an idle guest dirties no page"
+    if case.verify != "off" and any(record["verified"] is None for record in records):
+        yield "verify", "the memory was not compared"
+
+
+def _unused_encodings(records: Sequence[Attempt]) -> Iterator[Unused]:
+    travel = records[0]["travel"]
+    rounds = [row for record in records for row in record["rounds"]]
+    if travel["compress"] != "off" and not any(row["packed_pages"] for row in rounds):
+        yield "compress", "no page was sent compressed"
+    if travel["compress"] != "zstd":
+        yield "level", "it applies only to the compression zstd"
+    if travel["delta_bytes"] and not any(row["delta_pages"] for row in rounds):
+        yield "delta", "no page was sent as a delta"
+    if travel["kept"] and not any(row["kept_pages"] for row in rounds):
+        yield "kept", "no page came from the target's cache"
+
+
+def _unused_limits(case: "Case", records: Sequence[Attempt]) -> Iterator[Unused]:
+    travel = records[0]["travel"]
+    if travel["streams"] > (most := math.ceil(case.used_bytes / STRIPE_BYTES)):
+        yield "streams", f"{exact_size(case.used_bytes)} occupy only {plural(most, 'stream')}"
+    if travel["stripe"] and travel["streams"] == 1:
+        yield "stripe", "there was only one stream"
+    if 0 < (limit := travel["rate_bytes_per_s"]) < (case.request.rate or math.inf):
+        yield "rate", f"the cluster limits a migration to {format_rate(limit)}"
+
+
+def _unused_networks(
+    case: "Case", records: Sequence[Attempt], networks: Sequence[str]
+) -> Iterator[Unused]:
+    if case.request.stripe and len(networks) == 1:
+        yield "stripe", "the nodes share only one network for migrations"
+    conditions = case.conditions
+    on_network = {
+        "link": case.link_bytes_per_s,
+        "link_delay": conditions.link_delay,
+        "link_loss": conditions.link_loss,
+        "migration_network": conditions.migration_network,
+        "competing_traffic": conditions.competing_traffic,
+    }
+    taken = {record["network"] for record in records}
+    taken |= {row["resumed_over"] for record in records for row in record["rounds"]}
+    others = sorted(name for name in taken if name and name != networks[0])
+    if others and any(on_network.values()):
+        detour = f"migration used the network {others[0]} instead of {networks[0]}"
+        if not case.settings.action.fault:
+            raise LabError(f"The {detour}.")
+        yield from ((setting, f"the {detour}") for setting, value in on_network.items() if value)
+
+
+def _unused_conditions(case: "Case", run: Run, records: Sequence[Attempt]) -> Iterator[Unused]:
+    settings = case.settings
+    action = settings.action
+    if case.conditions.competing_network and not case.conditions.competing_traffic:
+        yield "competing_network", "there was no competing_traffic"
+    if run.get("competing_share") == 0:
+        yield "competing_traffic", "none of it arrived during the copy"
+    if action.operation == actions.DRAIN and len(records) < settings.vms:
+        yield "action", f"the drain moved {len(records)} of {plural(settings.vms, 'VM')} live"
+    lasts = action.fault or action.operation == actions.NONE
+    if settings.duration and not lasts and case.workload == "idle":
+        yield "duration", "an idle guest is not watched"
