@@ -459,8 +459,10 @@ def already_running(name: str) -> LabRunning:
 class Home:
     """The folder that holds all of one user's labs."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, *, logs_in: "Home | None" = None) -> None:
+        """`logs_in` is another home, which keeps the logs of this one's failed starts."""
         self.root = root.absolute()
+        self._failed: Path = (logs_in or self).root / "failed"
         self._while_starting: dict[str, contextlib.ExitStack] = {}
 
     @classmethod
@@ -471,6 +473,14 @@ class Home:
         # The XDG specification says to ignore a relative path.
         state = Path(env.get("XDG_STATE_HOME", ""))
         return cls((state if state.is_absolute() else Path.home() / ".local/state") / "hvlab")
+
+    @classmethod
+    def temporary(cls, root: Path) -> "Home":
+        """Return a home that will be deleted, and so leaves its failed logs in the user's."""
+        try:
+            return cls(root, logs_in=cls.from_env(os.environ))
+        except RuntimeError:  # the user has no home folder
+            return cls(root)
 
     @classmethod
     def containing(cls, record: LabRecord) -> "Home":
@@ -583,7 +593,7 @@ class Home:
             try:
                 yield folder
             except BaseException:
-                self._save_logs(name)
+                self.save_logs(name, folder / "logs")
                 self.remove(name)
                 raise
 
@@ -606,14 +616,26 @@ class Home:
         shutil.rmtree(self.folder(name), ignore_errors=True)
 
     def failed_logs(self, name: str) -> Path:
-        return self.root / "failed" / name
+        return self._failed / name
 
-    def _save_logs(self, name: str) -> None:
+    def save_logs(self, name: str, logs: Path) -> None:
+        """Move a folder to `failed_logs`. An error here must not hide that of the lab."""
+        if not logs.is_dir():
+            return
         saved = self.failed_logs(name)
         shutil.rmtree(saved, ignore_errors=True)
-        self.make_private_dir(saved.parent)
-        with contextlib.suppress(OSError):
-            (self.folder(name) / "logs").rename(saved)
+        with contextlib.suppress(OSError, LabError):
+            self.make_private_dir(self._failed.parent)
+            self.make_private_dir(self._failed)
+            shutil.move(logs, saved)
+
+    def rescue_logs(self, message: str) -> str:
+        """Save the failed logs that another process left in this home, and correct its message."""
+        own = self.root / "failed"
+        if own != self._failed:
+            for logs in list(own.glob("*")):
+                self.save_logs(logs.name, logs)
+        return message.replace(str(own), str(self._failed))
 
     def make_private_dir(self, folder: Path) -> None:
         """Create a folder that only this user can read. Raises LabError on failure."""

@@ -20,6 +20,7 @@ from lab.bench.shell import HVLAB
 from lab.checker.evidence import Evidence
 from lab.errors import LabError
 from lab.experiment.stats import ratios, spread_text
+from lab.home import Home
 from lab.report.page import Table
 
 RATIO_MAX, GROWTH_MAX = 20.0, 1.1
@@ -61,7 +62,8 @@ class Measurement:
 
 
 def _run(folder: Path, *arguments: str) -> Measurement:
-    environment = child_environment() | {"HVLAB_HOME": str(folder / "home"), "HVLAB_API": ""}
+    home = Home.temporary(folder / "home")
+    environment = child_environment() | {"HVLAB_HOME": str(home.root), "HVLAB_API": ""}
     began_at, memory_bytes, line = time.monotonic(), [], ""
     with subprocess.Popen(
         [*HVLAB, *arguments],
@@ -77,7 +79,8 @@ def _run(folder: Path, *arguments: str) -> Measurement:
                 with contextlib.suppress(psutil.Error):
                     memory_bytes.append(psutil.Process(process.pid).memory_info().rss)
     if process.returncode != 0:
-        raise LabError(f"hvlab {arguments[0]} exited with {process.returncode}: {line.strip()}")
+        message = home.rescue_logs(line.strip())
+        raise LabError(f"hvlab {arguments[0]} exited with {process.returncode}: {message}")
     return Measurement(time.monotonic() - began_at, memory_bytes)
 
 

@@ -36,13 +36,14 @@ async def cluster_of(source: Path, topology: str, folder: Path) -> AsyncIterator
     """Start a lab with the `hvlab up` of the checkout `source`, and stop it on exit."""
     await asyncio.to_thread(folder.mkdir, parents=True)
     (folder / "topology.yaml").write_text(f"name: {LAB}\n{topology}")
-    home = Home(folder / "home")
+    home = Home.temporary(folder / "home")
     env = {**os.environ, "PYTHONPATH": str(source), "HVLAB_HOME": str(home.root)}
     argv = [sys.executable, "-P", "-c", _MAIN, "up", str(folder / "topology.yaml")]
     try:
         up = await asyncio.to_thread(subprocess.run, argv, env=env, capture_output=True, text=True)
         if up.returncode:
-            raise LabError(f"the lab of {source} did not start: {up.stderr.strip()}")
+            message = home.rescue_logs(up.stderr.strip())
+            raise LabError(f"the lab of {source} did not start: {message}")
         record = home.lab(LAB)
         yield Cluster(record, Client(record.api, timeout_s=30.0))
     finally:

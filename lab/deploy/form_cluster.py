@@ -107,9 +107,4 @@ async def stop_on_failure(record: LabRecord, home: Home) -> AsyncIterator[None]:
 
 def keep_logs(record: LabRecord, home: Home) -> None:
     """Move the logs to the directory for failed starts. Open log files remain writable."""
-    destination = home.failed_logs(record.name)
-    with contextlib.suppress(OSError):
-        destination.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for old in destination.glob("*"):
-            old.unlink()
-        (record.state_dir / "logs").rename(destination)
+    home.save_logs(record.name, record.state_dir / "logs")

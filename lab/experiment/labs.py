@@ -43,7 +43,7 @@ OWN_LAB = LabChoice()
 def scratch_folder(experiment: Experiment) -> Iterator[Path]:
     """Yield a folder for the experiment's labs. They are stopped even if this process is killed."""
     with tempfile.TemporaryDirectory(prefix="hvlab-experiment-") as folder:
-        home = Home(Path(folder) / "home")
+        home = Home.temporary(Path(folder) / "home")
         with guarded(home), reaping(home) as reaper:
             reaper.register(experiment.topology_for(experiment.cases[0]).name)
             reaper.register(RELAYED_LAB)

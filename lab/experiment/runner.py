@@ -289,7 +289,7 @@ async def _run_in_containers(
         topology, series = next(itertools.groupby(remaining, topology_of))
         work = partial(_run_series, experiment, list(series), lab, predict=predict)
         await run_on_fabric(
-            work, topology, ComposeFabric(), Home(scratch / "home"), on_note, on_run
+            work, topology, ComposeFabric(), Home.temporary(scratch / "home"), on_note, on_run
         )
 
 

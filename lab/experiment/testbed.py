@@ -268,7 +268,7 @@ class Testbed:
 
     async def start(self) -> Cluster:
         if self._cluster is None:
-            home = Home(self.folder / "home")
+            home = Home.temporary(self.folder / "home")
             lab = running_cluster(self.topology, home, self.programs, self.fabric)
             self._cluster = await self._open.enter_async_context(lab)
         return self._cluster

@@ -138,7 +138,7 @@ def private_homes(user_home: Home, count: int) -> Iterator[list[Home]]:
                 break
             with contextlib.ExitStack() as attempt:
                 if attempt.enter_context(locked(lock, wait=False)):
-                    home = Home(folder / str(number))
+                    home = Home(folder / str(number), logs_in=user_home)
                     run(_clear(home))
                     if len(homes) < count:
                         homes.append(home)

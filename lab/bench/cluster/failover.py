@@ -116,7 +116,7 @@ async def measure_failovers(
             threshold=TIMING.threshold,
             more=topology_lines(both[0]),
         )
-        async with running_cluster(topology, Home(folder / mode.value)) as cluster:
+        async with running_cluster(topology, Home.temporary(folder / mode.value)) as cluster:
             for nth, vms, case in itertools.product(range(rounds), counts, both):
                 note(f"{case}, with {plural(vms, 'VM')}, round {nth + 1} of {rounds}")
                 try:

@@ -142,7 +142,7 @@ async def measure_heartbeats(
         len(NODES), memory=memory, delay=f"{DELAY_S * 1000:.0f}ms", threshold=THRESHOLD
     )
     programs = Programs(agent=(*agent, "--beat-log", str(logs)))
-    async with running_cluster(topology, Home(folder / "home"), programs) as cluster:
+    async with running_cluster(topology, Home.temporary(folder / "home"), programs) as cluster:
         vms = [f"vm{number}" for number in range(1, len(load.memory_bytes) + 1)]
         for vm, size in zip(vms, load.memory_bytes, strict=True):
             note(f"{vm}: filling {exact_size(size)}")

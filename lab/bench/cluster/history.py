@@ -223,7 +223,10 @@ async def _measure_round(labs: Sequence[tuple[Cluster, Samples]], migrations: in
 
 async def measure_history(folder: Path, note: Note, size: Size = FULL) -> HistoryResult:
     """Run the benchmark with its labs in `folder`. `few` must be at least 200."""
-    result, home = HistoryResult(Samples(0), Samples(size.few), Samples(size.many)), Home(folder)
+    result, home = (
+        HistoryResult(Samples(0), Samples(size.few), Samples(size.many)),
+        Home.temporary(folder),
+    )
     async with contextlib.AsyncExitStack() as stack:
         labs = []
         for name in ("none", "few", "many"):

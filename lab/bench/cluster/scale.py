@@ -131,7 +131,7 @@ async def large_cluster(
     size: Size, folder: Path, note: Callable[[str], None]
 ) -> AsyncIterator[Cluster]:
     """Yield a formed cluster in which all real and synthetic nodes are up."""
-    home, chosen = Home(folder / "home"), topology(size)
+    home, chosen = Home.temporary(folder / "home"), topology(size)
     note(f"starting {size.real} agents")
     record = await start_lab(chosen, home, ANY_PORT, Programs())
     try:

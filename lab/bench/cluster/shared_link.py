@@ -104,7 +104,9 @@ async def _measure(folder: Path, with_classes: bool) -> HeartbeatStats:
     logs.mkdir(mode=0o700, parents=True)
     programs = Programs(agent=(*PRODUCT, "--beat-log", str(logs)))
     wanted = topology(with_classes=with_classes)
-    async with running_cluster(wanted, Home(folder / "home"), programs, NetnsFabric()) as cluster:
+    async with running_cluster(
+        wanted, Home.temporary(folder / "home"), programs, NetnsFabric()
+    ) as cluster:
         for number, (source, _) in enumerate(PAIRS):
             await cluster.create(f"vm{number}", str(VM_BYTES), source)
         began_s, known = boottime(), len(await cluster.events())

@@ -197,7 +197,7 @@ async def _measure_migrations(
     browser: "Browser", result: ConsoleResult, rounds: int, folder: Path, note: Note
 ) -> None:
     topology = two_nodes(result.memory_bytes)
-    async with running_cluster(topology, Home(folder / "migration")) as cluster:
+    async with running_cluster(topology, Home.temporary(folder / "migration")) as cluster:
         size = str(result.memory_bytes)
         await cluster.create(VM, size, NODES[0], WORKLOAD, within_s=CREATE_TIMEOUT_S)
         await migrate(cluster, VM)  # the first is slower, and belongs to neither case

@@ -74,7 +74,7 @@ async def measure_linux(
         f"Linux with {exact_size(memory_bytes)} under QEMU {_version(program)} (TCG), "
         f"{plural(rounds, 'round')}"
     )
-    home = Home(folder / "home")
+    home = Home.temporary(folder / "home")
     for size, variants in ((memory_bytes, SMALL), (LARGE_BYTES, LARGE)):
         async with contextlib.AsyncExitStack() as stack:
             note(f"linux: booting the guests with {exact_size(size)}")

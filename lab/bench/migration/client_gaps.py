@@ -55,7 +55,7 @@ async def measure_client_gaps(
     Raise LabError if the netns fabric is unavailable.
     """
     rows = []
-    async with running_cluster(topology(), Home(folder), None, NetnsFabric()) as cluster:
+    async with running_cluster(topology(), Home.temporary(folder), None, NetnsFabric()) as cluster:
         wanted = {"memory": MEMORY, "node": NODES[0], "workload": "service", "switch": SWITCH}
         await cluster.api.post("/vms", {"name": VM, **wanted})
         await cluster.wait_online(VM)

@@ -85,7 +85,7 @@ async def measure_drains(
     room = exact_size(result.vm_bytes * (len(LOADS) + 1))
     topology = make_topology(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
     topology = with_link(topology, "migration", GBIT_BYTES_PER_S)
-    async with running_cluster(topology, Home(folder / "home")) as cluster:
+    async with running_cluster(topology, Home.temporary(folder / "home")) as cluster:
         for name, load in LOADS.items():
             workload = fitted(load, result.vm_bytes)
             await cluster.create(name, str(result.vm_bytes), DRAINED, workload)

@@ -77,7 +77,7 @@ async def measure_interference(
         wanted = topology(result.vm_bytes + (64 << 20))
         if rate := RATES[name]:
             wanted = with_link(wanted, "csv", rate)
-        async with running_cluster(wanted, Home(folder / f"{number}-{rate}")) as cluster:
+        async with running_cluster(wanted, Home.temporary(folder / f"{number}-{rate}")) as cluster:
             await _round(cluster, result.vm_bytes, result.found[name])
     return result
 

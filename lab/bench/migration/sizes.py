@@ -125,7 +125,7 @@ async def _idle_lab(vm: Data, vms: int, folder: Path) -> Figures:
     """Return the host memory, disk and their sum in MiB of a new lab with these VMs running."""
     topology = make_topology(NODES, memory="512GiB", delay="1s", threshold=10, more=SAN)
     with tempfile.TemporaryDirectory(dir=folder) as home:
-        async with running_cluster(topology, Home(Path(home))) as cluster:
+        async with running_cluster(topology, Home.temporary(Path(home))) as cluster:
 
             async def create(first: int) -> None:
                 for number in range(first, vms, NODES):

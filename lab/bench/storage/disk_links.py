@@ -115,7 +115,7 @@ async def measure_neighbour(options: Options) -> list[GoalResult]:
 
 
 async def measure_blackout(options: Options) -> list[GoalResult]:
-    async with running_cluster(builtin("four-adapters"), Home(options.folder)) as cluster:
+    async with running_cluster(builtin("four-adapters"), Home.temporary(options.folder)) as cluster:
         trip = await _migrator(cluster, ("server2", "server3"), LIGHT_WRITER, checkpoints=4)
         blackouts = [(await trip())[0] for _ in _rounds(options, "blackout on four-adapters")]
     goal = Goal(f"blackout of {LIGHT_WRITER} with four checkpoints on four-adapters", 50.0, "ms")

@@ -104,7 +104,7 @@ def topology(node_bytes: int = 512 << 20) -> Topology:
 async def measure_guest_io(rounds: int, folder: Path, note: Callable[[str], None]) -> GuestIoResult:
     """Measure interleaved direct and redirected writes, then owner moves, then owner failures."""
     direct, redirected, moves, deaths = list[float](), list[float](), list[float](), list[float]()
-    async with running_cluster(topology(), Home(folder / "home")) as cluster:
+    async with running_cluster(topology(), Home.temporary(folder / "home")) as cluster:
         owner = await volume_owner(cluster)
         guest_node = next(node for node in NODES if node != owner)
         await create_guest(cluster, FAST, guest_node)
