@@ -1,5 +1,6 @@
 """The settings of a case that concern the cluster: its action, VMs, clients and properties."""
 
+import contextlib
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
@@ -15,7 +16,8 @@ from lab.experiment.actions import Action, parse_action
 from lab.faults.live import STORAGE
 from lab.topology.values import parse_delay, parse_fraction, parse_link_rate
 from protocol.checkpoints.tree import CHECKPOINTS_MAX
-from protocol.units import parse_seconds
+from protocol.units import exact_size, parse_seconds
+from protocol.vm_files import VHD_BYTES_MAX
 
 VMS_MAX = 256
 CLIENTS_MAX = 100
@@ -23,6 +25,7 @@ DURATION_S_MAX = 600
 ALL_NETWORKS = "all"
 
 LINK_SETTING = re.compile(r"networks\.([^.]+)\.(rate|delay|loss)")
+_UNITS_PER_SECOND = {"s": 1.0, "ms": 1000.0}
 _LINK_PARSERS: dict[str, Callable[[str], float]] = {
     "rate": parse_link_rate,
     "delay": parse_delay,
@@ -88,13 +91,26 @@ class ClusterSettings:
             link = {**self.networks.get(network, {}), name: number}
             return replace(self, networks={**self.networks, network: link})
         if key in PROPERTIES:
-            typed = int(text) if text.isdecimal() and not PROPERTIES[key].is_text else text
+            typed = _parse_property(key, text)
             return replace(self, properties={**self.properties, key: typed})
         return replace(self, **{key: PARSERS[key](text)})
 
 
 def is_cluster_setting(key: str) -> bool:
     return key in PARSERS or key in PROPERTIES or bool(LINK_SETTING.fullmatch(key))
+
+
+def _parse_property(name: str, text: str) -> int | str:
+    """Return a number in the property's unit, or else the text, which is checked later."""
+    entry = PROPERTIES[name]
+    if text.isdecimal() and not entry.is_text:
+        return int(text)
+    if entry.unit in _UNITS_PER_SECOND and text[-1:].isalpha():
+        with contextlib.suppress(ValueError):
+            number = round(parse_seconds(text) * _UNITS_PER_SECOND[entry.unit], 6)
+            if number.is_integer():
+                return int(number)
+    return text
 
 
 def _count(least: int, most: int) -> Callable[[str], int]:
@@ -120,9 +136,14 @@ def _parse_duration(text: str) -> float:
 
 def _parse_disk(text: str) -> int:
     try:
-        return 0 if text in ("off", "0") else int(TypeAdapter(DiskSize).validate_python(text))
+        size = 0 if text in ("off", "0") else int(TypeAdapter(DiskSize).validate_python(text))
     except ValidationError as error:
         raise ValueError(error.errors()[0]["msg"].removeprefix("Value error, ")) from None
+    if size > VHD_BYTES_MAX:
+        raise ValueError(
+            f"{text} is too large for a disk: choose up to {exact_size(VHD_BYTES_MAX)}"
+        )
+    return size
 
 
 def _parse_disk_kind(text: str) -> str:

@@ -26,6 +26,7 @@ from lab.experiment.cluster_settings import ClusterSettings, is_cluster_setting
 from lab.experiment.conditions import PARSERS, Conditions
 from lab.experiment.runs import RESULTS
 from lab.experiment.testbed import VM, Case, two_nodes
+from lab.topology.checks import NETWORKS_MAX
 from lab.topology.marked_yaml import FILE_BYTES_MAX, KeyPath, did_you_mean, dotted, read_yaml
 from lab.topology.parts import Part
 from lab.topology.topology import Topology, find_topology, parse_topology
@@ -305,7 +306,19 @@ def _parse(data: Any) -> _File:
     count = math.prod(map(len, file.factors.values())) * max(1, len(file.cases))
     if count > CASES_MAX:
         raise _Invalid(("factors",), f"{count} cases: the limit is {CASES_MAX}; use fewer values")
+    _check_network_count(file.fixed, ("fixed",))
+    for number, entry in enumerate(file.cases):
+        _check_network_count(entry, ("cases", number))
     return file
+
+
+def _check_network_count(settings: Mapping[str, Any], place: KeyPath) -> None:
+    """Refuse more networks than a lab can have, before every case gets a copy of them."""
+    links = filter(None, map(cluster_settings.LINK_SETTING.fullmatch, settings))
+    names = {link[1] for link in links} - {cluster_settings.ALL_NETWORKS}
+    if len(names) > NETWORKS_MAX:
+        message = f"{len(names)} networks: the limit is {NETWORKS_MAX}; name only those of the lab"
+        raise _Invalid(place, message)
 
 
 def _expand(file: _File, path: Path, *, for_running_lab: bool) -> Experiment:

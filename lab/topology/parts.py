@@ -139,5 +139,6 @@ def check_property(name: str, value: Any, personality: str) -> str:
     least, most = entry.minimum or 0, entry.maximum or 0
     if isinstance(size, bool) or not isinstance(size, int) or not least <= size <= most:
         unit = f" {entry.unit}" if entry.unit else " characters" if entry.is_text else ""
-        return f"invalid {name} {value!r}: expected {least} to {most}{unit}"
+        form = ", as a plain number" if entry.unit and isinstance(value, str) else ""
+        return f"invalid {name} {value!r}: expected {least} to {most}{unit}{form}"
     return ""

@@ -135,6 +135,7 @@ EXPERIMENTS = {
     ),
     "4096": json.dumps({"fixed": {"name": "{a}" * 1000}, "factors": {"a": "x" * 1000}}),
     "101 factors": json.dumps({"factors": {name: [1, 2] for name in numbered(101)}}),
+    "300 networks": json.dumps({"fixed": {f"networks.{name}.loss": 0 for name in numbered(300)}}),
     "fewer aliases": f"policies: [&a {'x' * 5000}{', *a' * 1000}]",
     "shorter keys": f"{{? {'x' * 10_000}: [{'1, ' * 500}]}}",
     "a number": f"repeats: 1{':1' * 1000}",

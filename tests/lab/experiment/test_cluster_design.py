@@ -28,6 +28,8 @@ from tests.support.lab.experiment_design import load
         ("vms: 2, kept: true", "cannot use kept"),
         ("redirected: true", "no disk"),
         ("disk: big", "big"),
+        ("disk: 1000TiB", "2040GiB"),
+        ("SameSubnetDelay: 500.5ms", "plain number"),
         ("clients: 1, workload: uniform", "service"),
         ("SameSubnetDelay: 1", "250 to 2000"),
         ("SameSubnetDelai: 500", "SameSubnetDelay"),
@@ -40,6 +42,13 @@ from tests.support.lab.experiment_design import load
 def test_unusable_setting_is_refused_with_its_line(tmp_path, settings, named):
     with pytest.raises(TopologyError, match=f"line 2: .*{named}"):
         load(tmp_path, f"about: x\nfixed: {{{settings}}}\n")
+
+
+@pytest.mark.parametrize("value", ["500", "500ms", "0.5s"])
+def test_time_of_a_property_may_have_a_unit(tmp_path, value):
+    (case,) = load(tmp_path, f"fixed: {{SameSubnetDelay: {value}}}").cases
+
+    assert case.settings.properties == {"SameSubnetDelay": 500}
 
 
 def test_nested_setting_is_refused_with_its_own_line(tmp_path):
