@@ -13,16 +13,21 @@ import sys
 PREFIX = (sys.executable, "-I", __file__)
 # ptrace, userfaultfd, process_vm_readv and pidfd_getfd
 DENIED = {"x86_64": (101, 323, 310, 438), "aarch64": (117, 282, 270, 438)}
-LOAD_NUMBER, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
-FAIL, ALLOW = 0x50000 | errno.EPERM, 0x7FFF0000
+LOAD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
+ERROR, ALLOW = 0x50000, 0x7FFF0000
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, FILTER_MODE = 38, 22, 2
 
 
 def deny():
-    rules = [(LOAD_NUMBER, 0, 0, 0)]
+    rules = [(LOAD, 0, 0, 0)]
     for number in DENIED[platform.machine()]:
-        rules += [(JUMP_IF_EQUAL, 0, 1, number), (RETURN, 0, 0, FAIL)]
-    rules.append((RETURN, 0, 0, ALLOW))
+        rules += [(JUMP_IF_EQUAL, 0, 1, number), (RETURN, 0, 0, ERROR | errno.EPERM)]
+    install_filter(rules)
+
+
+def install_filter(rules):
+    """Apply seccomp rules to this process and its children, and allow all other calls."""
+    rules = [*rules, (RETURN, 0, 0, ALLOW)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules))
     program = struct.pack("HP", len(rules), ctypes.addressof(code))
     libc = ctypes.CDLL(None)

@@ -373,6 +373,20 @@ def test_saved_measurements_are_compared_with_their_figures(release, tmp_path):
                 assert new["old"] == pytest.approx(old["old"])
 
 
+@pytest.mark.parametrize("release", SINCE_0_5)
+def test_saved_experiment_is_compared_with_a_new_run_of_its_file(release, tmp_path):
+    folder = unpack_files(tmp_path, "measurements", release=release) / "measurements"
+    file = folder / "links.yaml"
+    file.write_text(f"repeats: 1\nwarmup: 0\n{file.read_text()}")
+    hvlab(tmp_path, "experiment", file, "--output", folder / "new")
+
+    with batch(folder) as cli:
+        _, compared = cli.ask("compare links new")
+
+    assert compared["results"] == ["copy_s", "blackout_s", "wire_bytes"]
+    assert all(row["ratio"] for row in compared["rows"])
+
+
 def rows_with_revisions(path):
     with contextlib.closing(sqlite3.connect(path)) as db:
         rows = db.execute("SELECT key, revision, value FROM rows").fetchall()

@@ -9,6 +9,7 @@ from lab.home import Home
 from lab.net.netns import records
 from lab.process.procfs import is_running
 from tests.live.cli import Cli
+from tests.support import stock_kernel
 from tests.support.polling import wait_for
 
 POLICY = """
@@ -65,6 +66,34 @@ def test_killed_experiment_leaves_no_lab_running(tmp_path):
     assert "a new lab" in first
     assert "completed" in second
     assert not any(map(is_running, lab.processes))
+
+
+DEPARTURES = """
+repeats: 1
+warmup: 0
+fixed: {memory: 4MiB, rate: 8MB/s, workload: "sweep:rate=20MB/s"}
+cases:
+  - {name: post-copy, policy: post-copy, downtime: 1ms}
+  - {name: hit, action: migration-fails at=copy}
+"""
+
+
+@pytest.mark.slow
+def test_rows_tell_of_a_fallback_and_of_a_failed_migration(tmp_path):
+    cli = Cli(tmp_path, "")
+    file = tmp_path / "e.yaml"
+    file.write_text(DEPARTURES)
+    argv = stock_kernel.command_prefix(tmp_path / "kernel")
+    argv += cli.argv("experiment", str(file), f"--output={tmp_path / 'out'}", "--json")
+
+    done = subprocess.run(argv, env=cli.env, capture_output=True, text=True)
+
+    post_copy, hit = json.loads(done.stdout)["migrations"]
+    assert post_copy["fallback"] == "post-copy-unavailable", done.stderr
+    assert post_copy["blackout_s"] is None
+    assert "Linux 6.7" in done.stderr
+    assert hit["operation_outcome"] == "failed"
+    assert hit["restarts"] == 0
 
 
 USERS_LAB = """
@@ -155,6 +184,7 @@ def test_interrupted_drain_leaves_a_running_lab_as_it_was(tmp_path):
     (run,) = json.loads((tmp_path / "out" / "experiment.json").read_text())["migrations"]
     assert run["outage_s"] is not None, run
     assert run["dropped_connections"] == 2
+    assert run["restarts"] == 1
     assert after["epoch"] == before["epoch"]
     assert [node["state"] for node in nodes] == ["Up", "Up"]
     assert [node["migration_slots"] for node in nodes] == [5, 2]

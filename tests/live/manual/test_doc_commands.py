@@ -1,5 +1,6 @@
 """Runs the manual's examples in bash, exactly as written, and compares the output that it shows."""
 
+import json
 import os
 import re
 import signal
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.live.cli import ROOT, Cli
+from tests.support import stock_kernel
 from tests.support.doc_examples import Step, differences, read_steps, to_bash
 from tests.support.pwsh import needs_pwsh
 
@@ -50,12 +52,14 @@ def pages_with_examples() -> list:
     return pages
 
 
-def run_in_bash(script: str, folder: Path, env: dict[str, str]) -> tuple[int, str]:
+def run_in_bash(
+    script: str, folder: Path, env: dict[str, str], prefix: list[str]
+) -> tuple[int, str]:
     """Run `script` until it ends or time is up. Return the exit code and the output."""
     log = folder.parent / "bash.log"
     with log.open("w") as output:
         bash = subprocess.Popen(
-            ["bash", "-c", script],
+            [*prefix, "bash", "-c", script],
             cwd=folder,
             env=env,
             stdin=subprocess.DEVNULL,
@@ -78,10 +82,12 @@ def test_examples_print_what_the_page_shows_and_leave_no_lab(page: str, tmp_path
     (folder / ".venv").symlink_to(sys.prefix)
     cli = Cli(tmp_path, topology="")
     path = os.pathsep.join([str(Path(sys.executable).parent), cli.env["PATH"]])
+    # A newcomer's kernel is often older than this one, which the other pages use.
+    prefix = stock_kernel.command_prefix(tmp_path / "kernel") if page == "README.md" else []
 
     try:
         code, output = run_in_bash(
-            to_bash(steps), folder, {**cli.env, "PATH": path, "COLUMNS": "100"}
+            to_bash(steps), folder, {**cli.env, "PATH": path, "COLUMNS": "100"}, prefix
         )
         left = cli.home.labs()
     finally:
@@ -96,3 +102,12 @@ def test_examples_print_what_the_page_shows_and_leave_no_lab(page: str, tmp_path
         pytest.fail("\n\n".join([f"{page} differs from the product:", *problems]), pytrace=False)
     assert not left
     assert not [text for text in EXPECTED_OUTPUT.get(page, []) if text not in output], output
+    if prefix:
+        assert_ran_on_stock_kernel(json.loads((folder / "links/experiment.json").read_text()))
+
+
+def assert_ran_on_stock_kernel(experiment: dict) -> None:
+    features = experiment["starts"][0]["features"]
+    assert int(features["rmem_max"]) == stock_kernel.BUFFER_LIMIT_BYTES
+    assert int(features["wmem_max"]) == stock_kernel.BUFFER_LIMIT_BYTES
+    assert {run["dirty_tracker"] for run in experiment["migrations"]} == {"map"}
