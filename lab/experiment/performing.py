@@ -298,7 +298,7 @@ class _ActionRun:
     def _note_outcome(self, what: str, outcome: str | None, reason: str) -> None:
         if outcome == "completed":
             return
-        sentence = f"The {what} ended as {outcome}: {reason}"
+        sentence = f"The {what} ended as {outcome}: {reason.removesuffix('.')}."
         if not self.case.settings.action.fault:
             raise LabError(sentence)
         self.failures.append((str(outcome), sentence))

@@ -218,7 +218,7 @@ def _describe_link(experiment: Experiment, case: Case) -> str:
 def draw_plot(experiment: Experiment, runs: Sequence[Run], plot: Plot) -> tuple[str, str]:
     """Plot a result against a factor, with a line for each combination of the other factors.
 
-    Each outcome has its own line. Returns the chart and its caption.
+    Outcomes that may not be compared have their own lines. Returns the chart and its caption.
     """
     positions, x_label, ticks = _x_axis(experiment, plot.x)
     result = RESULTS[plot.y]
@@ -230,11 +230,12 @@ def draw_plot(experiment: Experiment, runs: Sequence[Run], plot: Plot) -> tuple[
         for x, case in zip(positions, experiment.cases, strict=True)
         for group in by_outcome(of_case(runs, case.name)).values()
     ]
-    is_mixed = len({describe_outcome(group[0]) for _, _, group in groups}) > 1
+    has_split_case = len(groups) > len({case.name for _, case, _ in groups})
+    names_outcomes = has_split_case or any(setback(group[0]) for _, _, group in groups)
     for x, case, ours in groups:
         others = [f"{key}={value}" for key, value in case.levels.items() if key != plot.x]
         name = "" if plot.x == "case" else ", ".join(filter(None, (case.entry, *others)))
-        if is_mixed or setback(ours[0]):
+        if names_outcomes:
             outcome = describe_outcome(ours[0])
             name = with_outcome(name, outcome) if name else outcome or "completed"
         if figures := values(ours, plot.y):

@@ -148,6 +148,16 @@ def test_compare_pairs_only_equal_outcomes(old, new, verdict):
     assert compare(*sides, (), 0.1).verdict == verdict
 
 
+def test_failovers_of_different_numbers_of_vms_share_a_line(tmp_path):
+    experiment = load(tmp_path, "fixed: {action: kill}\nfactors: {vms: [1, 2]}")
+    runs = runs_of("vms=1", [1], outage_s=5, restarts=1)
+    runs += runs_of("vms=2", [1], outage_s=6, restarts=2)
+
+    chart, _ = draw_plot(experiment, runs, experiment.plots[0])
+
+    assert "restart" not in chart
+
+
 def test_released_runs_get_their_outcomes():
     start = START | {"settings": {"hit": {"action": "migration-fails at=copy"}}}
     runs = runs_of("hit", [1]) + runs_of("hit", [1], wire_bytes=9)
