@@ -56,7 +56,10 @@ class CoordinatorConfig:
     """Networks that live migration must not use."""
 
     wall_offset_s: float = 0.0
-    """Wall-clock time minus `now`, sampled once at startup. Used for records and events."""
+    """Wall-clock time minus `now`. When the wall clock steps, the core takes a corrected copy."""
+
+    boot_id: str = ""
+    """Coordinators with the same id share the clock of `now`. Empty if none is known to."""
 
     secret: bytes = b"hvlab"
     """HMAC key for migration tokens. Must be chosen at random for each cluster."""

@@ -30,6 +30,7 @@ from coordinator.events import (
     TermTaken,
     Tick,
     TxnCompleted,
+    WallClockStepped,
     WorkId,
 )
 from coordinator.groups.balancer import MemoryBalancer
@@ -247,6 +248,8 @@ class CoordinatorCore:
                 state.neighbours = neighbours
             case ControlPlaneObserved(control_plane):
                 state.control_plane = control_plane
+            case WallClockStepped(step_s):
+                state.step_wall_clock(step_s)
             case _:
                 assert_never(event)
         for request, body in self._forcer.take_waiting():

@@ -110,8 +110,16 @@ class ControlPlaneObserved:
     control_plane: ControlPlane
 
 
+@dataclass(frozen=True, slots=True)
+class WallClockStepped:
+    """The wall clock has jumped by `step_s`, which is negative if it was set back."""
+
+    step_s: float
+
+
 Event = (
     Tick
+    | WallClockStepped
     | LinkClosed
     | AgentMessage
     | TermTaken

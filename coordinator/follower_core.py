@@ -6,6 +6,7 @@ the rows have them. Otherwise they are Unknown. So are the networks, whose state
 """
 
 from collections import OrderedDict
+from dataclasses import replace
 
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
@@ -84,6 +85,10 @@ class FollowerCore:
     def set_control_plane(self, control_plane: ControlPlane) -> None:
         self._control_plane = control_plane
 
+    def step_wall_clock(self, step_s: float) -> None:
+        self._config = replace(self._config, wall_offset_s=self._config.wall_offset_s + step_s)
+        self._state = None
+
     def set_store_full(self, reason: str) -> None:
         """Record that nobody can be elected because etcd is full."""
         self._out_of_space[STORE] = reason
@@ -152,6 +157,7 @@ class FollowerCore:
         self._state.control_plane = self._control_plane
         state, leader = self._state, self.leader
         state.now, state.term = now, self._term
+        state.resume_steady_time(self._cache.counter)
         for agent in state.agents:
             agent.heard_at = now
         is_loss_current = self._is_quorum_lost and not self._control_plane.is_etcd_down

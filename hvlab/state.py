@@ -211,6 +211,9 @@ class Event:
     memory: Literal["discarded", "lost"] | None = None
     """Set if the memory of the VM `group` was given up."""
 
+    clock_step_s: float = 0.0
+    """The sum of the wall clock's steps so far. Subtract it from `at` to compute a duration."""
+
 
 @dataclass(frozen=True, slots=True)
 class ClusterState:

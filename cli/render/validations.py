@@ -11,6 +11,7 @@ from cli.render.tables import table
 from cli.session import Data, Renderables, Session
 from cli.times import format_clock
 from cli.waiting import follow
+from protocol.timestamps import steady_at
 from protocol.units import plural
 
 PRINTED_RESULTS = ("Failed", "Warning", "Canceled")
@@ -73,7 +74,7 @@ async def run_validation(session: Session, body: Data) -> Data:
 
 def summary(row: Data) -> Renderables:
     """Render the summary table, followed by failures, warnings and what was not checked."""
-    seconds = (row["ended_at"] or row["begun_at"]) - row["begun_at"]
+    seconds = steady_at(row, "ended_at") - steady_at(row, "begun_at") if row["ended_at"] else 0.0
     cells = [
         [category["category"], category["result"], *_counts(row["tests"], category["category"])]
         for category in row["categories"]

@@ -30,9 +30,9 @@ def job_ended(vm: VmName, job: Job, ended: EndedJob) -> LogEntry:
     return LogEntry(EventId.CHECKPOINT_JOB_COMPLETED, "info", text, vm=vm)
 
 
-def disks_reverted(vm: VmName, job: Job) -> LogEntry:
+def disks_reverted(vm: VmName, job: Job, taken_at: float) -> LogEntry:
     text = f"The disks of VM {vm} were reverted to checkpoint {job.subject.name!r}."
-    return LogEntry(EventId.DISKS_REVERTED, "info", text, vm=vm, since=job.subject.created_at)
+    return LogEntry(EventId.DISKS_REVERTED, "info", text, vm=vm, since=taken_at)
 
 
 def merged(vm: VmName) -> LogEntry:

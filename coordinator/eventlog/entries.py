@@ -59,7 +59,7 @@ class LogEntry:
     incarnation: Incarnation | None = None
     attempt: AttemptId | None = None
     since: float | None = None
-    """The earliest wall-clock time at which the reported condition may have started."""
+    """The earliest steady time at which the reported condition may have started."""
 
     memory: MemoryFate | None = None
     """Set if the memory of `vm` was given up."""
@@ -73,9 +73,10 @@ class LogEntry:
     details: Mapping[str, str | int] = field(default_factory=dict, hash=False)
     """The fields that only this kind of event has."""
 
-    def data(self, at: float, term: Term) -> dict[str, Any]:
+    def data(self, at: float, term: Term, clock_step_s: float = 0.0) -> dict[str, Any]:
         return {
             "at": at,
+            **({"clock_step_s": clock_step_s} if clock_step_s else {}),
             "id": self.id,
             "level": self.level,
             "node": self.node,
@@ -86,7 +87,7 @@ class LogEntry:
             "incarnation": self.incarnation,
             "vm": self.vm,
             "attempt": self.attempt,
-            "since": self.since,
+            "since": None if self.since is None else self.since + clock_step_s,
             "memory": self.memory and self.memory.value,
             **self.details,
         }

@@ -95,7 +95,7 @@ def wait_end_reason(state: CoreState, vm: VmRow) -> str:
         return "the node returned without its guest"
     # A node that has joined in time still has to sit out its restart wait.
     has_joined = agent is not None and state.may_own(agent.node, agent.incarnation)
-    if state.wall >= vm.unmonitored_at + period + (_margin_s(state) if has_joined else 0.0):
+    if state.steady >= vm.unmonitored_at + period + (_margin_s(state) if has_joined else 0.0):
         return f"its resiliency period of {period} s has passed"
     return ""
 
@@ -106,8 +106,8 @@ def next_plan(state: CoreState, vm: VmRow) -> Plan:
 
 
 def _period_has_begun(state: CoreState, vm: VmRow) -> bool:
-    """A period that lies in the future, because the wall clock was set back, begins again."""
-    return vm.unmonitored_at is not None and vm.unmonitored_at <= state.wall
+    """A period that lies in the future, as by another machine's wall clock, begins again."""
+    return vm.unmonitored_at is not None and vm.unmonitored_at <= state.steady
 
 
 def _owner_has_left(state: CoreState, vm: VmRow) -> bool:
@@ -132,7 +132,7 @@ class Unmonitor(InternalPlan):
         if group_disks.open_attempt(core_state, vm) is not None:
             return None
         kept_epoch = vm.kept_epoch or _guest_epoch(core_state, vm)
-        row = replace(vm, unmonitored_at=core_state.wall, kept_epoch=kept_epoch)
+        row = replace(vm, unmonitored_at=core_state.steady, kept_epoch=kept_epoch)
         heard_at = vm.owner_incarnation and core_state.last_heard(vm.owner, vm.owner_incarnation)
         period = period_s(core_state, vm.name)
         log_entry = log.unmonitored(vm.name, vm.owner, vm.epoch, period, heard_at or None)

@@ -80,7 +80,7 @@ def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
         saves=None,
         shutdown_failure="",
         assigned_bytes=vm.assigned_bytes if is_saved else 0,
-        started_at=state.wall,
+        started_at=state.steady,
         reservation=Reservation.HELD,
         kept_epoch=Epoch(0),
     )
@@ -220,7 +220,7 @@ def placement_reason(state: CoreState, vm: VmRow, node: NodeName, stays: bool = 
 
 def is_cold_start(state: CoreState) -> bool:
     """Return whether the cluster cold-started within the last ClusterGroupWaitDelay."""
-    return state.wall <= _cold_start_deadline(state)
+    return state.steady <= _cold_start_deadline(state)
 
 
 def _cold_start_deadline(state: CoreState) -> float:
@@ -243,7 +243,7 @@ def _wait_deadline(state: CoreState, since: float | None) -> float:
 
 def _awaits_volumes(state: CoreState, vm: VmRow) -> bool:
     """Return whether the cluster was just started and the VM's volumes are still coming online."""
-    return state.wall <= _start_deadline(state) and any(
+    return state.steady <= _start_deadline(state) and any(
         row is not None and queries.is_csv(row) and row.state is not DiskState.ONLINE
         for row in requirements.rows_for(state, vm.spec)
     )
@@ -252,7 +252,7 @@ def _awaits_volumes(state: CoreState, vm: VmRow) -> bool:
 def preferred_owner_wait(state: CoreState, vm: VmRow) -> str:
     """Return a reason if the VM waits for a preferred owner after a cold start, else empty."""
     group = state.cache.group(vm.name)
-    if state.wall >= group.waits_until or not group.preferred:
+    if state.steady >= group.waits_until or not group.preferred:
         return ""
     candidates = Candidates(state, vm, Arrival.START)
     if set(candidates.among(candidates.nodes())) & set(group.preferred):

@@ -1,6 +1,6 @@
 """The restart policy: restart a failed resource, fail its group over, or leave it failed.
 
-A pure function of settings, counters and wall-clock time. Setting names are those of Windows.
+A pure function of settings, counters and steady time. Setting names are those of Windows.
 """
 
 import enum
@@ -31,7 +31,9 @@ def failover_limit(group: GroupRow, nodes: int) -> int:
     return max(0, nodes - 1) if threshold == NONE else threshold
 
 
-def decide_remedy(group: GroupRow, part: str, has_other: bool, nodes: int, wall: float) -> Verdict:
+def decide_remedy(
+    group: GroupRow, part: str, has_other: bool, nodes: int, steady: float
+) -> Verdict:
     """Decide how to handle a failure of resource `part`. `has_other`: a failover target exists."""
     resource: ResourceRow = getattr(group, part)
     action = resource.number("RestartAction")
@@ -39,24 +41,24 @@ def decide_remedy(group: GroupRow, part: str, has_other: bool, nodes: int, wall:
         failed = replace(group, retry_at=None)
         return Verdict(Remedy.STAY_FAILED, failed, "RestartAction 0 does not allow a restart")
     restarts, since = _current_period(
-        resource.restarts, resource.restarts_since, wall, resource.number("RestartPeriod") / 1000
+        resource.restarts, resource.restarts_since, steady, resource.number("RestartPeriod") / 1000
     )
     if restarts < resource.number("RestartThreshold"):
         restarted = replace(resource, restarts=restarts + 1, restarts_since=since)
         return Verdict(Remedy.RESTART, _with_resource(group, part, restarted))
     if action == 1:
         why = "RestartThreshold was reached, and RestartAction 1 does not allow failover"
-        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, wall), why)
+        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, steady), why)
     failovers, period_start = _current_period(
-        group.failovers, group.failovers_since, wall, group.number("FailoverPeriod") * 3600
+        group.failovers, group.failovers_since, steady, group.number("FailoverPeriod") * 3600
     )
     limit = failover_limit(group, nodes)
     if failovers >= limit:
         why = f"FailoverThreshold ({limit} in {group.number('FailoverPeriod')} h) was reached"
-        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, wall), why)
+        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, steady), why)
     if not has_other:
         why = "no other node can take it"
-        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, wall), why)
+        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, steady), why)
     moved = replace(reset_restarts(group), failovers=failovers + 1, failovers_since=period_start)
     return Verdict(Remedy.FAIL_OVER, moved)
 
@@ -78,10 +80,10 @@ def reset_failures(group: GroupRow) -> GroupRow:
     )
 
 
-def _current_period(count: int, since: float, wall: float, period_s: float) -> tuple[int, float]:
+def _current_period(count: int, since: float, steady: float, period_s: float) -> tuple[int, float]:
     """Return the count and start of the current period, which begins with its first event."""
-    if count == 0 or wall - since > period_s:
-        return 0, wall
+    if count == 0 or steady - since > period_s:
+        return 0, steady
     return count, since
 
 
@@ -91,7 +93,7 @@ def _with_resource(group: GroupRow, part: str, resource: ResourceRow) -> GroupRo
     return replace(group, machine=resource)
 
 
-def _schedule_retry(group: GroupRow, resource: ResourceRow, wall: float) -> GroupRow:
+def _schedule_retry(group: GroupRow, resource: ResourceRow, steady: float) -> GroupRow:
     """Schedule a retry after RetryPeriodOnFailure. The maximum value means never."""
     period_ms = resource.number("RetryPeriodOnFailure")
-    return replace(group, retry_at=None if period_ms == NONE else wall + period_ms / 1000)
+    return replace(group, retry_at=None if period_ms == NONE else steady + period_ms / 1000)

@@ -36,6 +36,7 @@ from coordinator.events import (
     TermTaken,
     Tick,
     TxnCompleted,
+    WallClockStepped,
     WorkId,
 )
 from coordinator.history.io.attempts import load_prefix
@@ -49,7 +50,7 @@ from coordinator.store.neighbours import Neighbours
 from coordinator.txn.space import RECOVERED_BYTES
 from protocol.error_codes import ErrorCode
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
-from protocol.io.clock import boottime
+from protocol.io.clock import WallClockWatch, boottime
 from protocol.io.link import Link
 from protocol.io.outbox import Outbox
 from protocol.io.realtime import ProcessBoost
@@ -128,6 +129,7 @@ class Driver:
         self._observer: Observer | None = None
         self._snapshot: StatusSnapshot | None = None
         self._clock = clock
+        self._wall_clock = WallClockWatch()
         self._state_dir = state_dir
         self._free_bytes = RECOVERED_BYTES
         self._log = structlog.get_logger(part="coordinator")
@@ -257,6 +259,9 @@ class Driver:
         if self._end.done():
             return
         try:
+            if step_s := self._wall_clock.take_step_s():
+                self._log.info("wall-clock-stepped", step_s=step_s)
+                self._perform(self.core.handle(WallClockStepped(step_s), self._clock()))
             self._perform(self.core.handle(event, self._clock()))
             self._boost.set_active(self.core.is_in_switchover)
             self._schedule_tick()

@@ -41,7 +41,7 @@ from protocol.auth.io import authenticator as cluster_auth
 from protocol.auth.io.authenticator import NO_SECRET_WARNING, FailureLog
 from protocol.auth.secret import ClusterSecret
 from protocol.errors import Refused, StoreError
-from protocol.io.clock import boottime
+from protocol.io.clock import boot_id, boottime, wall_offset_s
 from protocol.io.link import serve_links
 from protocol.io.log_rotation import LogRotation
 from protocol.io.peer_owner import PeerOwners
@@ -325,7 +325,8 @@ def _config(settings: Settings, secret: bytes, slot: int) -> CoordinatorConfig:
         lab=settings.lab,
         leader=_leader_name(settings, slot),
         networks=settings.networks,
-        wall_offset_s=time.time() - boottime(),
+        wall_offset_s=wall_offset_s(),
+        boot_id=boot_id(),
         local_offset_s=float(time.localtime().tm_gmtoff),
         secret=secret,
         node_folders=settings.node_folders,

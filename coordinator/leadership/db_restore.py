@@ -117,6 +117,7 @@ class DbRestore(Component):
                     "The database is being restored from the disk witness: wait a moment."
                 )
                 self.is_importing = True
+                self._context.state.resume_steady_time(snapshot.cache.counter)
                 for plan in import_plans(self._context.state.cache, snapshot):
                     self._context.writer.put(plan)
                 return True

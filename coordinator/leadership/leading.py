@@ -144,6 +144,7 @@ class Leadership:
             self._cache.apply_row(row)
         if not self._works and not self._unread:
             context.state.cache, self.has_read_rows = self._cache, True
+            context.state.resume_steady_time(self._cache.counter)
             self.phase = Phase.GATHERING
             self.retry_at = context.state.now + context.state.cache.timing.grant_s
 

@@ -62,13 +62,13 @@ def _count_dropout(
     if not (threshold and duration_s):
         return row, []
     recent = (
-        *(at for at in row.dropouts if abs(state.wall - at) < QUARANTINE_WINDOW_S),
-        state.wall,
+        *(at for at in row.dropouts if abs(state.steady - at) < QUARANTINE_WINDOW_S),
+        state.steady,
     )
     has_room = sum(node.is_quarantined for node in nodes.values()) < max(1, len(nodes) // 4)
     if len(recent) < threshold or not has_room:
         return replace(row, dropouts=recent[-threshold:]), []
-    barred = replace(row, dropouts=(), quarantined_until=state.wall + duration_s)
+    barred = replace(row, dropouts=(), quarantined_until=state.steady + duration_s)
     return barred, [log.quarantined(row.name, len(recent), duration_s)]
 
 
@@ -90,10 +90,10 @@ class Release(InternalPlan):
         if (row := core_state.cache.nodes.get(self.node)) is None:
             return None
         until, log_entries = row.quarantined_until, []
-        latest = core_state.wall + properties.number(core_state.cache, "QuarantineDuration")
+        latest = core_state.steady + properties.number(core_state.cache, "QuarantineDuration")
         if row.isolated and not isolation.has_waiting_vms(core_state, row.name):
             row, log_entries = replace(row, isolated=None), [log.isolation_ended(row.name)]
-        elif until is not None and until <= core_state.wall:
+        elif until is not None and until <= core_state.steady:
             row = replace(row, quarantined_until=None)
             log_entries = [log.quarantine_ended(row.name, "QuarantineDuration has passed")]
         elif until is not None and until > latest:  # the clock or the property was set back
@@ -122,7 +122,7 @@ class DropoutMonitor(Component):
         agent = isolation.successor(state, row.name)
         if agent is None or row.quarantined_until is None or not is_barred(state, row.name):
             return
-        left_s = math.ceil(row.quarantined_until - state.wall)
+        left_s = math.ceil(row.quarantined_until - state.steady)
         known = self._refused.get(row.name), state.committed_incarnation(row.name)
         if left_s > 0 and agent.incarnation not in known:
             self._refused[row.name] = agent.incarnation

@@ -71,7 +71,7 @@ class EvictNodePlan(Operation[EvictNode]):
             dropped=dropped,
             left=departed_incarnations(row, members),
         )
-        evicted = EvictedRow(node, core_state.wall, core_state.term)
+        evicted = EvictedRow(node, core_state.steady, core_state.term)
         puts = [(VIEW, written.data()), (evicted_key(node), evicted.data())]
         puts += vm_puts
         log_entries = (entries.node_evicted(node), *losses)
@@ -141,7 +141,7 @@ def check_evict_delay(state: CoreState, node: NodeName) -> Declined | None:
     if row is None:
         return None
     delay_s = properties.number(state.cache, "AddEvictDelay")
-    waited_s = state.wall - row.at
+    waited_s = state.steady - row.at
     if row.term != state.term:
         # The wall clock may lag that of the evicting coordinator, or may have been set back. The
         # time spent leading is a lower bound on any clock.

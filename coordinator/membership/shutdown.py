@@ -115,7 +115,7 @@ def _start_up(
 
     if (part := _left_offline(state, reason_for)) is not None:
         return part
-    running = replace(cluster, stopped=False, started=(), started_at=state.wall)
+    running = replace(cluster, stopped=False, started=(), started_at=state.steady)
     return WriteSet(
         puts=((CLUSTER, running.data()), *_node_puts(state, nodes)),
         log_entries=(entries.cluster_started(cluster.name, tuple(sorted(nodes))),),

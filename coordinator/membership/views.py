@@ -286,7 +286,7 @@ class CommitView(InternalPlan):
         if before and not any(
             member.incarnation in before for member in row.view.members if member.node in acked
         ):
-            written = replace(written, cold_at=core_state.wall)
+            written = replace(written, cold_at=core_state.steady)
         is_start = written.cold_at != row.cold_at or (row.changed and row.view.votes.forced)
         unasked = [] if is_start else [out for out in gone if not out.cause.is_planned]
         lost = dropouts.record(core_state, {out: out.cause.is_cut_off for out in unasked})

@@ -58,7 +58,8 @@ def open_writes(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) ->
         target=node,
         target_incarnation=target.incarnation,
         epoch=vm.epoch,
-        asked_at=state.wall,
+        asked_at=state.steady,
+        asked_clock_step_s=state.clock_step_s,
         travel=options.apply_node_limits(state, row.travel, vm.owner, node),
         rates=options.network_rates(state, vm.owner, node),
         preferred_network=preferred_network(state, vm, target),
@@ -199,7 +200,8 @@ class MigrateVmPlan(Operation[MigrateVm]):
             self.body.verify,
             migration_options,
             priority,
-            state.wall,
+            asked_at=state.steady,
+            asked_clock_step_s=state.clock_step_s,
         )
         return WriteSet(
             puts=((queued_key(new), row.data()),),
@@ -231,7 +233,8 @@ def refused_row(state: CoreState, row: AttemptRow, refusal: Declined) -> Attempt
         outcome=Outcome.REFUSED,
         reason=refusal.message,
         refusal=refusal.code.value,
-        ended_at=state.wall,
+        ended_at=state.steady,
+        ended_clock_step_s=state.clock_step_s,
     )
 
 
@@ -374,7 +377,8 @@ class Abort(RequestPlan):
             queue.as_attempt(state, queued, self.reason),
             decision=Decision.ABORTED,
             outcome=Outcome.CANCELLED,
-            ended_at=state.wall,
+            ended_at=state.steady,
+            ended_clock_step_s=state.clock_step_s,
         )
         log_entry = entries.migration_cancelled(row.vm, row.id, row.source, row.epoch, self.reason)
         return WriteSet(
@@ -442,7 +446,11 @@ class Close(InternalPlan):
         row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.closed or row.decision is Decision.OPEN:
             return None
-        closed = replace(self.measurements.merge_into(row), ended_at=core_state.wall)
+        closed = replace(
+            self.measurements.merge_into(row),
+            ended_at=core_state.steady,
+            ended_clock_step_s=core_state.clock_step_s,
+        )
         if row.decision is Decision.COMMITTED and not closed.memory_lost:
             closed = replace(closed, memory_lost=_loss_on_target(core_state, row))
         puts = [(attempt_key(row.id), closed.data())]

@@ -147,7 +147,7 @@ class Orchestrator(Component):
             attempt_state: State = Settled(row.decision)
             if row.decision is Decision.OPEN:
                 attempt_state = Reconciling(until)
-            began_at = row.asked_at - state.config.wall_offset_s
+            began_at = row.asked_at - state.steady_offset_s
             self.attempts[row.id] = ActiveAttempt(attempt_state, began_at)
             self._check_participants(row)
 

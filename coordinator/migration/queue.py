@@ -72,8 +72,9 @@ def as_attempt(state: CoreState, row: QueuedRow, reason: str) -> AttemptRow:
     return replace(
         attempt,
         asked_at=row.asked_at,
+        asked_clock_step_s=row.asked_clock_step_s,
         reason=reason,
         travel=row.travel,
         priority=row.priority,
-        queued_s=max(0.0, state.wall - row.asked_at),
+        queued_s=max(0.0, state.steady - row.asked_at),
     )

@@ -57,7 +57,8 @@ def new_attempt_row(
         epoch=Epoch(0) if vm_row is None else vm_row.epoch,
         policy=policy,
         verify=verify,
-        asked_at=state.wall,
+        asked_at=state.steady,
+        asked_clock_step_s=state.clock_step_s,
     )
 
 
@@ -121,8 +122,10 @@ def attempt_record(row: AttemptRow) -> AttemptRecord:
         "priority": None if row.priority is None else row.priority.value,
         "queued_s": row.queued_s,
         "decision": row.decision.value,
-        "asked_at": row.asked_at,
-        "ended_at": row.ended_at,
+        "asked_at": row.asked_at + row.asked_clock_step_s,
+        "ended_at": None if row.ended_at is None else row.ended_at + row.ended_clock_step_s,
+        "asked_clock_step_s": row.asked_clock_step_s,
+        "ended_clock_step_s": row.ended_clock_step_s,
         "because": row.because,
         "steps": dict(row.steps),
         "hresult": None if hresult is None else format_hresult(hresult),

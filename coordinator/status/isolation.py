@@ -24,7 +24,7 @@ def _waits_for(state: CoreState, node: NodeName) -> list[dict[str, Any]]:
             starts_by_period.setdefault(isolation.period_s(state, vm), {})[vm] = since
     waits = []
     for period_s, starts in sorted(starts_by_period.items()):
-        waited_s = max(0.0, state.wall - max(starts.values()))
+        waited_s = max(0.0, state.steady - max(starts.values()))
         left_s = max(0, math.ceil(period_s - waited_s))
         vms = sorted(starts)
         sentence = (

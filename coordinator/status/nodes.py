@@ -105,7 +105,7 @@ def node_facts(state: CoreState, name: NodeName) -> NodeFacts:
     is_returning = row.drain is not None and bool(row.drain.failback)
     return {
         **_line(state, row, _votes(state)),
-        "quarantined_until": row.quarantined_until,
+        "quarantined_until": state.to_wall(row.quarantined_until),
         "id": row.id,
         "guid": ids.guid(state.cache, "node", f"{name}/{row.joined_at!r}"),
         "weight": row.weight,

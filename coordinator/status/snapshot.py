@@ -119,6 +119,7 @@ class StatusSnapshot:
             "quorum": {**quorum_summary(self.quorum), "known": self.quorum["known"]},
             "leader_api": None if following is None else following.leader_api,
             "elected": following is None,
+            "steady_offset_s": state.steady_offset_s,
             **control_plane_data(state, leader),
             "out_of_space": list(state.out_of_space.values()),
             "rejected_by_nodes": rejected_by_nodes(state),

@@ -273,7 +273,7 @@ def transfer(state: CoreState, vm: VmRow) -> Transfer | None:
     number, copied, total = state.transfer_progress.get(vm.name, (0, 0, 0))
     if number != row.number:
         copied = total = 0
-    until = state.wall if row.ended_at is None else row.ended_at
+    until = state.steady if row.ended_at is None else row.ended_at
     return {
         "transfer": row.number,
         "kind": "import" if row.inwards else "export",
@@ -303,7 +303,7 @@ def storage_move(state: CoreState, vm: VmRow) -> StorageMove | None:
         Decision.COMMITTED: "Switched",
         Decision.ABORTED: "Aborted",
     }
-    until = state.wall if move.decided_at is None else move.decided_at
+    until = state.steady if move.decided_at is None else move.decided_at
     return {
         "move": move.number,
         "to": move.volume,

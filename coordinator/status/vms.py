@@ -86,7 +86,7 @@ def vm_data(state: CoreState, row: VmRow, stored: StoredVm) -> Vm:
         "heartbeat": contact if row.settings.heartbeat_service else contact and "Disabled",
         "guest_name": exchanged.name or None,
         "guest_addresses": list(exchanged.addresses),
-        "uptime_s": None if started_at is None else max(0.0, state.wall - started_at),
+        "uptime_s": None if started_at is None else max(0.0, state.steady - started_at),
         "reason": f"Paused because {now.pause_reason}" if now.pause_reason else stored["reason"],
         "running": now.running,
         "busy_processors": load.busy_processors(state, row),

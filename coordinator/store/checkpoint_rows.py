@@ -43,7 +43,7 @@ class Checkpoints:
     - `job`, `worker`: the open job. It has no worker while it waits for the VM to stop.
     - `last`: the last job that an operator asked for and that has ended.
     - `is_stale`: the files may have another tree, so a node must read it.
-    - `retry_at`: a failed cleanup is not tried again before this wall-clock time.
+    - `retry_at`: a failed cleanup is not tried again before this steady time.
     - `failure`: why the last cleanup, or reading of the tree, failed.
     - `turns_off`: the open job is an apply for which the running VM is turned off.
     - `is_cancelled`: the open job must fail unless it has committed.

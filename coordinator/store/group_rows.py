@@ -100,7 +100,7 @@ class GroupRow(Record):
     `move_to` is the node on which to start it once it has stopped. `retry_at` is when a failed
     group is retried. `waits_until` ends its wait for a preferred owner after a cold start. `passed`
     lists the incarnations of preferred owners that were members when the group was last placed;
-    only a later incarnation triggers failback. All times are wall-clock times.
+    only a later incarnation triggers failback. All times are steady times.
     """
 
     name: VmName

@@ -25,3 +25,4 @@ class QueuedRow(Record):
     travel: MigrationOptions
     priority: Priority
     asked_at: float
+    asked_clock_step_s: float = 0.0

@@ -216,7 +216,7 @@ class NodeRow(Record):
     """The incarnation that dropped out of the view, for as long as the node keeps its VMs."""
 
     dropouts: tuple[float, ...] = ()
-    """The wall-clock times at which the node recently dropped out.
+    """The steady times at which the node recently dropped out.
 
     Enough of these dropouts quarantine the node.
     """
@@ -361,7 +361,7 @@ class VmRow(Record):
     """
 
     unmonitored_at: float | None = None
-    """Wall-clock time since which the VM, still live, has awaited its isolated owner's return."""
+    """Steady time since which the VM, still live, has awaited its isolated owner's return."""
 
     kept_epoch: Epoch = Epoch(0)
     """A guest that the VM's owner has kept at this or a later epoch is current.
@@ -380,9 +380,15 @@ class VmRow(Record):
     """The kind of reason in `waiting`, if it has a flag. None whenever `waiting` is empty."""
 
     reservation: Reservation = Reservation.HELD
+    checkpoint_clock_steps: tuple[tuple[int, float], ...] = ()
+    """For a checkpoint's id, the sum of the wall clock's steps until its creation, if any.
+
+    The tree cannot have this, because it travels to other clusters and releases.
+    """
+
     created_at: float | None = None
     started_at: float | None = None
-    """Wall-clock time of the VM's last start.
+    """Steady time of the VM's last start.
 
     A live migration keeps this time. None in older rows.
     """
@@ -533,6 +539,10 @@ class AttemptRow(Record):
     fallback: str = ""
     """A code of `protocol.failure_causes`, if the source could not do what the policy chose."""
 
+    asked_clock_step_s: float = 0.0
+    ended_clock_step_s: float = 0.0
+    """`asked_at` and `ended_at` are in steady time. Adding these gives the wall clock's."""
+
     @property
     def blackout_s(self) -> float | None:
         """The sum of the blackout parts, or None if the source was lost before it reported."""
@@ -561,7 +571,7 @@ class AttemptRow(Record):
 
 @dataclass(frozen=True, slots=True)
 class CounterRow(Record):
-    """The latest event and attempt ids.
+    """The latest event and attempt ids, and what continues the cluster's steady time.
 
     Every transaction of the core that writes anything rewrites this row, so its stamp identifies
     the last one.
@@ -574,3 +584,13 @@ class CounterRow(Record):
 
     backlog: tuple[Data, ...] = ()
     """Events that did not fit into their transaction. Later transactions give them rows and ids."""
+
+    clock_step_s: float = 0.0
+    """The sum of the wall clock's steps. The wall clock minus this is the steady time."""
+
+    set_back_s: float = 0.0
+    """The sum of the steps backwards: by so much an event may be dated before an older one."""
+
+    boot_id: str = ""
+    steady_offset_s: float = 0.0
+    """The steady time minus CLOCK_BOOTTIME of the boot `boot_id`."""

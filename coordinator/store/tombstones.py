@@ -46,7 +46,7 @@ class DeletedRow(Record):
 
 @dataclass(frozen=True, slots=True)
 class EvictedRow(Record):
-    """Tombstone of a node evicted in `term`, at wall-clock time `at`. Deleted when it rejoins."""
+    """Tombstone of a node evicted in `term`, at steady time `at`. Deleted when it rejoins."""
 
     node: NodeName
     at: float

@@ -6,6 +6,7 @@ from typing import Any
 
 from coordinator.store.serialization import Data
 from protocol.names import NodeName
+from protocol.timestamps import steady_at
 
 RUNNING, COMPLETED, CANCELED = "Running", "Completed", "Canceled"
 
@@ -41,7 +42,7 @@ class ValidationRow:
         if data["state"] != "Completed" or data.get("inconclusive"):
             return None
         return ValidationSummary(
-            frozenset(data["nodes"]), data["report"], data["result"], data["ended_at"]
+            frozenset(data["nodes"]), data["report"], data["result"], steady_at(data, "ended_at")
         )
 
     @staticmethod

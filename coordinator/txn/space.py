@@ -68,7 +68,7 @@ class SpaceMonitor(Component):
         if what in state.out_of_space:
             return False
         state.out_of_space[what] = reason
-        self._unlogged.append(entries.out_of_space(reason, state.wall))
+        self._unlogged.append(entries.out_of_space(reason, state.steady))
         return True
 
     def _clear(self, what: str, subject: str) -> None:

@@ -1,7 +1,7 @@
 """The state that plans may read: rows, agent reports, time and term."""
 
 from collections.abc import Callable, Hashable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
 from coordinator.config import CoordinatorConfig
@@ -12,6 +12,7 @@ from coordinator.store.cache import StoreCache
 from coordinator.store.control_plane import ControlPlane
 from coordinator.store.group_properties import MEDIUM_PRIORITY
 from coordinator.store.neighbours import Neighbours
+from coordinator.store.rows import CounterRow
 from protocol.messages import WitnessRetired
 from protocol.names import (
     Incarnation,
@@ -23,6 +24,7 @@ from protocol.names import (
     ViewNumber,
     VmName,
 )
+from protocol.timestamps import STEP_MIN_S
 
 T = TypeVar("T")
 
@@ -73,7 +75,10 @@ class CoreState:
     """Since when each disk that awaits one of them has done so."""
 
     online_at: dict[VmName, float] = field(default_factory=dict)
-    """When this leader last saw each group of a set come online, in wall-clock time."""
+    """When this leader last saw each group of a set come online, in steady time."""
+
+    clock_step_s: float = 0.0
+    """The sum of the wall clock's steps, as this and all earlier leaders have seen them."""
 
     events_before_leading: int = 0
     """The id of the last event that an earlier leader logged."""
@@ -148,8 +153,37 @@ class CoreState:
 
     @property
     def wall(self) -> float:
-        """The wall-clock time, for records and events."""
+        """The wall-clock time, for timestamps. It can step, so no duration comes from it."""
         return self.now + self.config.wall_offset_s
+
+    @property
+    def steady(self) -> float:
+        """The wall-clock time without its steps, for periods that must outlast this leader."""
+        return self.now + self.steady_offset_s
+
+    @property
+    def steady_offset_s(self) -> float:
+        return self.config.wall_offset_s - self.clock_step_s
+
+    def to_wall(self, deadline: float | None) -> float | None:
+        """Return what the wall clock will show at a steady time, unless it steps again."""
+        return None if deadline is None else deadline + self.clock_step_s
+
+    def step_wall_clock(self, step_s: float) -> None:
+        self.config = replace(self.config, wall_offset_s=self.config.wall_offset_s + step_s)
+        self.clock_step_s += step_s
+
+    def resume_steady_time(self, counter: CounterRow) -> None:
+        """Continue the steady time of the leader that wrote `counter`.
+
+        If that one had the same CLOCK_BOOTTIME, a step since its last write shows in the offset.
+        After a reboot or on another machine, only the wall clock tells how much time has passed.
+        """
+        self.clock_step_s = counter.clock_step_s
+        if counter.boot_id and counter.boot_id == self.config.boot_id:
+            unseen_s = self.steady_offset_s - counter.steady_offset_s
+            if abs(unseen_s) >= STEP_MIN_S:
+                self.clock_step_s += unseen_s
 
     @property
     def committed_view(self) -> View | None:
@@ -239,9 +273,9 @@ class CoreState:
         return self.now - max(self.leading_since, heard_at or self.leading_since) > 2 * lease_s
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
-        """Return the wall-clock time of the incarnation's last report to this leader, if any."""
+        """Return the steady time of the incarnation's last report to this leader, if any."""
         heard_at = self.agents.last_heard(node, incarnation)
-        return None if heard_at is None else heard_at + self.config.wall_offset_s
+        return None if heard_at is None else heard_at + self.steady_offset_s
 
     def is_reachable_by_peers(self, node: NodeName) -> bool:
         """Return whether any other connected member receives the node's heartbeats."""

@@ -349,8 +349,10 @@ def _build_txn(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
     cache = state.cache
     counter = cache.counter
     log_entries = to_write(write_set.log_entries, cache.supports)
-    events = (*counter.backlog, *(entry.data(state.wall, state.term) for entry in log_entries))
-    if not (write_set.puts or write_set.deletes or events or write_set.epoch_floor):
+    new_events = (entry.data(state.wall, state.term, state.clock_step_s) for entry in log_entries)
+    events = (*counter.backlog, *new_events)
+    step_s = state.clock_step_s - counter.clock_step_s  # an idle leader stores it in `CheckTerm`
+    if not (write_set.puts or write_set.deletes or events or write_set.epoch_floor or step_s):
         return Txn(int(state.term))
     room = max(0, ROWS_MAX - len(write_set.puts) - len(write_set.deletes) - 1)  # 1: the counter
     logged, backlog = events[:room], events[room:]
@@ -359,7 +361,16 @@ def _build_txn(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
         puts.append(Put(event_key(index), event))
     attempts = counter.attempts if write_set.attempt is None else int(write_set.attempt)
     epoch_floor = max(counter.epoch_floor, write_set.epoch_floor)
-    new_counter = CounterRow(counter.events + len(logged), attempts, epoch_floor, backlog)
+    new_counter = CounterRow(
+        events=counter.events + len(logged),
+        attempts=attempts,
+        epoch_floor=epoch_floor,
+        backlog=backlog,
+        clock_step_s=state.clock_step_s,
+        set_back_s=counter.set_back_s + max(0.0, -step_s),
+        boot_id=state.config.boot_id,
+        steady_offset_s=state.steady_offset_s if state.config.boot_id else 0.0,
+    )
     puts.append(Put(COUNTER, {**new_counter.data(), "by": stamp}))
     compared = dict.fromkeys(
         (*write_set.read_set, *(key for key, _ in write_set.puts), *write_set.deletes, COUNTER)

@@ -74,6 +74,7 @@ class ValidateNodesPlan(Operation[ValidateNodes]):
         row = results.initial_row(
             number, self.body.report, nodes, core_state.wall, int(core_state.term)
         )
+        row["begun_clock_step_s"] = core_state.clock_step_s
         older = sorted(known)[: max(0, len(known) + 1 - RETAINED_VALIDATIONS)]
         return WriteSet(
             puts=((validation_key(number), row),), deletes=tuple(map(validation_key, older))
@@ -264,6 +265,7 @@ class ValidationRunner(Component):
             core_state.wall,
             run.facts.cluster is not None,
         )
+        core_state.validating["ended_clock_step_s"] = core_state.clock_step_s
         self._context.writer.put(SaveResults(core_state.validating["validation"]))
 
     def on_saved(self, plan: SaveResults) -> None:

@@ -195,7 +195,7 @@ def group_data(core_state: CoreState, row: VmRow) -> BasicGroup:
         "wish": "on" if row.on else "off",
         "failovers": group.failovers,
         "failover_limit": failover_limit(group, len(core_state.cache.nodes)),
-        "retry_at": group.retry_at if row.failed else None,
+        "retry_at": core_state.to_wall(group.retry_at) if row.failed else None,
     }
 
 

@@ -176,7 +176,7 @@ class VmReconciler(Component):
         elif row.may_be_retried:
             group = self._context.state.cache.groups.get(row.name)
             retry_at = None if group is None else group.retry_at
-            if retry_at is not None and self._context.state.wall >= retry_at:
+            if retry_at is not None and self._context.state.steady >= retry_at:
                 self._context.writer.put(Retry(row.name))
 
     def _must_stop(self, row: VmRow) -> bool:
@@ -348,7 +348,7 @@ class VmReconciler(Component):
             return
         known = agent.online.get(message.vm) == message.epoch
         if not known and (state := self._context.state).cache.set_of(message.vm):
-            state.online_at[message.vm] = state.wall
+            state.online_at[message.vm] = state.steady
         agent.on_vm_started(message.vm, message.epoch)
         self._start_next(agent, message.vm)
         if not known and message.vm in agent.start_requests:

@@ -109,7 +109,7 @@ class RecordStopped(InternalPlan):
         has_other = other is not None or any(
             row is not None and requirements.is_recovering(state, row) for row in rows
         )
-        verdict = decide_remedy(group, self.part, has_other, len(state.cache.nodes), state.wall)
+        verdict = decide_remedy(group, self.part, has_other, len(state.cache.nodes), state.steady)
         match verdict.remedy:
             case Remedy.STAY_FAILED:
                 log_entries.append(entries.group_failed(vm.name, vm.owner, verdict.why))
@@ -148,7 +148,7 @@ def fail_idle_configuration(state: CoreState, vm: VmRow, reason: str) -> WriteSe
     if requirements.check_may_leave(state, vm) is None:
         other = Candidates(state, vm, Arrival.AT_REST, memory_bytes=vm.counted_bytes).next_node()
     nodes = len(state.cache.nodes)
-    verdict = decide_remedy(group, CONFIGURATION, other is not None, nodes, state.wall)
+    verdict = decide_remedy(group, CONFIGURATION, other is not None, nodes, state.steady)
     if verdict.remedy is Remedy.STAY_FAILED:
         log_entries.append(entries.group_failed(vm.name, vm.owner, verdict.why))
         vm = _failed(vm, CONFIGURATION, reason)
@@ -175,7 +175,7 @@ class Retry(InternalPlan):
         vm, group = core_state.cache.vms.get(self.vm), core_state.cache.group(self.vm)
         if vm is None or not vm.may_be_retried or vm.phase is not VmPhase.FAILED:
             return None
-        if group.retry_at is None or core_state.wall < group.retry_at:
+        if group.retry_at is None or core_state.steady < group.retry_at:
             return None
         row = replace(vm, failed="")
         return WriteSet(

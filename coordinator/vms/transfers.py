@@ -80,7 +80,7 @@ class ExportVmPlan(Operation[ExportVm]):
                 inwards=False,
                 node=agent.node,
                 incarnation=agent.incarnation,
-                asked_at=core_state.wall,
+                asked_at=core_state.steady,
             ),
         )
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
@@ -124,7 +124,7 @@ class ImportVmPlan(Operation[ImportVm]):
         row = self._with_saved_state(created)
         # Older agents, which list no volumes, would reject the field.
         if all(agent.storage and agent.storage.lists_volumes for agent in core_state.agents):
-            row = replace(row, spec=replace(row.spec, import_id=int(core_state.wall * 1000)))
+            row = replace(row, spec=replace(row.spec, import_id=int(core_state.steady * 1000)))
         agent = requirements.choose_copier(core_state, row)
         if isinstance(agent, Declined):
             return agent
@@ -139,7 +139,7 @@ class ImportVmPlan(Operation[ImportVm]):
                 inwards=True,
                 node=agent.node,
                 incarnation=agent.incarnation,
-                asked_at=core_state.wall,
+                asked_at=core_state.steady,
             ),
         )
         puts = tuple((k, row.data() if k == key else value) for k, value in write_set.puts)
@@ -193,7 +193,7 @@ class EndTransfer(RequestPlan):
             transfer,
             outcome=done if self.reason else Outcome.COMPLETED,
             reason=self.reason,
-            ended_at=core_state.wall,
+            ended_at=core_state.steady,
         )
         log_entry = entries.transfer_ended(
             vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason

@@ -28,6 +28,7 @@ from protocol.api.attempts import Attempt
 from protocol.event_ids import EventId
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Step
+from protocol.timestamps import in_steady_time, steady_at
 from protocol.units import format_duration, format_rate, format_size, plural
 
 DECISION_EVENTS = (
@@ -202,6 +203,8 @@ def _describe_overlap(record: Attempt, other: Attempt) -> str:
     nodes = [node for node in (record["source"], record["target"]) if node and node in others]
     if other["attempt"] == record["attempt"] or other["network"] != record["network"] or not nodes:
         return ""
+    record = in_steady_time(record)
+    other = in_steady_time(other)
     ends = [attempt["ended_at"] or float("inf") for attempt in (record, other)]
     both_s = min(ends) - max(record["asked_at"], other["asked_at"])
     if not other["rounds"] or both_s <= 0:
@@ -213,7 +216,8 @@ def _describe_overlap(record: Attempt, other: Attempt) -> str:
 def _switchover_causes(record: Attempt, rounds: Rounds, log: Sequence[Record]) -> Iterator[Cause]:
     """Yield the causes from the switchover on, or the unfinished round of an aborted attempt."""
     blackout_s, target = record["blackout_s"] or 0.0, record["target"]
-    decided_at = next((event["at"] for event in log if event["id"] in DECISION_EVENTS), None)
+    record = in_steady_time(record)
+    decided_at = next((steady_at(event) for event in log if event["id"] in DECISION_EVENTS), None)
     if record["decision"] != "committed":
         yield Cause("blackout", "The guest was paused, then resumed on the source.", blackout_s)
         if decided_at is not None and blackout_s:

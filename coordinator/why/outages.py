@@ -13,6 +13,7 @@ from coordinator.why.causes import (
     to_evidence,
 )
 from protocol.event_ids import EventId
+from protocol.timestamps import steady_at
 from protocol.units import format_duration
 
 UNASSIGNED = ("failed", "It had failed and was not yet assigned to a node.")
@@ -47,7 +48,10 @@ OUTAGE_START_EVENTS = (
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The events that start each stage of an outage. `until` is None while it lasts."""
+    """The events that start each stage of an outage. `until` is None while it lasts.
+
+    Its start and end are in steady time.
+    """
 
     events: tuple[Record, ...]
     until: float | None
@@ -56,8 +60,7 @@ class Outage:
     def began_at(self) -> float:
         """The start of the outage. For a lost node, this is when it last reported."""
         first = self.events[0]
-        since: float | None = first.get("since")
-        return float(first["at"]) if since is None else since
+        return steady_at(first, "at" if first.get("since") is None else "since")
 
 
 def last_outage(events: Sequence[Record]) -> Outage | None:
@@ -65,7 +68,7 @@ def last_outage(events: Sequence[Record]) -> Outage | None:
     outage, current = None, list[Record]()
     for event in events:
         if event["id"] == EventId.GROUP_ONLINE and current:
-            outage, current = Outage(tuple(current), event["at"]), []
+            outage, current = Outage(tuple(current), steady_at(event)), []
         elif event["id"] in (STAGES if current else OUTAGE_START_EVENTS):
             current.append(event)
     return Outage(tuple(current), None) if current else outage
@@ -79,11 +82,11 @@ def explain_downtime(name: str, log: Sequence[Record], now: float) -> Answer | N
     until = now if outage.until is None else outage.until
     total_s, first = until - outage.began_at, outage.events[0]
     causes = {} if first.get("since") is None else {"silent": _lease_wait_cause(first, log)}
-    ends = [*(event["at"] for event in outage.events[1:]), until]
+    ends = [*(steady_at(event) for event in outage.events[1:]), until]
     for event, end in zip(outage.events, ends, strict=True):
         code, message = STAGES[event["id"]]
         known = causes.get(code, Cause(code, message.format(node=event["node"]), 0.0))
-        seconds = (known.seconds or 0.0) + end - event["at"]
+        seconds = (known.seconds or 0.0) + end - steady_at(event)
         evidence = tuple(dict.fromkeys((*known.evidence, to_evidence(event))))
         causes[code] = replace(known, seconds=seconds, evidence=evidence)
     prefix = "It has been down for" if outage.until is None else "Its last outage took"
@@ -95,20 +98,21 @@ def _lease_wait_cause(lost: Record, log: Sequence[Record]) -> Cause:
     """Return the wait for a lost node's lease to expire, before which the VM must not start
     elsewhere.
     """
-    node, since = lost["node"], lost["since"]
+    node = lost["node"]
+    since = steady_at(lost, "since")
     removed = [
         to_evidence(event)
         for event in log
         if event["id"] == EventId.NODE_REMOVED
         and event["node"] == node
-        and since <= event["at"] <= lost["at"]
+        and since <= steady_at(event) <= steady_at(lost)
     ]
-    last_contact = Evidence(f"Last contact with {node}.", since)
+    last_contact = Evidence(f"Last contact with {node}.", lost["since"])
     message = (
         f"{node} stopped responding, and its guests could have kept running until its lease "
         "expired."
     )
-    return Cause("silent", message, lost["at"] - since, (last_contact, *removed))
+    return Cause("silent", message, steady_at(lost) - since, (last_contact, *removed))
 
 
 def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
@@ -122,7 +126,7 @@ def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
         for event in log
         if event["node"] == first["node"]
         and event["id"] in MEMBERSHIP_EVENTS
-        and event["at"] <= first["at"]
+        and steady_at(event) <= steady_at(first)
     ]
     if first["id"] == EventId.RESOURCE_FAILED and membership[-1:] == [EventId.NODE_REMOVED]:
         return (

@@ -18,7 +18,7 @@ def explain_vm(
 
     `node` is its owner, or None if the owner's status is unknown. `attempts` include the last one
     that moved it. `log` has the group's events and the membership events, oldest first. `now` is
-    wall-clock time.
+    steady time.
     """
     own = [event for event in log if event["group"] == vm["name"]]
     answers = (

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from protocol.io.clock import boot_id as boot_id
 from protocol.io.machine_memory import machine_memory
 
 FREEZERS = {
@@ -96,11 +97,6 @@ def run_queue_wait_s(pid: int) -> float:
 def newest_pid() -> int:
     """Return the most recently allocated pid. If it is unchanged, no process has started since."""
     return int(Path("/proc/loadavg").read_text(encoding="ascii").split()[-1])
-
-
-def boot_id() -> str:
-    """Return the kernel's boot id. Start times are comparable only within one boot."""
-    return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
 
 
 def machine_memory_bytes() -> int:

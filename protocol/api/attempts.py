@@ -190,6 +190,8 @@ class AttemptRecord(TypedDict):
     decision: str
     asked_at: float
     ended_at: float | None
+    asked_clock_step_s: Annotated[float, "the sum of the wall clock's steps until `asked_at`"]
+    ended_clock_step_s: Annotated[float, "the sum of the wall clock's steps until `ended_at`"]
     because: Annotated[str, "why the cluster started it; empty if an operator did"]
     steps: Annotated[
         dict[str, float],

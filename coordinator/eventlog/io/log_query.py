@@ -10,6 +10,7 @@ from coordinator.status.io import from_status
 from coordinator.store.interface import Row, Store
 from coordinator.store.rows import EVENTS, event_key
 from protocol.naming import same_name
+from protocol.timestamps import steady_at
 
 PAGE_ROWS = 500
 LEVELS = ("info", "warning", "error", "critical")
@@ -25,11 +26,18 @@ class LogFilter:
     node: str | None = None
     ids: tuple[int, ...] = ()
     group: str | None = None
+    is_steady: bool = False
+    """`since` and `until` are in steady time, and not timestamps."""
+
+    def time_of(self, event: Mapping[str, Any] | None) -> float:
+        if event is None:
+            return 0.0
+        return steady_at(event) if self.is_steady else float(event["at"])
 
     def matches(self, event: Mapping[str, Any]) -> bool:
         return (
-            (self.since is None or event["at"] >= self.since)
-            and (self.until is None or event["at"] <= self.until)
+            (self.since is None or self.time_of(event) >= self.since)
+            and (self.until is None or self.time_of(event) <= self.until)
             and (self.level is None or _severity(event["level"]) >= _severity(self.level))
             and (self.node is None or same_name(event["node"] or "", self.node))
             and (not self.ids or event["id"] in self.ids)
@@ -71,28 +79,33 @@ async def read_newest(
 
     Scans backwards from a page after `until`, and stops at the first page that lies entirely
     before `since`. This tolerates clock skew between coordinators of less than a page of events.
+    Both bounds are widened by as much as the wall clock was ever set back.
     """
     events: list[dict[str, Any]] = []
-    end = await newest_index(store)
+    counter = await read_counter(store)
+    end = counter.events
+    margin_s = 0.0 if log_filter.is_steady else counter.set_back_s
     page_rows = limit if log_filter == ALL else max(limit, PAGE_ROWS)
     if log_filter.until is not None:
-        end = await _bisect_time(store, log_filter.until, end)
+        end = await _bisect_time(store, log_filter, log_filter.until + margin_s, end)
     since = log_filter.since
     async for rows in pages_down_from(store, EVENTS, event_key, end, page_rows):
         events = _matching_events(rows, log_filter.matches) + events
-        is_before = since is not None and all(_timestamp(row) < since for row in rows)
+        is_before = since is not None and all(
+            log_filter.time_of(row.value) < since - margin_s for row in rows
+        )
         if is_before or len(events) >= limit:
             break
     return events[-limit:]
 
 
-async def _bisect_time(store: Store, until: float, newest: int) -> int:
+async def _bisect_time(store: Store, log_filter: LogFilter, until: float, newest: int) -> int:
     """Return an index that is one to two pages after the last event up to `until`, or `newest`."""
     low, high = 0, newest
     while high - low > PAGE_ROWS:
         middle = (low + high) // 2
         rows = await store.range(EVENTS, event_key(middle), 1)
-        if rows and _timestamp(rows[0]) <= until:
+        if rows and log_filter.time_of(rows[0].value) <= until:
             low = middle
         else:
             high = middle
@@ -104,7 +117,3 @@ def _matching_events(
 ) -> list[dict[str, Any]]:
     events = (with_current_id(from_status.event(row)) for row in rows if row.value is not None)
     return list(filter(matches, events))
-
-
-def _timestamp(row: Row) -> float:
-    return 0.0 if row.value is None else float(row.value["at"])

@@ -86,6 +86,11 @@ class FeedQuery(Query):
 class LogEvent(Answered):
     index: int
     at: float
+    clock_step_s: float = Field(
+        0.0,
+        description="the sum of the wall clock's steps so far, if any; subtract it from `at` and "
+        "`since` to get the time between two events",
+    )
     id: int
     level: str
     node: str | None

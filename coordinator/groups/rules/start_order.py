@@ -24,7 +24,7 @@ def _providers(cache: StoreCache, vm: VmRow) -> list[GroupSet]:
 
 
 def _counts_since(state: CoreState, group_set: GroupSet, vm: VmRow) -> float:
-    """Return the wall-clock time from which the VM counts for its set, or infinity."""
+    """Return the steady time from which the VM counts for its set, or infinity."""
     if not (vm.live and state.in_committed_view(vm.owner, vm.owner_incarnation)):
         return float("inf")
     started_at = vm.started_at or 0.0
@@ -40,7 +40,7 @@ def _is_ready(state: CoreState, group_set: GroupSet) -> bool:
     members = (state.cache.vms[name] for name in state.cache.members(group_set.key))
     times = sorted(_counts_since(state, group_set, vm) for vm in members if vm.on)
     needed = times[: group_set.startup_count]
-    return not needed or state.wall >= needed[-1] + group_set.startup_delay
+    return not needed or state.steady >= needed[-1] + group_set.startup_delay
 
 
 def obstacle(state: CoreState, vm: VmRow) -> str:

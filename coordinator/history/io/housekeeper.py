@@ -21,6 +21,7 @@ from coordinator.store.recent_attempts import is_failure
 from coordinator.store.rows import ATTEMPTS, CLUSTER, EVENTS, AttemptRow
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.names import AttemptId, VmName
+from protocol.timestamps import steady_at
 
 SUMMARY_LAG_MAX = 200
 """Number of new attempts after which the summary is stored again."""
@@ -132,7 +133,7 @@ class Housekeeper:
 
         def is_expired(row: Row) -> bool:
             newer = state.cache.counter.events - number_of(row.key)
-            return retention.is_expired(newer, state.wall - (row.value or {})["at"])
+            return retention.is_expired(newer, state.steady - steady_at(row.value or {}))
 
         if not retention.keeps_all:
             async for rows in self._leading_rows(EVENTS, is_expired):
@@ -157,7 +158,7 @@ class Housekeeper:
 
     def _has_expired(self, retention: Retention, row: Row) -> bool:
         state, attempt = self._core.state, parse_attempt(row)
-        age_s = state.wall - (attempt.asked_at if attempt.ended_at is None else attempt.ended_at)
+        age_s = state.steady - (attempt.asked_at if attempt.ended_at is None else attempt.ended_at)
         return retention.is_expired(state.cache.counter.attempts - attempt.id, age_s)
 
     async def _leading_rows(

@@ -17,6 +17,7 @@ from coordinator.store.interface import Row
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
+from protocol.io.clock import WallClockWatch
 from protocol.io.link import Link
 from protocol.messages import HelloRejected
 
@@ -38,6 +39,7 @@ class Follower:
         self._store = store
         self._observer = observer
         self._clock = clock
+        self._wall_clock = WallClockWatch()
         self._log = structlog.get_logger(part="follower")
 
     async def run(self) -> None:
@@ -85,6 +87,8 @@ class Follower:
         return self._core.is_loaded
 
     def snapshot(self) -> StatusSnapshot:
+        if step_s := self._wall_clock.take_step_s():
+            self._core.step_wall_clock(step_s)
         return self._core.snapshot(self._clock())
 
     async def ask(self, request: Request) -> Response:

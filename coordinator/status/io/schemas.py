@@ -68,6 +68,10 @@ class _StatusFields(BaseModel):
     volumes: list[VolumeInStatus]
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
     elected: bool = Field(description="this coordinator leads, or will once the nodes have quorum")
+    steady_offset_s: float = Field(
+        description="an event's `at` minus its `clock_step_s` minus this is the coordinator's "
+        "CLOCK_BOOTTIME"
+    )
     followers: list[str] = Field(description="known standby coordinators")
     coordinators: list[CoordinatorInStatus] = Field(description="all that have ever started")
     etcd_members: list[EtcdMemberInStatus] = Field(description="empty if the store is not etcd")

@@ -164,7 +164,7 @@ def _is_expired(state: CoreState, orphans: OrphanedFilesRow) -> bool:
     if orphans.gone_at is None:
         return False
     # `gone_at` may be from an earlier leader on a host whose wall clock lags this one's.
-    waited_s = min(state.wall - orphans.gone_at, state.now - state.leading_since)
+    waited_s = min(state.steady - orphans.gone_at, state.now - state.leading_since)
     return waited_s >= move_cleanup.REUSE_GRACE_S
 
 

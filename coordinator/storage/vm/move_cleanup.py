@@ -130,7 +130,7 @@ class RecordOrphansRemoved(InternalPlan):
             return None
         if row is None or not is_owned_at(row, self.owner, self.epoch):
             return None
-        removed = replace(orphans, gone_at=core_state.wall)
+        removed = replace(orphans, gone_at=core_state.steady)
         if orphans.path:
             path = usage.full_path(core_state, row, orphans.path)
             change = "removed from its volume"

@@ -208,7 +208,7 @@ def _with_move(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> VmRow
     volume = row.volume
     if vm.live:
         assert vm.owner_incarnation is not None, vm.name
-        move = StorageMove(number, volume, spec, vm.epoch, vm.owner_incarnation, state.wall)
+        move = StorageMove(number, volume, spec, vm.epoch, vm.owner_incarnation, state.steady)
         return _with_host(state, replace(vm, move=move), row, vm.owner)
     if reason := requirements.start_blocker(state, vm.spec):
         message = f"The files of VM {vm.name} cannot be read now: {reason}."
@@ -220,7 +220,7 @@ def _with_move(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> VmRow
         return agent
     # The new epoch keeps the copier of an earlier, aborted move out of the files.
     epoch = Epoch(vm.epoch + 1)
-    move = StorageMove(number, volume, spec, epoch, agent.incarnation, state.wall)
+    move = StorageMove(number, volume, spec, epoch, agent.incarnation, state.steady)
     move = replace(move, copier=agent.node, transfer=requirements.next_transfer_number(state))
     return _with_host(state, replace(vm, on=False, epoch=epoch, move=move), row, agent.node)
 
@@ -277,10 +277,10 @@ class CommitMove(InternalPlan):
 def commit(state: CoreState, vm: VmRow, move: StorageMove) -> tuple[VmRow, WriteSet]:
     """Return the VM with the copied files, and the other writes of the commit."""
     decided = replace(
-        move, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED, decided_at=state.wall
+        move, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED, decided_at=state.steady
     )
     if move.copier or move.attempt:  # no node has to switch
-        decided = replace(decided, ended_at=state.wall)
+        decided = replace(decided, ended_at=state.steady)
     pairs = zip(vm.spec.disks, move.spec.disks, strict=False)
     tree = vm.checkpoints.tree.with_disk_paths({file_key(old.path): new.path for old, new in pairs})
     moved = replace(
@@ -331,7 +331,7 @@ class AbortMove(RequestPlan):
             return None if self.request is None else self._nothing_to_cancel(core_state, vm)
         row, puts, log_entries = _abort(core_state, vm, move, self.reason, self.cancelled)
         if move.copier or not has_same_owner(vm, move):
-            row = replace(row, move=row.move and replace(row.move, ended_at=core_state.wall))
+            row = replace(row, move=row.move and replace(row.move, ended_at=core_state.steady))
         return WriteSet(puts=((vm_key(vm.name), row.data()), *puts), log_entries=tuple(log_entries))
 
     def _nothing_to_cancel(self, state: CoreState, vm: VmRow | None) -> Declined:
@@ -360,7 +360,7 @@ class CloseMove(InternalPlan):
             return None
         if move.is_open or move.incarnation != self.incarnation:
             return None
-        closed = replace(vm, move=replace(move, ended_at=core_state.wall))
+        closed = replace(vm, move=replace(move, ended_at=core_state.steady))
         return WriteSet(puts=((vm_key(vm.name), closed.data()),))
 
 
@@ -418,7 +418,7 @@ def close_on_owner_loss(state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[
         reason = f"the VM no longer runs on node {vm.owner}"
         row, puts, log_entries = _abort(state, vm, move, reason, cancelled=False)
     assert row.move is not None, vm.name
-    return replace(row, move=replace(row.move, ended_at=state.wall)), puts, log_entries
+    return replace(row, move=replace(row.move, ended_at=state.steady)), puts, log_entries
 
 
 def _abort(
@@ -429,7 +429,7 @@ def _abort(
         decision=Decision.ABORTED,
         outcome=Outcome.CANCELLED if cancelled else Outcome.FAILED,
         reason=reason,
-        decided_at=state.wall,
+        decided_at=state.steady,
     )
     make_entry = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
     log_entry = make_entry(vm.name, vm.owner, move.volume, reason)

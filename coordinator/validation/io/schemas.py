@@ -79,6 +79,8 @@ class ValidationShort(Answered):
     nodes: list[str]
     begun_at: float
     ended_at: float | None
+    begun_clock_step_s: float = Field(0.0, description="the wall clock's steps until `begun_at`")
+    ended_clock_step_s: float = Field(0.0, description="the wall clock's steps until `ended_at`")
     result: str | None = Field(
         description="ClusterApproved, ClusterConditionallyApproved, ClusterSkippedTestsCompleted or"
         " ClusterNotApproved"

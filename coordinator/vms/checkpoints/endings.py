@@ -114,7 +114,7 @@ class RecordJobEnded(InternalPlan):
             held.tree,
             last=held.last if is_merge else ended,
             is_stale=self.report.tree is None and bool(vm.spec.home),
-            retry_at=state.wall + RETRY_S if failure or (is_merge and held.is_cancelled) else 0.0,
+            retry_at=state.steady + RETRY_S if failure or (is_merge and held.is_cancelled) else 0.0,
             failure=failure,
         )
 
@@ -141,7 +141,9 @@ class RecordJobEnded(InternalPlan):
         before, after = old.checkpoints.tree, new.checkpoints.tree
         log_entries = [] if job.kind is JobKind.MERGE else [entries.job_ended(old.name, job, ended)]
         if job.kind is JobKind.APPLY and after.revision == job.number and new.spec.disks:
-            log_entries.insert(0, entries.disks_reverted(old.name, job))
+            step_s = dict(old.checkpoint_clock_steps).get(job.subject.id, 0.0)
+            taken_at = job.subject.created_at - step_s
+            log_entries.insert(0, entries.disks_reverted(old.name, job, taken_at))
         if after.revision not in (before.revision, job.number):
             log_entries.append(
                 reconciliation.vm_corrected(old.name, "its checkpoints have changed")

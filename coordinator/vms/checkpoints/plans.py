@@ -130,6 +130,13 @@ def _check_depth(vm: VmRow, job: Job) -> Declined | None:
     return None
 
 
+def _with_clock_step(vm: VmRow, new_id: int, step_s: float) -> VmRow:
+    """Note the wall clock's steps until a new checkpoint, and forget those of deleted ones."""
+    known = {checkpoint.id for checkpoint in vm.checkpoints.tree.checkpoints}
+    kept = (pair for pair in vm.checkpoint_clock_steps if pair[0] in known)
+    return replace(vm, checkpoint_clock_steps=(*kept, (new_id, step_s)))
+
+
 class _CheckpointPlan(Operation[Body]):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         vm = core_state.cache.vms.get(self.body.vm)
@@ -144,6 +151,8 @@ class _CheckpointPlan(Operation[Body]):
         if not vm.spec.home and job.kind in (JobKind.RENAME, JobKind.DELETE):
             return self._change_row(core_state, vm, job)
         vm = replace(vm, checkpoints=replace(vm.checkpoints, is_cancelled=False))
+        if job.kind is JobKind.CREATE and core_state.clock_step_s:
+            vm = _with_clock_step(vm, job.number, core_state.clock_step_s)
         row = self.open(core_state, vm, job)
         return row if isinstance(row, Declined) else workers.write(core_state, row)
 

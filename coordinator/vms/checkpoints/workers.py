@@ -23,7 +23,7 @@ def next_number(state: CoreState, vm: VmRow) -> int:
     """Return a job number. It comes from the clock, as a restore would set a counter back."""
     held = vm.checkpoints
     earlier = (job.number for job in (held.job, held.last) if job is not None)
-    return max(int(state.wall * 1000), held.tree.revision + 1, *(n + 1 for n in earlier))
+    return max(int(state.steady * 1000), held.tree.revision + 1, *(n + 1 for n in earlier))
 
 
 def may_merge(state: CoreState, vm: VmRow) -> bool:
@@ -145,7 +145,7 @@ def write(state: CoreState, vm: VmRow) -> WriteSet:
 
 def is_cleanup_due(state: CoreState, vm: VmRow) -> bool:
     held = vm.checkpoints
-    if not held.needs_cleanup or state.wall < held.retry_at:
+    if not held.needs_cleanup or state.steady < held.retry_at:
         return False
     # A job would delay a start. But a VM that finds no node must still show its true checkpoints.
     if vm.phase is VmPhase.UNPLACED and not (held.is_stale and vm.waiting):

@@ -1,6 +1,5 @@
 """Routes and handlers that explain a VM or a migration from its records and the event log."""
 
-import time
 from collections.abc import Iterable
 from dataclasses import asdict
 
@@ -17,7 +16,9 @@ from coordinator.why.io.schemas import Why
 from coordinator.why.networks import explain_network
 from coordinator.why.vms import explain_vm
 from protocol.event_ids import EventId
+from protocol.io.clock import boottime
 from protocol.names import VmName
+from protocol.timestamps import steady_at
 
 EVENTS_MAX = 1000
 """How many of the newest events are read."""
@@ -44,8 +45,9 @@ class WhyHandlers:
             return self._core.unknown_attempt(number)
         near = AttemptFilter(before=record["attempt"] + NEIGHBOURS_MAX)
         others = await self._attempts.newest(2 * NEIGHBOURS_MAX, near)
-        since = record["asked_at"] - record["queued_s"] - CLOCK_TOLERANCE_S
-        log = await self._stream.select(None, EVENTS_MAX, LogFilter(since, record["ended_at"]))
+        since = steady_at(record, "asked_at") - record["queued_s"] - CLOCK_TOLERANCE_S
+        until = None if record["ended_at"] is None else steady_at(record, "ended_at")
+        log = await self._stream.select(None, EVENTS_MAX, LogFilter(since, until, is_steady=True))
         message, answers = explain_attempt(record, others[::-1], log)
         return _reply(record["vm"], record["attempt"], message, answers)
 
@@ -63,10 +65,11 @@ class WhyHandlers:
         record = await self._attempts.get(moved[-1]) if moved else None
         if log:
             ids = (*MEMBERSHIP_EVENTS, EventId.GUESTS_PAUSED_WITHOUT_LEASE)
-            membership_filter = LogFilter(since=log[0]["at"], ids=ids)
+            membership_filter = LogFilter(since=steady_at(log[0]), ids=ids, is_steady=True)
             log += await self._stream.select(None, EVENTS_MAX, membership_filter)
             log.sort(key=lambda event: event["index"])
-        message, answers = explain_vm(vm, node, [record] if record else [], log, time.time())
+        now = boottime() + snapshot.state.steady_offset_s
+        message, answers = explain_vm(vm, node, [record] if record else [], log, now)
         row = snapshot.state.cache.vms.get(VmName(name))
         if row is not None and (network := explain_network(snapshot.state, row)) is not None:
             answers = (*answers, network)

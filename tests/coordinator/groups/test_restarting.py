@@ -21,8 +21,8 @@ def group(settings: Settings = (), machine: Settings = (), **fields: int) -> Gro
     return replace(GroupRow(SQL, settings, machine=counts), **fields)  # type: ignore[arg-type]
 
 
-def remedy(of: GroupRow, has_other: bool = True, wall: float = 10.0) -> Remedy:
-    return decide_remedy(of, "machine", has_other, nodes=3, wall=wall).remedy
+def remedy(of: GroupRow, has_other: bool = True, steady: float = 10.0) -> Remedy:
+    return decide_remedy(of, "machine", has_other, nodes=3, steady=steady).remedy
 
 
 @pytest.mark.parametrize("action", [0, 1, 2])
@@ -47,12 +47,12 @@ def test_restart_policy_decision_table(
 
 def test_restart_and_failover_counts_expire_with_their_period() -> None:
     row = group(restarts=1)
-    assert remedy(row, wall=900.0) is Remedy.FAIL_OVER
-    assert remedy(row, wall=900.1) is Remedy.RESTART
+    assert remedy(row, steady=900.0) is Remedy.FAIL_OVER
+    assert remedy(row, steady=900.1) is Remedy.RESTART
 
     full = group((), (("RestartThreshold", 0),), failovers=2)
-    assert remedy(full, wall=6 * 3600.0) is Remedy.STAY_FAILED
-    assert remedy(full, wall=6 * 3600.1) is Remedy.FAIL_OVER
+    assert remedy(full, steady=6 * 3600.0) is Remedy.STAY_FAILED
+    assert remedy(full, steady=6 * 3600.1) is Remedy.FAIL_OVER
 
 
 def test_failover_resets_restart_count() -> None:

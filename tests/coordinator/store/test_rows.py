@@ -110,6 +110,7 @@ VM = VmRow(
     transfer=Transfer(2, "/srv", True, NODE, INCARNATION, 1.5, Outcome.FAILED, "no room", 3.5),
     clustered=False,
     settings=StoredSettings(notes="n", processor_count=2),
+    checkpoint_clock_steps=((7, 60.0),),
     created_at=0.5,
     started_at=2.5,
     revision=1,

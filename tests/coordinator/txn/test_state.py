@@ -1,7 +1,11 @@
 """The store cache, and the node states derived from rows and agent reports."""
 
+from dataclasses import replace
+
+import pytest
+
 from coordinator.store.cache import PREFIXES, StoreCache
-from coordinator.store.rows import AttemptRow
+from coordinator.store.rows import AttemptRow, CounterRow
 from coordinator.txn.state import CoreState
 from protocol.names import NodeState
 from tests.coordinator.builders import TIMING, config
@@ -110,3 +114,14 @@ def test_node_is_silent_one_lease_after_last_contact_or_takeover() -> None:
     assert not state.is_silent(B), "a new leader gives everybody a lease"
     harness.cut("c")
     assert state.is_silent(C)
+
+
+@pytest.mark.parametrize(("boot_id", "steady"), [("same", 1050), ("other", 4650), ("", 4650)])
+def test_step_while_no_coordinator_ran_is_only_known_within_one_boot(boot_id, steady):
+    counter = CounterRow(clock_step_s=60.0, boot_id="same", steady_offset_s=1000.0)
+    state = CoreState(replace(config(), wall_offset_s=4660.0, boot_id=boot_id), now=50.0)
+
+    state.resume_steady_time(counter)
+
+    assert state.steady == steady
+    assert state.wall == 4710

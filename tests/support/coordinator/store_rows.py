@@ -53,4 +53,6 @@ ATTEMPT = AttemptRow(
     memory_lost="lost",
     fallback="post-copy-unavailable",
     preferred_network=NetworkName("migration"),
+    asked_clock_step_s=60.0,
+    ended_clock_step_s=-60.0,
 )

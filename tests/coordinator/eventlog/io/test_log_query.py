@@ -3,6 +3,9 @@
 import pytest
 
 from coordinator.eventlog.io.log_query import ALL, PAGE_ROWS, LogFilter, read_after, read_newest
+from coordinator.store.interface import Put
+from coordinator.store.rows import COUNTER, CounterRow, event_key
+from tests.coordinator.history.records import write
 from tests.support.coordinator.eventlog_log_query import event, store_of
 
 
@@ -54,3 +57,16 @@ async def test_a_long_log_is_read_a_page_at_a_time() -> None:
     assert [e["index"] for e in recent] == slowly(10_000, LogFilter(9_000.0, level="critical"))
     assert rare == []
     assert max(store.pages) == PAGE_ROWS
+
+
+@pytest.mark.parametrize(
+    ("wanted", "expected"),
+    [(LogFilter(since=2999.0), [2999, 3000]), (LogFilter(until=-598.0), [3001, 3002])],
+)
+async def test_clock_that_was_set_back_hides_no_events(wanted, expected):
+    store = store_of(3000)
+    later = [{**event(i), "at": i - 3600.0, "clock_step_s": -3600.0} for i in range(3001, 4001)]
+    puts = [Put(event_key(i), value) for i, value in enumerate(later, start=3001)]
+    await write(store, *puts, Put(COUNTER, CounterRow(4000, set_back_s=3600.0).data()))
+
+    assert [row["index"] for row in await read_newest(store, 10, wanted)] == expected

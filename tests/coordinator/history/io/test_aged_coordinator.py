@@ -1,6 +1,7 @@
 """A coordinator on a store with more records than it caches, seen through its API."""
 
 import contextlib
+import time
 
 import pytest
 
@@ -176,3 +177,22 @@ async def test_retention_deletes_old_records_without_lowering_metrics(store):
     async with leading(store, agents) as bench:
         assert await counted(bench, "completed") == NEWEST - 1
         assert await counted(bench, "refused") == 2
+
+
+@pytest.mark.parametrize("step_s", [10 * DAY_S, -10 * DAY_S])
+async def test_step_of_the_wall_clock_changes_no_age_for_retention(store, step_s, monkeypatch):
+    agents = await age(store)
+    real_time = time.time
+
+    async def is_applied():
+        return 100 not in await stored(store, ATTEMPTS)
+
+    async with leading(store, agents) as bench:
+        monkeypatch.setattr(time, "time", lambda: real_time() + step_s)
+        limits = {"MigrationRetentionDays": 2, "EventRetentionDays": 2}
+        await bench.call("PATCH", "/cluster/properties", json=limits)
+        await eventually("the old records were not deleted", is_applied)
+
+    assert (await read_counter(store)).clock_step_s == pytest.approx(step_s)
+    assert await stored(store, ATTEMPTS) == list(range(101, NEWEST + 1))
+    assert (await stored(store, EVENTS))[0] == 1

@@ -184,7 +184,9 @@ async def test_log_returns_newest_events_or_those_after_an_index() -> None:
         log = await bench.get("/log?after=0")
 
         of_other_kinds = {"disk", "move_type", "period_s", "exported_to", "imported_from"}
-        check_shape(list[LogEvent], log, absent={"__all__": {"stored_id", *of_other_kinds}})
+        check_shape(
+            list[LogEvent], log, absent={"__all__": {"stored_id", "clock_step_s", *of_other_kinds}}
+        )
         assert [event["index"] for event in log] == list(range(1, len(log) + 1))
         assert await bench.get("/log?limit=2") == log[-2:]
         assert await bench.get("/log?after=1&limit=2") == log[1:3]
