@@ -29,10 +29,17 @@ from lab.rehearsal.run import Place, Run, describe_place
 from lab.rehearsal.selection import Agenda, Selection
 from lab.rehearsal.story import tell
 from lab.rehearsal.trial import OutOfTime, Setup, run_trial
+from protocol.io.clock import WallClockWatch
 from protocol.units import plural
 
 TRIES = 3
 """How many labs a run may use up if they are disturbed, or its fault misses."""
+
+CLOCK_STEP_MAX_S = 5.0
+"""A larger step of the wall clock voids a run, because the script's own deadlines follow it.
+
+Some VMs correct their clock in small steps all the time, and must still be able to rehearse.
+"""
 
 
 class Rehearsal:
@@ -274,6 +281,7 @@ class Rehearsal:
     ) -> Run:
         """Raises Inconclusive if no lab gives a run that can be judged."""
         for _ in range(TRIES):
+            wall_clock = WallClockWatch()
             try:
                 run = await run_trial(
                     self.setup,
@@ -289,6 +297,10 @@ class Rehearsal:
                 raise Inconclusive(str(error)) from None
             except (CliError, LabError) as error:
                 problem, is_patient = str(error), True
+                continue
+            if abs(step_s := wall_clock.take_step_s()) > CLOCK_STEP_MAX_S:
+                problem = f"the wall clock stepped by {step_s:+.0f} s during the run"
+                self.note(f"{case.name if case else 'The clean run'} is discarded: {problem}")
                 continue
             if not (disturbance := find_disturbance(run)):
                 self._encounters.add(run)

@@ -43,6 +43,7 @@ from agent.vm.qemu.io.process import QemuProcess
 from agent.vm.qemu.io.state_transfer import StateTransfer
 from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError, Refused
+from protocol.io.clock import WallClockWatch
 from protocol.io.realtime import THIS_THREAD, BoostPriority, boost, unboost
 from protocol.names import PAGE_BYTES, POWERED_OFF, Hold
 
@@ -120,6 +121,7 @@ class QemuWorker:
         self._changed_ns = 0
         """When QEMU stopped or continued the guest, until that has been acknowledged."""
 
+        self._wall_clock = WallClockWatch()
         self._save: StateTransfer | None = None
         self._load: StateTransfer | None = None
         """Begun before the pause, so that its setup is not part of the blackout."""
@@ -484,8 +486,9 @@ class QemuWorker:
         )
         for device in self._devices:
             device.service(ready)
+        has_clock_stepped = bool(self._wall_clock.take_step_s())
         for event in received:  # after the devices, so that the console is up to date
-            self._on_event(event)
+            self._on_event(event, has_clock_stepped=has_clock_stepped)
         if not self._control.is_spec_applied:
             self._reconfigure()
 
@@ -496,9 +499,10 @@ class QemuWorker:
             self._control.set_spec_applied()
             os.eventfd_write(self._shared.reply_fd, 1)
 
-    def _on_event(self, event: Event) -> None:
+    def _on_event(self, event: Event, *, has_clock_stepped: bool) -> None:
         if event.name in ("STOP", "RESUME"):
-            age_s = max(0.0, time.time() - event.unix_s)
+            # QEMU dates its events only by the wall clock.
+            age_s = 0.0 if has_clock_stepped else max(0.0, time.time() - event.unix_s)
             self._changed_ns = boottime_ns() - int(age_s * 1e9)
             self._is_halted |= event.name == "STOP"
             self._has_continued |= event.name == "RESUME"
