@@ -5,7 +5,7 @@ import textwrap
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from typing import Any, NamedTuple
 
 from hvlab._disruptions import read_account
 from hvlab.errors import LabError
@@ -18,8 +18,14 @@ FAULTS_TIMEOUT_S = 60.0
 TIME_LINE_ROWS = 30
 """Of each kind, so that many events do not push the faults out."""
 
-Entry = tuple[float, str, str]
-"""The time, the kind and the text."""
+
+class Entry(NamedTuple):
+    """A row of the time line. Its timestamp `at` minus `clock_step_s` is in steady time."""
+
+    at: float
+    clock_step_s: float
+    kind: str
+    text: str
 
 
 def sections(lab: Lab) -> Iterator[tuple[str, str]]:
@@ -38,8 +44,8 @@ def sections(lab: Lab) -> Iterator[tuple[str, str]]:
     with ThreadPoolExecutor(1) as thread:  # this thread's event loop belongs to the tests
         entries = thread.submit(asyncio.run, _time_line(lab)).result()
     lines = [
-        f"{_precise_clock(at)} {kind:<9} {text}"
-        for at, kind, text in sorted(entries, key=lambda entry: entry[0])
+        f"{_precise_clock(entry.at)} {entry.kind:<9} {entry.text}"
+        for entry in sorted(entries, key=lambda entry: entry.at - entry.clock_step_s)
     ]
     yield f"time line of {lab.name}", _tail(lines, len(lines))
 
@@ -50,7 +56,7 @@ def _disruption_lines(lab: Lab) -> list[str]:
     except LabError as error:
         return [f"The disruptions cannot be read: {error}."]
     ranked = sorted(account.disruptions, key=lambda each: (each.kind != "restart", -each.length_s))
-    shown = sorted(ranked[:TIME_LINE_ROWS], key=lambda each: each.at_s)
+    shown = sorted(ranked[:TIME_LINE_ROWS], key=account.disruptions.index)
     lines = [f"{_precise_clock(each.at_s)} {each}" for each in shown]
     if len(ranked) > len(shown):
         lines.append(f"... and {len(ranked) - len(shown)} more")
@@ -59,33 +65,45 @@ def _disruption_lines(lab: Lab) -> list[str]:
 
 async def _time_line(lab: Lab) -> list[Entry]:
     entries: list[Entry] = []
+    history = []
     try:
         history = (await asyncio.wait_for(lab.run("fault", "list"), FAULTS_TIMEOUT_S))["history"]
-        for row in history[-TIME_LINE_ROWS:]:
-            entries.append((row["at"], "fault", f"{row['id']} {row['change']}: {row['fault']}"))
     except (LabError, TimeoutError) as error:
         entries.append(_unreadable("faults", error))
+    steady_offset_s = 0.0  # without events, any offset puts the faults in order
     try:
         async with asyncio.timeout(EVENTS_TIMEOUT_S):
+            steady_offset_s = (await lab._api.get("/status")).get("steady_offset_s")
             for row in await lab._api.get("/log", limit=TIME_LINE_ROWS):
-                entries.append((row["at"], row["level"], f"{row['id']} {row['text']}"))
+                text = f"{row['id']} {row['text']}"
+                entries.append(Entry(row["at"], row.get("clock_step_s", 0.0), row["level"], text))
             for row in await lab._api.get("/attempts", limit=TIME_LINE_ROWS):
                 entries += _migration_entries(row)
     except (LabError, TimeoutError) as error:
         entries.append(_unreadable("events and migrations", error))
-    return entries
+    return entries + [_fault_entry(row, steady_offset_s) for row in history[-TIME_LINE_ROWS:]]
+
+
+def _fault_entry(row: Mapping[str, Any], steady_offset_s: float | None) -> Entry:
+    step_s = 0.0  # an older lab does not tell
+    if steady_offset_s is not None and "boottime_s" in row:
+        step_s = row["at"] - (row["boottime_s"] + steady_offset_s)
+    return Entry(row["at"], step_s, "fault", f"{row['id']} {row['change']}: {row['fault']}")
 
 
 def _migration_entries(row: Mapping[str, Any]) -> Iterator[Entry]:
     route = f"{row['vm']} from {row['source']} to {row['target'] or 'any node'}"
-    yield row["asked_at"], "migration", f"{row['attempt']} requested: {route}"
+    text = f"{row['attempt']} requested: {route}"
+    yield Entry(row["asked_at"], row.get("asked_clock_step_s", 0.0), "migration", text)
     if row["ended_at"] is not None:
         network = f" over {row['network']}" if row["network"] else ""
-        yield row["ended_at"], "migration", f"{row['attempt']} {row['outcome']}: {route}{network}"
+        text = f"{row['attempt']} {row['outcome']}: {route}{network}"
+        yield Entry(row["ended_at"], row.get("ended_clock_step_s", 0.0), "migration", text)
 
 
 def _unreadable(subject: str, error: Exception) -> Entry:
-    return time.time(), "", f"The {subject} cannot be read: {str(error) or 'there is no answer'}."
+    text = f"The {subject} cannot be read: {str(error) or 'there is no answer'}."
+    return Entry(time.time(), 0.0, "", text)
 
 
 def _clock(at: float) -> str:

@@ -1,7 +1,7 @@
 """Starts, drives and stops a cluster of real processes, for tests and benchmarks."""
 
 import contextlib
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,6 +20,7 @@ from lab.home import Home, LabRecord
 from lab.net.fabric.layout import COMPOSE, Fabric, Ports
 from lab.net.fabric.loopback import Loopback
 from lab.polling import until
+from lab.process.clock import cluster_shift_s
 from lab.process.interrupts import uninterrupted
 from lab.topology.topology import Topology, load_topology, parse_topology
 from linux_image.io.cache import require_image
@@ -28,6 +29,7 @@ from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 from protocol.error_codes import ErrorCode
 from protocol.errors import ClusterError
+from protocol.timestamps import Row, in_steady_time
 
 Data = dict[str, Any]
 
@@ -193,6 +195,11 @@ class Cluster:
             page = await self.api.get("/log", after=rows[-1]["index"], limit=LOG_PAGE)
             rows = rows + page
         return rows
+
+    async def in_own_time(self, rows: Iterable[Row]) -> list[Row]:
+        """Return events or attempts with times that can be compared with `steady_time()`."""
+        shift_s = cluster_shift_s(await self.api.get("/status"))
+        return [in_steady_time(row, shift_s) for row in rows]
 
 
 @contextlib.asynccontextmanager

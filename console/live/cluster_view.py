@@ -92,7 +92,8 @@ class ClusterView:
         entries = [
             timeline.Entry.from_event(event) for event in state.events if event["at"] >= since
         ]
-        entries += self._tracker.backend.history if self._tracker else ()
+        faults = self._tracker.backend.history if self._tracker else ()
+        entries += [fault.with_clock_step(state.status.get("steady_offset_s")) for fault in faults]
         known_from = state.events[0]["at"] if len(state.events) == EVENTS_MAX else None
         nodes = sorted(state.nodes, key=picture.natural_order)
         self._timeline.show(timeline.render(entries, nodes, now, self._span_s, known_from))

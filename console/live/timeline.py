@@ -1,9 +1,10 @@
 """The time line: the cluster's events and the lab's faults, in a lane for each node."""
 
+import math
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from console.live.markup import BAD, GOOD, WARNING, Content, Data, Markup, icon, note, symbol, tag
 from protocol.units import plural
@@ -31,10 +32,24 @@ class Entry:
     node: str | None
     text: str
     event_id: int | None = None
+    clock_step_s: float = 0.0
+    boottime_s: float | None = None
+    """The fault list gives this instead of `clock_step_s`."""
+
+    @property
+    def steady_at(self) -> float:
+        return self.at - self.clock_step_s
+
+    def with_clock_step(self, steady_offset_s: float | None) -> "Entry":
+        """Relate a fault to the events of the cluster whose status has this offset."""
+        if self.boottime_s is None or steady_offset_s is None:
+            return self
+        return replace(self, clock_step_s=self.at - (self.boottime_s + steady_offset_s))
 
     @classmethod
     def from_event(cls, event: Data) -> "Entry":
-        return cls(event["at"], event["level"], event["node"], event["text"], event["id"])
+        step_s = event.get("clock_step_s", 0.0)
+        return cls(event["at"], event["level"], event["node"], event["text"], event["id"], step_s)
 
 
 def render(
@@ -48,10 +63,11 @@ def render(
     slot_s = span_s / SLOTS
     end = (now // slot_s + 1) * slot_s  # whole slots, so that the picture rarely changes
     start = end - span_s
-    shown = sorted((entry for entry in entries if entry.at >= start), key=lambda entry: entry.at)
+    placed = [(at, entry) for at, entry in _place(entries) if at >= start]
+    shown = [entry for _, entry in placed]
     lanes: dict[str | None, dict[int, list[Entry]]] = defaultdict(lambda: defaultdict(list))
-    for entry in shown:
-        slot = min(SLOTS - 1, int((entry.at - start) / slot_s))
+    for at, entry in placed:
+        slot = min(SLOTS - 1, int((at - start) / slot_s))
         lanes[entry.node if entry.node in nodes else None][slot].append(entry)
     names = [None, *(node for node in nodes if node in lanes or len(nodes) <= LISTED_MAX)]
     ticks = (tag("span", _clock(start + span_s * tick / TICKS)) for tick in range(TICKS + 1))
@@ -68,6 +84,19 @@ def render(
         note(f"Events before {_clock(known_from or 0)} are not shown.") if is_cut else None,
         _listing(shown) if shown else note("Nothing has happened in this period."),
     )
+
+
+def _place(entries: Sequence[Entry]) -> list[tuple[float, Entry]]:
+    """Return the entries in the order in which they happened, each with its time on the axis.
+
+    If the wall clock was set back, the earlier ones move back too, or they would lie in the future.
+    """
+    placed = []
+    step_s = math.inf
+    for entry in sorted(entries, key=lambda entry: entry.steady_at)[::-1]:
+        step_s = min(step_s, entry.clock_step_s)
+        placed.append((entry.steady_at + step_s, entry))
+    return placed[::-1]
 
 
 def _clock(at: float) -> str:
@@ -97,8 +126,8 @@ def _listing(entries: Sequence[Entry]) -> Markup:
     """List the newest entries, each with the time since the fault that preceded it."""
     rows, fault_at = [], None
     for entry in entries:
-        fault_at = entry.at if entry.level in (FAULT, HEALED) else fault_at
-        rows.append((entry, None if fault_at is None else entry.at - fault_at))
+        fault_at = entry.steady_at if entry.level in (FAULT, HEALED) else fault_at
+        rows.append((entry, None if fault_at is None else entry.steady_at - fault_at))
     items = (
         tag(
             "li",

@@ -31,6 +31,7 @@ from lab.commands.replies import print_failure, print_reply
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.polling import Poll
+from lab.process.clock import STEADY_OFFSET_S, to_timestamp
 from lab.recording.live import LiveRecorder
 
 Data = dict[str, Any]
@@ -82,6 +83,8 @@ async def _observe(lab: LabRecord, words: Sequence[str], lines: list[Line]) -> D
             lab, url, words[1], int(words[2]), math.inf, note=lambda _: begun.set(), stop=stop
         )
         result: Data = await _until_next_line(clients, begun, stop.set)
+        for outage in result["outages"]:  # the checker is another process, with its own steady time
+            outage["boottime_s"] = outage["at_s"] - STEADY_OFFSET_S
         return result
     lines.clear()
 
@@ -153,9 +156,16 @@ async def _until_next_line(
 def _account(lines: Sequence[Line], outages: str) -> Data:
     """Return the VMs' disruptions. `outages` is a JSON list of their clients' outages."""
     record = Record(lines)
-    known = (Disruption(kind="client-outage", **row) for row in json.loads(outages))
+    known = []
+    for row in json.loads(outages):
+        if "boottime_s" in row:
+            row["at_s"] = row.pop("boottime_s") + STEADY_OFFSET_S
+        known.append(Disruption(kind="client-outage", **row))
     recent = [outage for outage in known if outage.until_s > record.lab.at]
-    return account_as_data(record, recent) | {"vms": list(record.copies)}
+    account = account_as_data(record, recent)
+    for row in account["disruptions"]:
+        row["at_s"] = to_timestamp(row["at_s"])
+    return account | {"vms": list(record.copies)}
 
 
 def main(name: str) -> None:

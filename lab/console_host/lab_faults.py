@@ -230,11 +230,12 @@ def _as_entry(lab: LabRecord, change: Mapping[str, Any]) -> Entry:
     fault = change["fault"]
     nodes = {node.name for node in lab.nodes}
     node = next((word for word in fault.split() if word in nodes), None)
+    entry = partial(Entry, change["at"], boottime_s=change.get("boottime_s"))
     if change["change"] == "ended":
-        return Entry(change["at"], HEALED, node, f"Healed: {fault}.")
+        return entry(HEALED, node, f"Healed: {fault}.")
     if change["change"] == "detected":
-        return Entry(change["at"], FAULT, node, f"Detected: {fault}.")
-    return Entry(change["at"], FAULT, node, f"Injected into {node or 'the lab'}: {fault}.")
+        return entry(FAULT, node, f"Detected: {fault}.")
+    return entry(FAULT, node, f"Injected into {node or 'the lab'}: {fault}.")
 
 
 def _summarize(lab: LabRecord, fault: ListedFault) -> tuple[Target, str]:

@@ -12,6 +12,7 @@ from protocol.api.nodes import Node
 from protocol.api.vms import Vm
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES
+from protocol.timestamps import in_steady_time
 from protocol.units import exact_bit_rate, format_ms, format_rate, plural
 
 Row = Mapping[str, Any]
@@ -129,6 +130,7 @@ def check_migrated(record: Attempt, vms: Sequence[Vm], events: Sequence[Row]) ->
 
 def check_concurrent(records: Sequence[Attempt]) -> Check:
     """Check that two migrations completed, on disjoint nodes, and overlapped in time."""
+    records = [in_steady_time(record) for record in records]
     first, other = records
     nodes = [node for record in records for node in (record["source"], record["target"]) if node]
     ended = [record["ended_at"] for record in records if record["ended_at"] is not None]

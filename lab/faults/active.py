@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import json
 import os
-import time
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from functools import partial
 
@@ -26,6 +25,7 @@ from lab.home import FAULT_LIST, LabRecord, find_record, locked
 from lab.polling import Poll
 from lab.process.procfs import Process, boot_id, is_running, stat
 from lab.topology.constants import SAN
+from protocol.io.clock import boottime, wall_offset_s
 
 LOCK_TIMEOUT_S = 60.0
 HOLDER_TIMEOUT_S = 120.0
@@ -110,7 +110,7 @@ class ActiveFaults:
         await self._note_hits(listing)
         is_new = listed.since is None
         for fault in faults:
-            began_at = time.time()
+            began_at = boottime()
             fault.lab = self.lab
             applying = asyncio.ensure_future(fault.apply())
             try:
@@ -229,18 +229,19 @@ class ActiveFaults:
             if self.lab.boot_id != boot_id():
                 self.lab = self.lab.without_processes()
             listing = self.stored()
+            listing.wall_offset_s = wall_offset_s()
             before = json.dumps(listing.dump())
             for fault in listing.faults:
                 if fault.holder is not None and not is_running(fault.holder):
                     fault.holder = None
-            listing.reconcile(LOCAL_KINDS, list(local_effects(self.lab)), time.time())
+            listing.reconcile(LOCAL_KINDS, list(local_effects(self.lab)), boottime())
             if asks_san and (observed := await san_effects(self.lab)) is not None:
-                listing.reconcile(SAN_KINDS, observed, time.time())
-            listing.prune(time.time())
+                listing.reconcile(SAN_KINDS, observed, boottime())
+            listing.prune(boottime())
             try:
                 yield listing
             finally:
-                listing.prune(time.time())
+                listing.prune(boottime())
                 if (text := json.dumps(listing.dump())) != before:
                     temporary = self._path.with_suffix(".new")
                     temporary.write_text(text, encoding="utf-8")

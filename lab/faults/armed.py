@@ -9,7 +9,6 @@ import contextlib
 import inspect
 import math
 import random
-import time
 from collections.abc import AsyncIterator, Mapping
 
 from cli.errors import CliError, Inconclusive, UsageError
@@ -30,6 +29,7 @@ from lab.faults.wires.faults import check_has_links
 from lab.home import LabRecord, read_record
 from lab.net.fabric.layout import SUPERVISED
 from lab.polling import Poll
+from protocol.io.clock import boottime
 from protocol.units import plural
 
 WATCH_INTERVAL_S = 0.2
@@ -156,7 +156,7 @@ class ArmedFault:
         held = (fault for fault in self.faults if fault.needs_holder)
         self._cycles = [asyncio.create_task(self._repeat_cycles(fault)) for fault in held]
         await self._take_evidence()  # now, because a script may undo the fault
-        if time.time() > hit.get("held_until", math.inf):
+        if boottime() > hit.get("held_until_s", math.inf):
             raise Inconclusive("the machine was so busy that the migration had gone on")
         self.fired.set()
 

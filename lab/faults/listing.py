@@ -75,13 +75,18 @@ class ListedFault:
 
 @dataclass(slots=True)
 class Listing:
-    """The faults in the order in which they last took effect, and the latest changes."""
+    """The faults in the order in which they last took effect, and the latest changes.
+
+    `now` is CLOCK_BOOTTIME. Adding `wall_offset_s`, which is not stored, gives a timestamp.
+    """
 
     faults: list[ListedFault] = field(default_factory=list)
     last_id: int = 0
     history: list[dict[str, Any]] = field(default_factory=list)
     missed: dict[int, str] = field(default_factory=dict)
     """The faults, also ended ones, that have hit nothing so far, by id."""
+
+    wall_offset_s: float = 0.0
 
     @property
     def effects(self) -> list[Effect]:
@@ -100,7 +105,7 @@ class Listing:
         self.faults.remove(fault)
         self.faults.append(fault)
         if fault.since is None:
-            fault.since = now
+            fault.since = now + self.wall_offset_s
             self._note(fault, "detected" if fault.is_detected else "injected", now)
 
     def expect_hit(self, fault: ListedFault) -> None:
@@ -148,7 +153,15 @@ class Listing:
                 self.activate(fault, [effect], now)
 
     def _note(self, fault: ListedFault, change: str, now: float) -> None:
-        self.history.append({"at": now, "id": fault.id, "change": change, "fault": str(fault)})
+        self.history.append(
+            {
+                "at": now + self.wall_offset_s,
+                "boottime_s": now,
+                "id": fault.id,
+                "change": change,
+                "fault": str(fault),
+            }
+        )
         del self.history[:-HISTORY_MAX]
 
     def dump(self) -> dict[str, Any]:

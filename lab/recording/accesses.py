@@ -27,19 +27,19 @@ class WrittenBlocks:
 class AccessRecorder:
     """Records the accesses of one worker.
 
-    Call `sample` before the log wraps, and `end` when the worker or the recording ends. `wall_s` is
-    as in `WorkerRecorder`.
+    Call `sample` before the log wraps, and `end` when the worker or the recording ends. `offset_s`
+    is as in `WorkerRecorder`.
     """
 
     def __init__(
         self,
         worker: WorkerProbe,
         write: Callable[[Line], None],
-        wall_s: float,
+        offset_s: float,
         written: WrittenBlocks,
     ) -> None:
         self._written = written
-        self._worker, self._write, self._wall_s = worker, write, wall_s
+        self._worker, self._write, self._offset_s = worker, write, offset_s
         self._ring = open_shared(worker.process, "ring-", Ring)  # None without a disk
         self._read_count = 0
 
@@ -53,9 +53,9 @@ class AccessRecorder:
         return accesses
 
     def waiting_since_s(self) -> float | None:
-        """Return the wall-clock time of the oldest unanswered request, on any of the disks."""
+        """Return the steady time of the oldest unanswered request, on any of the disks."""
         began_ns = None if self._ring is None else self._ring.oldest_request_ns()
-        return None if began_ns is None else self._to_wall_s(began_ns)
+        return None if began_ns is None else self._to_steady_s(began_ns)
 
     def end(self, now_s: float) -> None:
         """Record the remaining accesses, including those whose outcome is unknown, and close the
@@ -74,14 +74,14 @@ class AccessRecorder:
         log = self._ring.log
         for logged in accesses:
             access = Access(
-                at=now_s + self._wall_s,
+                at=now_s + self._offset_s,
                 vm=self._worker.vm,
                 copy=self._worker.copy,
                 block=logged.block,
                 does="reads" if logged.operation is DiskOp.READ else "writes",
                 value=f"{logged.value:016x}",
-                began_s=self._to_wall_s(logged.began_ns),
-                ended_s=None if logged.ended_ns is None else self._to_wall_s(logged.ended_ns),
+                began_s=self._to_steady_s(logged.began_ns),
+                ended_s=None if logged.ended_ns is None else self._to_steady_s(logged.ended_ns),
                 missed=missed,
                 repeats=log.values_repeat,
                 disk=logged.disk + 1,
@@ -91,5 +91,5 @@ class AccessRecorder:
             self._write(access)
             missed = 0
 
-    def _to_wall_s(self, node_ns: int) -> float:
-        return self._worker.to_boottime_s(node_ns / 1e9) + self._wall_s
+    def _to_steady_s(self, node_ns: int) -> float:
+        return self._worker.to_boottime_s(node_ns / 1e9) + self._offset_s

@@ -6,10 +6,12 @@ from typing import Any, Literal
 
 from cli.io.client import Client
 from lab.checker.record import Attempt, Event, Lab, Leader, Networks, Owner, Status, View
+from lab.process.clock import cluster_shift_s
 from lab.recording.file import ChangeFilter
 from protocol.api.attempts import Attempt as AttemptData
 from protocol.api.vms import Vm
 from protocol.names import Decision, VoteConfig
+from protocol.timestamps import in_steady_time
 
 LATE_S = 1.0
 """The maximum age of a polled value when it is written, on a busy host."""
@@ -63,12 +65,14 @@ class ApiRecorder:
         self._api, self._changes, self._votes, self._now = api, changes, votes, now
         self._last_index, self._began_at = 0, 0.0
         self._epochs: dict[str, int] = {}
+        self._shift_s = 0.0
         self.newest_attempt = 0
         self.has_leader = False
 
     async def begin(self) -> None:
         """Mark the start of the record. Earlier events and finished migrations are left out."""
         self._began_at = self._now()
+        self._shift_s = cluster_shift_s(await self._api.get("/status"))
         newest = await self._api.get("/log", limit=1)
         self._last_index = newest[-1]["index"] if newest else 0
 
@@ -83,11 +87,12 @@ class ApiRecorder:
         names = *networks["effective"], *networks.get("of_hosts", ())
         self._changes.write_if_changed("", Networks(at=self._now(), names=names))
         for row in reversed(await self._api.attempts(limit=ATTEMPTS_PER_POLL)):
-            self._record_attempt(row)
+            self._record_attempt(in_steady_time(row, self._shift_s))
         while events := await self._api.get("/log", after=self._last_index, limit=PAGE_SIZE):
             self._last_index = events[-1]["index"]
             for row in events:
-                self._changes.write(Event(**{key: row.get(key) for key in EVENT_FIELDS}))
+                event = in_steady_time(row, self._shift_s)
+                self._changes.write(Event(**{key: event.get(key) for key in EVENT_FIELDS}))
         vms = await self._api.vms()
         self._changes.write_if_changed("", status_line(status, vms, self._now()))
         return vms

@@ -1,7 +1,6 @@
 """The recorder for a lab of real processes."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable, Iterator
 
 import psutil
@@ -10,6 +9,7 @@ from cli.errors import CliError
 from cli.io.client import Client
 from lab.checker.record import End, Keys, Line, Write
 from lab.home import LabRecord, read_record
+from lab.process.clock import STEADY_OFFSET_S, steady_time
 from lab.process.procfs import Stat, newest_pid, stat
 from lab.recording.api import ApiRecorder, lab_line
 from lab.recording.file import ChangeFilter
@@ -34,18 +34,17 @@ FORK_SETTLE_S = 0.5
 
 
 class LiveRecorder:
-    """Records `lab` until `stop` is set or the lab ends."""
+    """Records `lab` until `stop` is set or the lab ends, in this process's steady time."""
 
     def __init__(self, lab: LabRecord, api: Client, write: Callable[[Line], None]) -> None:
         self.lab, self._api, self._write = lab, api, write
         self.stop = asyncio.Event()
         self._began_s = boottime()
-        self._wall_s = time.time() - self._began_s
         self._changes = ChangeFilter(write)
         self._programs = ProgramRecorder(self._changes)
-        self._workers = WorkerRecorder(write, self._wall_s)
-        self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, self._now)
-        self._disks = DiskReader(lab, self._workers.written, self._changes, self._now)
+        self._workers = WorkerRecorder(write, STEADY_OFFSET_S)
+        self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, steady_time)
+        self._disks = DiskReader(lab, self._workers.written, self._changes, steady_time)
         self._newest_pid, self._search_until_s = 0, 0.0
         self._pids = set(psutil.pids())
         self._forks: dict[Stat, float] = {}
@@ -62,24 +61,24 @@ class LiveRecorder:
         """
         with keeping_write_log(self.lab.write_log_dir):
             current_file = write_log_files(self.lab.write_log_dir)[-1:]
-            first_line = await lab_line(self._api, self.lab.name, self._now())
+            first_line = await lab_line(self._api, self.lab.name, steady_time())
             await self._api_recorder.begin()
             self._changes.write_if_changed("", first_line)
             await self._sample_until_stopped()
-            for line in read_san_log(self.lab, self._began_s, self._wall_s):
+            for line in read_san_log(self.lab, self._began_s, STEADY_OFFSET_S):
                 self._write(line)
             is_missing = not all(path.exists() for path in current_file)
-        self._write(End(at=self._now(), writes_missing=is_missing or None))
+        self._write(End(at=steady_time(), writes_missing=is_missing or None))
 
     async def catch_up(self) -> End:
         """Bring the record up to the present, and return the line that would end it now."""
         await self._poll_leader()
         await self._sample_everything()
-        return End(at=self._now())
+        return End(at=steady_time())
 
     async def read_back(self) -> None:
         """Record what the disks hold of all that was written so far. The guests may go on."""
-        began_s = self._now()
+        began_s = steady_time()
         await self._sample_everything()
         await self._disks.read_back(began_s, self._poll_leader)
 
@@ -122,9 +121,6 @@ class LiveRecorder:
         finally:
             self._workers.close()
 
-    def _now(self) -> float:
-        return boottime() + self._wall_s
-
     async def _repeat(self, sample: Callable[[], Awaitable[None]], interval_s: float) -> None:
         while self._is_sampling:
             await sample()
@@ -165,10 +161,10 @@ class LiveRecorder:
         now_s = boottime()
         if now_s < self._search_until_s:  # scanning all processes takes 10 ms
             self._workers.discover(self.lab, now_s)
-        self._programs.sample(self.lab, self._now())
+        self._programs.sample(self.lab, steady_time())
 
     async def _sample_links(self) -> None:
-        await self._programs.sample_links(self.lab, self._now)
+        await self._programs.sample_links(self.lab, steady_time)
 
     async def poll_api(self) -> None:
         try:
@@ -179,14 +175,14 @@ class LiveRecorder:
                 await self._disks.locate(self._api, vms)
                 if self._api_recorder.newest_attempt > self._newest_attempt:
                     # The limit on migrations may have been raised for this one.
-                    settings = await lab_line(self._api, self.lab.name, self._now())
+                    settings = await lab_line(self._api, self.lab.name, steady_time())
                     self._changes.write_if_changed("", settings)
                     self._newest_attempt = self._api_recorder.newest_attempt
         except CliError:  # no leader; the program lines show why
             self._api_recorder.on_no_answer()
 
 
-def read_san_log(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys | Write]:
+def read_san_log(lab: LabRecord, began_s: float, offset_s: float) -> Iterator[Keys | Write]:
     """Yield from the SAN's log all registrations, and the writes since `began_s`, in the SAN's
     order.
 
@@ -200,9 +196,9 @@ def read_san_log(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys
         if isinstance(logged, KeysEntry):
             # Keep older registrations, since a recorded write may depend on one.
             nodes = {f"{port} {key:016x}": _node_of(lab, port) for port, key in logged.keys}
-            yield Keys(at=at_s + wall_s, disk=disk, keys=tuple(nodes), nodes=nodes)
+            yield Keys(at=at_s + offset_s, disk=disk, keys=tuple(nodes), nodes=nodes)
         elif at_s >= began_s:
-            yield Write(at=at_s + wall_s, disk=disk, key=f"{logged.writer} {logged.key:016x}")
+            yield Write(at=at_s + offset_s, disk=disk, key=f"{logged.writer} {logged.key:016x}")
 
 
 def _node_of(lab: LabRecord, port: str) -> str:

@@ -41,12 +41,12 @@ class WorkerRecorder:
     """Records the guests of one lab. Call `discover` periodically and `sample` as often as
     possible.
 
-    `wall_s` is the offset from CLOCK_BOOTTIME to wall-clock time. `ledgers` names the VMs whose
+    `offset_s` is the offset from CLOCK_BOOTTIME to steady time. `ledgers` names the VMs whose
     steps are ledger entries on a disk.
     """
 
-    def __init__(self, write: Callable[[Line], None], wall_s: float) -> None:
-        self._write, self._wall_s = write, wall_s
+    def __init__(self, write: Callable[[Line], None], offset_s: float) -> None:
+        self._write, self._offset_s = write, offset_s
         self.ledgers = set[str]()
         self.written = WrittenBlocks()
         self._copies: dict[Process, Copy] = {}
@@ -63,7 +63,7 @@ class WorkerRecorder:
             if probe.process in self._copies or entry is None or entry.parent in pids:
                 probe.close()
             else:
-                accesses = AccessRecorder(probe, self._write, self._wall_s, self.written)
+                accesses = AccessRecorder(probe, self._write, self._offset_s, self.written)
                 self._copies[probe.process] = Copy(probe, accesses, now_s)
         self._agents = {node.name: node.process for node in lab.nodes}
         for agent in self._agents.values():
@@ -141,15 +141,15 @@ class WorkerRecorder:
         if state != "gone":
             copy.starved_s = max(copy.starved_s, run_queue_wait_s(worker.process.pid))
         guest = Guest(
-            at=now_s + self._wall_s,
+            at=now_s + self._offset_s,
             vm=worker.vm,
             copy=worker.copy,
             node=worker.node,
             epoch=control.epoch,
             does=state,
-            since_s=since_s + self._wall_s,
-            ran_s=None if copy.ran_s is None else copy.ran_s + self._wall_s,
-            until_s=0.0 if lease is None else worker.to_boottime_s(lease.end_s) + self._wall_s,
+            since_s=since_s + self._offset_s,
+            ran_s=None if copy.ran_s is None else copy.ran_s + self._offset_s,
+            until_s=0.0 if lease is None else worker.to_boottime_s(lease.end_s) + self._offset_s,
             steps=control.steps if has_steps else None,
             entries=control.steps if worker.vm in self.ledgers else None,
             held=held,
@@ -171,8 +171,8 @@ class WorkerRecorder:
         return tuple(
             Span(
                 number=span.number,
-                began_s=worker.to_boottime_s(span.began_ns / 1e9) + self._wall_s,
-                ended_s=worker.to_boottime_s(span.ended_ns / 1e9) + self._wall_s,
+                began_s=worker.to_boottime_s(span.began_ns / 1e9) + self._offset_s,
+                ended_s=worker.to_boottime_s(span.ended_ns / 1e9) + self._offset_s,
                 holds=tuple(str(hold.name).lower() for hold in span.holds),
             )
             for span in spans

@@ -5,7 +5,6 @@ the agent, so the order of events and actions stays one that the core must handl
 """
 
 import os
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -16,6 +15,7 @@ from agent.migration import source_states, target_states
 from agent.migration.attempts import Side, SourceSide
 from protocol.failure_causes import CONNECTION_RESET
 from protocol.io.breakpoints import FOLDER, report_hit
+from protocol.io.clock import boottime
 from protocol.names import AttemptId, NodeName, Step
 
 HOLD_MAX_S = 10.0
@@ -59,7 +59,7 @@ class StepBreakpoints:
             "vm": side.order.vm,
             "source": node if isinstance(side, SourceSide) else side.order.source.node,
             "target": side.order.target.node if isinstance(side, SourceSide) else node,
-            "held_until": time.time() + HOLD_MAX_S,
+            "held_until_s": boottime() + HOLD_MAX_S,  # the machine's clock, which the lab shares
         }
         reply = report_hit(self._folder, hit, HOLD_MAX_S)
         if reply.get("resets"):

@@ -2,12 +2,12 @@
 
 import asyncio
 import contextlib
-import time
 from dataclasses import dataclass, field
 
 from cli.errors import CliError
 from lab.cluster import Cluster
 from lab.deploy.worker_probe import WorkerProbe, all_workers
+from lab.process.clock import steady_time
 from lab.process.procfs import stat
 
 POLL_INTERVAL_S = 0.1
@@ -55,7 +55,7 @@ class LedgerMonitor:
                     self.incarnations.setdefault(row["name"], []),
                 )
                 if incarnation and all(incarnation != seen for _, seen in known):
-                    known.append((time.time(), incarnation))
+                    known.append((steady_time(), incarnation))
 
     async def run(self) -> None:
         while True:
@@ -63,10 +63,10 @@ class LedgerMonitor:
             await self.sample_incarnations()
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    def incarnation_at(self, node: str, wall_s: float) -> str | None:
+    def incarnation_at(self, node: str, steady_s: float) -> str | None:
         """Return the node's incarnation at that time, or its first one for a time before the first
         poll.
         """
         incarnations = self.incarnations.get(node, [])
-        known = [incarnation for at, incarnation in incarnations if at <= wall_s + 1.0]
+        known = [incarnation for at, incarnation in incarnations if at <= steady_s + 1.0]
         return known[-1] if known else incarnations[0][1] if incarnations else None

@@ -191,7 +191,7 @@ async def _fetch_owners(monitor: LedgerMonitor) -> list[Ownership]:
     luns = {row["name"]: ids.index(row["id"]) for row in await cluster.api.get("/disks")}
     cluster_id = ClusterId((await cluster.api.get("/status"))["cluster_id"])
     owners = []
-    for event in await cluster.events():
+    for event in await cluster.in_own_time(await cluster.events()):
         if event["id"] not in (EventId.DISK_ONLINE, EventId.DISK_PENDING):
             continue
         if incarnation := monitor.incarnation_at(event["node"], event["at"]):

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import math
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -19,6 +18,7 @@ from lab.faults.network import parse_groups
 from lab.faults.options import parse_options, parse_trigger
 from lab.home import Home, LabRecord
 from lab.polling import Poll
+from lab.process.clock import STEADY_OFFSET_S, steady_time
 from lab.scenarios.judged.causes import AFTERMATH_S, Activity, CommandError
 from lab.scenarios.judged.impacts import (
     COMMANDS_BY_VERB,
@@ -84,7 +84,7 @@ class Activities:
     # ---- faults
 
     def inject(self, command: InjectFault, number: int) -> None:
-        activity = Activity(SLOWS, frozenset(), time.time(), is_fault=True)
+        activity = Activity(SLOWS, frozenset(), steady_time(), is_fault=True)
         held = _HeldFault(command, activity, number)
         self.all.append(activity)
         self._faults[asyncio.create_task(self._hold(held))] = held
@@ -138,7 +138,7 @@ class Activities:
                 held.is_in_place = True
                 await _first_of(fault.fired, held.is_due_to_heal)
                 if fault.trigger is not None:
-                    held.activity.began_s = time.time()
+                    held.activity.began_s = steady_time()
                 self._note_victims(held, fault)
                 await held.is_due_to_heal.wait()
                 await fault.heal_early()
@@ -150,7 +150,7 @@ class Activities:
             if held.armed and held.armed.faults:  # a part of it may have been applied
                 self._set_reach(held.activity, command, held.armed.victims)
         finally:
-            held.activity.ended_s = time.time()
+            held.activity.ended_s = steady_time()
 
     def _note_victims(self, held: _HeldFault, fault: ArmedFault) -> None:
         if fault.fired.is_set():
@@ -182,14 +182,21 @@ class Activities:
 
     def follow_fault_list(self) -> None:
         """Account for the faults of plain verbs and of the topology, as the lab lists them."""
-        listed = {fault.id: fault for fault in ActiveFaults(self._lab).stored().faults}
+        listing = ActiveFaults(self._lab).stored()
+        listed = {fault.id: fault for fault in listing.faults}
+        changed_s = {
+            row["id"]: row["boottime_s"] + STEADY_OFFSET_S
+            for row in listing.history
+            if "boottime_s" in row
+        }
         known = {*self._listed, *(held.armed.id for held in self._faults.values() if held.armed)}
         for fault in listed.values():
             if fault.id not in known and fault.since is not None and not fault.is_detected:
                 command = InjectFault(fault.name, fault.target, fault.options)
-                self._listed[fault.id] = self.add_fault(command, fault.since)
+                began_s = changed_s.get(fault.id, fault.since)
+                self._listed[fault.id] = self.add_fault(command, began_s)
         for fault_id in self._listed.keys() - listed.keys():
-            self._listed.pop(fault_id).ended_s = time.time()
+            self._listed.pop(fault_id).ended_s = steady_time()
 
     def count_effective_faults(self) -> int:
         missed = sum(held.number in self.ineffective for held in self._faults.values())
@@ -198,7 +205,7 @@ class Activities:
     def note_recovery(self) -> None:
         """The cluster is healthy, so nothing that has happened accounts for any more."""
         self._awaiting_undo.clear()
-        now_s = time.time()  # the same for all, because it also tells which share an episode
+        now_s = steady_time()  # the same for all, because it also tells which share an episode
         for activity in self.all:
             activity.recovered_s = min(activity.recovered_s, now_s)
 
@@ -226,7 +233,7 @@ class Activities:
                 activity.impact = replace(done, fails=activity.impact.fails)
             if activity.error:
                 break
-        self._end_request(activity, time.time())
+        self._end_request(activity, steady_time())
 
     async def send(
         self, tokens: Sequence[str], call: Callable[[], Awaitable[object]], number: int
@@ -241,11 +248,11 @@ class Activities:
             error = self._note_error(tokens, error_json(refusal), activity.began_s)
             self.ineffective[number] = error.message
         self._note_reply(activity, words, error, number)
-        self._end_request(activity, time.time() + (0.0 if error else AFTERMATH_S))
+        self._end_request(activity, steady_time() + (0.0 if error else AFTERMATH_S))
 
     def _begin_request(self, commands: Sequence[Sequence[str]]) -> Activity:
         subjects = frozenset(filter(None, map(_subject, commands)))
-        self.all.append(Activity(commands_impact(commands), subjects, time.time()))
+        self.all.append(Activity(commands_impact(commands), subjects, steady_time()))
         return self.all[-1]
 
     def _note_reply(
@@ -259,7 +266,7 @@ class Activities:
         self.completed.append(words)
         command = " ".join(words[:2])
         if undone := self._awaiting_undo.pop((command, _subject(words)), None):
-            undone.ended_s = time.time() + (0.0 if undone is activity else AFTERMATH_S)
+            undone.ended_s = steady_time() + (0.0 if undone is activity else AFTERMATH_S)
         elif command in UNDONE_BY:
             self._awaiting_undo[UNDONE_BY[command], _subject(words)] = activity
 
@@ -273,7 +280,7 @@ class Activities:
         """Run an `hvlab` command in a process of its own, as an operator would."""
         process = self._idle_processes.pop() if self._idle_processes else self._new_process()
         arguments = [word.replace(LAB_FOLDER, str(self._lab.state_dir)) for word in words]
-        began_s = time.time()
+        began_s = steady_time()
         exit_code, output = await in_thread(
             lambda: process.run(*arguments, "--name", self._lab.name)
         )
@@ -283,7 +290,7 @@ class Activities:
     def _note_error(self, words: Sequence[str], output: Any, began_s: float) -> CommandError:
         code, message = _describe_error(output)
         self._note(f"         {' '.join(words)}: {message} ({code})")
-        return CommandError(" ".join(words), code, message, (began_s, time.time()))
+        return CommandError(" ".join(words), code, message, (began_s, steady_time()))
 
     def _new_process(self) -> Command:
         home = Home.containing(self._lab)

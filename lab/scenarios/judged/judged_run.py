@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import math
-import time
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
@@ -18,6 +17,7 @@ from lab.faults.active import ActiveFaults
 from lab.home import read_record
 from lab.net.relay.client import request_relay
 from lab.polling import Poll
+from lab.process.clock import steady_time
 from lab.recording.clients import LiveClients
 from lab.scenarios.judged import recovery
 from lab.scenarios.judged.activities import Activities
@@ -81,7 +81,7 @@ class JudgedRun:
 
         self._services: list[str] = []
         self._healthy_rates: dict[str, float] = {}
-        self._began_s = time.time()
+        self._began_s = steady_time()
         self._judged_until_s = self._began_s
         self._join_refused_s = 0.0
         """When AddEvictDelay last kept a node out. That wait is a setting, and not a recovery."""
@@ -193,7 +193,7 @@ class JudgedRun:
             self._volumes[vm] |= volumes
 
     async def _wait_for_commands(self, *, repairs: bool = False) -> None:
-        began_s = time.time()
+        began_s = steady_time()
         pending: list[str] = []
         async for _ in Poll(COMMAND_TIMEOUT_S):
             pending = await self.activities.wait_for_commands(QUEUE_CHECK_S)
@@ -203,7 +203,7 @@ class JudgedRun:
                 with contextlib.suppress(CliError):  # they may wait for a node that was stopped
                     await self._repair()
         text = f"an operation did not end: {', '.join(pending)}"
-        self.stuck = self._report(Problem(text, (began_s, time.time())))
+        self.stuck = self._report(Problem(text, (began_s, steady_time())))
 
     async def _heal_remaining_faults(self) -> None:
         """Heal what could not be healed earlier, such as a path to a SAN that was dead."""
@@ -220,10 +220,10 @@ class JudgedRun:
     async def _wait_until_healthy(
         self, check: Callable[[], Awaitable[list[str]]], *, is_measured: bool = True
     ) -> None:
-        began_s = time.time()
+        began_s = steady_time()
         problems: list[str] = []
         async for _ in Poll(RECOVERY_TIMEOUT_S, POLL_INTERVAL_S):
-            checked_s = time.time()
+            checked_s = steady_time()
             try:
                 problems = await check()
             except CliError as error:
@@ -233,7 +233,9 @@ class JudgedRun:
                     self.recoveries_s.append(checked_s - max(began_s, self._join_refused_s))
                 return
         text = f"{UNHEALTHY} {RECOVERY_TIMEOUT_S:.0f} s after all faults had healed"
-        self.stuck = self._report(Problem(f"{text}: {', '.join(problems)}", (began_s, time.time())))
+        self.stuck = self._report(
+            Problem(f"{text}: {', '.join(problems)}", (began_s, steady_time()))
+        )
 
     async def _repair_and_compare(self) -> list[str]:
         problems = await self._repair() or await self._find_differences()
@@ -264,7 +266,7 @@ class JudgedRun:
             self._note(f"         {' '.join(words)}")
             error = await self.activities.run(words)
             if error is not None and error.code == ErrorCode.EVICT_DELAY:
-                self._join_refused_s = time.time()
+                self._join_refused_s = steady_time()
             remaining.append(f"{' '.join(words)}: {error.message if error else 'did not last'}")
         return remaining
 
@@ -311,7 +313,7 @@ class JudgedRun:
         for problem in problems:
             if problem.during[1] > self._judged_until_s:
                 self._report(problem)
-        self._judged_until_s = time.time()
+        self._judged_until_s = steady_time()
         self.failures += self._find_tracebacks()
         if self._script.has_classes and self._cluster.lab.relays:
             await self._check_priorities()

@@ -233,8 +233,8 @@ async def _full_history(chaos: ScheduleRunner) -> History:
     """Add what expectations need to the history, and leave out the commands without an effect."""
     observer = LabObserver(chaos.cluster)
     stored, _ = await observer.fetch_stored_state()
-    began_s = chaos.began_wall_s
-    logged = await chaos.cluster.events()
+    began_s = chaos.began_steady_s
+    logged = await chaos.cluster.in_own_time(await chaos.cluster.events())
     events = [event for event in logged if event["at"] >= began_s]
     ineffective = chaos.judged.activities.ineffective
     commands = list(chaos.commands)
@@ -266,8 +266,8 @@ async def recording(cluster: Cluster, checker: OnlineChecker) -> AsyncIterator[L
 
 async def _history(chaos: ScheduleRunner) -> History:
     """Build the history from the run record and the coordinator's list of migration attempts."""
-    record, began_s = Record(chaos.checker.lines), chaos.began_wall_s
-    attempts = await chaos.cluster.api.attempts(limit=ATTEMPTS_MAX)
+    record, began_s = Record(chaos.checker.lines), chaos.began_steady_s
+    attempts = await chaos.cluster.in_own_time(await chaos.cluster.api.attempts(limit=ATTEMPTS_MAX))
     events = map(asdict, record.lines_of(Event))
     end = LabState({}, {})
     return build_history(began_s, chaos.now_s, record, chaos.commands, events, attempts, end)

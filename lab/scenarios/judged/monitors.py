@@ -10,6 +10,7 @@ from agent.validation.io.load import read_overload
 from cli.errors import CliError
 from cli.io.client import Client
 from hvlab.io.leader import leads
+from lab.process.clock import steady_time
 from lab.scenarios.judged.causes import Interval
 from lab.scenarios.judged.verdicts import STAND_MAX_S
 
@@ -34,7 +35,7 @@ class LoadMonitor:
             late_s = time.monotonic() - began_s - INTERVAL_S
             # The load average stays high for minutes after the processors have time again.
             had_time = psutil.cpu_times().idle - idle_before_s > IDLE_MIN_S
-            self.add(time.time(), "" if had_time else read_overload(), late_s=late_s)
+            self.add(steady_time(), "" if had_time else read_overload(), late_s=late_s)
 
     def add(self, at_s: float, overload: str, *, late_s: float) -> None:
         self._samples.append((at_s, overload, late_s))
@@ -56,18 +57,18 @@ class ApiMonitor:
 
     def __init__(self, api: Client) -> None:
         self._api = api
-        self._answered_s = time.time()
+        self._answered_s = steady_time()
         self._outages: list[Interval] = []
 
     @property
     def outages(self) -> list[Interval]:
-        return [*self._outages, (self._answered_s, time.time())]
+        return [*self._outages, (self._answered_s, steady_time())]
 
     async def run(self) -> None:
         while True:
             with contextlib.suppress(CliError):
                 if leads(await self._api.get("/status/summary")):
-                    if time.time() - self._answered_s > STAND_MAX_S:
+                    if steady_time() - self._answered_s > STAND_MAX_S:
                         self._outages = self.outages
-                    self._answered_s = time.time()
+                    self._answered_s = steady_time()
             await asyncio.sleep(INTERVAL_S)

@@ -1,7 +1,6 @@
 """Follows a schedule on a live lab, while the record is checked online."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from functools import partial
 
@@ -11,6 +10,7 @@ from lab.checker.online import SingleCopyMonitor
 from lab.checker.record import Line
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.process.clock import steady_time
 from lab.scenarios.aliases import standard_form
 from lab.scenarios.conditions import StepReached
 from lab.scenarios.history import ExecutedCommand
@@ -71,7 +71,7 @@ class ScheduleRunner:
         self.checker = checker
         self.schedule: list[str] = []
         self.commands: list[ExecutedCommand] = []
-        self.began_wall_s = time.time()
+        self.began_steady_s = steady_time()
         self._began_s = boottime()
         self._script = script
         self.note = note
@@ -151,7 +151,7 @@ class ScheduleRunner:
     async def _execute_plain_fault(self, tokens: list[str], number: int) -> None:
         """Inject or heal a fault. One that is no longer applicable is reported and skipped."""
         activities = self.judged.activities
-        began_s = time.time()
+        began_s = steady_time()
         try:
             await self._faults.execute(tokens)
             if tokens[0] == "kill-guest":  # nothing is left to heal, so the lab does not list it

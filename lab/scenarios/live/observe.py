@@ -5,7 +5,6 @@ agent.
 """
 
 import os
-import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -21,6 +20,7 @@ from lab.deploy import worker_probe
 from lab.errors import LabError
 from lab.net.clients.ssh import BOOT_TIMEOUT_S
 from lab.polling import Poll
+from lab.process.clock import steady_time
 from lab.process.procfs import is_frozen, stat
 from lab.scenarios.conditions import Observation
 from lab.scenarios.history import ExecutedCommand, History, build_history
@@ -38,7 +38,7 @@ class LabObserver:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self._began_s, self._began_wall_s = boottime(), time.time()
+        self._began_s, self._began_steady_s = boottime(), steady_time()
         self._commands: list[ExecutedCommand] = []
         self._lines: list[Line] = []
         self._monitor = SingleCopyMonitor()
@@ -128,7 +128,8 @@ class LabObserver:
         return Observation(metrics, runs, await self._events(), outcomes, steps)
 
     async def _events(self) -> list[dict[str, Any]]:
-        return [event for event in await self.cluster.events() if event["at"] >= self._began_wall_s]
+        events = await self.cluster.in_own_time(await self.cluster.events())
+        return [event for event in events if event["at"] >= self._began_steady_s]
 
     async def history(self, end: LabState, outages: Sequence[Disruption]) -> History:
         self.raise_on_overlap()
@@ -136,12 +137,12 @@ class LabObserver:
         duration_s = boottime() - self._began_s
         status = await self.cluster.api.get("/status")
         return build_history(
-            began_s=self._began_wall_s,
+            began_s=self._began_steady_s,
             duration_s=duration_s,
             record=Record(self._lines),
             commands=self._commands,
-            events=await self.cluster.events(),
-            attempts=attempts,
+            events=await self.cluster.in_own_time(await self.cluster.events()),
+            attempts=await self.cluster.in_own_time(attempts),
             end=end,
             isolation_waits=status.get("isolation_waits", ()),
             outages=outages,

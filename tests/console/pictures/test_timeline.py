@@ -35,3 +35,15 @@ def test_markup_is_escaped():
         for name in ("a", MARKUP)
     )
     assert (marked.structure, marked.count(MARKUP)) == (plain.structure, 3)
+
+
+def test_entries_keep_their_order_and_distance_when_the_clock_is_set_back():
+    old = Entry(9000.0, "info", None, "long ago")
+    fault = Entry(10_000.0, FAULT, None, "the kill", boottime_s=500.0).with_clock_step(9500.0)
+    event = Entry(6402.5, "critical", None, "the removal", clock_step_s=-3600.0)
+
+    page = str(render([old, event, fault], [], now=6410.0, span_s=60.0))
+
+    assert page.rindex("the removal") < page.rindex("the kill")
+    assert "+2.5 s" in page
+    assert "long ago" not in page

@@ -62,7 +62,7 @@ async def test_fault_is_inconclusive_until_it_has_fired_and_hit_its_victim(recor
 
 async def test_fault_that_came_after_the_agent_went_on_is_inconclusive(record):
     async with armed(record, "migration-fails", trigger=Trigger("S5")) as fault:
-        await hit(record, "S5", held_until=0)
+        await hit(record, "S5", held_until_s=0)
 
         with pytest.raises(Inconclusive, match="had gone on"):
             await fault.verify()

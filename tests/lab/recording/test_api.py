@@ -3,7 +3,8 @@ from typing import Any
 import pytest
 
 from cli.io.client import Client
-from lab.checker.record import Attempt, Line, Networks, Owner, Status, View
+from lab.checker.record import Attempt, Event, Line, Networks, Owner, Status, View
+from lab.process.clock import STEADY_OFFSET_S
 from lab.recording.api import ApiRecorder
 from lab.recording.file import ChangeFilter
 
@@ -73,3 +74,24 @@ async def test_migration_that_was_queued_begins_when_it_starts():
     await ApiRecorder(api, ChangeFilter(lines.append), {}, lambda: 11.0).poll()
 
     assert [line.began_s for line in lines if isinstance(line, Attempt)] == [10.0]
+
+
+@pytest.mark.parametrize("step_s", [3600.0, -3600.0])
+async def test_event_after_a_step_of_the_wall_clock_is_recorded_in_the_recorders_time(step_s):
+    event = {"index": 1, "id": 1135, "at": 1050 + step_s, "since": 1047 + step_s}
+
+    class Stepped(Client):
+        async def get(self, path, **query):
+            if path == "/log" and query.get("after") == 0:
+                return [{**event, "clock_step_s": step_s}]
+            answer = ANSWERS.get(path, [])
+            return {**answer, "steady_offset_s": 1000.0} if path == "/status" else answer
+
+    lines = []
+    recorder = ApiRecorder(Stepped("http://127.0.0.1"), ChangeFilter(lines.append), {}, lambda: 0.0)
+    await recorder.begin()
+    await recorder.poll()
+
+    (recorded,) = (line for line in lines if isinstance(line, Event))
+    assert recorded.at - STEADY_OFFSET_S == pytest.approx(50)
+    assert recorded.since - STEADY_OFFSET_S == pytest.approx(47)
