@@ -74,7 +74,7 @@ def summarize(chosen: "ArmedFault") -> Added:
     from lab.faults.network import LinkFault  # deferred: slow to import
     from lab.faults.programs import ProcessFault
     from lab.faults.storage import CutSan
-    from lab.faults.wires.faults import describe_cut
+    from lab.faults.wires.faults import describe_cut, rate_warnings
 
     added = Added(id=chosen.id, target=",".join(chosen.victims), pids=[], closed=0, rules=[])
     for fault in chosen.faults:
@@ -85,6 +85,7 @@ def summarize(chosen: "ArmedFault") -> Added:
                 added["closed"] += fault.closed
             case LinkFault():
                 added["rules"] += map(describe_cut, fault.rules)
+                added["rules"] += rate_warnings(fault.lab, fault.rules)
     return added
 
 

@@ -90,6 +90,7 @@ class Link:
         self._randomizer = PacketRandomizer(seed)
         self._backlog_bytes, self._window_bytes = backlog_bytes, window_bytes
         self._free_at_s = float("-inf")
+        self._flushed_s = float("-inf")
         self._in_flight: list[tuple[float, int, Delivery]] = []
         self._numbers = itertools.count()
         self._last_s: dict[Any, float] = {}
@@ -131,6 +132,36 @@ class Link:
         self._advance(now, inclusive=False)
         self._class_impairments.pop(kind, None)
         self._reconfigure(now, (kind,))
+
+    def reshape(
+        self, rate_bytes_per_s: float, shares: Mapping[TrafficClass, Share], now: float
+    ) -> None:
+        """Replace the link's rate and its classes, for the packets that are sent from now on."""
+        self._advance(now, inclusive=False)
+        self._impairment = replace(self._impairment, rate_bytes_per_s=rate_bytes_per_s)
+        self._shares = shares
+        self.flush(now)
+
+    def flush(self, now: float) -> None:
+        """Exempt all that was sent before `now` from the link's rates, because they have changed.
+
+        The window of a fast stream would block a slowed link for seconds, and a packet that began
+        at a low rate would block a healed one. The kernel drops its queue, but streams here cannot
+        lose data.
+        """
+        self._flushed_s = now
+        self._free_at_s = now
+        in_flight = sorted(self._in_flight, key=_delivery_order)
+        self._in_flight = []
+        self._last_s.clear()
+        for _, _, delivery in in_flight:
+            at_s = min(delivery.at_s, now + self.impairment_for(delivery.packet.kind).delay_s)
+            self._schedule_in_order(delivery.packet, delivery.flipped_bit, at_s, delivery.is_copy)
+        while (ready_s := self._queues.ready_s(now)) is not None:
+            packet, outcome = self._queues.take(ready_s)
+            self._propagate(packet, outcome, now)
+        self._queues = Queues(self._shares)
+        self._reconfigure(now, tuple(TrafficClass))
 
     def _reconfigure(self, now: float, kinds: tuple[TrafficClass, ...]) -> None:
         self._has_no_limit = self._is_unlimited()
@@ -183,7 +214,7 @@ class Link:
             self._stream_bytes += packet.size_bytes
         elif self._drop_early(packet, outcome, impairment, counters):
             return
-        if self._has_no_limit and not self._queues:  # an unlimited link never queues
+        if (self._has_no_limit and not self._queues) or packet.sent_s < self._flushed_s:
             self._propagate(packet, outcome, now)
         else:
             self._queues.put(packet, now, outcome)

@@ -3,11 +3,12 @@ rates.
 """
 
 import collections
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from lab.topology.networks import Network, TrafficClass, effective_classes
+from lab.topology.networks import Queue, TrafficClass, effective_classes
 
 CREDIT_S = 0.02
 """The unused minimum or maximum rate that a class may accumulate for a burst, in seconds."""
@@ -26,6 +27,9 @@ class Packet:
     is_stream: bool = False
     """Stream data is retransmitted or held where a datagram would be dropped."""
 
+    sent_s: float = math.inf
+    """When it entered the first link of its path; see `Link.flush`."""
+
 
 @dataclass(frozen=True, slots=True)
 class Share:
@@ -40,13 +44,13 @@ class Share:
 DEFAULT_SHARE = Share()
 
 
-def shares_of(network: Network) -> dict[TrafficClass, Share]:
-    """Return the scheduling parameters of a topology network's classes."""
+def shares_of(classes: Mapping[str, Queue], rate_bytes_per_s: int) -> dict[TrafficClass, Share]:
+    """Return the scheduling parameters of the classes on a link of this rate."""
     return {
         TrafficClass(kind): Share(
             queue.priority or 0, queue.weight or 1, queue.minimum or 0, queue.maximum or 0
         )
-        for kind, queue in effective_classes(network.classes, network.rate or 0).items()
+        for kind, queue in effective_classes(classes, rate_bytes_per_s).items()
     }
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from lab.net.fabric.layout import Ports
 from lab.topology.networks import PRIORITY_MAX, Queue, TrafficClass, effective_classes
 
+ICMP = 1
 TCP, UDP = 6, 17
 ETHERTYPE_IP, ETHERTYPE_ARP = 0x0800, 0x0806
 RATE_MAX = 34 * 10**9 // 8
@@ -103,7 +104,6 @@ def shape(
     `fastest_rate` is that of the network's fastest NIC, which sends the largest packets.
     """
     packet = _packet_bytes(rate, mtu)
-    burst = max(2 * packet, int(rate * BURST_S))
     # HTB sends at least one packet per turn, so a smaller turn would distort the weights. It also
     # counts the headers of every segment.
     turn = min(PACKET_MAX, 2 * _packet_bytes(fastest_rate, mtu))
@@ -111,7 +111,7 @@ def shape(
     classes, matches = [], []
     for kind in TrafficClass if queues else (TrafficClass.CLIENT,):
         queue = queues.get(kind.value, Queue())
-        classes.append(_leaf(MINORS[kind], queue, rate, packet=packet, burst=burst, turn=turn))
+        classes.append(_leaf(MINORS[kind], queue, rate, packet=packet, turn=turn))
         transport, port = ports_of(kind, ports)
         matches.append(Match(minor=MINORS[kind], transport=transport, port=port))
     first = min(classes, key=lambda leaf: (leaf.prio, -leaf.guaranteed_rate))
@@ -119,7 +119,7 @@ def shape(
     matches.append(Match(minor=first.minor, ethertype=ETHERTYPE_ARP))
     return Shape(
         rate=rate,
-        burst=burst,
+        burst=_burst_bytes(rate, packet),
         packet_bytes=packet,
         classes=tuple(classes),
         matches=tuple(matches) if queues else (),
@@ -130,11 +130,15 @@ def _packet_bytes(rate: int, mtu: int) -> int:
     return max(2 * mtu + 512, min(PACKET_MAX, int(rate * PACKET_S)))
 
 
-def _leaf(
-    minor: int, queue: Queue, rate: int, *, packet: int, burst: int, turn: int
-) -> ShapedClass:
+def _burst_bytes(rate: int, packet: int) -> int:
+    return max(2 * packet, int(rate * BURST_S))
+
+
+def _leaf(minor: int, queue: Queue, rate: int, *, packet: int, turn: int) -> ShapedClass:
+    maximum = min(rate, queue.maximum or rate)
+    burst = _burst_bytes(maximum, packet)  # that of an unlimited link would let megabytes pass
     floor = burst // BURST_S_MAX + 1
-    ceiling = max(floor, min(rate, queue.maximum or rate))
+    ceiling = max(floor, maximum)
     quantum = (queue.weight or 1) * turn
     # A class that reaches its ceiling loses the rest of its turn, so a whole turn should fit.
     ceiling_burst = max(burst, min(2 * quantum, int(ceiling * QUEUE_S)))

@@ -6,11 +6,10 @@ from dataclasses import dataclass
 from lab.net.fabric.layout import DEFAULT_PORTS, Ports
 from lab.net.netns.cuts import Cut, Rule, rules
 from lab.net.netns.plan import MTU, Plan, fastest_rate_on, port_of
-from lab.net.netns.relayed import class_listeners, faults, is_relayed, relayed_paths
+from lab.net.netns.relayed import faults, is_relayed, relayed_paths
 from lab.net.netns.relayed import rules as detour_rules
 from lab.net.netns.shaping import RATE_MAX, Shape, shape
-from lab.net.relay.faults import Fault, NetworkPath, classes_of
-from lab.topology.networks import Queue
+from lab.net.relay.faults import Fault, NetworkPath, nic_limits
 from lab.topology.networks import nic as nic_settings
 from lab.topology.topology import Topology
 
@@ -87,22 +86,9 @@ def link_shape(
     ports: Ports = DEFAULT_PORTS,
 ) -> Shape | None:
     """Return the shape of one direction of a link, with the cuts' limits on it or its classes."""
-    throttles = [
-        cut
-        for cut in cuts
-        if cut.slowdown == "rate" and not is_relayed(cut)
-        if (cut.host, cut.network) == (host, network) and cut.way in ("both", direction)
-    ]
-    wire = nic_settings(topology, host, network)
-    if not wire.rate and not throttles:
+    limits = nic_limits(topology, host, network, direction, faults(cuts, ports))
+    if not limits.rate_bytes_per_s and not limits.classes:
         return None
-    rate = wire.rate or RATE_MAX
-    queues = dict(topology.networks[network].classes)
-    for cut in throttles:
-        if not cut.kind and not cut.port:
-            rate = min(rate, cut.rate_bytes_per_s)
-        for kind in classes_of(cut, class_listeners(ports)) if cut.kind or cut.port else ():
-            queue = queues.get(kind.value, Queue())
-            ceiling = min(queue.maximum or RATE_MAX, cut.rate_bytes_per_s)
-            queues[kind.value] = queue.model_copy(update={"maximum": ceiling})
-    return shape(rate, queues, wire.mtu or MTU, ports, fastest_rate_on(topology, network))
+    rate = limits.rate_bytes_per_s or RATE_MAX
+    mtu = nic_settings(topology, host, network).mtu or MTU
+    return shape(rate, limits.classes, mtu, ports, fastest_rate_on(topology, network))

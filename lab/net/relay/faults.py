@@ -1,13 +1,16 @@
 """Link faults injected with `hvlab fault`, applied on top of the topology's settings."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import asdict, dataclass, field
-from typing import Any
+from dataclasses import asdict, dataclass, field, replace
+from typing import TYPE_CHECKING, Any
 
 from lab.net.links.impairment import CLEAN, Impairment
 from lab.net.netns.cuts import Cut
 from lab.net.relay.plan import Listener
-from lab.topology.networks import TrafficClass
+from lab.topology.networks import MANAGEMENT_MINIMUM, Queue, TrafficClass, nic
+
+if TYPE_CHECKING:
+    from lab.topology.topology import Topology
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +24,10 @@ class NetworkPath:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """An impairment of all matching paths. An empty sender or receiver matches any host."""
+    """An impairment of all matching paths. An empty sender or receiver matches any host.
+
+    If it names only one host, its rate limits that host's NIC, so that all peers share it.
+    """
 
     network: str
     sender: str
@@ -36,6 +42,21 @@ class Fault:
             and self.sender in ("", path.sender)
             and self.receiver in ("", path.receiver)
         )
+
+    @property
+    def on_each_path(self) -> Impairment:
+        """The impairment without a rate that belongs to a NIC."""
+        if bool(self.sender) == bool(self.receiver):
+            return self.impairment
+        return replace(self.impairment, rate_bytes_per_s=0)
+
+
+@dataclass(frozen=True, slots=True)
+class NicLimits:
+    """The rate of one direction of a NIC, or 0 if it has none, and its traffic classes."""
+
+    rate_bytes_per_s: int
+    classes: Mapping[str, Queue]
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,13 +100,42 @@ def impairments_by_path(
             continue
         all_classes = CLEAN
         for fault in matching:
-            all_classes = all_classes if fault.kinds else all_classes.combine(fault.impairment)
+            all_classes = all_classes if fault.kinds else all_classes.combine(fault.on_each_path)
         by_class: dict[TrafficClass, Impairment] = {}
         for fault in matching:
             for kind in fault.kinds:
-                by_class[kind] = by_class.get(kind, all_classes).combine(fault.impairment)
+                by_class[kind] = by_class.get(kind, all_classes).combine(fault.on_each_path)
         impairments[path] = PathImpairment(all_classes, by_class)
     return impairments
+
+
+def nic_limits(
+    topology: "Topology", host: str, network: str, direction: str, faults: Iterable[Fault]
+) -> NicLimits:
+    """Return the limits that every fabric gives a NIC's direction, "out" or "in", under faults."""
+    ends = (host, "") if direction == "out" else ("", host)
+    full_rate = nic(topology, host, network).rate or 0
+    rate = full_rate
+    classes = dict(topology.networks[network].classes)
+    for fault in faults:
+        limit = int(fault.impairment.rate_bytes_per_s)
+        if not limit or fault.network != network or (fault.sender, fault.receiver) != ends:
+            continue
+        if not fault.kinds:
+            rate = min(rate or limit, limit)
+        for kind in fault.kinds:
+            queue = classes.get(kind.value, Queue())
+            maximum = min(queue.maximum or limit, limit)
+            classes[kind.value] = queue.model_copy(update={"maximum": maximum})
+    # Minimums that no longer fit would starve the highest priority, and the kernel would grant
+    # them beyond the link's rate. Each keeps its fraction of the link instead.
+    reserved = sum(queue.minimum or 0 for queue in classes.values())
+    if rate < full_rate and reserved >= rate * (1 - MANAGEMENT_MINIMUM):
+        for name, queue in classes.items():
+            if queue.minimum:
+                minimum = queue.minimum * rate // full_rate
+                classes[name] = queue.model_copy(update={"minimum": minimum})
+    return NicLimits(rate, classes)
 
 
 def dump(faults: Iterable[Fault]) -> list[dict[str, Any]]:

@@ -1,7 +1,7 @@
 """The network model of a lab: each packet passes through the chain of links on its path."""
 
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -9,7 +9,14 @@ from lab.net.links.impairment import CLEAN, Impairment, link_impairment, same_si
 from lab.net.links.link import Delivery, Link
 from lab.net.links.queues import Packet, shares_of
 from lab.net.links.randomness import SEGMENT_BYTES
-from lab.net.relay.faults import Fault, NetworkPath, PathImpairment, impairments_by_path
+from lab.net.relay.faults import (
+    Fault,
+    NetworkPath,
+    NicLimits,
+    PathImpairment,
+    impairments_by_path,
+    nic_limits,
+)
 from lab.net.relay.plan import effective_impairment
 from lab.topology.networks import TrafficClass, hosts_on, nic
 
@@ -38,10 +45,15 @@ def flip_bit(content: bytes, bit: int | None) -> bytes:
     return bytes(changed)
 
 
+def _rates(link: Link) -> list[float]:
+    return [link.impairment_for(kind).rate_bytes_per_s for kind in TrafficClass]
+
+
 class NetworkModel:
     """All links of a lab. Each NIC and each site has one link per direction.
 
-    A path between two hosts gets a dedicated link when a fault first applies to it.
+    A path between two hosts gets a dedicated link when a fault first applies to it. Like the
+    switch of the netns fabric, it lies between the two NICs.
     """
 
     def __init__(self, topology: "Topology", seed: str = "", *, are_counted: bool = True) -> None:
@@ -55,13 +67,20 @@ class NetworkModel:
         self._sites: dict[tuple[str, str], Link] = {}
         self._fault_links: dict[NetworkPath, Link] = {}
         self._faults: dict[NetworkPath, PathImpairment] = {}
+        self._limits: dict[Link, NicLimits] = {}
+        """The current limits of each NIC's link that a fault has ever changed."""
+
+        self.revision = 0
+        """Rises whenever the faults are set."""
+
         self._links: dict[NetworkPath, tuple[Link, ...]] = {}
         self._impairment_cache: dict[tuple[NetworkPath, TrafficClass], Impairment] = {}
         self._busy: set[Link] = set()
         for network, spec in topology.networks.items():
-            shares = shares_of(spec)
             for host in hosts_on(topology, network):
-                wire = effective_impairment(link_impairment(nic(topology, host, network)))
+                settings = nic(topology, host, network)
+                shares = shares_of(spec.classes, settings.rate or 0)
+                wire = effective_impairment(link_impairment(settings))
                 rate = Impairment(wire.rate_bytes_per_s)
                 nic_seed = f"{seed}/{network}/{host}"
                 if spec.duplex == "half":
@@ -87,10 +106,12 @@ class NetworkModel:
         return self._links[path]
 
     def _chain(self, path: NetworkPath) -> tuple[Link, ...]:
-        chain = [self._fault_links[path]] if path in self._fault_links else []
+        chain = []
         if shared := self._shared.get((path.sender, path.network)):
             chain.append(shared)
         chain.append(self._out[path.sender, path.network])
+        if path in self._fault_links:
+            chain.append(self._fault_links[path])
         if not same_site(self._topology, path.sender, path.receiver):
             for host, direction in ((path.sender, "up"), (path.receiver, "down")):
                 if site := self._site(host):
@@ -138,7 +159,7 @@ class NetworkModel:
         first, *rest = self.links(path)
         hop = Hop(tuple(rest), content, to)
         self._busy.add(first)
-        first.offer(Packet(hop, len(content) + headers_bytes, **fields), now)
+        first.offer(Packet(hop, len(content) + headers_bytes, sent_s=now, **fields), now)
 
     def count_bypassed(self, path: NetworkPath, kind: TrafficClass, content_bytes: int) -> None:
         """Count stream bytes that bypassed the links of an unimpaired path."""
@@ -175,7 +196,12 @@ class NetworkModel:
                 following, packet = Hop(hop.links[1:], content, hop.to), delivery.packet
                 self._busy.add(hop.links[0])
                 forwarded = Packet(
-                    following, packet.size_bytes, packet.kind, packet.flow, packet.is_stream
+                    following,
+                    packet.size_bytes,
+                    packet.kind,
+                    packet.flow,
+                    packet.is_stream,
+                    packet.sent_s,
                 )
                 hop.links[0].offer(forwarded, delivery.at_s)
         self._busy = {link for link in self._busy if link.due_s() is not None}
@@ -187,18 +213,22 @@ class NetworkModel:
 
         Faults add to the topology's settings. Paths whose faults do not change are left untouched.
         """
+        faults = tuple(faults)
+        for host, network in self._out:
+            self._limit_nic(host, network, faults, now)
         wanted = impairments_by_path(faults, self.paths())
         for path in {**self._faults, **wanted}:
             before, after = (
                 self._faults.get(path, PathImpairment()),
                 wanted.get(path, PathImpairment()),
             )
-            if before == after:
-                continue
-            if path not in self._fault_links:
+            if path not in self._fault_links:  # also for a NIC's rate, to count its hits
                 names = f"{path.network}/{path.sender}/{path.receiver}"
                 self._fault_links[path] = Link(seed=f"{self._seed}/{names}")
+            if before == after:
+                continue
             link = self._fault_links[path]
+            old_rates = _rates(link)
             if before.all_classes != after.all_classes:
                 link.impair(after.all_classes, now)
             for kind in before.by_class.keys() - after.by_class.keys():
@@ -206,18 +236,47 @@ class NetworkModel:
             for kind, impairment in after.by_class.items():
                 if before.by_class.get(kind) != impairment:
                     link.impair(impairment, now, kind)
+            if _rates(link) != old_rates:
+                link.flush(now)
             self._busy.add(link)
         self._faults = wanted
+        self.revision += 1
         self._links.clear()
         self._impairment_cache.clear()
         return len(wanted)
 
+    def _limit_nic(self, host: str, network: str, faults: Sequence[Fault], now: float) -> None:
+        healthy = nic_limits(self._topology, host, network, "out", ())
+        outbound = nic_limits(self._topology, host, network, "out", faults)
+        inbound = nic_limits(self._topology, host, network, "in", faults)
+        wanted = {self._out[host, network]: outbound, self._in[host, network]: inbound}
+        shared = self._shared.get((host, network))
+        if shared and outbound == inbound:  # half duplex: the two directions share the limits
+            wanted = dict.fromkeys(wanted, healthy) | {shared: outbound}
+        elif shared:
+            wanted[shared] = healthy
+        for link, limits in wanted.items():
+            if limits == self._limits.get(link, healthy):
+                continue
+            self._limits[link] = limits
+            rate = limits.rate_bytes_per_s
+            shares = shares_of(limits.classes, rate)
+            if limits == healthy and shared and link is not shared:
+                link.reshape(0, {}, now)
+            elif rate == healthy.rate_bytes_per_s:
+                link.reshape(effective_impairment(Impairment(rate)).rate_bytes_per_s, shares, now)
+            else:
+                link.reshape(rate, shares, now)
+
     def packets_matching(self, fault: Fault) -> int:
         """Return a running count of the packets that an active fault matches."""
+        links = [link for path, link in self._fault_links.items() if fault.matches(path)]
+        if links and fault.sender and fault.on_each_path != fault.impairment:
+            # A packet has met the sender's limit as soon as it waits in the NIC.
+            links = [self._out[fault.sender, fault.network]]
         return sum(
             counters.offered
-            for path, link in self._fault_links.items()
-            if fault.matches(path)
+            for link in links
             for kind, counters in link.counters.items()
             if not fault.kinds or kind in fault.kinds
         )

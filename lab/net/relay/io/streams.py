@@ -28,6 +28,7 @@ from lab.net.relay.io.splicing import Splice, wait_readable, wait_writable
 from lab.net.relay.io.switch import Switch
 from lab.net.relay.network import SEGMENT_HEADERS_BYTES
 from lab.net.relay.plan import Listener
+from lab.topology.networks import TrafficClass
 from protocol.io.owner_gate import OwnerGate
 
 SO_BUF_LOCK = 72
@@ -51,13 +52,20 @@ class Reset:
 
 @dataclass(slots=True, eq=False)
 class Handshake:
-    """A handshake packet in flight."""
+    """A handshake packet or an acknowledgement in flight."""
 
     delivered: asyncio.Event
 
     def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         del content, delivery
         self.delivered.set()
+
+
+async def _cross(switch: Switch, path: NetworkPath, kind: TrafficClass) -> None:
+    """Send an empty segment and wait for its arrival, which a cut delays until it is healed."""
+    segment = Handshake(asyncio.Event())
+    switch.send(path, b"", segment, SEGMENT_HEADERS_BYTES, kind=kind, flow=segment, is_stream=True)
+    await segment.delivered.wait()
 
 
 class Pump:
@@ -84,6 +92,11 @@ class Pump:
         self._burst_bytes = 0
         """What has been read since the stream was last idle."""
 
+        self._revision = 0
+        self._is_return_cut = False
+        self._unacknowledged_bytes = 0
+        """What has been sent while the return path is cut. TCP stalls without acknowledgements."""
+
     async def run(self) -> None:
         """Forward until the source reaches EOF and all data has been delivered."""
         splice = Splice(self._source, self._sink)
@@ -101,7 +114,19 @@ class Pump:
 
     async def _step(self, splice: Splice) -> bool:
         """Forward the data that the source has available. Return False at EOF."""
-        if not self._in_flight_bytes and self._switch.wires.is_clean(self.path, self._kind):
+        wires = self._switch.wires
+        if self._revision != wires.revision:
+            self._revision = wires.revision
+            self._chunks_per_read = 1
+            self._is_return_cut = wires.path_impairment(self._return_path, self._kind).cut
+            if not self._is_return_cut:
+                self._unacknowledged_bytes = 0
+        if self._is_return_cut:
+            if self._unacknowledged_bytes >= INITIAL_WINDOW_BYTES:
+                await _cross(self._switch, self._return_path, self._kind)
+                self._unacknowledged_bytes = 0
+                return True
+        elif not self._in_flight_bytes and wires.is_clean(self.path, self._kind):
             self._set_receive_buffer(None)
             for _ in range(SPLICES_PER_STEP):
                 moved = await splice.move()
@@ -110,7 +135,7 @@ class Pump:
                 if moved < 0:
                     await wait_readable(self._source)
                     return True
-                self._switch.wires.count_bypassed(self.path, self._kind, moved)
+                wires.count_bypassed(self.path, self._kind, moved)
             await asyncio.sleep(0)
             return True
         limits = self._limits()
@@ -118,6 +143,8 @@ class Pump:
         while self._in_flight_bytes >= limits.window_bytes:
             self._changed.clear()
             await self._changed.wait()
+            if self._revision != wires.revision:  # the chunks may be too large for the new rate
+                return True
             self._chunks_per_read = limits.chunks_per_read(self._in_flight_bytes)
         try:
             content = self._source.recv(self._chunks_per_read * limits.chunk_bytes)
@@ -131,6 +158,8 @@ class Pump:
             await self._wait_out_tail_loss(limits)
             self._offer(content, limits.resent_bytes(len(content)))
             self._burst_bytes += len(content)
+            if self._is_return_cut:
+                self._unacknowledged_bytes += len(content)
             if self._burst_bytes > INITIAL_WINDOW_BYTES:
                 await self._pace(len(content) / limits.pace_bytes_per_s)
         return bool(content)
@@ -248,10 +277,7 @@ class Connection:
         work.
         """
         for path in (self.path, self._back):
-            handshake = Handshake(asyncio.Event())
-            fields = {"kind": self._listener.kind, "flow": handshake, "is_stream": True}
-            self._switch.send(path, b"", handshake, SEGMENT_HEADERS_BYTES, **fields)
-            await handshake.delivered.wait()
+            await _cross(self._switch, path, self._listener.kind)
 
     async def _pump_both(self, client: socket.socket, server: socket.socket) -> None:
         pumps = (

@@ -113,7 +113,8 @@ def test_backlog_of_one_class_drops_nothing_of_another(shares, is_stream):
 
 
 def test_the_classes_of_a_topology_become_shares() -> None:
-    shares = shares_of(builtin("one-wire").networks["lan"])
+    network = builtin("one-wire").networks["lan"]
+    shares = shares_of(network.classes, network.rate)
     assert shares[HEARTBEAT] == Share(7, 1, 250_000, 0)
     assert shares[MIGRATION].priority == 1
 

@@ -3,6 +3,7 @@ from lab.net.netns.shaping import (
     BURST_S_MAX,
     ETHERTYPE_ARP,
     PACKET_MAX,
+    RATE_MAX,
     RATE_MIN,
     TCP,
     UDP,
@@ -89,3 +90,10 @@ def test_slow_link_limits_packet_size_to_bound_heartbeat_delay() -> None:
 
 def test_slow_link_still_fits_a_jumbo_frame() -> None:
     assert shape(1000, {}, 9000, DEFAULT_PORTS).packet_bytes > 9000
+
+
+def test_slow_class_on_an_unlimited_link_has_its_own_rate_and_burst():
+    slow = Queue.model_validate({"maximum": "8kbit/s"})
+    htb_class = leaf(shape(RATE_MAX, {"csv": slow}, MTU, DEFAULT_PORTS), TrafficClass.CSV)
+    assert htb_class.ceiling == 1000
+    assert htb_class.ceiling_burst <= 2 * PACKET_MAX

@@ -44,3 +44,100 @@ nodes: {n1: , n2: }
 """)
     path = NetworkModel(topology).path_impairment(NetworkPath("lan", "n1", "n2"), TrafficClass.CSV)
     assert path == Impairment(rate_bytes_per_s=1e6, delay_s=0.005, loss=0.01)
+
+
+CSV = TrafficClass.CSV
+MIGRATION = TrafficClass.MIGRATION
+TO_N2 = NetworkPath("lan", "n1", "n2")
+TO_N3 = NetworkPath("lan", "n1", "n3")
+FROM_N2 = NetworkPath("lan", "n2", "n1")
+FROM_N3 = NetworkPath("lan", "n3", "n1")
+
+
+def three_nodes(settings=""):
+    networks = f"networks: {{lan: {{subnet: 10.0.1.0/24, {settings}}}}}"
+    return NetworkModel(parse_topology(f"name: t\n{networks}\nnodes: {{n1: , n2: , n3: }}"))
+
+
+def slow_n1(rate_bytes_per_s, kinds=(), peer=""):
+    limit = Impairment(rate_bytes_per_s)
+    return [Fault("lan", "n1", peer, limit, kinds), Fault("lan", peer, "n1", limit, kinds)]
+
+
+def send_100_kb(wires, path, now, kind=MIGRATION):
+    for number in range(100):
+        wires.offer(path, bytes([number]) * 1000, path, now, kind=kind, flow=path, is_stream=True)
+
+
+def last_arrivals_s(wires):
+    return {path: delivery.at_s for path, _, delivery in wires.deliver(1e9)}
+
+
+@pytest.mark.parametrize(
+    ("settings", "faults", "paths", "expected_s"),
+    [
+        ("", slow_n1(1e5), (TO_N2, TO_N3), 2),
+        ("", slow_n1(1e5), (FROM_N2, FROM_N3), 2),
+        ("", slow_n1(1e5), (TO_N2, FROM_N3), 1),
+        ("", slow_n1(1e5, (MIGRATION,)), (TO_N2, TO_N3), 2),
+        ("", slow_n1(1e5, (CSV,)), (TO_N2, TO_N3), 0),
+        ("", slow_n1(1e5, peer="n2") + slow_n1(1e5, peer="n3"), (TO_N2, TO_N3), 1),
+        ("", [Fault("lan", "n1", "", Impairment(1e5, delay_s=1))], (TO_N2, TO_N3), 3),
+        ("rate: 10Gbit/s", slow_n1(1e5), (TO_N2, TO_N3), 2),
+        ("rate: 50kB/s", slow_n1(1e5), (TO_N2, TO_N3), 4),
+        ("rate: 1MB/s, duplex: half", slow_n1(1e5), (TO_N2, FROM_N3), 2),
+        ("rate: 100MB/s, duplex: half", slow_n1(1e5)[:1], (TO_N2, TO_N3, FROM_N3), 2),
+    ],
+)
+def test_peers_share_the_rate_of_a_slowed_nic(settings, faults, paths, expected_s):
+    wires = three_nodes(settings)
+    wires.set_faults(faults, 0)
+    for path in paths:
+        send_100_kb(wires, path, 0)
+    assert max(last_arrivals_s(wires).values()) == pytest.approx(expected_s, rel=0.02)
+
+    wires.set_faults([], 10)
+    for path in paths:
+        healthy = three_nodes(settings).path_impairment(path, MIGRATION)
+        assert wires.path_impairment(path, MIGRATION) == healthy
+
+
+@pytest.mark.parametrize(("minimum", "left_for_csv"), [("5%", 0.5), ("20%", 0.8)])
+def test_slowed_nic_keeps_priorities_and_shrinks_minimums_that_do_not_fit(minimum, left_for_csv):
+    classes = f"csv: {{priority: 5}}, migration: {{minimum: {minimum}}}"
+    wires = three_nodes(f"rate: 1MB/s, classes: {{{classes}}}")
+    wires.set_faults(slow_n1(1e5), 0)
+    send_100_kb(wires, TO_N3, 0)
+    send_100_kb(wires, TO_N2, 0, CSV)
+    assert last_arrivals_s(wires)[TO_N2] == pytest.approx(1 / left_for_csv, rel=0.02)
+
+
+@pytest.mark.parametrize("path", [TO_N2, FROM_N2])
+@pytest.mark.parametrize("faults", [slow_n1(1), slow_n1(1, (MIGRATION,)), slow_n1(1, peer="n2")])
+def test_healed_link_delivers_its_backlog_at_once_and_in_order(faults, path):
+    wires = three_nodes()
+    wires.set_faults(faults, 0)
+    send_100_kb(wires, path, 0)
+    arrived = list(wires.deliver(1))
+    assert sum(map(wires.packets_matching, faults)) > 0
+    wires.set_faults([], 1)
+    send_100_kb(wires, path, 1)
+    arrived += wires.deliver(1)
+    assert [content[0] for _, content, _ in arrived] == [*range(100)] * 2
+
+
+@pytest.mark.parametrize("path", [TO_N2, FROM_N2])
+def test_window_of_a_fast_stream_does_not_block_a_slowed_nic(path):
+    wires = three_nodes("rate: 10MB/s")
+    send_100_kb(wires, path, 0)
+    wires.set_faults(slow_n1(1000), 0.001)
+    wires.offer(path, bytes(100), "beat", 0.02, kind=TrafficClass.HEARTBEAT)
+    assert last_arrivals_s(wires)["beat"] == pytest.approx(0.12, rel=0.02)
+
+
+def test_cut_holds_what_waits_in_a_slowed_nic():
+    wires = three_nodes()
+    wires.set_faults(slow_n1(1000), 0)
+    send_100_kb(wires, TO_N2, 0)
+    wires.set_faults([*slow_n1(1000), Fault("lan", "n1", "", Impairment(cut=True))], 0.5)
+    assert last_arrivals_s(wires) == {}

@@ -298,3 +298,19 @@ async def test_other_user_at_a_hosts_address_is_not_forwarded(tmp_path: Path) ->
             assert await asyncio.to_thread(ask, *request) == b""
             with pytest.raises(BlockingIOError):
                 backend.accept()
+
+
+async def test_stream_resumes_intact_when_its_return_path_is_healed(tmp_path):
+    async with running_relay(tmp_path) as made:
+        client, server = await made.pair()
+        with client, server:
+            cut = Fault("lan", "b", "a", Impairment(cut=True))
+            await send_request(made.control, {"do": "hurt", "faults": dump([cut])})
+            carrying = asyncio.ensure_future(carry(client, server, os.urandom(3_000_000)))
+            hits = [0]
+            while hits == [0] and not carrying.done():
+                hits = (await send_request(made.control, {"do": "hits"}))["hits"]
+            assert not carrying.done()
+
+            await send_request(made.control, {"do": "hurt", "faults": []})
+            await carrying
