@@ -1,15 +1,18 @@
 """The rates, classes and link faults of one container, in its own network namespace.
 
 A Docker bridge is out of reach, so an IFB device stands for the switch port and shapes what the
-container receives. Packets are dropped by their receiver, so that the sender sees no error.
+container receives. Packets are dropped by their receiver, so that the sender sees no error. Only
+the VM switch has no supervisor to do that, so what a node sends to it is dropped by the node.
 """
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
+from lab.containers.guests import guest_networks
 from lab.errors import LabError
 from lab.net.fabric.layout import DEFAULT_PORTS
 from lab.net.netns import nftables, provision
@@ -48,7 +51,7 @@ class Interfaces:
                     self._shape(network, interface, cuts)
             wanted = tuple(filter(self._can_match, rules(cuts, DEFAULT_PORTS, self._address)))
             if wanted != self._rules:
-                nftables.replace_input(wanted)
+                nftables.replace_in_host(wanted, self._towards_vm_switch(wanted))
                 self._rules = wanted
         except NetlinkError as error:
             raise LabError(
@@ -76,6 +79,15 @@ class Interfaces:
 
     def _can_match(self, rule: Rule) -> bool:
         return not rule.out_port or rule.out_port in self._own.values()
+
+    def _towards_vm_switch(self, wanted: Sequence[Rule]) -> list[Rule]:
+        """Return the rules for all that this node sends, narrowed to the tunnels of its VMs."""
+        return [
+            replace(rule, out_port=switch.address)
+            for network, switch in guest_networks(self._topology).items()
+            for rule in wanted
+            if rule.in_port == self._own.get(network) and rule.in_port in switch.workers
+        ]
 
     def _address(self, host: str, network: str) -> str:
         return str(addresses(self._topology, network)[host])

@@ -103,6 +103,10 @@ class Rule:
     transport: int = 0
     source_port: int = 0
     target_port: int = 0
+    except_sources: tuple[int, ...] = ()
+    except_targets: tuple[int, ...] = ()
+    """The source and target ports that do not match."""
+
     share: float = 1.0
     mark: int = 0
     """The mark that diverts the packet to the relay and identifies its path; 0 to drop it."""
@@ -139,27 +143,39 @@ def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
     for direction, start, end in (("out", host_port, peer_port), ("in", peer_port, host_port)):
         if cut.way not in ("both", direction):
             continue
-        for transport, port in _endpoints(cut, ports):
-            ends = [(port, 0), (0, port)] if port else [(0, 0)]
-            for source, target in ends:
-                yield Rule(
-                    in_port=start,
-                    out_port=end,
-                    transport=transport,
-                    source_port=source,
-                    target_port=target,
-                    share=0.0 if cut.slowdown else cut.share,
-                    flow=cut.flows[direction],
-                )
+        for selector in _selectors(cut, ports):
+            yield replace(
+                selector,
+                in_port=start,
+                out_port=end,
+                share=0.0 if cut.slowdown else cut.share,
+                flow=cut.flows[direction],
+            )
 
 
-def _endpoints(cut: Cut, ports: Ports) -> tuple[tuple[int, int], ...]:
-    """Return the (transport, port) pairs that a cut matches; (0, 0) matches everything."""
+def _selectors(cut: Cut, ports: Ports) -> Iterator[Rule]:
+    """Yield rules with only the transports and ports that a cut matches."""
     # Deferred: slow to import, and every command that lists a fault needs this module.
-    from lab.net.netns.shaping import TCP, UDP, ports_of
+    from lab.net.netns.shaping import ICMP, TCP, UDP, ports_of
     from lab.topology.networks import TrafficClass
 
-    if cut.kind:
+    if cut.kind == TrafficClass.CLIENT.value and not cut.port:
+        # Client traffic is whatever has no other class. ARP is spared, since all classes need it.
+        others = [ports_of(kind, ports) for kind in TrafficClass if kind is not TrafficClass.CLIENT]
+        for transport in (TCP, UDP, ICMP):
+            taken = tuple(port for used, port in others if used == transport)
+            yield Rule(transport=transport, except_sources=taken, except_targets=taken)
+    elif cut.kind:
         transport, port = ports_of(TrafficClass(cut.kind), ports)
-        return ((transport, port),) if cut.port in (0, port) else ((transport, cut.port),)
-    return ((TCP, cut.port), (UDP, cut.port)) if cut.port else ((0, 0),)
+        yield from _at_either_end(transport, cut.port or port)
+    elif cut.port:
+        yield from _at_either_end(TCP, cut.port)
+        yield from _at_either_end(UDP, cut.port)
+    else:
+        yield Rule()
+
+
+def _at_either_end(transport: int, port: int) -> Iterator[Rule]:
+    """A heartbeat has the port at both ends. It must match once, or its loss would be doubled."""
+    yield Rule(transport=transport, source_port=port)
+    yield Rule(transport=transport, target_port=port, except_sources=(port,))

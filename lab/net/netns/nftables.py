@@ -80,25 +80,34 @@ def replace(switch: str, rules: tuple[Rule, ...]) -> int:
     return run_in_namespace(switch, swap)
 
 
-def replace_input(rules: Sequence[Rule]) -> None:
-    """Atomically replace the rules for what the current namespace receives from others.
+def replace_in_host(inbound: Sequence[Rule], outbound: Sequence[Rule]) -> None:
+    """Atomically replace the rules for what the current namespace receives from others, and sends.
 
     The rules have IP addresses in place of switch ports.
     """
-    location = [("NFTA_RULE_TABLE", TABLE), ("NFTA_RULE_CHAIN", CHAIN)]
-    messages = [_message(NFPROTO_IPV4, nft_rule_msg, NFT_MSG_DELRULE, NLM_F_ACK, location)]
-    for rule in rules:
-        items = _meta(META_INPUT_NAME, UNEQUAL, b"lo".ljust(NAME_BYTES, b"\0"))
-        for offset, address in ((SOURCE_OFFSET, rule.in_port), (DESTINATION_OFFSET, rule.out_port)):
-            if address:
-                load = {"dreg": REGISTER, "base": NETWORK_HEADER, "offset": offset, "len": 4}
-                items += [genex("payload", load), _compare(EQUAL, socket.inet_aton(address))]
-        items += _expressions(dataclasses.replace(rule, in_port="", out_port=""))
-        messages.append(_new_rule_message(NFPROTO_IPV4, location, items, rule.flow))
+    from_others = _meta(META_INPUT_NAME, UNEQUAL, b"lo".ljust(NAME_BYTES, b"\0"))
+    messages = []
     with NFTables(nfgen_family=NFPROTO_IPV4) as nftables:
         nftables.table("add", name=TABLE)
-        nftables.chain("add", table=TABLE, name=CHAIN, hook="input", type="filter", policy=ACCEPT)
+        for hook, rules, common in (("input", inbound, from_others), ("output", outbound, [])):
+            nftables.chain("add", table=TABLE, name=hook, hook=hook, type="filter", policy=ACCEPT)
+            location = [("NFTA_RULE_TABLE", TABLE), ("NFTA_RULE_CHAIN", hook)]
+            messages.append(
+                _message(NFPROTO_IPV4, nft_rule_msg, NFT_MSG_DELRULE, NLM_F_ACK, location)
+            )
+            for rule in rules:
+                items = [*common, *_expressions_by_address(rule)]
+                messages.append(_new_rule_message(NFPROTO_IPV4, location, items, rule.flow))
         _commit(nftables, *messages)
+
+
+def _expressions_by_address(rule: Rule) -> list[Any]:
+    items = []
+    for offset, address in ((SOURCE_OFFSET, rule.in_port), (DESTINATION_OFFSET, rule.out_port)):
+        if address:
+            load = {"dreg": REGISTER, "base": NETWORK_HEADER, "offset": offset, "len": 4}
+            items += [genex("payload", load), _compare(EQUAL, socket.inet_aton(address))]
+    return items + _expressions(dataclasses.replace(rule, in_port="", out_port=""))
 
 
 def matched_flows(namespace: str, *, of_input: bool = False) -> list[str]:
@@ -205,10 +214,8 @@ def _expressions(rule: Rule) -> list[Any]:
             items += _meta(key, EQUAL, name.encode().ljust(NAME_BYTES, b"\0"))
     if rule.transport:
         items += _meta(META_TRANSPORT, EQUAL, bytes([rule.transport]))
-    for offset, port in ((0, rule.source_port), (2, rule.target_port)):
-        if port:
-            load = {"dreg": REGISTER, "base": TRANSPORT_HEADER, "offset": offset, "len": 2}
-            items += [genex("payload", load), _compare(EQUAL, struct.pack(">H", port))]
+    items += _match_port(0, rule.source_port, rule.except_sources)
+    items += _match_port(2, rule.target_port, rule.except_targets)
     if rule.flow:
         items.append(genex("counter", {"packets": 0}))
     if not rule.share:
@@ -223,6 +230,14 @@ def _expressions(rule: Rule) -> list[Any]:
             genex("meta", {"key": META_MARK, "sreg": REGISTER}),
         ]
     return [*items, *verdict(DROP)]
+
+
+def _match_port(offset: int, port: int, exceptions: Sequence[int]) -> list[Any]:
+    comparisons = [_compare(UNEQUAL, struct.pack(">H", other)) for other in exceptions]
+    if port:
+        comparisons.append(_compare(EQUAL, struct.pack(">H", port)))
+    load = {"dreg": REGISTER, "base": TRANSPORT_HEADER, "offset": offset, "len": 2}
+    return [genex("payload", load), *comparisons] if comparisons else []
 
 
 def _load_immediate(value: int) -> Any:

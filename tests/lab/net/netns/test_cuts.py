@@ -24,7 +24,7 @@ def test_class_cut_matches_source_and_target_port() -> None:
     rules = of(Cut(host="n1", network="csv", way="out", kind="migration"))
     assert rules == (
         Rule(in_port="n1/csv", transport=TCP, source_port=6600),
-        Rule(in_port="n1/csv", transport=TCP, target_port=6600),
+        Rule(in_port="n1/csv", transport=TCP, target_port=6600, except_sources=(6600,)),
     )
 
 
