@@ -21,11 +21,13 @@ from lab.containers.addressing import unsupported_links
 from lab.containers.interfaces import Interfaces
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.faults.wires.faults import listeners
+from lab.faults.wires.faults import listeners, replace_all
 from lab.faults.wires.probing import Endpoint
 from lab.home import Home
 from lab.net.fabric.loopback import Loopback
+from lab.net.netns.cuts import Cut
 from lab.net.netns.fabric import NetnsFabric
+from lab.net.netns.relayed import is_relayed
 from lab.net.relay.plan import PROBES
 from lab.net.traffic import container_traffic, read_class_traffic, totals_by_class
 from lab.process.namespaces import run_in_namespace
@@ -67,6 +69,8 @@ class Wire:
 
     read_counters: Callable[[], dict]
     namespaces: dict[str, str]
+    set_faults: Callable[[tuple[Cut, ...]], None]
+    """Puts exactly these faults in force."""
 
 
 def _topology(network, nodes, sites):
@@ -75,6 +79,7 @@ def _topology(network, nodes, sites):
         "networks": {"lan": {"subnet": "10.0.1.0/24", **network}},
         "nodes": {"n1": {}, "n2": {}, "n3": {}, **(nodes or {})},
         "sites": sites or {},
+        "relay": not network,  # other networks are shaped, and so have the relay anyway
     }
     return parse_topology(yaml.safe_dump(document))
 
@@ -98,6 +103,7 @@ def _local_wire(fabric, ports, network, nodes=None, sites=None):
                 warnings=fabric.warnings(topology),
                 read_counters=partial(read_class_traffic, lab, "lan"),
                 namespaces={node.name: node.namespace for node in lab.nodes},
+                set_faults=partial(replace_all, lab),
             )
         finally:
             asyncio.run(stop_lab(lab))
@@ -118,15 +124,20 @@ def _container_wire(network, nodes=None, sites=None):
         hosts = {
             at: Interfaces(topology, node, pytest.fail) for node, at in wire.namespaces.items()
         }
-        for namespace, interfaces in hosts.items():
-            run_in_namespace(namespace, partial(interfaces.configure, ()))
+
+        def set_faults(cuts):
+            if any(map(is_relayed, cuts)):
+                raise Unsupported
+            for namespace, interfaces in hosts.items():
+                run_in_namespace(namespace, partial(interfaces.configure, cuts))
 
         def counts():
             for namespace, interfaces in hosts.items():
                 counters = run_in_namespace(namespace, partial(interfaces.counters, "lan"))
                 yield from container_traffic(counters)
 
-        yield replace(wire, read_counters=lambda: totals_by_class(counts()))
+        set_faults(())
+        yield replace(wire, set_faults=set_faults, read_counters=lambda: totals_by_class(counts()))
 
 
 FABRICS = {

@@ -1,4 +1,4 @@
-"""Every key of a network and of a class, alone and in pairs, against arithmetic.
+"""Every key of a network and of a class, alone and in pairs, and faults, against arithmetic.
 
 No expected value comes from hvlab's link model. Rates are in Mbit/s and delays in ms.
 """
@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.errors import LabError
+from lab.net.netns.cuts import Cut
 from tests.live.links.fabrics import FABRICS
 from tests.live.links.traffic import Flow, run_traffic
 
@@ -61,6 +62,9 @@ def matrix_cases(fabric):
         yield name, partial(_check_layout, fabric, **case)
     for rate in (100, 1000):
         yield f"top-class+{rate}Mbit", partial(_check_top_class, fabric, rate)
+    for name, case in _faults().items():
+        yield f"fault/{name}", partial(_check_faults, fabric, **case)
+    yield "fault/heartbeat-loss", partial(_check_heartbeat_loss, fabric)
 
 
 def _network(keys, rate):
@@ -213,3 +217,79 @@ def _check_top_class(fabric, rate):
             traffic = run_traffic(wire, [MIGRATION] * streams, SECONDS)
             yield _rate_figure(f"{streams} x migration", _mbit(traffic, [MIGRATION]), 1, rate)
             yield Figure("heartbeats lost", traffic.beats_lost, 0, 0)
+
+
+def fault_on_n1(mbit=0, **fields):
+    return Cut(host="n1", network="lan", rate_bytes_per_s=int(mbit * 125_000), **fields)
+
+
+def _faults():
+    """Return faults on n1, of 100 Mbit/s by default. `rates` has one for each group of flows."""
+    to_n3 = Flow("migration", "n1", "n3")
+    outbound = (MIGRATION, to_n3)
+    inbound = (Flow("migration", "n2", "n1"), Flow("migration", "n3", "n1"))
+    slow = fault_on_n1(40)
+    return {
+        "to-two-peers": {"faults": [slow], "rates": {outbound: 40}},
+        "from-two-peers": {"faults": [slow], "rates": {inbound: 40}},
+        "unlimited-link": {"network": {}, "faults": [slow], "rates": {outbound: 40}},
+        "other-direction": {"faults": [fault_on_n1(40, way="in")], "rates": {outbound: 100}},
+        "above-the-topology": {"faults": [fault_on_n1(400)], "rates": {outbound: 100}},
+        "with-delay": {"faults": [slow, fault_on_n1(delay_s=0.005)], "rates": {outbound: 40}},
+        "one-peer": {
+            "faults": [fault_on_n1(40, peer="n2"), fault_on_n1(20, peer="n3")],
+            "rates": {(MIGRATION,): 40, (to_n3,): 20},
+        },
+        "one-class": {
+            "faults": [fault_on_n1(20, kind="migration")],
+            "rates": {outbound: 20, (CSV,): 80},
+        },
+        "one-class-of-unlimited-link": {
+            "network": {},
+            "faults": [fault_on_n1(8, kind="migration")],
+            "rates": {outbound: 8},
+        },
+        "weights": {
+            "network": _network({"rate", "weight"}, 100),
+            "faults": [slow],
+            "rates": {(CSV,): 30, (to_n3,): 10},
+        },
+        "minimum-fits": {
+            "network": _network({"rate", "priority", "minimum"}, 100),
+            "faults": [fault_on_n1(50)],
+            "rates": {(CSV,): 30, (to_n3,): 20},
+        },
+        "minimum-does-not-fit": {
+            "network": _network({"rate", "priority", "minimum"}, 100),
+            "faults": [fault_on_n1(15)],
+            "rates": {(CSV,): 12, (to_n3,): 3},
+        },
+        "cut-of-acknowledgements": {"faults": [fault_on_n1(way="in")], "rates": {outbound: 0}},
+        "cut-of-clients": {
+            "faults": [fault_on_n1(kind="client")],
+            "rates": {(Flow("client"), Flow("client", "n3", "n1")): 0, outbound: 100},
+        },
+    }
+
+
+def _check_faults(fabric, faults, rates, network=None):
+    if network is None:
+        network = {"rate": "100Mbit/s"}
+    with FABRICS[fabric](network) as wire:
+        all_flows = list(itertools.chain(*rates))
+        traffic = run_traffic(wire, all_flows, 4, warm_up_s=2, faults=tuple(faults))
+        for flows, rate in rates.items():
+            name = " and ".join(f"{flow.kind} {flow.sender}-{flow.receiver}" for flow in flows)
+            yield _rate_figure(name, _mbit(traffic, flows), rate / 100, 100)
+        if network:
+            wire.set_faults(())
+            traffic = run_traffic(wire, [MIGRATION], 1)
+            yield _rate_figure("healed", _mbit(traffic, [MIGRATION]), 1, 100)
+
+
+def _check_heartbeat_loss(fabric):
+    with FABRICS[fabric]({}) as wire:
+        traffic = run_traffic(wire, [], 4, faults=(fault_on_n1(kind="heartbeat", share=0.2),))
+    allowed = 3 * math.sqrt(0.2 * 0.8 / traffic.beats_sent)
+    lost = traffic.beats_lost / traffic.beats_sent
+    yield Figure("fraction lost", lost, 0.2 - allowed, 0.2 + allowed)

@@ -1,8 +1,12 @@
 """What holds for a link on every fabric, even on a busy machine. `make links` measures the rest."""
 
+import socket
+import time
+
 import pytest
 
 from tests.live.links.fabrics import FABRICS
+from tests.live.links.matrix import fault_on_n1
 from tests.live.links.traffic import Flow, run_traffic
 from tests.live.wires import needs_rights
 
@@ -52,6 +56,46 @@ def test_other_traffic_has_the_priority_of_clients(prioritised):
 def test_control_link_has_a_share_although_the_classes_omit_it(prioritised):
     traffic = run_traffic(prioritised, [MANAGEMENT] + [MIGRATION] * 4, 1.5)
     assert traffic.share(MANAGEMENT) > 0.02
+
+
+@pytest.fixture
+def healed_afterwards(prioritised):
+    yield prioritised
+    prioritised.set_faults(())
+
+
+def test_peers_share_the_rate_of_a_slowed_node(healed_afterwards):
+    """A busy machine can only lower the rates."""
+    outbound = [MIGRATION, Flow("migration", "n1", "n3")]
+    inbound = [Flow("migration", "n2", "n1"), Flow("migration", "n3", "n1")]
+    healed_afterwards.set_faults((fault_on_n1(mbit=4),))
+    for flows in (outbound, inbound):
+        began_s = time.monotonic()
+        traffic = run_traffic(healed_afterwards, flows, 1, warm_up_s=0)
+        mbit = traffic.received_bytes.total() * 8e-6 / (time.monotonic() - began_s)
+        assert 0 < mbit < 4.2
+
+
+@pytest.mark.parametrize("cut", [fault_on_n1(kind="client"), fault_on_n1(way="in")])
+def test_stream_stalls_if_its_class_or_its_return_path_is_cut(healed_afterwards, cut):
+    """Only the initial window arrives. Without the cut, 600 kB would."""
+    traffic = run_traffic(healed_afterwards, [CLIENT], 0.5, warm_up_s=0, faults=(cut,))
+    assert traffic.received_bytes[CLIENT] < 50_000
+
+
+@needs_rights
+def test_container_drops_what_it_sends_to_the_vm_switch():
+    switch = ("10.0.1.5", 9)  # the first address after the nodes and the coordinator
+    with (
+        FABRICS["compose"]({"gateway": True}) as wire,
+        wire.bind("n1", socket.SOCK_DGRAM, 0) as sock,
+    ):
+        wire.set_faults((fault_on_n1(way="out"),))
+        with pytest.raises(PermissionError):
+            sock.sendto(b"x", switch)
+        assert sock.sendto(b"x", (wire.addresses["n2"], 9)) == 1
+        wire.set_faults(())
+        assert sock.sendto(b"x", switch) == 1
 
 
 def test_link_without_classes_is_shared_by_streams(open_wire):

@@ -38,8 +38,11 @@ class Traffic:
         return self.received_bytes[flow] / self.received_bytes.total()
 
 
-def run_traffic(wire, flows, seconds, *, warm_up_s=0.5, grace_s=0.3):
-    """Run a stream for each flow. A heartbeat is lost if still missing `grace_s` after the end."""
+def run_traffic(wire, flows, seconds, *, warm_up_s=0.5, grace_s=0.3, faults=None):
+    """Run a stream for each flow. A heartbeat is lost if still missing `grace_s` after the end.
+
+    `faults` are put in force once the streams are connected.
+    """
     traffic = Traffic(seconds)
     port = wire.ports["heartbeat"]
     with contextlib.ExitStack() as stack:
@@ -51,6 +54,8 @@ def run_traffic(wire, flows, seconds, *, warm_up_s=0.5, grace_s=0.3):
             sender, receiver = _connect(wire, flow, stack)
             senders.append(sender)
             receivers[receiver] = flow
+        if faults is not None:
+            wire.set_faults(faults)
         buffer = bytearray(4 << 20)
         start_s = beat_due_s = time.monotonic() + warm_up_s
         while (now := time.monotonic()) < start_s + seconds:

@@ -139,5 +139,6 @@ def test_cut_holds_what_waits_in_a_slowed_nic():
     wires = three_nodes()
     wires.set_faults(slow_n1(1000), 0)
     send_100_kb(wires, TO_N2, 0)
+    assert list(wires.deliver(0.5)) == []
     wires.set_faults([*slow_n1(1000), Fault("lan", "n1", "", Impairment(cut=True))], 0.5)
     assert last_arrivals_s(wires) == {}
