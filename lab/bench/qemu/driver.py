@@ -105,8 +105,14 @@ async def _migrate(
     memory_bytes: int,
     nodes: NodePair | None,
 ) -> Measurement:
+    from qemu.qmp import ExecuteError
+
+    capabilities = {"capabilities": config.capabilities}
     for end in (source, target):
-        await end.monitor.execute("migrate-set-capabilities", {"capabilities": config.capabilities})
+        try:
+            await end.monitor.execute("migrate-set-capabilities", capabilities)
+        except ExecuteError as error:  # such as post-copy without userfaultfd
+            raise NotAvailable(f"QEMU cannot run this case here: {error}.") from error
         await end.monitor.execute("migrate-set-parameters", config.parameters)
     host = "127.0.0.1" if nodes is None else nodes.target_address
     await target.monitor.execute("migrate-incoming", {"uri": f"tcp:{host}:0"})
