@@ -55,7 +55,9 @@ def checked(case: "Case", run: Run, records: Sequence[Attempt], networks: Sequen
 
 def unused_options(case: "Case", records: Sequence[Attempt]) -> dict[str, str]:
     """Return why each option that the case states, or its property, did not take effect."""
-    if not records:
+    # If a node died, the record lacks what that node had yet to report.
+    is_partial = any(each["blackout_s"] is None or each.get("memory_lost") for each in records)
+    if is_partial or not records:
         return {}
     stated = {"policy", "verify", *case.options, *case.settings.properties}
     unused = [

@@ -34,7 +34,7 @@ TWO_CASES = "cases: [{name: plain}, {name: hit}]"
 def row_of(tmp_path, settings, **facts):
     """Check a migration. Each of `facts` is a field of its record, its round or its options."""
     (case,) = load(tmp_path, f"fixed: {{{settings}}}").cases
-    record = {"network": "lan", "steps": {}, "verified": None, **facts}
+    record = {"network": "lan", "steps": {}, "verified": None, "blackout_s": 0.01, **facts}
     record |= {"rounds": [ROUND | facts], "travel": TRAVEL | facts}
     return checked(case, {"copy_s": 1.0}, [record], ["lan", "csv"])
 
@@ -75,6 +75,11 @@ def test_setting_is_named_only_if_it_had_no_effect(tmp_path, settings, without_e
 )
 def test_setting_with_nothing_to_act_on_is_named(tmp_path, settings):
     assert list(row_of(tmp_path, settings)["no_effect"]) == [settings.partition(":")[0]]
+
+
+@pytest.mark.parametrize("facts", [{"blackout_s": None}, {"memory_lost": "The source died."}])
+def test_incomplete_record_is_no_evidence_against_a_setting(tmp_path, facts):
+    assert not row_of(tmp_path, "policy: post-copy", **facts)["no_effect"]
 
 
 def test_forecast_names_a_post_copy_that_cannot_take_place(tmp_path):
