@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import random
 import re
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -27,11 +26,13 @@ from lab.faults.operations import OperationFault
 from lab.faults.options import parse_options, parse_trigger
 from lab.home import LabRecord, read_record
 from lab.polling import until
+from lab.process.clock import steady_time
 from protocol.api.attempts import Attempt
 from protocol.api.vms import Vm
 from protocol.event_ids import EventId
 from protocol.io.clock import boottime
 from protocol.names import QuorumMode
+from protocol.timestamps import steady_at
 
 DURATION_S = 5.0
 REJOIN_TIMEOUT_S = 120.0
@@ -79,7 +80,7 @@ async def perform(testbed: Testbed, case: Case) -> tuple[Run, list[Attempt]]:
     faults = contextlib.AsyncExitStack()
     heal = partial(run.heal, faults)
     async with afterwards(heal, "run hvlab fault heal --all"), watching(testbed, case) as watch:
-        began_at = time.time()
+        began_at = steady_time()
         total_s = await (run.inject(faults) if action.fault else run.operate())
     results = {"total_s": total_s, **watch.results, **await run.outcome()}
     removals = await run.events(EventId.NODE_REMOVED) if action.fails_source else []
@@ -146,10 +147,11 @@ class _ActionRun:
         return row
 
     async def events(self, event_id: EventId) -> list[Data]:
-        """Return the run's events that concern its VMs or their source."""
+        """Return the run's events that concern its VMs or their source, in steady time."""
+        events = await self.cluster.events(self.after_event)
         return [
             event
-            for event in await self.cluster.events(self.after_event)
+            for event in await self.cluster.in_own_time(events)
             if event["id"] == event_id
             if event["vm"] in self.testbed.vms
             or (not event["vm"] and event["node"] == self.testbed.place.source)
@@ -248,7 +250,8 @@ class _ActionRun:
         records = [await self._wait_for_attempt(answer["attempt"]) for answer in asked]
         for record in records:
             self._note_outcome("migration", record["outcome"], record["reason"])
-        return max(record["ended_at"] or 0.0 for record in records) - records[0]["asked_at"]
+        ended_at = max(steady_at(record, "ended_at") for record in records)
+        return ended_at - steady_at(records[0], "asked_at")
 
     async def _wait_for_attempt(self, number: int) -> Attempt:
         async def has_ended() -> bool:

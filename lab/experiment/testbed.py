@@ -31,6 +31,7 @@ from protocol.api.attempts import Attempt, Predicted, Round
 from protocol.error_codes import ErrorCode
 from protocol.event_ids import EventId
 from protocol.names import PAGE_BYTES, Step
+from protocol.timestamps import steady_at
 from protocol.units import exact_size
 from protocol.workload import parse_workload
 
@@ -468,5 +469,5 @@ async def time_to_resume_s(cluster: Cluster, record: Attempt) -> float:
     for event in await cluster.api.get("/log", id=str(EventId.MIGRATION_COMMITTED), limit=10):
         if event["attempt"] == record["attempt"]:
             resume_s = record["blackout"].get("resume", 0.0)
-            return float(event["at"] - record["asked_at"] + resume_s + pull_s)
+            return float(steady_at(event) - steady_at(record, "asked_at") + resume_s + pull_s)
     return total_s(record)

@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import itertools
 import math
-import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -39,6 +38,7 @@ from lab.experiment.failover_bounds import (
 from lab.experiment.stats import spread_text
 from lab.home import Home
 from lab.polling import INTERVAL_S, until
+from lab.process.clock import STEADY_OFFSET_S
 from lab.report.page import Table
 from protocol.api.vms import Vm
 from protocol.event_ids import EventId
@@ -247,7 +247,8 @@ async def _wait_for_commit(cluster: Cluster, known: int, node: str) -> float:
     async def check() -> float | None:
         for event in await cluster.api.get("/log", after=known, limit=1000):
             if event["id"] == EventId.NODE_REMOVED and event["node"] == node:
-                return float(event["at"]) - time.time() + boottime()
+                (removal,) = await cluster.in_own_time([event])
+                return float(removal["at"]) - STEADY_OFFSET_S
         return None
 
     return await until(f"{node} was not removed", check, TIMEOUT_S)

@@ -11,6 +11,7 @@ from itertools import pairwise
 
 from lab.errors import LabError
 from lab.polling import until
+from protocol.io.clock import boottime
 
 KEYS, VALUE_BYTES, CONNECTIONS = 20_000, 1024, 4
 PROBE_INTERVAL_S = 0.002
@@ -68,7 +69,7 @@ def redis_load(endpoint: Endpoint) -> Iterator[None]:
 
 
 class GapProbe:
-    """One connection that increments a counter, checks each answer and notes its Unix time."""
+    """One connection that increments a counter, checks each answer and notes when it came."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.moments: list[float] = []
@@ -101,7 +102,7 @@ class GapProbe:
                     if (answer := answers.readline()) != b":%d\r\n" % (len(self.moments) + 1):
                         self._failure = f"request {len(self.moments) + 1} got {answer[:80]!r}"
                         return
-                    self.moments.append(time.time())
+                    self.moments.append(boottime())
                     time.sleep(PROBE_INTERVAL_S)
         except OSError as error:
             self._failure = str(error)

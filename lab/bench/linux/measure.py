@@ -5,7 +5,6 @@ import contextlib
 import importlib.util
 import shutil
 import subprocess
-import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -37,6 +36,7 @@ from lab.experiment.testbed import HEADROOM_BYTES, NODES
 from lab.home import Home
 from linux_image.io.cache import require_image
 from linux_image.recipe import ImageError
+from protocol.io.clock import boottime
 from protocol.units import exact_size, plural
 from protocol.workload import LINUX_IMAGE_BYTES_MIN
 
@@ -144,12 +144,12 @@ async def _measure(
             clients.enter_context(redis_load(endpoint))
         forecast = (ours.forecast(variant),) if variant == OURS else ()
         await asyncio.gather(asyncio.sleep(WARM_UP_S), *forecast)
-        watched_s = time.time()
+        watched_s = boottime()
         await asyncio.sleep(AFTER_S)
-        began_s = time.time()
+        began_s = boottime()
         migrated = await (theirs.migrate(variant.qemu) if variant.qemu else ours.migrate(variant))
         await asyncio.sleep(AFTER_S)
-        ended_s = time.time()
+        ended_s = boottime()
         await probe.wait_for_answer()
     gap_s = longest_gap_s(probe.moments, began_s, ended_s)
     usual_gap_s = longest_gap_s(probe.moments, watched_s, began_s)
