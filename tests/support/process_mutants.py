@@ -165,7 +165,7 @@ def remove_a_node_without_waiting_for_its_lease(views):
 
     def failure_cause(state, member):
         heard_at = state.last_heard(member.node, member.incarnation)
-        return views.DropCause.UNREACHABLE if heard_at and state.wall > heard_at + 3 else None
+        return views.DropCause.UNREACHABLE if heard_at and state.steady > heard_at + 3 else None
 
     def commits_early(state):
         row = state.cache.view
