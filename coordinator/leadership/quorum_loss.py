@@ -52,6 +52,7 @@ class QuorumMonitor:
         """When to call `check_resigned`. Finite only after a resignation for lack of quorum."""
 
         self._missing_since: float | None = None
+        self._uncommitted_at = -NEVER
 
     def reset(self) -> None:
         self.check_at, self._missing_since = NEVER, None
@@ -86,7 +87,11 @@ class QuorumMonitor:
             self._missing_since = state.now
         side = largest_side(state)
         wait_s = state.lease_wait_s + _arbitration_s(state, side)
-        if not row.is_committed:  # new incarnations grant nothing during their restart wait
+        if not row.is_committed:
+            self._uncommitted_at = state.now
+        # New incarnations grant nothing during their restart wait. When it ends, they acknowledge
+        # the view at once, but report their lease only with a later pong.
+        if state.now - self._uncommitted_at < state.lease_wait_s:
             wait_s += max(state.cache.quiet_period_s, Timing().grant_expiry_s)
         if state.now - self._missing_since >= wait_s:
             state.is_split = True
